@@ -29,7 +29,6 @@ import { createFolders, createLabelled, isOlder, requireNeeds } from "./needs.ts
 import type { OtherContainer, Owner } from "../owner.ts";
 import {
   createOptions,
-  imageMissing,
   isOwn,
   isTransient,
   needsImage,
@@ -41,16 +40,11 @@ import {
   statusFrom,
   TASK_LABEL,
 } from "./spec.ts";
+import { pull } from "./pull.ts";
 import { measure } from "./usage.ts";
 import type { ContainerLookup } from "./watch.ts";
 import { LastStatuses, watchContainers } from "./watch.ts";
 
-/**
- * The time limit for pulling an image, which is long enough for a large image over a slow
- * connection. If it is exceeded, the pull is repeated and continues with the layers that are
- * already there.
- */
-const PULL_MS = 15 * 60_000;
 const REMOVE_MS = 30_000;
 /** The extra time that a stop may take after the task's stop grace is over. */
 const STOP_EXTRA_MS = 20_000;
@@ -253,7 +247,7 @@ export class DockerDriver implements Driver {
       await make(name);
     } catch (error) {
       if (statusOf(error) === 404) {
-        await this.#pull(image, spec);
+        await pull(this.#client, image, spec);
         await make(name);
       } else if (statusOf(error) === 409) {
         // Another container already has the name. It may belong to another cluster on this engine.
@@ -284,23 +278,6 @@ export class DockerDriver implements Driver {
       startedAtMs: null,
       finishedAtMs: null,
     });
-  }
-
-  async #pull(image: string, spec: ContainerSpec): Promise<void> {
-    try {
-      await withTimeout(PULL_MS, async (abortSignal) => {
-        const progress = await this.#client.pull(image, { abortSignal, ...platformOf(spec) });
-        await new Promise<void>((resolve, reject) => {
-          this.#client.modem.followProgress(progress, (error) =>
-            error === null ? resolve() : reject(error),
-          );
-        });
-      });
-    } catch (error) {
-      const text = textOf(error);
-      if (await this.#answers()) throw new OrchError(imageMissing(image, spec.slot, text), error);
-      throw error;
-    }
   }
 
   async #start(task: TaskId): Promise<void> {
@@ -463,13 +440,6 @@ export class DockerDriver implements Driver {
       statuses.push(...seen.filter((status) => status !== null));
     }
     return { statuses, others };
-  }
-
-  async #answers(): Promise<boolean> {
-    return this.ping().then(
-      () => true,
-      () => false,
-    );
   }
 
   #faultOf(step: EngineStep, error: unknown): Fault {
