@@ -30,21 +30,23 @@ const LOOK_MS = 50;
 export async function findOthers({ nodeId }: OwnerId): Promise<OtherTask[]> {
   const pids = (await readdir("/proc").catch(() => [])).map(Number).filter((pid) => pid > 1);
   const found: OtherTask[] = [];
-  const own = await pidNamespace("self");
+  const own = await namespacesOf("self");
   for (const pid of pids) {
     const shim = readShim(await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => ""));
     if (shim === null || shim.owner.nodeId === nodeId) continue;
-    // A program in a container can have any arguments, so it may only look like a shim.
-    if ((await pidNamespace(pid)) !== own) continue;
+    // A program in a container can have any arguments, so it may only look like a shim. A node in
+    // another network namespace counts as another machine, because it may have the same address.
+    if ((await namespacesOf(pid)) !== own) continue;
     const leader = leaderOf(pid);
     if (leader !== null) found.push({ ...shim, task: taskId(basename(shim.folder)), leader });
   }
   return found;
 }
 
-/** Returns what identifies the pid namespace of a process; null if it has ended. */
-function pidNamespace(pid: number | "self"): Promise<string | null> {
-  return readlink(`/proc/${pid}/ns/pid`).catch(() => null);
+/** Returns what identifies the pid and network namespaces of a process; null if it has ended. */
+function namespacesOf(pid: number | "self"): Promise<string | null> {
+  const links = ["pid", "net"].map((kind) => readlink(`/proc/${pid}/ns/${kind}`));
+  return Promise.all(links).then(String, () => null);
 }
 
 /** `ownFolder`: the folder in which this node has its tasks. */
