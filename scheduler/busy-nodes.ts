@@ -8,6 +8,13 @@ export interface MeasuredUse {
   readonly load1Milli: number;
 }
 
+/**
+ * What each busy node lacks. A node without free memory gets new tasks only if no other node fits.
+ * A node with busy processors still gets its share of a service's replicas, because a slow replica
+ * is better than all replicas on one machine.
+ */
+export type BusyNodes = ReadonlyMap<NodeId, "memory" | "cpu">;
+
 /** A node is busy if it uses this share of its memory. Above it, the kernel may end programs. */
 const MEMORY_PERCENT = 90;
 /** A node is busy if this many programs wait for each processor. */
@@ -20,13 +27,13 @@ const LOAD_PER_CPU = 4;
 export function busyNodes(
   nodes: Iterable<NodeRecord>,
   useOf: (node: NodeId) => MeasuredUse | null,
-): ReadonlySet<NodeId> {
-  const busy = new Set<NodeId>();
+): BusyNodes {
+  const busy = new Map<NodeId, "memory" | "cpu">();
   for (const { id, resources } of nodes) {
     const use = useOf(id);
     if (use === null) continue;
-    const isFull = use.memoryMib * 100 >= resources.memoryMib * MEMORY_PERCENT;
-    if (isFull || use.load1Milli >= resources.cpuMilli * LOAD_PER_CPU) busy.add(id);
+    if (use.memoryMib * 100 >= resources.memoryMib * MEMORY_PERCENT) busy.set(id, "memory");
+    else if (use.load1Milli >= resources.cpuMilli * LOAD_PER_CPU) busy.set(id, "cpu");
   }
   return busy;
 }

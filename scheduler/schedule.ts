@@ -9,6 +9,7 @@ import type { NodeRecord } from "../state/node-record.ts";
 import type { Reason } from "../state/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import type { Task } from "../state/task.ts";
+import type { BusyNodes } from "./busy-nodes.ts";
 import { type MassFailureHold, massFailureHold, holdsReplacement } from "./mass-failure.ts";
 import type { Placement, ServicePlacer } from "./placement/place.ts";
 import { Placer } from "./placement/place.ts";
@@ -39,11 +40,7 @@ export interface Schedule {
 
 /** What a pass needs to know besides the replicated state. */
 export interface PassOptions {
-  /**
-   * The nodes whose programs use almost all of the memory or the processors. They get new tasks
-   * only if no other node fits.
-   */
-  readonly busyNodes: ReadonlySet<NodeId>;
+  readonly busyNodes: BusyNodes;
   /** The `sharePercent` of `massFailureHold`. With 100 there is never a mass-failure hold. */
   readonly massFailurePercent: number;
   readonly lostSince: LostSince;
@@ -156,7 +153,7 @@ class Pass {
   readonly #hold: MassFailureHold | null;
   readonly #lostSince: LostSince;
   readonly #isSeenRunning: IsSeenRunning;
-  readonly #busyNodes: ReadonlySet<NodeId>;
+  readonly #busyNodes: BusyNodes;
   readonly #now: Millis;
   readonly #actions: PlanAction[] = [];
   /** Steps of the current job that can wait until all others are in the plan. */

@@ -7,6 +7,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task, TaskPort } from "../../state/task.ts";
 import { isTerminal } from "../../state/task.ts";
 import { type DataPlace, DataPlaces, type ServiceData } from "./data-places.ts";
+import type { BusyNodes } from "../busy-nodes.ts";
 import { type FailedNodes } from "../failed-nodes.ts";
 import { exclusionOf, explainNoFit, fits, isEligible } from "./filter.ts";
 import { Heap } from "./heap.ts";
@@ -29,10 +30,9 @@ export class Placer {
    */
   readonly #failures = new Map<string, Reason>();
   readonly #data: DataPlaces;
-  readonly #busyNodes: ReadonlySet<NodeId>;
+  readonly #busyNodes: BusyNodes;
 
-  /** `busyNodes`: see PassOptions. */
-  constructor(state: ClusterState, busyNodes: ReadonlySet<NodeId>) {
+  constructor(state: ClusterState, busyNodes: BusyNodes) {
     this.#busyNodes = busyNodes;
     this.#data = new DataPlaces(state);
     this.#drafts = [...state.nodes.values()].map(
@@ -55,6 +55,7 @@ interface Candidate {
   readonly draft: NodeDraft;
   /** How many tasks of this service the node has. */
   readonly siblings: number;
+  readonly isBusy: boolean;
   readonly score: number;
 }
 
@@ -72,7 +73,7 @@ const SPARE = -1;
  */
 export class ServicePlacer {
   readonly #drafts: readonly NodeDraft[];
-  readonly #busy: ReadonlySet<NodeId>;
+  readonly #busy: BusyNodes;
   readonly #failures: Map<string, Reason>;
   /** The data that the tasks use. Null if they can run on any node. */
   readonly #data: ServiceData | null;
@@ -86,7 +87,7 @@ export class ServicePlacer {
   #heap: Heap<Candidate> | null = null;
 
   constructor(
-    nodes: { readonly drafts: readonly NodeDraft[]; readonly busy: ReadonlySet<NodeId> },
+    nodes: { readonly drafts: readonly NodeDraft[]; readonly busy: BusyNodes },
     failures: Map<string, Reason>,
     data: ServiceData | null,
     service: ServiceSpec,
@@ -184,7 +185,7 @@ export class ServicePlacer {
   #rate({ id }: NodeRecord, failed: FailedNodes): number {
     const task = failed.get(id);
     if (task !== undefined) return task.finishedAtMs ?? 0;
-    return this.#busy.has(id) ? SPARE : BEST;
+    return this.#busy.get(id) === "memory" ? SPARE : BEST;
   }
 
   /**
@@ -231,6 +232,7 @@ export class ServicePlacer {
     return {
       draft,
       siblings: this.#siblings.get(id) ?? 0,
+      isBusy: this.#busy.has(id),
       score: spreadScore(resources, draft.weight, this.#service.reservations),
     };
   }
@@ -264,12 +266,13 @@ function countByNode(slots: Iterable<readonly Task[]>): Map<NodeId, number> {
 }
 
 /**
- * Prefers the node with fewer tasks of the service, then the higher score, then fewer tasks in
- * total. The id breaks ties, so that the order never depends on chance.
+ * Prefers the node with fewer tasks of the service, then one that is not busy, then the higher
+ * score, then fewer tasks in total. The id breaks ties, so that chance plays no part.
  */
 function better(a: Candidate, b: Candidate): number {
   return (
     a.siblings - b.siblings ||
+    Number(a.isBusy) - Number(b.isBusy) ||
     b.score - a.score ||
     a.draft.tasks - b.draft.tasks ||
     (a.draft.record.id < b.draft.record.id ? -1 : 1)
