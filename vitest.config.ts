@@ -12,6 +12,9 @@ export default defineConfig({
           name: "unit",
           exclude: [...exclude, "test/system/**", "**/*.system.test.ts"],
           include: ["**/*.test.ts"],
+          // Loading all modules again for each file would take a third of the time.
+          isolate: false,
+          maxWorkers: "100%",
           // Some tests compute for seconds, and for longer if other programs use the processors.
           testTimeout: 30_000,
         },
@@ -23,6 +26,7 @@ export default defineConfig({
           include: ["test/system/**/*.test.ts", "**/*.system.test.ts"],
           globalSetup: ["test/fixtures/compile-cache.ts"],
           maxWorkers: 3,
+          sequence: { groupOrder: 1 },
           // These limits are long, because the machine is busy with other tests.
           expect: { poll: { timeout: 30_000 } },
           testTimeout: 120_000,

@@ -78,7 +78,7 @@ function numbered(from: number, to: number): string[] {
   return Array.from({ length: to - from + 1 }, (_, index) => `line ${from + index}`);
 }
 
-describe.each([0, HOUR, -HOUR, -10])(
+describe.concurrent.each([0, HOUR, -HOUR, -10])(
   "if the engine's clock is set by %i ms between runs",
   (jump) => {
     test("a reader with `follow` gets every line once", async () => {
