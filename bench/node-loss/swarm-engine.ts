@@ -22,6 +22,7 @@ export class SwarmEngine implements LossMember {
   readonly host: string;
   readonly api: SwarmApi;
   readonly namespace: string;
+  readonly socketPath: string;
   readonly #dir: string;
   #child: ChildProcess | null = null;
   #id = "";
@@ -32,7 +33,8 @@ export class SwarmEngine implements LossMember {
     this.namespace = present(place.namespace, "each engine has one");
     this.#dir = join(folder, name);
     mkdirSync(this.#dir, { mode: 0o700 });
-    this.api = new SwarmApi(join(this.#dir, "sock"));
+    this.socketPath = join(this.#dir, "sock");
+    this.api = new SwarmApi(this.socketPath);
   }
 
   /** The node's id in the swarm. */
@@ -53,7 +55,7 @@ export class SwarmEngine implements LossMember {
       "data-root": join(this.#dir, "data"),
       "exec-root": join(this.#dir, "exec"),
       pidfile: join(this.#dir, "pid"),
-      host: `unix://${join(this.#dir, "sock")}`,
+      host: `unix://${this.socketPath}`,
       iptables: "false",
       bridge: "none",
       "storage-driver": "overlay2",
