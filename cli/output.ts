@@ -57,13 +57,9 @@ export function printJsonLine(value: unknown): void {
   process.stdout.write(`${plainJson(value)}\n`);
 }
 
-/**
- * Prints a line of a task's output with a prefix. A file or a program gets the output unchanged. A
- * terminal gets it without dangerous control characters.
- */
-export function printOutput(before: readonly Part[], output: string): void {
-  const { stdout } = process;
-  stdout.write(`${textOf(stdout, before)}${stdout.isTTY ? plainOutput(output) : output}\n`);
+/** Returns the text that `print` would print, without the line end. */
+export function printable(...parts: readonly Part[]): string {
+  return textOf(process.stdout, parts);
 }
 
 /** The control characters that a task may send to a terminal: colours and tabs. */

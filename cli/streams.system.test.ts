@@ -1,6 +1,9 @@
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
+import { Readable } from "node:stream";
+import { setImmediate as turn } from "node:timers/promises";
 import { afterEach, expect, test } from "vitest";
+import { present } from "../lib/assert.ts";
 import { orch, sendEvents, sendJson, startOrch, TestApi } from "../test/fixtures/api.ts";
 import type { ApiHandler } from "../test/fixtures/api.ts";
 import { jobView, nodeView, taskView } from "../test/fixtures/views.ts";
@@ -251,3 +254,25 @@ test("after a broken connection, following events continues after the last one",
     ["/v1/events?since=6", "7"],
   ]);
 });
+
+test.each([[[]], [["--follow"]], [["--json"]]])(
+  "orch logs %j does not collect output for a slow reader",
+  async (flags) => {
+    const line = logLine(1, "x".repeat(100_000));
+    let sentBytes = 0;
+    function* endless(): Generator<string> {
+      for (; ; sentBytes += line.length) yield line;
+    }
+    const api = await serve({
+      "GET /v1/tasks/c-1": sendJson(taskView()),
+      "GET /v1/tasks/c-1/logs": (_seen, response) => void Readable.from(endless()).pipe(response),
+    });
+    const child = startOrch(["logs", "c-1", ...flags], { ORCH_HOST: api.host });
+    const stdout = present(child.stdout, "it is piped");
+    await once(stdout, "readable");
+    for (let turns = 0; turns < 100_000 && sentBytes < 20e6; turns++) await turn(stdout.read(1));
+    child.kill("SIGKILL");
+    expect(sentBytes).toBeGreaterThan(0);
+    expect(sentBytes).toBeLessThan(20e6);
+  },
+);

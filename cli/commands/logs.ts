@@ -11,7 +11,8 @@ import { parseSince, type Since } from "../duration.ts";
 import { newestOfSlots } from "../job-progress.ts";
 import { mergeByTime, ResumePoint } from "../log-merge.ts";
 import type { SourceLine } from "../log-merge.ts";
-import { note, paint, printJsonLine, printOutput } from "../output.ts";
+import { LogPrinter } from "../log-printer.ts";
+import { note, paint } from "../output.ts";
 import { looksLikeTaskId, parseTarget } from "../target.ts";
 import type { Target } from "../target.ts";
 import { bySlot } from "../views.ts";
@@ -44,8 +45,8 @@ export async function logs(context: CommandContext, text: string, flags: LogFlag
   const selection = readFlags(flags);
   const target = parseTarget(text);
   const tasks = await tasksOf(client, target);
-  const printLine = linePrinter(context, flags.timestamps ?? false, tasks);
-  if (selection.follow) return follow(client, target, tasks, selection, printLine);
+  const printer = new LogPrinter({ ...context, timestamps: flags.timestamps ?? false }, tasks);
+  if (selection.follow) return follow(client, target, tasks, selection, printer);
   const { signal } = new AbortController();
   const single = tasks.length === 1;
   const missing: Missing[] = [];
@@ -53,7 +54,7 @@ export async function logs(context: CommandContext, text: string, flags: LogFlag
     const stream = taskLines(client, task, selection, new ResumePoint(), signal);
     return single ? stream : orMissing(stream, task, (reason) => missing.push(reason));
   });
-  for await (const line of mergeByTime(streams)) printLine(line);
+  await printer.printAll(mergeByTime(streams));
   // Name them at the end, because the output can have many pages.
   for (const reason of missing) noteMissing(reason);
 }
@@ -219,13 +220,12 @@ async function follow(
   target: Target,
   first: readonly TaskView[],
   selection: Selection,
-  printLine: (line: TaskLine) => void,
+  printer: LogPrinter,
 ): Promise<void> {
   const abort = new AbortController();
   const linesOf = (task: TaskView, from: Selection, resume: ResumePoint): Promise<void> =>
-    printAll(
+    printer.printAll(
       orMissing(taskLines(client, task, from, resume, abort.signal), task, noteMissing),
-      printLine,
     );
   const [only] = first;
   if (target.kind === "job-or-task" && only?.id === target.name)
@@ -268,42 +268,4 @@ async function follow(
   } finally {
     abort.abort();
   }
-}
-
-async function printAll(
-  lines: AsyncGenerator<TaskLine, void>,
-  printLine: (line: TaskLine) => void,
-): Promise<void> {
-  for await (const line of lines) printLine(line);
-}
-
-const COLOURS = [
-  "cyan",
-  "yellow",
-  "green",
-  "magenta",
-  "blue",
-  "cyanBright",
-  "yellowBright",
-  "greenBright",
-] as const;
-
-function linePrinter(
-  context: CommandContext,
-  timestamps: boolean,
-  tasks: readonly TaskView[],
-): (line: TaskLine) => void {
-  if (context.json) {
-    return ({ source, stream, time, text }) => {
-      printJsonLine({ task: source.id, slot: source.slot, stream, time, text });
-    };
-  }
-  const prefixWidth = Math.max(0, ...tasks.map((task) => task.slot.length));
-  const colours = new Map<string, (typeof COLOURS)[number]>();
-  return ({ source, time, text }) => {
-    const { slot } = source;
-    if (!colours.has(slot)) colours.set(slot, COLOURS[colours.size % COLOURS.length] ?? "cyan");
-    const prefix = paint(colours.get(slot) ?? "cyan", `${slot.padEnd(prefixWidth)} |`);
-    printOutput([...(context.quiet ? [] : [prefix, " "]), timestamps ? `${time} ` : ""], text);
-  };
 }

@@ -23,6 +23,7 @@ import { TaskMeter } from "../streams/task-meter.ts";
 import type { Backend, BackupSecrets, TaskLogOptions } from "./backend.ts";
 import { backupSecrets, backupText } from "./backup.ts";
 import { eventFeed } from "./event-feed.ts";
+import { joinedTexts } from "./joined-texts.ts";
 import { eventSchema } from "./schemas.ts";
 
 /**
@@ -389,7 +390,8 @@ function isForVault(request: BulkRequest): request is VaultRequest {
 async function* jsonLines(
   items: AsyncIterable<unknown> | Iterable<unknown>,
 ): AsyncGenerator<Uint8Array> {
-  for await (const item of items) yield text.encode(`${JSON.stringify(item)}\n`);
+  for await (const lines of joinedTexts(items, (item) => `${JSON.stringify(item)}\n`))
+    yield Buffer.from(lines);
 }
 
 function noManager(): OrchError {

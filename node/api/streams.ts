@@ -4,6 +4,7 @@ import type { LogLine } from "../../runtime/engine.ts";
 import type { EventView, LogLineView } from "../core/views/types.ts";
 import type { HttpStream } from "./call.ts";
 import type { EventPosition } from "./input.ts";
+import { joinedTexts } from "./joined-texts.ts";
 
 /** Answers that are sent piece by piece: events, task output and backups. */
 
@@ -69,7 +70,7 @@ export function logStream(
     opening: "",
     keepalive: null,
     first: follow ? { waitMs: FOLLOW_WAIT_MS, strict: false } : { waitMs, strict: true },
-    pieces: (signal) => linePieces(lines(signal)),
+    pieces: (signal) => joinedTexts(lines(signal), lineText),
     broken: (error) => `${JSON.stringify({ fault: faultOf(error) })}\n`,
   };
 }
@@ -95,11 +96,9 @@ async function* withLineEnds(lines: AsyncIterable<string>): AsyncGenerator<strin
   for await (const line of lines) yield `${line}\n`;
 }
 
-async function* linePieces(lines: AsyncIterable<LogLine>): AsyncGenerator<string> {
-  for await (const { stream, timeMs, text } of lines) {
-    const line: LogLineView = { stream, time: new Date(timeMs).toISOString(), text };
-    yield `${JSON.stringify(line)}\n`;
-  }
+function lineText({ stream, timeMs, text }: LogLine): string {
+  const line: LogLineView = { stream, time: new Date(timeMs).toISOString(), text };
+  return `${JSON.stringify(line)}\n`;
 }
 
 /** The receiver of the pieces: an HTTP response, or a test. */

@@ -6,8 +6,9 @@ import { nodeId, taskId } from "../../state/ids.ts";
 import type { TaskStatsView, TaskView } from "../core/views/types.ts";
 import type { PeerPaths } from "./peer-paths.ts";
 
-/** How long a node may take to measure its tasks. */
+/** How long a node may take to measure its tasks, and how much longer for each of them. */
 const MEASURE_MS = 5_000;
+const TASK_MS = 20;
 
 const figure = z.number().nullable();
 const usageSchema = z.object({
@@ -79,7 +80,8 @@ export class TaskMeter {
   }
 
   async #remote(node: string, tasks: readonly string[]): Promise<readonly TaskUsage[]> {
-    const signal = AbortSignal.timeout(MEASURE_MS);
+    const limitMs = MEASURE_MS + tasks.length * TASK_MS;
+    const signal = AbortSignal.timeout(limitMs);
     const usages: TaskUsage[] = [];
     try {
       const rows = this.#paths.read(
@@ -92,7 +94,7 @@ export class TaskMeter {
       return usages;
     } catch (error) {
       if (!signal.aborted) throw error;
-      const message = `The node did not answer within ${MEASURE_MS / 1_000} s`;
+      const message = `The node did not answer within ${Math.floor(limitMs / 1_000)} s`;
       throw new OrchError(fault("unreachable", message, ""), error);
     }
   }

@@ -1,3 +1,5 @@
+import { Readable } from "node:stream";
+import { StringDecoder } from "node:string_decoder";
 import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import { LineBuffer, MAX_LINE_CHARACTERS } from "../../lib/line-buffer.ts";
@@ -67,15 +69,24 @@ async function* framesOf(chunks: OutputChunks): AsyncGenerator<Buffer, void, und
   }
 }
 
-async function chunksOf(
-  container: Docker.Container,
-  { follow, ...request }: OutputRequest,
+/** The client's own `logs` would keep the whole output in memory, unless it follows it. */
+function chunksOf(
+  { id, modem }: Docker.Container,
+  { abortSignal, ...request }: OutputRequest,
 ): Promise<OutputChunks> {
-  const wanted = { stdout: true, stderr: true, timestamps: true, ...request };
-  if (follow) return withTimeout(CALL_MS, () => container.logs({ ...wanted, follow }));
-  // Without `follow`, the whole answer fits into memory, because the engine keeps at most 30 MB per
-  // container.
-  return [await withTimeout(CALL_MS, () => container.logs({ ...wanted, follow }))];
+  const call = {
+    method: "GET",
+    path: `/containers/${id}/logs?`,
+    options: { stdout: true, stderr: true, timestamps: true, ...request },
+    isStream: true,
+    statusCodes: { 200: true },
+    abortSignal,
+  };
+  const answer = Promise.withResolvers<OutputChunks>();
+  modem.dial(call, (error: unknown, stream: unknown) =>
+    stream instanceof Readable ? answer.resolve(stream) : answer.reject(error),
+  );
+  return withTimeout(CALL_MS, () => answer.promise);
 }
 
 /**
@@ -182,7 +193,7 @@ async function* read(
 class StreamText {
   readonly #stream: LogLine["stream"];
   readonly #lines = new LineBuffer();
-  readonly #decoder = new TextDecoder();
+  readonly #decoder = new StringDecoder();
 
   constructor(stream: LogLine["stream"]) {
     this.#stream = stream;
@@ -193,7 +204,7 @@ class StreamText {
     // The engine splits a long line into frames of 16 KiB, and begins each of them with a time.
     const isContinued = this.#lines.length > 0;
     const text = isContinued ? content.subarray(stampLength(content)) : content;
-    const lines = this.#lines.add(this.#decoder.decode(text, { stream: true }));
+    const lines = this.#lines.add(this.#decoder.write(text));
     if (this.#lines.length > MAX_LINE_CHARACTERS) lines.push(this.#lines.take());
     return lines.map((line) => stamped(this.#stream, line));
   }
@@ -228,7 +239,7 @@ export async function* demultiplex(
       const end = HEADER_BYTES + buffer.readUInt32BE(4);
       if (buffer.length < end) break;
       const stream = buffer[0] === STDERR ? stderr : stdout;
-      yield* stream.add(buffer.subarray(HEADER_BYTES, end));
+      for (const line of stream.add(buffer.subarray(HEADER_BYTES, end))) yield line;
       buffer = buffer.subarray(end);
     }
   }
@@ -240,6 +251,6 @@ function stamped(stream: LogLine["stream"], line: string): StampedLine {
   const stamp = STAMP.exec(line)?.[0].trimEnd() ?? "";
   // If a very long line was split, only its first part has a time.
   if (stamp === "") return { stream, stamp, timeMs: Date.now(), text: line };
-  const text = line.slice(stamp.length + 1).replace(/\r$/u, "");
+  const text = line.slice(stamp.length + 1, line.endsWith("\r") ? -1 : undefined);
   return { stream, stamp, timeMs: Date.parse(stamp), text };
 }

@@ -4,8 +4,11 @@ import type { TaskId } from "../../state/ids.ts";
 import type { TaskUsage } from "../engine.ts";
 import { CALL_MS, statusOf, withTimeout } from "./client.ts";
 
-/** How many containers are measured at the same time. */
-const PARALLEL = 16;
+/**
+ * How many containers are measured at the same time. This is so high because engines before Docker
+ * 25 answer all waiting questions together, only once a second.
+ */
+const PARALLEL = 512;
 
 const count = z.number().default(0);
 
