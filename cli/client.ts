@@ -1,6 +1,5 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
-import { Pool } from "undici";
 import type { Dispatcher } from "undici";
 import { ERRORS, fault, messageOf, OrchError } from "../lib/errors.ts";
 import type { ErrorCode, Fault } from "../lib/errors.ts";
@@ -8,6 +7,7 @@ import { codeOf, parseAnswer } from "./boundary.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { splitLines } from "./lines.ts";
 import { ownSocketConnector } from "./own-socket.ts";
+import { newPool, type RequestPool } from "./undici.ts";
 
 export interface ClientOptions {
   /**
@@ -81,7 +81,7 @@ const ROUND_WAIT_MS = { first: 100, last: 1_000 } as const;
  */
 export class Client {
   readonly #options: ClientOptions;
-  readonly #pools = new Map<Endpoint, Pool>();
+  readonly #pools = new Map<Endpoint, RequestPool>();
   /** The endpoint that answered last comes first. */
   #endpoints: readonly Endpoint[];
   #connected = false;
@@ -326,14 +326,14 @@ export class Client {
     this.#options.onConnected(endpoint);
   }
 
-  #pool(endpoint: Endpoint): Pool {
+  #pool(endpoint: Endpoint): RequestPool {
     const known = this.#pools.get(endpoint);
     if (known !== undefined) return known;
     const connect =
       endpoint.socketPath === null
         ? { timeout: CONNECT_TIMEOUT_MS }
         : ownSocketConnector(endpoint.socketPath, CONNECT_TIMEOUT_MS);
-    const pool = new Pool(endpoint.origin, { connect });
+    const pool = newPool(endpoint.origin, { connect });
     this.#pools.set(endpoint, pool);
     return pool;
   }

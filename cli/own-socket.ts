@@ -1,12 +1,15 @@
 import { lstatSync, realpathSync } from "node:fs";
-import { buildConnector } from "undici";
+import { buildConnector } from "./undici.ts";
 
 /**
  * Connects to a unix socket only if it belongs to this user or to root. In a folder that everybody
  * can write to, such as /tmp, another user could replace the socket of a node, and would then
  * receive jobs with their passwords.
  */
-export function ownSocketConnector(path: string, timeoutMs: number): buildConnector.connector {
+export function ownSocketConnector(
+  path: string,
+  timeoutMs: number,
+): ReturnType<typeof buildConnector> {
   return (options, callback) => {
     try {
       buildConnector({ socketPath: ownSocket(path), timeout: timeoutMs })(options, callback);

@@ -270,7 +270,7 @@ test.each([[[]], [["--follow"]], [["--json"]]])(
     const child = startOrch(["logs", "c-1", ...flags], { ORCH_HOST: api.host });
     const stdout = present(child.stdout, "it is piped");
     await once(stdout, "readable");
-    for (let turns = 0; turns < 100_000 && sentBytes < 20e6; turns++) await turn(stdout.read(1));
+    for (let turns = 0; turns < 100_000; turns++) await turn(stdout.read(1));
     child.kill("SIGKILL");
     expect(sentBytes).toBeGreaterThan(0);
     expect(sentBytes).toBeLessThan(20e6);
