@@ -2,15 +2,26 @@ import { defineConfig } from "vitest/config";
 
 const exclude = ["dist/**", "node_modules/**"];
 
+const REAL = {
+  exclude,
+  globalSetup: ["test/fixtures/compile-cache.ts"],
+  maxWorkers: 3,
+  sequence: { groupOrder: 1 },
+  // These limits are long, because the machine is busy with other tests.
+  expect: { poll: { timeout: 30_000 } },
+  testTimeout: 120_000,
+  hookTimeout: 120_000,
+};
+
 // Unit tests do no I/O and take seconds. System tests use real disks, sockets and processes, and a
-// real container engine.
+// real container engine. Drills are system tests that take too long for `npm test`.
 export default defineConfig({
   test: {
     projects: [
       {
         test: {
           name: "unit",
-          exclude: [...exclude, "test/system/**", "**/*.system.test.ts"],
+          exclude: [...exclude, "test/system/**", "test/drills/**", "**/*.system.test.ts"],
           include: ["**/*.test.ts"],
           // Loading all modules again for each file would take a third of the time.
           isolate: false,
@@ -21,18 +32,12 @@ export default defineConfig({
       },
       {
         test: {
+          ...REAL,
           name: "system",
-          exclude,
           include: ["test/system/**/*.test.ts", "**/*.system.test.ts"],
-          globalSetup: ["test/fixtures/compile-cache.ts"],
-          maxWorkers: 3,
-          sequence: { groupOrder: 1 },
-          // These limits are long, because the machine is busy with other tests.
-          expect: { poll: { timeout: 30_000 } },
-          testTimeout: 120_000,
-          hookTimeout: 120_000,
         },
       },
+      { test: { ...REAL, name: "drills", include: ["test/drills/**/*.test.ts"] } },
     ],
   },
 });
