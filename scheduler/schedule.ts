@@ -24,6 +24,7 @@ import {
   replacementDelay,
 } from "./replacement-delay.ts";
 import { firstWait, type IsSeenRunning, isWaiting, releasedAt, updatedAt } from "./start-order.ts";
+import { stopLeftBehind } from "./sidecars.ts";
 
 export interface Schedule {
   readonly actions: readonly PlanAction[];
@@ -109,6 +110,7 @@ function* diffsOf(
     if (updateMs !== null && !mayUpdate) {
       diff.wakeAtMs = Math.min(diff.wakeAtMs ?? updateMs, updateMs);
     }
+    stopLeftBehind(state, job, service, diff);
     yield [service, diff];
   }
   const hasEnded = (task: Task): boolean =>

@@ -40,3 +40,4 @@ export interface RestartPolicy extends DataOf<typeof restartSchema> {}
 export interface Dependency extends DataOf<typeof dependencySchema> {}
 export interface HealthCheck extends DataOf<typeof healthSchema> {}
 export interface Constraint extends DataOf<typeof constraintSchema> {}
+export type Hook = OptionValues["postStart"][number];

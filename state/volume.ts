@@ -42,7 +42,7 @@ export function dataMounts(job: string, service: ServiceSpec): readonly DataMoun
   if (service.volumes.length === 0) return NO_MOUNTS;
   const mounts = new Map<string, DataMount>();
   for (const volume of service.volumes) {
-    if (volume.kind === "tmpfs" || volume.kind === "anonymous" || volume.shared) continue;
+    if ((volume.kind !== "named" && volume.kind !== "bind") || volume.shared) continue;
     const { readOnly } = volume;
     const path = volume.kind === "bind" ? hostPath(volume.source) : null;
     if (volume.kind === "bind" && (readOnly || path === null)) continue;

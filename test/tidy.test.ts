@@ -68,11 +68,13 @@ const ROOMS: Readonly<Record<string, Room>> = {
     types: ["runtime/worker/", "runtime/owner.ts"],
   },
   "runtime/memory/": { imports: ["lib/", "state/", ...ENGINE] },
-  "runtime/process/": { imports: ["lib/", "state/", "runtime/channel/", ...ENGINE] },
+  "runtime/process/": {
+    imports: ["lib/", "state/", "runtime/file-store.ts", "runtime/channel/", ...ENGINE],
+  },
   "runtime/worker/": { imports: ["lib/", "state/", ...ENGINE] },
   "compose/document/": { imports: ["lib/", "state/names.ts"] },
   "compose/job/": {
-    imports: ["lib/", "compose/document/", "state/names.ts", SCHEMAS],
+    imports: ["lib/", "compose/document/", "state/names.ts", "state/sidecar.ts", SCHEMAS],
     types: ["state/spec.ts"],
   },
   "node/core/": { imports: CORE },

@@ -15,62 +15,79 @@ import {
   type Tree,
 } from "./tree.ts";
 import { valueOf, type Variables } from "./variables.ts";
+import type { ContentSources } from "./contents.ts";
 
 /**
- * Gives the names without a value in the `environment` of each service their value from the user's
- * variables. Names that are not set there stay without a value.
+ * Gives the names without a value in the `environment` of each service and hook their value from
+ * the user's variables. Names that are not set there stay without a value.
  */
 export function withOuterValues(root: Tree, variables: Variables, reading: Reading): Tree {
+  const filled = (owner: Tree, path: string): Tree =>
+    withEntries(owner, (key, value) => {
+      if (HOOKS.includes(key) && value.kind === "list") {
+        const items = value.items.map((hook, i) => filled(hook, `${path}.${key}[${String(i)}]`));
+        return { ...value, items };
+      }
+      if (key !== "environment" || isEmpty(value)) return value;
+      const settings = settingsOf(reading, value, `${path}.environment`);
+      return withEntries(settings, (variable, content, keyAt) => {
+        const text = isEmpty(content) ? valueOf(variables, variable) : null;
+        if (text !== null) return textTree(text, keyAt);
+        const isNoText =
+          content.kind === "scalar" && !isEmpty(content) && typeof content.value !== "string";
+        return isNoText ? textTree(valueText(content), content.at) : content;
+      });
+    });
   return withEntries(root, (section, services) =>
-    section !== "services"
-      ? services
-      : withEntries(services, (name, service) =>
-          withEntries(service, (key, value) => {
-            if (key !== "environment" || isEmpty(value)) return value;
-            const settings = settingsOf(reading, value, `services.${name}.environment`);
-            return withEntries(settings, (variable, content, keyAt) => {
-              const text = isEmpty(content) ? valueOf(variables, variable) : null;
-              return text === null ? content : textTree(text, keyAt);
-            });
-          }),
-        ),
+    section === "services"
+      ? withEntries(services, (name, service) => filled(service, `services.${name}`))
+      : services,
   );
 }
 
+const HOOKS = ["pre_start", "post_start", "pre_stop"];
+
+/** The keys that name files with settings, and the keys that get these settings. */
+const SETTINGS = { env_file: "environment", label_file: "labels" } as const;
+
 /**
- * Returns a service without `env_file`. Its `environment` then has everything: the variables of the
- * files, of which later ones win, and over them those of the service itself. An empty value means
- * that the variable is to be absent.
+ * Returns a service without `key`. Its `environment` or `labels` then have everything: the settings
+ * of the files, of which later ones win, and over them those of the service itself. An empty value
+ * of a variable means that it is to be absent.
  */
-export function withEnvironment(
+export function withSettingsFrom(
+  key: keyof typeof SETTINGS,
   service: Tree,
   path: string,
-  variables: Variables,
-  { files, reading }: { readonly files: Files; readonly reading: Reading },
+  { variables, files, reading }: ContentSources,
 ): Tree {
-  if (service.kind !== "map" || !service.entries.has("env_file")) return service;
+  if (service.kind !== "map" || !service.entries.has(key)) return service;
+  const target = SETTINGS[key];
   const fromFiles = new Map<string, EnvSetting>();
-  const envFile = valueAt(service, "env_file");
+  const envFile = valueAt(service, key);
   const list = envFile?.kind === "list" ? envFile.items : [envFile];
   for (const [index, item] of list.entries()) {
     if (item === null || isEmpty(item)) continue;
     const known = { ...variables };
     for (const [name, { value }] of fromFiles) known[name] = value;
-    const itemPath = `${path}.env_file${envFile?.kind === "list" ? `[${String(index)}]` : ""}`;
+    const itemPath = `${path}.${key}${envFile?.kind === "list" ? `[${String(index)}]` : ""}`;
     for (const [name, setting] of readEnvFile(item, itemPath, known, files, reading))
       fromFiles.set(name, setting);
   }
   const entries = new Map<string, MapEntry>();
   for (const [name, { value, at }] of fromFiles)
     entries.set(name, { keyAt: at, value: textTree(value, at) });
-  const own = valueAt(service, "environment");
-  for (const [name, entry] of own?.kind === "map" ? own.entries : []) entries.set(name, entry);
+  const own = valueAt(service, target);
+  for (const [name, entry] of own === null
+    ? []
+    : settingsOf(reading, own, `${path}.${target}`).entries)
+    entries.set(name, entry);
   const rest = new Map(service.entries);
-  rest.delete("env_file");
+  rest.delete(key);
   if (entries.size > 0) {
     const at = own?.at ?? envFile?.at ?? service.at;
-    const keyAt = service.entries.get("environment")?.keyAt ?? at;
-    rest.set("environment", { keyAt, value: { kind: "map", entries, at } });
+    const keyAt = service.entries.get(target)?.keyAt ?? at;
+    rest.set(target, { keyAt, value: { kind: "map", entries, at } });
   }
   return { ...service, entries: rest };
 }
@@ -86,7 +103,7 @@ function readEnvFile(
   const file = item.kind === "map" ? valueAt(item, "path") : item;
   if (file?.kind !== "scalar" || typeof file.value !== "string") {
     const message = `must be the path of a file, not ${describeTree(file ?? item)}`;
-    reading.problems.add(path, item.at, message, "Write `env_file: app.env`.");
+    reading.problems.add(path, item.at, message, "Write a path such as ./app.env.");
     return none;
   }
   const required = valueAt(item, "required");

@@ -335,3 +335,34 @@ test("the keys version and !!merge are known", () => {
     warnings: [],
   });
 });
+
+test("label files lie beneath labels, and later ones win", () => {
+  const text = services("web: {label_file: [a.labels, b.labels], labels: [own=web]}");
+  const folder = {
+    "compose.yaml": text,
+    "a.labels": "com.my-app.x=a\ny=a",
+    "b.labels": "y=b\nown=b",
+  };
+  expect(loadedWeb(folder)).toEqual({ labels: { "com.my-app.x": "a", y: "b", own: "web" } });
+});
+
+describe("a seccomp profile", () => {
+  const file = {
+    "compose.yaml": services("web: {security_opt: ['seccomp:./p.json', 'seccomp=unconfined']}"),
+  };
+
+  test("is read from its file, and keeps its large numbers", () => {
+    expect(loadedWeb({ ...file, "p.json": '{\n "a b": 18446744073709551615 }' })).toEqual({
+      security_opt: ['seccomp={"a b":18446744073709551615}', "seccomp=unconfined"],
+    });
+  });
+
+  test.each([{}, { "p.json": "" }, { "p.json": "{" }, { "p.json": "[]" }])(
+    "is refused with %j",
+    (more) => {
+      expect(loadFolder({ ...file, ...more }).problems).toEqual([
+        expect.stringContaining("security_opt[0]: the file"),
+      ]);
+    },
+  );
+});

@@ -1,6 +1,6 @@
 import { jobNameFrom } from "../../state/names.ts";
-import { withContents } from "./contents.ts";
-import { withEnvironment, withOuterValues } from "./environment.ts";
+import { type ContentSources, withContents } from "./contents.ts";
+import { withOuterValues, withSettingsFrom } from "./environment.ts";
 import type { Files } from "./files.ts";
 import { interpolate } from "./interpolate.ts";
 import { MAX_EXPANDED_CHARACTERS } from "./limits.ts";
@@ -12,6 +12,8 @@ import { expandedSize } from "./size.ts";
 import { textAt, withEntries, type Tree } from "./tree.ts";
 import { valueOf, type Variables } from "./variables.ts";
 import { parseTrees } from "./yaml-tree.ts";
+import type { Base } from "./paths.ts";
+import { withSeccomp } from "./seccomp.ts";
 
 /** A Compose file that the user named. */
 export interface MainFile {
@@ -39,7 +41,8 @@ export interface LoadOptions {
  * cannot be parsed. Even if it returns a document, there can be problems in `reading`.
  *
  * Nothing in the document needs files or variables any more:
- * - There is no `include`, `extends`, `profiles` and `env_file`, and no inactive service.
+ * - There is no `include`, `extends`, `profiles`, `env_file`, `label_file` or inactive service.
+ * - `security_opt` has each seccomp profile itself instead of its path.
  * - `environment` is a map of texts. An empty value means that the variable is to be absent.
  * - Configs and secrets have `content` or `content_base64` instead of `file` and `environment`.
  * - Paths are absolute. Those that were relative say so in `ScalarTree.relative`.
@@ -66,7 +69,7 @@ export function loadDocument(options: LoadOptions, reading: Reading): Tree | nul
   if (reading.problems.isTooLarge) return null;
   const active = (valueOf(variables, "COMPOSE_PROFILES") ?? "").split(",");
   const chosen = withProfiles(settled(merged, reading), active, reading);
-  const document = withoutNotes(finished(chosen, variables, files, reading));
+  const document = withoutNotes(finished(chosen, base, { variables, files, reading }));
   if (expandedSize(document) <= MAX_EXPANDED_CHARACTERS) return document;
   const message = `the merged files have more than ${String(MAX_EXPANDED_CHARACTERS)} characters`;
   reading.problems.addTooLarge(document.at, message);
@@ -86,16 +89,19 @@ function withProjectName(options: LoadOptions, trees: readonly Tree[]): Variable
   return { ...variables, COMPOSE_PROJECT_NAME: name === "" ? jobNameFrom(defaultName) : name };
 }
 
-/** Gives the services their environment, and the configs and secrets their content. */
-function finished(root: Tree, variables: Variables, files: Files, reading: Reading): Tree {
-  const services = withEntries(withOuterValues(root, variables, reading), (section, value) =>
-    section === "services"
-      ? withEntries(value, (name, service) =>
-          withEnvironment(service, `services.${name}`, variables, { files, reading }),
-        )
-      : value,
+/** Puts the contents of the files and variables that the document names into it. */
+function finished(root: Tree, base: Base | null, sources: ContentSources): Tree {
+  const finish = (name: string, service: Tree): Tree => {
+    const path = `services.${name}`;
+    const withVariables = withSettingsFrom("env_file", service, path, sources);
+    const withLabels = withSettingsFrom("label_file", withVariables, path, sources);
+    return base === null ? withLabels : withSeccomp(withLabels, path, base, sources);
+  };
+  const services = withEntries(
+    withOuterValues(root, sources.variables, sources.reading),
+    (section, value) => (section === "services" ? withEntries(value, finish) : value),
   );
-  return withContents(services, { files, variables, reading });
+  return withContents(services, sources);
 }
 
 /** Removes the keys at the top that only people read, or aliases. */

@@ -33,6 +33,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ["services.*.dns", "items"],
   ["services.*.dns_search", "items"],
   ["services.*.env_file", "items"],
+  ["services.*.label_file", "items"],
   ["services.*.tmpfs", "items"],
   ["services.*.extra_hosts", "hosts"],
   ["services.*.logging", "logging"],
@@ -58,6 +59,7 @@ const IDENTITIES: ReadonlyMap<string, Identity> = new Map<string, Identity>([
   ["services.*.ports", "port"],
   ...["cap_add", "cap_drop", "dns", "dns_opt", "dns_search", "expose", "env_file", "extra_hosts"]
     .concat(["group_add", "links", "profiles", "security_opt", "tmpfs", "networks.*.aliases"])
+    .concat(["label_file", "volumes_from", "external_links"])
     .map((key) => [`services.*.${key}`, "text"] as const),
 ]);
 

@@ -55,7 +55,7 @@ class Resolver {
     return withEntries(service, (key, value) => {
       const inner = `${path}.${key}`;
       if (key === "extends") return this.at(value, "file", inner);
-      if (key === "env_file") return this.#envFiles(value, inner);
+      if (key === "env_file" || key === "label_file") return this.#envFiles(value, inner);
       if (key !== "volumes" || value.kind !== "list") return value;
       const items = value.items.map((item, index) =>
         this.#mount(item, `${inner}[${String(index)}]`),

@@ -1,10 +1,9 @@
 import { dependencyProblems } from "../../state/schemas/job.ts";
-import { MAX_DEPENDENCIES, nameSchema } from "../../state/schemas/service.ts";
+import { MAX_DEPENDENCIES, serviceNameSchema } from "../../state/schemas/service.ts";
 import type { Dependency, ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
 import {
-  isNothing,
   listItems,
   mapEntries,
   parseWith,
@@ -30,7 +29,7 @@ export function readDependsOn(reading: Reading, field: Field): readonly Dependen
   for (const [name, item, options] of entriesOf(reading, field)) {
     if (found.has(name))
       refuse(reading, item, `the service ${quote(name)} is listed twice`, "Remove one of the two.");
-    const parsed = parseWith(nameSchema, name, "Write the name of a service of this file.");
+    const parsed = parseWith(serviceNameSchema, name, "Write the name of a service of this file.");
     if (parsed.kind === "bad") refuse(reading, item, parsed.message, parsed.hint);
     found.set(name, readDependency(reading, name, options));
   }
@@ -87,7 +86,8 @@ export function settleDependencies(
   for (const { service, dependency, message } of dependencyProblems(services)) {
     const list = keyOf(reading, fields[service], "depends_on");
     const items = list === undefined ? [] : [...entriesOf(reading, list)];
-    const item = items[dependency]?.[1] ?? keyOf(reading, fields[service], "links") ?? list;
+    const item =
+      items[dependency]?.[1] ?? keyOf(reading, fields[service], "links") ?? fields[service];
     if (item !== undefined) refuse(reading, item, message, "");
   }
   const awaited = new Map<string, string>();
@@ -109,7 +109,8 @@ export function settleDependencies(
   });
 }
 
-function keyOf(reading: Reading, field: Field | undefined, key: string): Field | undefined {
-  if (field === undefined || isNothing(field)) return undefined;
+/** Returns the value of a key of a service, if it has this key. */
+export function keyOf(reading: Reading, field: Field | undefined, key: string): Field | undefined {
+  if (field?.tree.kind !== "map") return undefined;
   return mapEntries(reading, field).find(([name]) => name === key)?.[1].field;
 }

@@ -18,13 +18,14 @@ import {
   refuse,
 } from "./reading.ts";
 import { BLKIO, BLKIO_RATE, BLKIO_WEIGHT, DEVICE, DEVICE_REQUEST } from "./sections.ts";
+import { CDI_DEVICE } from "../../state/schemas/options.ts";
 
 /** Reads the keys of a service about devices: files in /dev, GPUs, and the bandwidth of disks. */
 
 type Requests = NonNullable<Options["deviceRequests"]>;
 type Blkio = NonNullable<Options["blkio"]>;
 
-/** Reads `devices`. Each result is `/path/on/node:/path/in/container:rwm`. */
+/** Reads `devices`. Each result is `/path/on/node:/path/in/container:rwm`, or a name of CDI. */
 export function readDevices(reading: Reading, field: Field): readonly string[] {
   return listItems(reading, field, MAX_ITEMS).flatMap((item) => {
     if (item.tree.kind !== "map") return readParsed(reading, item, parseDevice) ?? [];
@@ -43,6 +44,7 @@ export function readDevices(reading: Reading, field: Field): readonly string[] {
 }
 
 function parseDevice(text: string): Parsed<string> {
+  if (CDI_DEVICE.test(text)) return ok(text);
   const [source = "", target = source, permissions = "rwm"] = text.split(":");
   if (!source.startsWith("/")) {
     return bad(

@@ -13,13 +13,18 @@ export function settleLinks(
   services: readonly ServiceSpec[],
   fields: readonly Field[],
 ): readonly ServiceSpec[] {
-  const names = new Map<string, string>(services.map(({ name }) => [name, name]));
+  const all = new Set(services.map(({ name }) => name));
+  // The name of a service without networks is free. Files give that of a sidecar to its primary.
+  const reachable = services.filter(({ options }) => options.networkMode === undefined);
+  const names = new Map<string, string>(reachable.map(({ name }) => [name, name]));
   const aliases = new Map<string, string[]>();
   const linked = services.map((service, i) => {
     const dependsOn = [...service.dependsOn];
     const links = linksOf(reading, fields[i]);
     for (const [target, alias] of links?.entries ?? []) {
-      const problem = problemOf(names, target, alias);
+      const problem = all.has(target)
+        ? problemOf(names, target, alias)
+        : `${quote(target)} is not a service of this file`;
       if (problem !== null && links !== null) refuse(reading, links.field, problem, "");
       if (alias !== target && names.get(alias) === undefined)
         aliases.set(target, [...(aliases.get(target) ?? []), alias]);
@@ -52,7 +57,6 @@ function problemOf(
   target: string,
   alias: string,
 ): string | null {
-  if (names.get(target) !== target) return `${quote(target)} is not a service of this file`;
   const taken = names.get(alias) ?? target;
   return taken === target ? null : `the name ${quote(alias)} already leads to the service ${taken}`;
 }

@@ -2,19 +2,24 @@ import type { NetworkSpec, ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { OPTION_KEYS } from "./options.ts";
 import { asksForNothing, type Fields, refuse, warn } from "./reading.ts";
+import { referencesOf } from "../../state/sidecar.ts";
 
 /** Checks which options of the engine can be used together, and with which other keys. */
 
-/** Refuses all options, because a process has no container. */
+/** Refuses all options except `user`, because a process has no container. */
 export function refuseForProcess(
   reading: Reading,
   fields: Fields,
   { ports }: Pick<ServiceSpec, "ports">,
 ): void {
   const hint = "Remove it, or add an image to run a container.";
-  for (const key of ["volumes", ...Object.values(OPTION_KEYS).map(([name]) => name)]) {
+  for (const key of [
+    "volumes",
+    "use_api_socket",
+    ...Object.values(OPTION_KEYS).map(([name]) => name),
+  ]) {
     const field = fields.get(key);
-    if (field !== undefined && !asksForNothing(field.tree))
+    if (key !== "user" && field !== undefined && !asksForNothing(field.tree))
       refuse(reading, field, `a process cannot have ${key}, because it has no container`, hint);
   }
   const portsField = fields.get("ports");
@@ -23,6 +28,17 @@ export function refuseForProcess(
     refuse(reading, portsField, message, "Remove the address of the port.");
   }
 }
+
+/** The engine refuses these keys for a container that joins the network of another one. */
+const OF_THE_NETWORK = [
+  "ports",
+  "expose",
+  "hostname",
+  "dns",
+  "extra_hosts",
+  "mac_address",
+  "external_links",
+];
 
 function hasAddress({ ipv4Address, ipv6Address, macAddress }: NetworkSpec): boolean {
   return [ipv4Address, ipv6Address, macAddress].some((address) => address !== undefined);
@@ -49,6 +65,13 @@ export function checkOptions(reading: Reading, fields: Fields, service: ServiceS
   for (const key of ["cpu_quota", "cpu_period"]) {
     const message = `${key} cannot be used with a limit of CPUs`;
     check(key, limits.cpuMilli !== null, message, "Remove one of the two.");
+  }
+  const joined = referencesOf(options).find(({ option }) => option === "networkMode");
+  for (const [key, field] of fields) {
+    if (joined === undefined || !OF_THE_NETWORK.includes(key) || asksForNothing(field.tree))
+      continue;
+    const message = `${key} cannot be used here, because the network belongs to ${joined.name}`;
+    refuse(reading, field, message, `Move ${key} to ${joined.name}.`);
   }
   const { memswapLimitMib: swap } = options;
   const memory = limits.memoryMib;

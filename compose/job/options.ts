@@ -26,6 +26,7 @@ import {
   refuse,
 } from "./reading.ts";
 import { LOGGING, ULIMIT } from "./sections.ts";
+import { readHooks } from "./hooks.ts";
 
 /** Reads the value of a key. Returns null if it sets nothing, or if it is not valid. */
 type Reader<Value> = (reading: Reading, field: Field) => Value | null;
@@ -65,13 +66,17 @@ export const OPTION_KEYS: {
   deviceRequests: ["gpus", readGpus],
   securityOpt: ["security_opt", wordsOf(parseSecurity)],
   sysctls: ["sysctls", readRecord],
-  ipc: ["ipc", modeOf(["host", "private", "shareable", "none"])],
-  pid: ["pid", modeOf(["host"])],
+  ipc: ["ipc", namespaceOf(["host", "private", "shareable", "none"])],
+  pid: ["pid", namespaceOf(["host"])],
   uts: ["uts", modeOf(["host"])],
   cgroup: ["cgroup", modeOf(["host", "private"])],
   usernsMode: ["userns_mode", modeOf(["host"])],
   cgroupParent: ["cgroup_parent", readWord],
-  networkMode: ["network_mode", modeOf(["host", "none", "bridge"])],
+  networkMode: ["network_mode", namespaceOf(["host", "none", "bridge"])],
+  volumesFrom: ["volumes_from", readWords],
+  externalLinks: ["external_links", readWords],
+  postStart: ["post_start", readHooks],
+  preStop: ["pre_stop", readHooks],
   macAddress: ["mac_address", readWord],
   extraHosts: ["extra_hosts", readHosts],
   dns: ["dns", readWords],
@@ -124,14 +129,16 @@ export function readOptions(reading: Reading, fields: Fields): Options {
 function modeOf<Mode extends string>(modes: readonly Mode[]): Reader<Mode> {
   return (reading, field) => {
     if (readWord(reading, field) === null) return null;
-    return readChoice(reading, field, modes, (text) =>
-      /^(?:service|container):/.test(text)
-        ? {
-            message: `${quote(text)} is not supported by this version of orch`,
-            hint: `The two containers could run on different nodes. Valid values: ${modes.join(", ")}.`,
-          }
-        : null,
-    );
+    return readChoice(reading, field, modes);
+  };
+}
+
+/** Reads one of the modes, or the service or container whose namespace is joined. */
+function namespaceOf(modes: readonly string[]): Reader<string> {
+  return (reading, field) => {
+    const text = readWord(reading, field);
+    if (text === null || /^(?:service|container):./.test(text)) return text;
+    return readChoice(reading, field, [...modes, "service:NAME", "container:NAME"]);
   };
 }
 
@@ -149,7 +156,7 @@ function parseSecurity(text: string): Parsed<string> {
   if (name === "seccomp" && !/^(?:unconfined|builtin|\s*\{.*)$/s.test(value)) {
     return bad(
       `the seccomp profile ${quote(value)} is a file, which the nodes do not have`,
-      "Write the profile itself: `seccomp={…}`.",
+      "Send the file with `orch run`, which reads it, or write the profile itself: `seccomp={…}`.",
     );
   }
   return ok(value === "" ? name : `${name}=${value}`);

@@ -7,7 +7,7 @@ import { NO_FILES } from "../document/files.ts";
 import { loadDocument } from "../document/load.ts";
 import { ProblemList, type Problem } from "../document/problem.ts";
 import { readTopNetworks } from "./networks.ts";
-import { settleDependencies } from "./depends-on.ts";
+import { keyOf, settleDependencies } from "./depends-on.ts";
 import { settleLinks } from "./links.ts";
 import {
   asksForNothing,
@@ -24,6 +24,8 @@ import { TOP, TOP_X_ORCH } from "./sections.ts";
 import { readService, type JobScope } from "./service.ts";
 import { readTopVolumes } from "./top-volumes.ts";
 import { quote, type Tree } from "../document/tree.ts";
+import { withPreStart } from "./pre-start.ts";
+import { settleSidecars } from "./sidecars.ts";
 
 /** A document that was read from Compose files, perhaps on another machine. */
 export interface DocumentOptions {
@@ -121,15 +123,19 @@ function readServices(reading: Reading, field: Field, scope: JobScope): readonly
   const specs = entries.slice(0, MAX_SERVICES).map(([name, { keyAt, field: service }]) => {
     const message = problemOfName(name, taken);
     if (message !== null) reading.problems.add(service.path, keyAt, message, NAME_HINT);
-    const spec = readService(reading, name, service, scope);
-    // The functions that read the fields find common mistakes and say how to correct them. The
-    // schema is the last check, so that no other part of orch refuses what was accepted here.
-    const problem = reading.problems.size === 0 ? problemOf(serviceSchema, spec) : null;
-    if (problem !== null) refuse(reading, service, problem, "");
-    return spec;
+    return readService(reading, name, service, scope);
   });
   const fields = entries.map(([, entry]) => entry.field);
-  return settleDependencies(reading, settleLinks(reading, specs, fields), fields);
+  const linked = settleSidecars(reading, settleLinks(reading, specs, fields), fields);
+  const services = withPreStart(reading, settleDependencies(reading, linked, fields), fields);
+  // The functions that read the fields find common mistakes and say how to correct them. The
+  // schema is the last check, so that no other part of orch refuses what was accepted here.
+  for (const service of services) {
+    const problem = reading.problems.size === 0 ? problemOf(serviceSchema, service) : null;
+    if (problem !== null)
+      refuse(reading, keyOf(reading, field, service.name) ?? field, problem, "");
+  }
+  return services;
 }
 
 const NAME_HINT = `A name ${SERVICE_NAME_RULE}.`;

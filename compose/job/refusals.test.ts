@@ -104,11 +104,11 @@ ports: ['[::1]:80']
 
 image: a
 ports: [1-65535]
-=> 4:13 services.web.ports[0]: "1-65535" is more than 100 ports
+=> 4:13 services.web.ports[0]: "1-65535" is more than 256 ports
 
 image: a
-ports: ['1000-1060', '2000-2060']
-=> 4:26 services.web.ports[1]: a service publishes at most 100 ports
+ports: ['1000-1160', '2000-2160']
+=> 4:26 services.web.ports[1]: a service publishes at most 256 ports
 
 image: a
 ports: ['80:1', '80:2']
@@ -171,8 +171,8 @@ volumes: ['data:/b']
 => 4:14 services.web.volumes: a process cannot have volumes, because it has no container
 
 command: a
-user: nobody
-=> 4:11 services.web.user: a process cannot have user, because it has no container
+init: true
+=> 4:11 services.web.init: a process cannot have init, because it has no container
 
 command: a
 build: .
@@ -203,11 +203,11 @@ memswap_limit: 1g
 
 image: a
 network_mode: service:vpn
-=> 4:19 services.web.network_mode: "service:vpn" is not supported by this version of orch
+=> 4:19 services.web.network_mode: "vpn" is not a service of this file
 
 image: a
-pid: container:x
-=> 4:10 services.web.pid: "container:x" is not supported by this version of orch
+uts: container:x
+=> 4:10 services.web.uts: must not be "container:x"
 
 image: a
 labels: {orch.task: x}
@@ -218,8 +218,8 @@ security_opt: ['seccomp:./profile.json']
 => 4:20 services.web.security_opt[0]: the seccomp profile "./profile.json" is a file, which the nodes do not have
 
 image: a
-devices: [nvidia.com/gpu=all]
-=> 4:15 services.web.devices[0]: "nvidia.com/gpu=all" is not the path of a device
+devices: [ttyUSB0]
+=> 4:15 services.web.devices[0]: "ttyUSB0" is not the path of a device
 
 image: a
 extra_hosts: [db]

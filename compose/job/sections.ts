@@ -21,9 +21,12 @@ function refused(
   return { ...Object.fromEntries(bare.map((key) => [key, ""])), ...hints };
 }
 
+const MODELS =
+  "It needs Docker Model Runner, which nodes do not have. Run the model's server as a service.";
+
 export const TOP: SectionKeys = {
   supported: ["name", "services", "volumes", "networks", "configs", "secrets", "x-orch"],
-  refused: refused("models", {}),
+  refused: { models: MODELS },
 };
 
 export const TOP_X_ORCH: SectionKeys = {
@@ -32,7 +35,6 @@ export const TOP_X_ORCH: SectionKeys = {
 };
 
 const WINDOWS = "Only containers of Windows have it.";
-const HOOK = "Let the image's own entrypoint do this.";
 
 /** The keys of a service, except those in options.ts, which go to the engine as they are. */
 export const SERVICE: SectionKeys = {
@@ -61,19 +63,30 @@ export const SERVICE: SectionKeys = {
     "develop",
     "healthcheck",
     "depends_on",
+    "pre_start",
+    "use_api_socket",
     "x-orch",
   ],
-  refused: refused("label_file models provider pull_refresh_after use_api_socket", {
+  refused: refused("pull_refresh_after", {
     cpu_count: WINDOWS,
     cpu_percent: WINDOWS,
     credential_spec: WINDOWS,
-    external_links: "The other container could run on another node.",
     isolation: WINDOWS,
-    post_start: HOOK,
-    pre_start: HOOK,
-    pre_stop: HOOK,
-    volumes_from: "Name the volumes at the top of the file, and mount them in both services.",
+    models: MODELS,
+    provider:
+      "A provider is a plugin of Docker Compose on your machine. Run it yourself, and pass its results in `environment`.",
   }),
+};
+
+export const HOOK: SectionKeys = {
+  supported: ["command", "user", "privileged", "working_dir", "environment"],
+  refused: {},
+};
+export const PRE_START: SectionKeys = {
+  supported: [...HOOK.supported, "image"],
+  refused: {
+    per_replica: "A step runs once for the service. Let the entrypoint do what each replica needs.",
+  },
 };
 
 export const HEALTHCHECK: SectionKeys = {
@@ -144,7 +157,10 @@ export const RESOURCE_LIMITS: SectionKeys = {
 };
 export const RESERVATIONS: SectionKeys = {
   supported: ["cpus", "memory", "devices"],
-  refused: refused("generic_resources", { pids: "Write deploy.resources.limits.pids." }),
+  refused: refused("", {
+    generic_resources: "Give the nodes a label, and use a constraint.",
+    pids: "Write deploy.resources.limits.pids.",
+  }),
 };
 export const RESTART_POLICY: SectionKeys = {
   supported: ["condition", "delay", "max_attempts", "window"],
@@ -175,17 +191,19 @@ export const VOLUME: SectionKeys = {
     "bind",
     "volume",
     "tmpfs",
+    "image",
     "x-orch",
   ],
-  refused: refused("image"),
+  refused: {},
 };
+export const VOLUME_IMAGE: SectionKeys = { supported: ["subpath"], refused: {} };
 export const VOLUME_BIND: SectionKeys = {
-  supported: ["propagation", "create_host_path", "selinux"],
-  refused: refused("recursive"),
+  supported: ["propagation", "create_host_path", "selinux", "recursive"],
+  refused: {},
 };
 export const VOLUME_VOLUME: SectionKeys = {
-  supported: ["nocopy", "subpath"],
-  refused: refused("labels"),
+  supported: ["nocopy", "subpath", "labels"],
+  refused: {},
 };
 export const VOLUME_TMPFS: SectionKeys = { supported: ["size", "mode"], refused: {} };
 export const TOP_VOLUME: SectionKeys = {
@@ -194,10 +212,17 @@ export const TOP_VOLUME: SectionKeys = {
 };
 export const TOP_VOLUME_EXTERNAL: SectionKeys = { supported: ["name"], refused: {} };
 
+const SECRET_PLUGIN =
+  "Only Docker Swarm can ask such a plugin. Use `orch secret set` and `external: true`.";
+
 /** A config or secret at the top of the file. */
 export const TOP_FILE: SectionKeys = {
   supported: ["name", "external", "content", "content_base64", "labels", "x-orch"],
-  refused: refused("driver driver_opts template_driver", {
+  refused: refused("", {
+    driver: SECRET_PLUGIN,
+    driver_opts: SECRET_PLUGIN,
+    template_driver:
+      "Its templates are programs in Go, which orch cannot run. Write `content` with `${VARIABLES}`.",
     file: "Only the CLI can read files. Run `orch run` with the Compose file, or write `content`.",
     environment:
       "Only the CLI can read variables. Run `orch run` with the Compose file, or write `content`.",

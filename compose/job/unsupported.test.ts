@@ -3,10 +3,9 @@ import { problemsOf } from "../../test/fixtures/compose.ts";
 
 // Keys of the Compose Specification that this version does not support, by section.
 const REFUSED: readonly (readonly [string, string])[] = [
-  ["services.web", "build external_links volumes_from"],
-  ["services.web", "label_file models provider use_api_socket"],
+  ["services.web", "build"],
+  ["services.web", "models provider"],
   ["services.web", "cpu_count cpu_percent credential_spec isolation pull_refresh_after"],
-  ["services.web", "pre_start post_start pre_stop"],
   ["services.web.deploy.resources.reservations", "generic_resources pids"],
   [
     "services.web.x-orch",

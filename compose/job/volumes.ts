@@ -1,6 +1,6 @@
 import { VOLUME_NAME } from "../../state/names.ts";
 import { mountTargetSchema, pathSchema } from "../../state/schemas/service.ts";
-import type { VolumeSpec } from "../../state/spec.ts";
+import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
 import { parseSizeMib } from "./quantities.ts";
@@ -19,20 +19,23 @@ import {
   readSection,
   readString,
   readWord,
+  readRecord,
   refuse,
+  warn,
 } from "./reading.ts";
-import { VOLUME, VOLUME_BIND, VOLUME_TMPFS, VOLUME_VOLUME } from "./sections.ts";
+import { VOLUME, VOLUME_BIND, VOLUME_IMAGE, VOLUME_TMPFS, VOLUME_VOLUME } from "./sections.ts";
 import { readShared, type TopVolume } from "./top-volumes.ts";
+import { PATH_HINT, readImage } from "./program.ts";
 
-export const PATH_HINT = "Use a shorter path, because Linux refuses longer ones.";
 const TARGET_HINT = "Write an absolute path in the container, such as /data.";
 const SOURCE_HINT = "Write an absolute path. It must exist on every node that may run the task.";
-const TYPES = ["volume", "bind", "tmpfs"] as const;
+const TYPES = ["volume", "bind", "tmpfs", "image"] as const;
 
 type Named = Extract<VolumeSpec, { kind: "named" }>;
 type Bind = Extract<VolumeSpec, { kind: "bind" }>;
 
 const PROPAGATIONS = ["private", "rprivate", "shared", "rshared", "slave", "rslave"] as const;
+const RECURSIONS = ["enabled", "disabled", "writable", "readonly"] as const;
 const SELINUX = ["z", "Z"] as const;
 /** Docker for macOS once had these options. Now they change nothing. */
 const CONSISTENCIES = ["consistent", "cached", "delegated", "default"] as const;
@@ -58,6 +61,27 @@ export function readVolumes(
   return volumes;
 }
 
+const API_SOCKET = "/var/run/docker.sock";
+
+/** Reads `use_api_socket`, which mounts the socket of the node's engine. */
+export function withApiSocket(reading: Reading, fields: Fields, service: ServiceSpec): ServiceSpec {
+  const field = fields.get("use_api_socket");
+  if (field === undefined || asksForNothing(field.tree) || readBoolean(reading, field) !== true)
+    return service;
+  const message = "the container gets the engine's socket, but not your logins to registries";
+  warn(reading, field, message, "If it needs them, mount a config.json of Docker as a secret.");
+  if (service.volumes.some(({ target }) => target === API_SOCKET)) return service;
+  const socket: Bind = {
+    kind: "bind",
+    source: API_SOCKET,
+    target: API_SOCKET,
+    readOnly: false,
+    mustExist: true,
+    shared: false,
+  };
+  return { ...service, volumes: [...service.volumes, socket] };
+}
+
 /** Adds what the top of the file says about the volume. */
 function withTop(
   reading: Reading,
@@ -66,7 +90,10 @@ function withTop(
   declared: ReadonlyMap<string, TopVolume>,
 ): Named {
   const top = declared.get(mount.name);
-  if (top !== undefined) return { ...mount, ...top, shared: mount.shared || top.shared };
+  if (top !== undefined) {
+    const labels = mount.labels === undefined ? {} : { labels: { ...mount.labels, ...top.labels } };
+    return { ...mount, ...top, ...labels, shared: mount.shared || top.shared };
+  }
   const hint = `Add it to the top of the file: \`volumes: {${mount.name}: {}}\`.`;
   refuse(reading, item, `the volume ${quote(mount.name)} is not declared`, hint);
   return mount;
@@ -137,10 +164,13 @@ function readLong(reading: Reading, item: Field): VolumeSpec | null {
   if (type === undefined)
     return refuse(reading, item, "a volume needs a type", `Valid values: ${TYPES.join(", ")}.`);
   const kind = readChoice(reading, type, TYPES, (text) =>
-    ["cluster", "npipe", "image"].includes(text)
+    ["cluster", "npipe"].includes(text)
       ? {
           message: `the type ${text} is not supported by this version of orch`,
-          hint: `Valid values: ${TYPES.join(", ")}.`,
+          hint:
+            text === "npipe"
+              ? "Only Windows has named pipes. Mount a socket with `type: bind`."
+              : "It needs the storage plugins of Docker Swarm. Use `type: volume` with a `driver`.",
         }
       : null,
   );
@@ -152,6 +182,7 @@ function readLong(reading: Reading, item: Field): VolumeSpec | null {
   const consistency = fields.get("consistency");
   if (consistency !== undefined) readChoice(reading, consistency, CONSISTENCIES);
   if (kind === "tmpfs") return readTmpfs(reading, fields, target);
+  if (kind === "image") return readImageMount(reading, item, fields, target);
   const readOnlyField = fields.get("read_only");
   const readOnly = readOnlyField === undefined ? false : readBoolean(reading, readOnlyField);
   const shared = readShared(reading, fields);
@@ -184,31 +215,69 @@ function refuseOthers(reading: Reading, fields: Fields, kind: (typeof TYPES)[num
 function readBind(
   reading: Reading,
   field: Field | undefined,
-): Pick<Bind, "propagation" | "selinux" | "mustExist"> {
+): Pick<Bind, "propagation" | "selinux" | "mustExist" | "recursive"> {
   if (field === undefined) return {};
   const fields = readSection(reading, field, VOLUME_BIND);
   const [propagation, selinux] = [fields.get("propagation"), fields.get("selinux")];
+  const below = fields.get("recursive");
+  const recursive = below === undefined ? null : readChoice(reading, below, RECURSIONS);
   const create = fields.get("create_host_path");
   const mustExist = create !== undefined && readBoolean(reading, create) === false;
   const mode = propagation === undefined ? null : readChoice(reading, propagation, PROPAGATIONS);
   const label = selinux === undefined ? null : readChoice(reading, selinux, SELINUX);
+  if (below !== undefined && recursive !== "enabled" && label !== null)
+    refuse(
+      reading,
+      below,
+      "the engine cannot combine recursive with selinux",
+      "Remove one of the two.",
+    );
   return {
     ...(mode === null ? {} : { propagation: mode }),
     ...(label === null ? {} : { selinux: label }),
+    ...(recursive === null || recursive === "enabled" ? {} : { recursive }),
     ...(mustExist ? { mustExist } : {}),
   };
 }
 
-function readNamed(reading: Reading, service: Fields): Pick<Named, "noCopy" | "subpath"> {
+function readNamed(
+  reading: Reading,
+  service: Fields,
+): Pick<Named, "noCopy" | "subpath" | "labels"> {
   const field = service.get("volume");
   if (field === undefined) return {};
   const fields = readSection(reading, field, VOLUME_VOLUME);
   const [nocopy, subpath] = [fields.get("nocopy"), fields.get("subpath")];
+  const labels = fields.get("labels");
   const folder = subpath === undefined ? null : readWord(reading, subpath);
   return {
     ...(nocopy !== undefined && readBoolean(reading, nocopy) === true ? { noCopy: true } : {}),
+    ...(labels === undefined || asksForNothing(labels.tree)
+      ? {}
+      : { labels: readRecord(reading, labels) }),
     ...(folder === null ? {} : { subpath: folder }),
   };
+}
+
+function readImageMount(
+  reading: Reading,
+  item: Field,
+  fields: Fields,
+  target: string | null,
+): VolumeSpec | null {
+  const [from, settings] = [fields.get("source"), fields.get("image")];
+  if (from === undefined)
+    return refuse(
+      reading,
+      item,
+      "a volume of the type image needs a source",
+      "Write the name of an image.",
+    );
+  const source = readImage(reading, from);
+  const folder = settings && readSection(reading, settings, VOLUME_IMAGE).get("subpath");
+  const subpath = folder === undefined ? null : readWord(reading, folder);
+  if (source === null || target === null) return null;
+  return { kind: "image", source, target, ...(subpath === null ? {} : { subpath }) };
 }
 
 function readTmpfs(reading: Reading, fields: Fields, target: string | null): VolumeSpec | null {

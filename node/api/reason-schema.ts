@@ -28,6 +28,9 @@ const exclusionSchema = z.discriminatedUnion("filter", [
   z
     .object({ filter: z.literal("other-replica"), nodes })
     .describe("These nodes have the data of another replica, and this one needs its own"),
+  z
+    .object({ filter: z.literal("primary"), nodes })
+    .describe("These nodes lack a service whose container the task uses"),
 ]);
 
 /** Which fields a reason has depends on its `code`. */
@@ -102,6 +105,9 @@ export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", 
   z
     .object({ code: z.literal("scaled-down"), replicas: count })
     .describe("Told to stop: the service now has this many replicas"),
+  z
+    .object({ code: z.literal("primary-changed"), service: z.string() })
+    .describe("Told to stop: it uses the container of this service, which has started again"),
   z.object({ code: z.literal("service-stopped") }).describe("Told to stop with its service"),
   z
     .object({ code: z.literal("service-removed"), version: count })

@@ -98,7 +98,7 @@ async function* exec(
 }
 
 /** Waits until the command has ended, because its output may end earlier. */
-async function exitCode(command: Docker.Exec, signal: AbortSignal): Promise<number> {
+export async function exitCode(command: Docker.Exec, signal: AbortSignal): Promise<number> {
   for (;;) {
     const { Running, ExitCode } = await withTimeout(CALL_MS, () => command.inspect());
     if (!Running && ExitCode !== null) return ExitCode;
@@ -141,14 +141,14 @@ async function endOf(container: Docker.Container): Promise<number> {
 }
 
 /** Makes a call after which the connection belongs to the caller. */
-async function hijacked(call: () => Promise<unknown>): Promise<Duplex> {
+export async function hijacked(call: () => Promise<unknown>): Promise<Duplex> {
   const socket = await withTimeout(CALL_MS, call);
   if (socket instanceof Duplex) return socket;
   throw new Error("its answer is not a connection");
 }
 
 /** Yields what a container or a command prints. With a terminal, the engine sends it unchanged. */
-async function* outputOf(socket: Duplex, hasTerminal: boolean): Output {
+export async function* outputOf(socket: Duplex, hasTerminal: boolean): Output {
   let buffer: Buffer = Buffer.alloc(0);
   for await (const chunk of socket.iterator({ destroyOnReturn: false })) {
     if (!Buffer.isBuffer(chunk)) continue;

@@ -15,6 +15,7 @@ import type { ContainerSpec } from "../engine.ts";
 import { nameOf } from "./address.ts";
 import { connect } from "./client.ts";
 import { DockerDriver } from "./driver.ts";
+import { isOlder } from "./needs.ts";
 
 /**
  * Every key of a Compose file that goes to the engine: the container is created by a real engine,
@@ -371,6 +372,35 @@ test("an anonymous volume belongs to its slot, and the next task finds its conte
   expect((await bench.firstLine(taskId("a-1"))).text).toBe("kept");
 });
 
+test("an image is mounted, unless the engine is too old for that", async () => {
+  const volumes = [{ type: "image", source: IMAGE, target: "/other", image: { subpath: "bin" } }];
+  const spec = containerOf({ volumes }, 995);
+  const outcome = await bench.step({ kind: "create", spec });
+  const tooOld = { message: expect.stringContaining("type image, for which the engine") };
+  const { ApiVersion: version } = await connect(engine.address).version();
+  expect(outcome.kind === "done" ? await inspect(spec) : outcome.fault).toMatchObject(
+    isOlder(version, [1, 48])
+      ? tooOld
+      : host({ Mounts: [{ Type: "image", Source: IMAGE, ImageOptions: { Subpath: "bin" } }] }),
+  );
+});
+
+test("a device of CDI is requested together with the GPUs", async () => {
+  const spec = containerOf({ devices: ["example.com/card=0"], gpus: "all" }, 993);
+  await bench.does({ kind: "create", spec });
+  const DeviceRequests = [{ Count: -1 }, { Driver: "cdi", DeviceIDs: ["example.com/card=0"] }];
+  expect(await inspect(spec)).toMatchObject(host({ Devices: [], DeviceRequests }));
+});
+
+test("a bind mount can leave out the mounts below it", async () => {
+  const volumes = [{ type: "bind", source: "/dev", target: "/d", bind: { recursive: "disabled" } }];
+  const spec = containerOf({ volumes }, 994);
+  await bench.does({ kind: "create", spec });
+  expect(await inspect(spec)).toMatchObject(
+    host({ Mounts: [{ BindOptions: { NonRecursive: true } }] }),
+  );
+});
+
 test("an image of another platform is not used", async () => {
   const spec = containerOf({ platform: "linux/s390x" }, 997);
   const outcome = await bench.step({ kind: "create", spec });
@@ -389,6 +419,7 @@ test("the output of a container with a terminal can be read", async () => {
 test("every key of the table is tested", () => {
   const tested = new Set([...KEYS, ...KERNEL].flatMap(([keys]) => Object.keys(keys)));
   const keys = Object.values(OPTION_KEYS).map(([key]) => key);
-  // The engine does not see it, because two tasks with this name could exist for a while.
-  expect(keys.filter((key) => !tested.has(key))).toEqual(["container_name"]);
+  // These need containers that run: see networks.system.test.ts.
+  const elsewhere = ["container_name", "volumes_from", "external_links", "post_start", "pre_stop"];
+  expect(keys.filter((key) => !tested.has(key))).toEqual(elsewhere);
 });

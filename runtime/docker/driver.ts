@@ -24,6 +24,8 @@ import type { EngineAddress } from "./address.ts";
 import { channelFault, openChannel } from "./channels.ts";
 import { withTimeout, CALL_MS, connect, statusOf, textOf, unavailable } from "./client.ts";
 import { dockerLogs, type LogSource, outputOf } from "./logs.ts";
+import { Hooks } from "./hooks.ts";
+import { withContainerIds } from "./references.ts";
 import { Networks } from "./networks.ts";
 import { createFolders, createLabelled, isOlder, requireNeeds } from "./needs.ts";
 import type { OtherContainer, Owner } from "../owner.ts";
@@ -76,6 +78,7 @@ export class DockerDriver implements Driver {
   readonly #networks: Networks;
   readonly #lastStatuses = new LastStatuses();
   readonly #closing = new AbortController();
+  readonly #hooks = new Hooks(this.#closing.signal);
   /** The ids of the containers, as far as they are known. Some may no longer exist. */
   readonly #containerIds = new Map<TaskId, string>();
   /** The ids of the containers that other nodes of the cluster created, as last listed. */
@@ -266,7 +269,9 @@ export class DockerDriver implements Driver {
     name: string,
   ): Promise<void> {
     const query = { name, ...platformOf(spec) };
-    const options = createOptions(spec, this.#options, sources);
+    const joined = await withContainerIds(this.#client, this.#options, spec);
+    const options = createOptions({ ...joined, image: spec.image }, this.#options, sources);
+    this.#hooks.note(spec.task, options.Labels);
     const id = await this.#networks.createContainer(spec, query, options);
     this.#containerIds.set(spec.task, id);
     this.#lastStatuses.update({
@@ -284,7 +289,8 @@ export class DockerDriver implements Driver {
     const isThere = await this.#withContainer({ task }, async (container) => {
       const start = (abortSignal: AbortSignal): Promise<unknown> =>
         container.start({ abortSignal });
-      await this.#ignoring(304, start, CALL_MS * 4);
+      const isNew = await this.#ignoring(304, start, CALL_MS * 4);
+      if (isNew) void this.#hooks.afterStart(task, container);
     });
     if (!isThere) {
       // It also cannot start if one of its networks was removed. The next container gets a new one.
@@ -306,9 +312,9 @@ export class DockerDriver implements Driver {
   }
 
   async #stop(target: Target, graceMs: number): Promise<void> {
-    // The engine accepts only whole seconds. It completes the stop even if orch dies.
-    const t = Math.ceil(graceMs / 1000);
     await this.#withContainer(target, async (container) => {
+      // The engine accepts only whole seconds. It completes the stop even if orch dies.
+      const t = Math.ceil((await this.#hooks.beforeStop(target.task, container, graceMs)) / 1000);
       const stop = (abortSignal: AbortSignal): Promise<unknown> =>
         container.stop({ t, abortSignal });
       await this.#ignoring(304, stop, graceMs + STOP_EXTRA_MS);
@@ -317,6 +323,7 @@ export class DockerDriver implements Driver {
 
   async #remove(target: Target): Promise<void> {
     const { task } = target;
+    this.#hooks.forget(task);
     await this.#withContainer(target, async (container) => {
       const remove = (abortSignal: AbortSignal): Promise<unknown> =>
         container.remove({ force: true, v: true, abortSignal });
@@ -403,7 +410,7 @@ export class DockerDriver implements Driver {
       const { State } = await withTimeout(CALL_MS, (abortSignal) =>
         container.inspect({ abortSignal }),
       );
-      return statusFrom(task, State);
+      return this.#hooks.explained(statusFrom(task, State));
     } catch (error) {
       if (statusOf(error) === 404) return null;
       throw error;
@@ -420,6 +427,7 @@ export class DockerDriver implements Driver {
     this.#containerIds.clear();
     for (const { Id, Labels } of found) {
       this.#containerIds.set(taskId(Labels[TASK_LABEL] ?? ""), Id);
+      this.#hooks.note(taskId(Labels[TASK_LABEL] ?? ""), Labels);
     }
     this.#otherIds.clear();
     const others = all

@@ -7,6 +7,12 @@ import type { ContainerSpec } from "../engine.ts";
 
 const MIB = 1024 * 1024;
 
+const RECURSION_FIELDS = {
+  disabled: "NonRecursive",
+  writable: "ReadOnlyNonRecursive",
+  readonly: "ReadOnlyForceRecursive",
+} as const;
+
 type Named = Extract<VolumeSpec, { kind: "named" }>;
 
 /**
@@ -71,11 +77,16 @@ function mountOf({ job, slot }: ContainerSpec, volume: VolumeSpec): MountSetting
       return { ...mount, TmpfsOptions: { SizeBytes, Mode: mode ?? 0o1777 } };
     }
     case "bind": {
-      const { source, readOnly, propagation } = volume;
+      const { source, readOnly, propagation, recursive } = volume;
       const mount = { Type: "bind", Source: source, Target: target, ReadOnly: readOnly } as const;
-      return propagation === undefined
-        ? mount
-        : { ...mount, BindOptions: { Propagation: propagation } };
+      if (propagation === undefined && recursive === undefined) return mount;
+      const below = recursive === undefined ? {} : { [RECURSION_FIELDS[recursive]]: true };
+      return { ...mount, BindOptions: { Propagation: propagation ?? "rprivate", ...below } };
+    }
+    case "image": {
+      const { source, subpath } = volume;
+      const mount = { Type: "image", Source: source, Target: target, ReadOnly: true } as const;
+      return { ...mount, ...(subpath === undefined ? {} : { ImageOptions: { Subpath: subpath } }) };
     }
     case "anonymous": {
       const Source = anonymousVolumeName(slot, target);

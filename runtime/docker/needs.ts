@@ -18,6 +18,11 @@ const NEWER: readonly {
   readonly isUsed: (spec: ContainerSpec) => boolean;
 }[] = [
   {
+    what: "a volume of the type image",
+    api: [1, 48],
+    isUsed: ({ volumes }) => volumes.some(({ kind }) => kind === "image"),
+  },
+  {
     what: "gw_priority or interface_name",
     api: [1, 48],
     isUsed: ({ networks = [] }) =>
@@ -41,6 +46,12 @@ const NEWER: readonly {
     what: "the MAC address of a network",
     api: [1, 44],
     isUsed: ({ networks = [] }) => networks.some(({ macAddress }) => macAddress !== undefined),
+  },
+  {
+    what: "recursive: readonly",
+    api: [1, 44],
+    isUsed: ({ volumes }) =>
+      volumes.some((volume) => volume.kind === "bind" && volume.recursive === "readonly"),
   },
   { what: "annotations", api: [1, 43], isUsed: ({ options }) => options.annotations !== undefined },
   { what: "platform", api: [1, 41], isUsed: ({ options }) => options.platform !== undefined },

@@ -57,12 +57,13 @@ export function networkOptions(
 /** Returns a container's end of a network, with all names under which others find it there. */
 export function endpointSettings(spec: ContainerSpec, network: NetworkSpec): EndpointSettings {
   const { job, service, options } = spec;
-  const { containerName } = options;
+  const { containerName, externalLinks } = options;
   const names = [service, `${job}_${service}`, ...(network.aliases ?? [])];
   const { ipv4Address, ipv6Address, linkLocalAddresses, macAddress } = network;
   const { gatewayPriority, endpointOptions } = network;
   const settings: EndpointSettings & NewEndpointFields = {
     Aliases: [...new Set(containerName === undefined ? names : [...names, containerName])],
+    ...(externalLinks === undefined ? {} : { Links: [...externalLinks] }),
     ...(macAddress === undefined ? {} : { MacAddress: macAddress }),
     ...(endpointOptions === undefined ? {} : { DriverOpts: endpointOptions }),
     ...(gatewayPriority === undefined ? {} : { GwPriority: gatewayPriority }),
@@ -89,7 +90,7 @@ export function withEndpoints(
   const all = endpoints.map(({ network, settings }) => [network, settings] as const);
   return {
     ...options,
-    HostConfig: { ...options.HostConfig, NetworkMode: first.network },
+    HostConfig: { ...options.HostConfig, NetworkMode: first.network, Links: undefined },
     NetworkingConfig: { EndpointsConfig: Object.fromEntries(all) },
   };
 }

@@ -68,8 +68,12 @@ async function networks(): Promise<readonly string[]> {
 }
 
 /** Asks a name from inside a container. Returns the answer, or "" if there is none. */
-async function ask(bench: EngineBench, from: ContainerSpec, name: string): Promise<string> {
-  const script = `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 5 ${name} 80`;
+function ask(bench: EngineBench, from: ContainerSpec, name: string): Promise<string> {
+  return lastLine(bench, from, `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 5 ${name} 80`);
+}
+
+/** Runs a script in a container, and returns the last line of its output. */
+async function lastLine(bench: EngineBench, from: ContainerSpec, script: string): Promise<string> {
   const how = { environment: [], user: null, workingDir: null, terminal: null };
   const { signal } = new AbortController();
   const nothing = (async function* (): AsyncGenerator<never> {})();
@@ -235,4 +239,92 @@ test("an engine without free addresses refuses the network with a clear message"
   expect(outcome).toMatchObject({ kind: "failed", fault: { code: "engine-refused" } });
   expect(JSON.stringify(outcome)).toContain("shop_b");
   await removed(one, first);
+});
+
+test("a sidecar has the network, processes, memory and volumes of its primary", async () => {
+  const volumes = [
+    { kind: "bind", source: "/etc", target: "/shared", readOnly: true, shared: false },
+  ] as const;
+  const vpn = serving("shop.vpn", {
+    volumes,
+    options: { ipc: "shareable", containerName: "tunnel" },
+  });
+  const options = {
+    networkMode: "service:vpn",
+    pid: "service:vpn",
+    ipc: "container:tunnel",
+    volumesFrom: ["vpn:ro"],
+  };
+  const app = serving("shop.app", { command: ["sleep", "600"], options });
+  expect(await one.step({ kind: "create", spec: app })).toMatchObject({
+    fault: { code: "engine-refused", message: expect.stringContaining('the service "vpn"') },
+  });
+  await one.runs(vpn);
+  // The slot has another container, which does not run.
+  await one.does({ kind: "create", spec: serving("shop.vpn") });
+  await one.runs(app);
+  const script =
+    "echo $(ls -Li /proc/self/ns/net /proc/self/ns/pid /proc/self/ns/ipc /shared/passwd)";
+  const seen = await lastLine(one, app, script);
+  expect(seen).toMatch(/ipc.*net.*pid.*passwd/u);
+  expect(seen).toBe(await lastLine(one, vpn, script));
+  await removed(one, app);
+});
+
+test("an external link gives a container of another job a further name", async () => {
+  const both = [{ name: "both", engineName: "orch-test-both" }];
+  const web = serving("shop.web", { networks: both, options: { externalLinks: ["pg:database"] } });
+  await one.runs(serving("blog.db", { networks: both, options: { containerName: "pg" } }));
+  await one.runs(web);
+  await vi.waitFor(async () => expect(await ask(one, web, "database")).toBe("blog.db"), patient);
+});
+
+test("hooks run in order, and pre_stop also after a restart of the node", async () => {
+  const postStart = [
+    {
+      command: ["sh", "-c", "echo $A $PWD >/tmp/said"],
+      environment: { A: "a" },
+      workingDir: "/bin",
+    },
+    { command: ["sh", "-c", "echo $(cat /tmp/said) >/proc/1/fd/1"] },
+  ];
+  const preStop = [{ command: ["kill", "-USR1", "1"] }, { command: ["sleep", "600"] }];
+  const command = ["sh", "-c", "trap 'exit 7' USR1; echo set >/tmp/trap; sleep 600 & wait"];
+  const web = serving("shop.web", {
+    command,
+    options: { networkMode: "none", postStart, preStop },
+  });
+  await one.runs(web);
+  expect((await one.firstLine(web.task)).text).toBe("a /bin");
+  await eventually(
+    "the trap is set",
+    async () => (await lastLine(one, web, "cat /tmp/trap")) === "set",
+  );
+  const again = benchOf("node-one");
+  await again.statuses();
+  await again.does({ kind: "stop", task: web.task, graceMs: 30_000 });
+  await eventually(
+    "the hook has ended it",
+    async () => (await again.status(web.task))?.exitCode === 7,
+  );
+  await again.driver.close();
+});
+
+test("a failed post_start ends the container, and hooks that hang do not prevent a stop", async () => {
+  const postStart = [{ command: ["sh", "-c", "echo no way; exit 3"] }];
+  const failing = serving("shop.a", { options: { networkMode: "none", postStart } });
+  await one.runs(failing);
+  expect(await one.hears(failing.task, ["running", "exited"])).toMatchObject({
+    message: "post_start hook 1 exited with code 3: no way",
+  });
+  const hangs = [{ command: ["sleep", "600"] }];
+  const slow = serving("shop.b", {
+    options: { networkMode: "none", postStart: hangs, preStop: hangs },
+  });
+  await one.runs(slow);
+  await one.does({ kind: "stop", task: slow.task, graceMs: 200 });
+  expect(await one.status(slow.task)).toMatchObject({
+    state: "exited",
+    message: "killed by SIGKILL",
+  });
 });

@@ -1,5 +1,6 @@
 import type { ContainerCreateOptions, HostConfig } from "dockerode";
 import type { Options, OptionValues } from "../../state/spec.ts";
+import { CDI_DEVICE } from "../../state/schemas/options.ts";
 
 const MIB = 1024 * 1024;
 /**
@@ -40,7 +41,8 @@ const FIELDS: { readonly [Name in keyof OptionValues]: (value: OptionValues[Name
   capAdd: (CapAdd) => host({ CapAdd }),
   capDrop: (CapDrop) => host({ CapDrop }),
   privileged: (Privileged) => host({ Privileged }),
-  devices: (devices) => host({ Devices: devices.map(deviceOf) }),
+  devices: (devices) =>
+    host({ Devices: devices.filter((text) => !CDI_DEVICE.test(text)).map(deviceOf) }),
   deviceCgroupRules: (rules) => host({ DeviceCgroupRules: [...rules] }),
   deviceRequests: (requests) =>
     host({
@@ -61,6 +63,14 @@ const FIELDS: { readonly [Name in keyof OptionValues]: (value: OptionValues[Name
   usernsMode: (UsernsMode) => host({ UsernsMode }),
   cgroupParent: (CgroupParent) => host({ CgroupParent }),
   networkMode: (NetworkMode) => host({ NetworkMode }),
+  // See `withContainerIds` in references.ts.
+  volumesFrom: (sources) =>
+    host({ VolumesFrom: sources.map((text) => text.replace(/^container:/u, "")) }),
+  // This is for the network `bridge`. For the others, see `endpointSettings`.
+  externalLinks: (links) => host({ Links: [...links] }),
+  // See hooks.ts.
+  postStart: () => ({}),
+  preStop: () => ({}),
   macAddress: (MacAddress) => ({ MacAddress }),
   extraHosts: (ExtraHosts) => host({ ExtraHosts }),
   dns: (servers) => host({ Dns: [...servers] }),
@@ -118,7 +128,14 @@ export function withOptions(own: Part, options: Options): Part {
     };
   };
   for (const name of Object.keys(options)) if (isName(name)) add(name);
-  return whole;
+  const DeviceIDs = (options.devices ?? []).filter((text) => CDI_DEVICE.test(text));
+  if (DeviceIDs.length === 0) return whole;
+  // These share a field with the option `deviceRequests`.
+  const DeviceRequests = [
+    ...(whole.HostConfig?.DeviceRequests ?? []),
+    { Driver: "cdi", DeviceIDs },
+  ];
+  return { ...whole, HostConfig: { ...whole.HostConfig, DeviceRequests } };
 }
 
 function isName(text: string): text is keyof OptionValues {

@@ -18,9 +18,14 @@ type EngineCheck = NonNullable<ContainerCreateOptions["Healthcheck"]> & {
 export const TASK_LABEL = "orch.task";
 const NODE_LABEL = "orch.node";
 const RAFT_ID_LABEL = "orch.raft-id";
-const CLUSTER_LABEL = "orch.cluster";
+export const SLOT_LABEL = "orch.slot";
+export const CLUSTER_LABEL = "orch.cluster";
 const HOST_LABEL = "orch.host";
 const FOLDER_LABEL = "orch.folder";
+/** The label with the `container_name` of a container's service. */
+export const NAME_LABEL = "orch.container-name";
+/** A container has its hooks in these labels, so that the next process of the node knows them. */
+export const HOOK_LABELS = { postStart: "orch.post-start", preStop: "orch.pre-stop" } as const;
 const GRACE_LABEL = "orch.stop-grace-ms";
 /** The stop grace of a container whose label is missing or damaged. */
 const USUAL_GRACE_MS = 10_000;
@@ -83,9 +88,13 @@ export function createOptions(
       [FOLDER_LABEL]: owner.folder,
       [GRACE_LABEL]: String(spec.stopGraceMs),
       [TASK_LABEL]: spec.task,
-      "orch.slot": spec.slot,
+      [SLOT_LABEL]: spec.slot,
       "orch.job": spec.job,
       "orch.service": spec.service,
+      // Labels that are not set come from the image, which must not give itself privileged hooks.
+      [HOOK_LABELS.postStart]: JSON.stringify(spec.options.postStart ?? []),
+      [HOOK_LABELS.preStop]: JSON.stringify(spec.options.preStop ?? []),
+      [NAME_LABEL]: spec.options.containerName ?? "",
     },
     ExposedPorts: Object.fromEntries(
       spec.ports.map((port) => [`${port.container}/${port.protocol}`, {}]),

@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { statSync } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
@@ -11,7 +11,8 @@ import { connectPort, joinSocket } from "../channel/tcp.ts";
 import type { ChannelRequest } from "../engine.ts";
 import { exitCodeOf, startCommand } from "./command.ts";
 import type { StoredTask } from "./files.ts";
-import { launchOf } from "./launch.ts";
+import { asUser, launchOf } from "./launch.ts";
+import { accountOf } from "./user.ts";
 
 type Output = AsyncGenerator<ChannelOutput, void, undefined>;
 type Input = AsyncIterable<ChannelInput>;
@@ -77,12 +78,6 @@ async function* exec(
   signal: AbortSignal,
 ): Output {
   const { command, environment, user, workingDir, terminal } = request;
-  if (user !== null) {
-    throw refusal(
-      "The process driver cannot run a command as another user",
-      "Leave out --user: the command runs as the user of the node.",
-    );
-  }
   const variables = environment.map((pair) => {
     const [name = ""] = pair.split("=", 1);
     return [name, pair.slice(name.length + 1)] as const;
@@ -91,6 +86,7 @@ async function* exec(
     {
       ...spec,
       argv: [...command],
+      account: user === null ? spec.account : accountOf(user),
       environment: { ...spec.environment, ...Object.fromEntries(variables) },
       workingDir: workingDir ?? spec.workingDir,
     },
@@ -148,7 +144,7 @@ async function* copyFrom(task: OpenTask, path: string, signal: AbortSignal): Out
   // A path that ends with /. means the content of the folder, so the archive gets no folder name.
   const isContent = /(^|\/)\.\/*$/u.test(path);
   const [folder, name] = isContent ? [full, "."] : [dirname(full), basename(full)];
-  const tar = spawn("tar", ["-c", "-C", folder, "--", name], { signal });
+  const tar = startTar(task, ["-c", "-C", folder, "--", name], signal);
   tar.stdin.end();
   const ended = endOfTar(tar, full);
   yield { kind: "started", hasTerminal: false, file: kind };
@@ -163,11 +159,21 @@ async function* copyTo(task: OpenTask, path: string, input: Input, signal: Abort
   const folder = file === "folder" ? full : dirname(full);
   if (kindOf(folder) !== "folder") throw noPath(folder);
   yield { kind: "started", hasTerminal: false, file };
-  const tar = spawn("tar", ["-x", "-p", "--no-same-owner", "-C", folder], { signal });
+  const tar = startTar(task, ["-x", "-p", "--no-same-owner", "-C", folder], signal);
   const ended = endOfTar(tar, full);
   void feed(input, tar.stdin, () => Promise.resolve());
   await ended;
   yield { kind: "exit", code: 0 };
+}
+
+/** Runs as the user of the task, who could otherwise lead root to any file with a link. */
+function startTar(
+  { spec }: OpenTask,
+  words: readonly string[],
+  signal: AbortSignal,
+): ChildProcessWithoutNullStreams {
+  const [program = "", ...rest] = asUser(spec, ["tar", ...words]);
+  return spawn(program, rest, { signal });
 }
 
 /** Resolves when `tar` has succeeded. Rejects with the reason that it printed. */

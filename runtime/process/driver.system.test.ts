@@ -330,3 +330,75 @@ test.runIf(existsSync("/sys/fs/cgroup/memory/cgroup.procs") && process.getuid?.(
     expect(status).toMatchObject({ exitCode: 137, message: "out of memory" });
   },
 );
+
+async function printed(user: string | null, script: string): Promise<string> {
+  const how = { environment: [], user, workingDir: null, terminal: null };
+  const request = { kind: "exec", command: ["sh", "-c", script], ...how } as const;
+  const nothing = (async function* (): AsyncGenerator<never> {})();
+  let text = "";
+  for await (const part of bench.driver.open(TASK, request, nothing, new AbortController().signal))
+    if ("data" in part) text += Buffer.from(part.data).toString();
+  return text.trim();
+}
+
+describe.runIf(process.getuid?.() === 0)("a task with a user", () => {
+  test.each([
+    ["nobody", "65534 65534"],
+    ["4321", "4321 4321"],
+    ["nobody:daemon", "65534 1"],
+  ])("%s has the ids %s, and no group of root", async (user, ids) => {
+    await bench.runs(spec("echo $(id -u) $(id -G); exit 3", { options: { user } }));
+    expect((await bench.firstLine(TASK)).text).toBe(ids);
+    expect(await bench.hears(TASK, ["running", "exited"])).toMatchObject({ exitCode: 3 });
+  });
+
+  test.each(["no-such-user", "nobody:no-such-group", "--help", ":0", "4294967295"])(
+    "%s is refused",
+    async (user) => {
+      const outcome = await bench.step({
+        kind: "create",
+        spec: spec("true", { options: { user } }),
+      });
+      expect(outcome).toMatchObject({ fault: { code: "engine-refused" } });
+    },
+  );
+
+  test("has this user in checks and commands, and only this user can read its secrets", async () => {
+    const source = join(dataDir, "secret");
+    writeFileSync(source, "hidden", { mode: 0o444 });
+    const files = [
+      {
+        kind: "secret",
+        external: false,
+        name: "key",
+        version: 1,
+        isFolder: false,
+        target: "/run/key",
+        uid: 0,
+        gid: 0,
+        mode: 0o444,
+      },
+    ] as const;
+    const health = {
+      test: ["CMD-SHELL", "test $(id -u) = 4321"],
+      intervalMs: 50,
+      timeoutMs: null,
+      retries: null,
+      startPeriodMs: null,
+      startIntervalMs: null,
+    };
+    const own = spec("echo $ORCH_FILES; exec sleep 1000", {
+      options: { user: "4321" },
+      files,
+      health,
+    });
+    await bench.does({ kind: "create", spec: own, sources: [source] });
+    await bench.does({ kind: "start", task: TASK });
+    await eventually("it is healthy", async () => (await bench.status(TASK))?.health === "healthy");
+    expect(await printed(null, "echo $(id -u) $(cat $ORCH_FILES/run/key)")).toBe("4321 hidden");
+    expect(await printed("4322:4321", "cat $ORCH_FILES/run/key")).toContain("Permission denied");
+    const { text: copies } = await bench.firstLine(TASK);
+    await bench.does({ kind: "remove", task: TASK });
+    expect(existsSync(copies)).toBe(false);
+  });
+});

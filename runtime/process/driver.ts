@@ -2,7 +2,6 @@ import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { ChannelInput, ChannelOutput } from "../../lib/channel.ts";
-import type { Fault } from "../../lib/errors.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { DriverName } from "../../state/spec.ts";
@@ -38,20 +37,22 @@ import {
 import { completeCheck } from "../health-check.ts";
 import { followHealth } from "./health.ts";
 import { describeOther, endOther, findOthers, type OtherTask } from "./others.ts";
-import { argvOf, launchOf, refusalOf, surroundingsOf } from "./launch.ts";
+import { argvOf, asUser, launchOf, refusalOf, surroundingsOf } from "./launch.ts";
 import { readRun } from "./run.ts";
 import type { LogBound } from "./logs.ts";
 import { TaskLogs, MAINTAIN_MS } from "./logs.ts";
 import type { GroupLeader } from "./shim.ts";
 import { isAlive, signalGroup, startShim } from "./shim.ts";
 import { usageOfGroups } from "./usage.ts";
+import { notCreated, notStarted, stepFault, stillRunning } from "./faults.ts";
+import { copyFiles, removeCopies } from "./user.ts";
 
 /**
  * This driver runs tasks as processes, each in its own process group. They keep running if orch
  * dies. The next driver with the same folder adopts them. If some have ended in the meantime, it
  * finds out their exit codes.
  *
- * The tasks are not isolated. They run as orch's own user, with the machine's file system and
+ * The tasks are not isolated. They run as `user` or as orch, with the machine's file system and
  * network, and can leave their process group with setsid. CPU and memory limits need writable
  * control groups (see cgroup.ts). On systems without /proc, such as macOS, a process is identified
  * only by its pid, so after a reboot another process may be mistaken for the task.
@@ -257,6 +258,8 @@ export class ProcessDriver implements Driver {
     if (task.status.state === "running") return;
     await refuseTakenPorts(task.spec.slot, task.spec.ports);
     const launch = launchOf(task.spec, task.folder);
+    // This happens at each start, because a reboot deletes the copies.
+    if (task.spec.account !== null) copyFiles(task.folder, task.spec.account);
     const run = task.run + 1;
     const procs = limitTask(task.folder, task.spec.limits);
     const { stopGraceMs } = task.spec;
@@ -293,7 +296,8 @@ export class ProcessDriver implements Driver {
       tryWriteHealth(folder, run, next);
       this.#tell(task, { health: next, message });
     };
-    void followHealth({ check, cwd, environment, startedAtMs, health }, tell, checks.signal);
+    const own = { ...check, argv: asUser(spec, check.argv) };
+    void followHealth({ check: own, cwd, environment, startedAtMs, health }, tell, checks.signal);
   }
 
   async #stop(id: TaskId, graceMs: number): Promise<void> {
@@ -307,6 +311,7 @@ export class ProcessDriver implements Driver {
     const task = this.#tasks.get(id);
     if (task === undefined) return;
     if (this.#runs(task)) await this.#kill(task);
+    if (task.spec?.account !== null) removeCopies(task.folder);
     // Retry, because a dying process may still write a file while the folder is being deleted.
     rmSync(task.folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 20 });
     releaseLimits(task.folder);
@@ -318,13 +323,14 @@ export class ProcessDriver implements Driver {
   async #endOther(id: TaskId, graceMs: number): Promise<void> {
     const other = this.#others.get(id);
     if (other === undefined) return;
-    if (!(await endOther(other, graceMs, KILL_MS))) throw new OrchError(stillRunning(id));
+    if (!(await endOther(other, graceMs, KILL_MS))) throw new OrchError(stillRunning(id, KILL_MS));
     this.#others.delete(id);
   }
 
   async #kill(task: ProcessTask): Promise<void> {
     if (task.leader !== null) signalGroup(task.leader, "SIGKILL");
-    if (!(await this.#ends(task, KILL_MS))) throw new OrchError(stillRunning(task.status.task));
+    if (!(await this.#ends(task, KILL_MS)))
+      throw new OrchError(stillRunning(task.status.task, KILL_MS));
   }
 
   /**
@@ -462,38 +468,4 @@ function tryWriteHealth(folder: string, run: number, health: Health): void {
   } catch {
     // The health itself is still reported.
   }
-}
-
-function notCreated(task: TaskId): Fault {
-  return fault(
-    "engine-refused",
-    `The folder of task ${task} on this node was removed or is damaged`,
-    "",
-    { task },
-  );
-}
-
-function stillRunning(task: TaskId): Fault {
-  return fault(
-    "engine-unavailable",
-    `The processes of task ${task} are still running ${KILL_MS / 1000} s after they were killed`,
-    "Check the disks and network file systems that they use: one of them may not answer.",
-  );
-}
-
-function notStarted(folder: string): Fault {
-  return fault(
-    "engine-unavailable",
-    `Cannot start a process: ${folder} is not writable, or the process cannot join its control group`,
-    "Check whether the disk is full or read-only.",
-  );
-}
-
-function stepFault(step: EngineStep, error: unknown): Fault {
-  if (error instanceof OrchError) return error.fault;
-  return fault(
-    "engine-unavailable",
-    `The process driver cannot ${step.kind} the task: ${messageOf(error)}`,
-    "Check the disk with the node's data folder.",
-  );
 }

@@ -11,6 +11,7 @@ import type { ServiceFile } from "../../state/spec.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { Health } from "../engine.ts";
 import { changedAtMs, readFileText } from "./run.ts";
+import { accountOf, accountSchema, copiesFolder } from "./user.ts";
 
 /**
  * These are the files in a task's folder. A later process of the node needs them to adopt the task.
@@ -33,6 +34,8 @@ const storedTask = z.object({
   limits: z.object({ cpuMilli: z.number().nullable(), memoryMib: z.number().nullable() }),
   stopGraceMs: z.number(),
   health: healthSchema.nullable(),
+  /** Null means the user of the node. */
+  account: accountSchema.nullable(),
 });
 
 /** Everything that is needed to start a task. */
@@ -82,9 +85,22 @@ export function storedTaskOf(
   sources: readonly string[],
 ): StoredTask {
   const { slot, workingDir, ports, limits, stopGraceMs, health, files } = spec;
-  const links = files.length === 0 ? {} : { ORCH_FILES: linkFiles(folder, files, sources) };
+  const account = spec.options.user === undefined ? null : accountOf(spec.options.user);
+  const linked = files.length === 0 ? null : linkFiles(folder, files, sources);
+  const links =
+    linked === null ? {} : { ORCH_FILES: account === null ? linked : copiesFolder(folder) };
   const environment = { ...spec.environment, ...links };
-  return { slot, argv, environment, workingDir, ports, limits, stopGraceMs, health };
+  return {
+    slot,
+    argv,
+    environment,
+    workingDir: workingDir ?? account?.home ?? null,
+    ports,
+    limits,
+    stopGraceMs,
+    health,
+    account,
+  };
 }
 
 /**

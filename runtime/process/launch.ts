@@ -46,7 +46,7 @@ export function surroundingsOf(
   folder: string,
 ): { cwd: string; environment: Record<string, string> & { PATH: string } } {
   const { PATH: path = DEFAULT_PATH, HOME: home = "/" } = process.env;
-  const environment = { PATH: path, HOME: home, ...spec.environment };
+  const environment = { PATH: path, HOME: spec.account?.home ?? home, ...spec.environment };
   return { cwd: resolve(folder, spec.workingDir ?? "work"), environment };
 }
 
@@ -68,6 +68,10 @@ export function launchOf(
       ),
     );
   }
+  if (spec.account !== null && findSetpriv() === null) {
+    const message = `${spec.slot}: this node cannot change the user, because it lacks setpriv`;
+    throw new OrchError(fault("engine-refused", message, "Install util-linux on the node."));
+  }
   const [name = "", ...rest] = spec.argv;
   const program = findProgram(name, cwd, environment.PATH);
   if (program === null) {
@@ -80,7 +84,29 @@ export function launchOf(
       ),
     );
   }
-  return { argv: [program, ...rest], cwd, environment };
+  return { argv: asUser(spec, [program, ...rest]), cwd, environment };
+}
+
+/**
+ * Returns a command that runs `argv` as the user of the task. Only the command changes its user,
+ * because the shell before it must still join control groups and write to the task's folder.
+ */
+export function asUser({ account }: StoredTask, argv: readonly string[]): string[] {
+  if (account === null) return [...argv];
+  const groups = account.hasGroups ? "--init-groups" : "--clear-groups";
+  return [
+    findSetpriv() ?? "/usr/bin/setpriv",
+    `--reuid=${account.uid}`,
+    `--regid=${account.gid}`,
+    groups,
+    "--",
+    ...argv,
+  ];
+}
+
+/** The task's own PATH does not count, because this program runs as root. */
+function findSetpriv(): string | null {
+  return findProgram("setpriv", "/", DEFAULT_PATH);
 }
 
 /**

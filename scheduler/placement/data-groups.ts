@@ -1,10 +1,13 @@
 import type { JobSpec, ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { dataMounts, type DataMount, engineVolumeName, hostPath } from "../../state/volume.ts";
+import { primariesOf } from "../../state/sidecar.ts";
 
 /**
  * Services of one job that use the same data: the same volume, or a path of the machine that one of
  * them writes. Their tasks with the same slot number must run on the same node. Otherwise a web
  * server, for example, would not see the files that another service writes for it.
+ *
+ * A sidecar and its primary are in one group too, so that the primary goes to the sidecar's data.
  */
 export interface DataGroup {
   readonly services: readonly ServiceSpec[];
@@ -37,13 +40,20 @@ export function dataGroups(job: JobSpec): ReadonlyMap<string, DataGroup> {
 function sharedKeys({ name: job, services }: JobSpec): ReadonlyMap<ServiceSpec, readonly string[]> {
   const written = new Set(services.flatMap((service) => service.volumes.flatMap(writtenPath)));
   const keysOf = (volume: VolumeSpec): readonly string[] => {
-    if (volume.kind === "tmpfs" || volume.kind === "anonymous" || volume.shared) return [];
+    if ((volume.kind !== "named" && volume.kind !== "bind") || volume.shared) return [];
     if (volume.kind === "named") return [engineVolumeName(job, volume)];
     const path = hostPath(volume.source);
     if (path === null) return [];
     return [path, ...parentsOf(path)].filter((folder) => written.has(folder));
   };
-  const keys = services.map((service) => [service, service.volumes.flatMap(keysOf)] as const);
+  const primaries = new Set(services.flatMap(({ options }) => primariesOf(options)));
+  const containersOf = ({ name, options }: ServiceSpec): readonly string[] =>
+    [...primariesOf(options), ...(primaries.has(name) ? [name] : [])].map(
+      (each) => `service:${each}`,
+    );
+  const keys = services.map(
+    (service) => [service, [...service.volumes.flatMap(keysOf), ...containersOf(service)]] as const,
+  );
   return new Map(keys.filter(([, own]) => own.length > 0));
 }
 

@@ -29,7 +29,6 @@ export class DataPlaces {
 
   /** Returns the data of one service, or null if its tasks can run on any node. */
   of(job: Job, service: ServiceSpec): ServiceData | null {
-    if (service.volumes.length === 0) return null;
     let groups = this.#groups.get(job);
     if (groups === undefined) {
       groups = dataGroups(job.spec);
@@ -92,13 +91,18 @@ export class ServiceData {
     this.group = group;
   }
 
+  /** Returns where the data is that the service itself mounts in this slot. */
+  ownPlacesOf(slot: number): readonly DataPlace[] {
+    return this.#mounts.flatMap((mount) => this.#places.find(mount, slot) ?? []);
+  }
+
   /**
    * Returns where the data of a slot is. The first place is the node on which the slot's task must
    * run. A second place is returned only if it is on another node, so that no node has everything.
    * Returns an empty list if the slot has no data yet.
    */
   placesOf(slot: number): readonly DataPlace[] {
-    const own = this.#mounts.flatMap((mount) => this.#places.find(mount, slot) ?? []);
+    const own = this.ownPlacesOf(slot);
     const [first] = own;
     if (first !== undefined) {
       const other = own.find(({ node }) => node !== first.node);

@@ -13,6 +13,8 @@ import { exclusionOf, explainNoFit, fits, isEligible } from "./filter.ts";
 import { Heap } from "./heap.ts";
 import { NodeDraft } from "./node-draft.ts";
 import { spreadScore } from "./score.ts";
+import { primariesOf } from "../../state/sidecar.ts";
+import { Primaries } from "../sidecars.ts";
 
 export interface Placement {
   readonly node: NodeId;
@@ -30,10 +32,13 @@ export class Placer {
    */
   readonly #failures = new Map<string, Reason>();
   readonly #data: DataPlaces;
+  readonly #state: ClusterState;
+  readonly #plannedPrimaries = new Map<string, NodeId>();
   readonly #busyNodes: BusyNodes;
 
   constructor(state: ClusterState, busyNodes: BusyNodes) {
     this.#busyNodes = busyNodes;
+    this.#state = state;
     this.#data = new DataPlaces(state);
     this.#drafts = [...state.nodes.values()].map(
       (node) => new NodeDraft(node, state.allocated(node.id)),
@@ -46,7 +51,8 @@ export class Placer {
    */
   for(job: Job, service: ServiceSpec, slots: Iterable<readonly Task[]>): ServicePlacer {
     const data = this.#data.of(job, service);
-    const nodes = { drafts: this.#drafts, busy: this.#busyNodes };
+    const primaries = new Primaries(this.#state, job, this.#plannedPrimaries);
+    const nodes = { drafts: this.#drafts, busy: this.#busyNodes, primaries };
     return new ServicePlacer(nodes, this.#failures, data, service, slots);
   }
 }
@@ -74,6 +80,7 @@ const SPARE = -1;
 export class ServicePlacer {
   readonly #drafts: readonly NodeDraft[];
   readonly #busy: BusyNodes;
+  readonly #primaries: Primaries;
   readonly #failures: Map<string, Reason>;
   /** The data that the tasks use. Null if they can run on any node. */
   readonly #data: ServiceData | null;
@@ -87,7 +94,11 @@ export class ServicePlacer {
   #heap: Heap<Candidate> | null = null;
 
   constructor(
-    nodes: { readonly drafts: readonly NodeDraft[]; readonly busy: BusyNodes },
+    nodes: {
+      readonly drafts: readonly NodeDraft[];
+      readonly busy: BusyNodes;
+      readonly primaries: Primaries;
+    },
     failures: Map<string, Reason>,
     data: ServiceData | null,
     service: ServiceSpec,
@@ -95,6 +106,7 @@ export class ServicePlacer {
   ) {
     this.#drafts = nodes.drafts;
     this.#busy = nodes.busy;
+    this.#primaries = nodes.primaries;
     this.#failures = failures;
     this.#data = data;
     this.#service = service;
@@ -125,6 +137,7 @@ export class ServicePlacer {
    * node that the task would leave, or null if it has none.
    */
   hasUntried(slot: number, failed: FailedNodes, from: NodeId | null): boolean {
+    if (this.#isSidecar) return false;
     const data = this.#data;
     const isTied =
       from === null ? data?.placesOf(slot).length !== 0 : data?.mayLeave(slot) !== true;
@@ -136,12 +149,50 @@ export class ServicePlacer {
     });
   }
 
+  get #isSidecar(): boolean {
+    return primariesOf(this.#service.options).length > 0;
+  }
+
   #nextWithData(data: ServiceData, slot: number, failed: FailedNodes): Placement | Reason {
-    const [place, other] = data.placesOf(slot);
-    const placement =
-      place === undefined ? this.#placeFirst(data, failed) : this.#placeAtData(place, other);
-    if (!("code" in placement)) data.plan(slot, placement.node, placement.nodeName);
+    const placement = this.#placeInGroup(data, slot, failed);
+    if ("code" in placement) return placement;
+    data.plan(slot, placement.node, placement.nodeName);
+    this.#primaries.plan(this.#service.name, slot, placement.node);
     return placement;
+  }
+
+  #placeInGroup(data: ServiceData, slot: number, failed: FailedNodes): Placement | Reason {
+    if (this.#isSidecar) return this.#placeSidecar(data.ownPlacesOf(slot));
+    const [place, other] = data.placesOf(slot);
+    if (place !== undefined) return this.#placeAtData(place, other);
+    const beside = this.#primaries.nodeBeside(this.#service.name, slot, data.group.services);
+    const isFree = beside !== null && !data.isTakenOn(beside) && !failed.has(beside);
+    const placement = isFree ? this.#placeOnBest(({ id }) => (id === beside ? BEST : null)) : null;
+    return placement ?? this.#placeFirst(data, failed);
+  }
+
+  /** Places a sidecar on the node of its primaries. `places` say where its own data is. */
+  #placeSidecar(places: readonly DataPlace[]): Placement | Reason {
+    const nodes = this.#primaries.nodesFor(this.#service);
+    if ("code" in nodes) return nodes;
+    const hasAll = (node: NodeId): boolean => nodes.every((each) => each === node);
+    const away = places.find(({ node }) => !hasAll(node));
+    if (away !== undefined) {
+      const { volume, nodeName } = away;
+      return {
+        code: "data-elsewhere",
+        volume,
+        nodeName,
+        exclusion: { filter: "primary", nodes: 1 },
+      };
+    }
+    const possible = this.#drafts.filter(({ record }) => hasAll(record.id));
+    const [draft] = possible;
+    if (draft !== undefined && fits(draft, this.#service)) return this.#take(draft);
+    const excluded = [...explainNoFit(possible, this.#service).excluded];
+    const others = this.#drafts.length - possible.length;
+    if (others > 0) excluded.push({ filter: "primary", nodes: others });
+    return { code: "no-node-fits", nodes: this.#drafts.length, excluded };
   }
 
   #placeAtData(place: DataPlace, other: DataPlace | undefined): Placement | Reason {

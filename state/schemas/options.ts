@@ -30,6 +30,9 @@ const deviceRates = z.array(z.strictObject({ path: word, rate: count }));
  */
 const OWN_LABEL = /^(?:orch\.|com\.docker\.compose)/;
 
+/** The name of a device in the Container Device Interface, such as `nvidia.com/gpu=all`. */
+export const CDI_DEVICE: RegExp = /^[A-Za-z][\w.-]*\/[\w.-]+=[\w.:-]+$/;
+
 /** A request for devices that a driver of the engine provides, such as GPUs. */
 const deviceRequest = z.strictObject({
   driver: textSchema,
@@ -50,6 +53,22 @@ const blkio = z.strictObject({
   readIops: deviceRates.optional(),
   writeIops: deviceRates.optional(),
 });
+
+/** Another container whose namespace is joined. See state/sidecar.ts. */
+const otherContainer = z
+  .string()
+  .regex(/^(?:service|container):[A-Za-z0-9][\w.-]*$/, "must name a service or a container");
+
+/** Commands that run in a container, one after the other. What is absent is as in the container. */
+export const hooksSchema = z.array(
+  z.strictObject({
+    command: z.array(textSchema).min(1),
+    user: word.optional(),
+    privileged: z.boolean().optional(),
+    workingDir: word.optional(),
+    environment: record.optional(),
+  }),
+);
 
 /**
  * Only the options that the user has set. An absent option has no null, because a service is
@@ -80,20 +99,35 @@ export const optionsSchema = z
     capAdd: texts,
     capDrop: texts,
     privileged: z.boolean(),
-    /** Each is `/path/on/node:/path/in/container:rwm`. */
+    /** Each is `/path/on/node:/path/in/container:rwm`, or matches CDI_DEVICE. */
     devices: texts,
     deviceCgroupRules: texts,
     deviceRequests: z.array(deviceRequest),
     /** Each is `name=value`. */
     securityOpt: texts,
     sysctls: record,
-    ipc: z.enum(["host", "private", "shareable", "none"]),
-    pid: z.enum(["host"]),
+    ipc: z.enum(["host", "private", "shareable", "none"]).or(otherContainer),
+    pid: z.enum(["host"]).or(otherContainer),
     uts: z.enum(["host"]),
     cgroup: z.enum(["host", "private"]),
     usernsMode: z.enum(["host"]),
     cgroupParent: word,
-    networkMode: z.enum(["host", "none", "bridge"]),
+    networkMode: z.enum(["host", "none", "bridge"]).or(otherContainer),
+    /** Each is the name of a service or `container:name`, with an optional `:ro` or `:rw`. */
+    volumesFrom: z.array(
+      z
+        .string()
+        .regex(
+          /^(?:container:)?[A-Za-z0-9][\w.-]*(?::r[ow])?$/,
+          "must be a service or container:NAME, with an optional :ro or :rw",
+        ),
+    ),
+    /** Each is the name of a container outside the job, with an optional `:alias`. */
+    externalLinks: z.array(
+      z.string().regex(/^[\w.-]+(?::[\w.-]+)?$/, "must be NAME or NAME:ALIAS"),
+    ),
+    postStart: hooksSchema,
+    preStop: hooksSchema,
     macAddress: word,
     /** Each is `name:address`. */
     extraHosts: texts,

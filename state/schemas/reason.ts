@@ -33,6 +33,8 @@ export const exclusionSchema = z.discriminatedUnion("filter", [
   }),
   /** The node has the data of another replica of the service, and this one needs its own. */
   z.object({ filter: z.literal("other-replica"), nodes }),
+  /** The task is a sidecar, and the node does not have all its primaries. */
+  z.object({ filter: z.literal("primary"), nodes }),
 ]);
 
 /**
@@ -111,6 +113,8 @@ export const reasonSchema = z.discriminatedUnion("code", [
   z.object({ code: z.literal("failing"), nodeName: z.string() }),
   /** The task was told to stop because the service has changed in this `version` of the job. */
   z.object({ code: z.literal("outdated"), version: countSchema }),
+  /** The sidecar was told to stop because its primary, `service`, has started again. */
+  z.object({ code: z.literal("primary-changed"), service: z.string() }),
   z.object({ code: z.literal("scaled-down"), replicas: countSchema }),
   z.object({ code: z.literal("service-stopped") }),
   /** The task was told to stop because this `version` of the job no longer has the service. */

@@ -16,6 +16,7 @@ import {
 } from "../names.ts";
 import { networkSchema } from "./network.ts";
 import { keySchema, MAX_SIZE_MIB, optionsSchema, textSchema as text } from "./options.ts";
+import { primariesOf } from "../sidecar.ts";
 
 /*
  * These schemas describe what a user may ask for. The Compose reader, the API, the messages between
@@ -25,7 +26,8 @@ import { keySchema, MAX_SIZE_MIB, optionsSchema, textSchema as text } from "./op
 
 /** The maximum number of words in a command or an entrypoint. */
 export const MAX_WORDS = 1000;
-export const MAX_PORTS = 100;
+/** Servers for voice and video publish ranges such as 52000-52200. */
+export const MAX_PORTS = 256;
 export const MAX_VOLUMES = 100;
 /** The maximum number of configs and secrets in one service. */
 export const MAX_FILES = 100;
@@ -165,10 +167,20 @@ export const volumeSchema = z.discriminatedUnion("kind", [
     target: mountTargetSchema,
     readOnly: z.boolean(),
     propagation: z.enum(["private", "rprivate", "shared", "rshared", "slave", "rslave"]).optional(),
+    /** What happens to mounts below the path. Absent means that they are mounted too. */
+    recursive: z.enum(["disabled", "writable", "readonly"]).optional(),
     /** Whether a missing folder is an error even when the service starts for the first time. */
     mustExist: z.literal(true).optional(),
     selinux,
     shared,
+  }),
+  /** The files of another image, which can only be read. */
+  z.strictObject({
+    kind: z.literal("image"),
+    source: imageSchema,
+    target: mountTargetSchema,
+    /** A folder of the image, which is mounted instead of the whole image. */
+    subpath: text.min(1).optional(),
   }),
   z.strictObject({
     kind: z.literal("tmpfs"),
@@ -255,7 +267,7 @@ export const healthSchema = z.strictObject({
 
 /** A service that another one waits for before it starts. */
 export const dependencySchema = z.strictObject({
-  service: nameSchema,
+  service: serviceNameSchema,
   /** `completed`: the service must have ended with exit code 0. */
   condition: z.enum(["started", "healthy", "completed"]),
   /** If false, a service that is missing, was stopped or has failed is not waited for. */
@@ -345,7 +357,7 @@ function* problemsOf(
     if (words === 0) yield [["image"], "must be given unless there is a command"];
     if (driver === "docker") yield [["driver"], "must not be docker without an image"];
     if (volumes.length > 0) yield [["volumes"], "must be empty without an image"];
-    const [option] = Object.keys(service.options);
+    const [option] = Object.keys(service.options).filter((name) => name !== "user");
     if (option !== undefined) yield [["options", option], "must not be given without an image"];
     if (service.networks !== undefined) yield [["networks"], "must not be given without an image"];
   } else if (driver === "process") {
@@ -359,6 +371,13 @@ function* problemsOf(
   const kind = service.health?.test?.[0];
   if (kind !== undefined && !["NONE", "CMD", "CMD-SHELL"].includes(kind)) {
     yield [["health", "test", 0], "must be NONE, CMD or CMD-SHELL"];
+  }
+  for (const name of primariesOf(service.options)) {
+    if (!service.dependsOn.some((each) => each.service === name && each.isRequired))
+      yield [
+        ["dependsOn"],
+        `must have ${name} as required, because the service uses its container`,
+      ];
   }
   const waitsTwice = duplicateOf(service.dependsOn.map((dependency) => dependency.service));
   if (waitsTwice !== null) yield [["dependsOn", waitsTwice], "must not be listed twice"];

@@ -7,6 +7,7 @@ import { type NodeId, slotName } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
 import type { Task } from "../../state/task.ts";
 import type { SimHost } from "./host.ts";
+import { PRIMARY_SLOT, primariesOf } from "../../state/sidecar.ts";
 
 /** Says why a cluster has not converged after all faults ended; null if it has converged. */
 export function convergence(hosts: ReadonlyMap<NodeId, SimHost>): string | null {
@@ -108,6 +109,10 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
       if (task === undefined || task.node !== host.id)
         return `${host.id} runs ${id}, which is not assigned to it`;
       const slot = slotName(task.job, task.service, task.slot);
+      const away = primariesOf(task.spec.options).find(
+        (name) => state.tasksOfSlot(task.job, name, PRIMARY_SLOT).at(-1)?.node !== host.id,
+      );
+      if (away !== undefined) return `${slot} runs on ${host.id}, but its primary ${away} does not`;
       running.set(slot, [...(running.get(slot) ?? []), id]);
     }
   }

@@ -64,6 +64,8 @@ export interface SimOptions {
   readonly hasFiles: boolean;
   /** Whether users also submit a job whose services have health checks and depend on each other. */
   readonly hasOrder: boolean;
+  /** Whether users also submit a job in which one service uses the container of another. */
+  readonly hasSidecars: boolean;
   /** Whether users also remove jobs. */
   readonly removesJobs: boolean;
   /**
@@ -197,6 +199,7 @@ export function drawOptions(seed: number): SimOptions {
     hasOnce: prng.chance(600),
     hasData: prng.chance(600),
     hasFiles: seed % 2 === 0,
+    hasSidecars: new Prng(seed ^ 0x51de).chance(200),
     hasOrder: new Prng(seed ^ 0x0dde).chance(600),
     losesFolder: seed % 3 === 0,
     removesJobs: prng.chance(500),

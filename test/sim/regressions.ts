@@ -20,6 +20,7 @@ export const CALM = {
   hasData: false,
   hasFiles: false,
   hasOrder: false,
+  hasSidecars: false,
   losesFolder: false,
   removesJobs: false,
   mixedLevels: false,

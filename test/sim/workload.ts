@@ -22,6 +22,7 @@ const SHARED = "shared";
 
 /** The job whose services have health checks and depend on each other. */
 export const ORDER = "order";
+const SIDECARS = "sidecars";
 
 export interface Ask {
   readonly request: Request;
@@ -61,13 +62,21 @@ export class Workload {
   constructor(
     prng: Prng,
     mayRemove: () => boolean,
-    options: Pick<SimOptions, "hasOnce" | "hasData" | "hasFiles" | "hasOrder" | "removesJobs">,
+    options: Pick<
+      SimOptions,
+      "hasOnce" | "hasData" | "hasFiles" | "hasOrder" | "hasSidecars" | "removesJobs"
+    >,
   ) {
     this.#prng = prng;
     this.#mayRemove = mayRemove;
     const { hasOnce, hasData, hasFiles, hasOrder, removesJobs } = options;
     const others = [hasOnce ? [ONCE] : [], hasData ? [DATA] : [], hasFiles ? [FILES] : []];
-    this.#jobs = [...JOBS, ...others.flat(), ...(hasOrder ? [ORDER] : [])];
+    this.#jobs = [
+      ...JOBS,
+      ...others.flat(),
+      ...(hasOrder ? [ORDER] : []),
+      ...(options.hasSidecars ? [SIDECARS] : []),
+    ];
     this.#removesJobs = removesJobs;
   }
 
@@ -224,6 +233,7 @@ function jobSpec(prng: Prng, name: string): JobSpec {
   if (name === "fixed") return fixedPort(prng);
   if (name === ONCE) return once(prng);
   if (name === DATA) return withData(prng);
+  if (name === SIDECARS) return withSidecars(prng);
   if (name === ORDER) return inOrder(prng);
   const crashing = prng.chance(200);
   return {
@@ -300,6 +310,22 @@ function inOrder(prng: Prng): JobSpec {
       ];
     }),
   };
+}
+
+/** A job whose service `web` uses the network of `vpn`. Some updates change only `web`. */
+function withSidecars(prng: Prng): JobSpec {
+  const services = jobSpec(prng, "other").services.flatMap((service): JobSpec["services"] => {
+    const base = { ...service, image: "sim", command: ["run"], ports: [] };
+    return [
+      { ...base, name: "vpn", replicas: 1, environment: { STAMP: String(prng.below(2)) } },
+      {
+        ...base,
+        options: { networkMode: "service:vpn" },
+        dependsOn: [{ service: "vpn", condition: "started", isRequired: true, restarts: true }],
+      },
+    ];
+  });
+  return { name: SIDECARS, services };
 }
 
 /** A job whose tasks must always run on the node that has their data. */

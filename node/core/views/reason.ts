@@ -54,6 +54,8 @@ function sentence(reason: Reason, source: ClusterDate): string {
       return `told to stop: it fails again and again on ${reason.nodeName}, so another node runs it`;
     case "outdated":
       return `told to stop: version ${reason.version} of its job replaces it`;
+    case "primary-changed":
+      return `told to stop: it uses the container of ${reason.service}, which has started again`;
     case "scaled-down":
       return `told to stop: its service was scaled down to ${reason.replicas}`;
     case "service-stopped":
@@ -137,6 +139,8 @@ function causeOf(exclusion: Exclusion): string {
       return `${one ? "already uses" : "already use"} host port ${exclusion.port}/${exclusion.protocol}`;
     case "other-replica":
       return `${one ? "has" : "have"} the data of another replica`;
+    case "primary":
+      return `${one ? "lacks" : "lack"} a service whose container it uses`;
     case "port-range":
       return one ? "has no free port left in its range" : "have no free port left in their range";
     default:

@@ -173,6 +173,7 @@ export type ReasonView =
   | { readonly code: "failing"; readonly nodeName: string }
   | { readonly code: "outdated" | "service-removed"; readonly version: number }
   | { readonly code: "scaled-down"; readonly replicas: number }
+  | { readonly code: "primary-changed"; readonly service: string }
   | { readonly code: "service-stopped" };
 
 export interface TaskView {

@@ -1,0 +1,143 @@
+import { addAbortSignal } from "node:stream";
+import type Docker from "dockerode";
+import { parseJson } from "../../lib/json.ts";
+import type { TaskId } from "../../state/ids.ts";
+import { hooksSchema } from "../../state/schemas/options.ts";
+import type { Hook } from "../../state/spec.ts";
+import type { ContainerStatus } from "../engine.ts";
+import { exitCode, hijacked, outputOf } from "./channels.ts";
+import { CALL_MS, statusOf, textOf, withTimeout } from "./client.ts";
+import { HOOK_LABELS } from "./spec.ts";
+
+const KILLED = 137;
+/** How much of the end of a failed hook's output is shown. */
+const OUTPUT_CHARACTERS = 200;
+
+interface TaskHooks {
+  readonly postStart: readonly Hook[];
+  readonly preStop: readonly Hook[];
+  /** Ends the wait for the `post_start` hooks of the current run. */
+  run: AbortController | null;
+  /** Why the current run was killed. Null if no hook has failed. */
+  failure: string | null;
+}
+
+/** Runs the commands of `post_start` and `pre_stop` in the containers of one node. */
+export class Hooks {
+  readonly #tasks = new Map<TaskId, TaskHooks>();
+  readonly #closing: AbortSignal;
+
+  constructor(closing: AbortSignal) {
+    this.#closing = closing;
+  }
+
+  /** Learns the hooks of a task from the labels of its container. */
+  note(task: TaskId, labels: Readonly<Record<string, string>> = {}): void {
+    const postStart = hooksIn(labels[HOOK_LABELS.postStart]);
+    const preStop = hooksIn(labels[HOOK_LABELS.preStop]);
+    if (postStart.length + preStop.length === 0 || this.#tasks.has(task)) return;
+    this.#tasks.set(task, { postStart, preStop, run: null, failure: null });
+  }
+
+  forget(task: TaskId): void {
+    this.#tasks.get(task)?.run?.abort();
+    this.#tasks.delete(task);
+  }
+
+  /**
+   * Runs `post_start`, and kills the container if a hook fails. Never rejects. The start must not
+   * wait for this, because a task cannot be stopped while one of its steps is in flight.
+   */
+  async afterStart(task: TaskId, container: Docker.Container): Promise<void> {
+    const hooks = this.#tasks.get(task);
+    if (hooks === undefined) return;
+    hooks.run?.abort();
+    hooks.run = new AbortController();
+    hooks.failure = null;
+    const signal = AbortSignal.any([hooks.run.signal, this.#closing]);
+    const failure = await runAll(container, hooks.postStart, signal);
+    if (failure === null || signal.aborted) return;
+    hooks.failure = `post_start ${failure}`;
+    await withTimeout(CALL_MS, () => container.kill()).catch(() => undefined);
+  }
+
+  /**
+   * Runs `pre_stop`, and returns how many milliseconds of the grace are left. The hooks get no time
+   * of their own, because the replacement of a leased task waits only for the grace.
+   */
+  async beforeStop(task: TaskId, container: Docker.Container, graceMs: number): Promise<number> {
+    const hooks = this.#tasks.get(task);
+    hooks?.run?.abort();
+    if (hooks === undefined || hooks.preStop.length === 0 || graceMs === 0) return graceMs;
+    const beganMs = performance.now();
+    await withTimeout(graceMs, (signal) => runAll(container, hooks.preStop, signal)).catch(
+      () => null,
+    );
+    return Math.max(0, graceMs - (performance.now() - beganMs));
+  }
+
+  /** Adds the reason to the status of a container that was killed because a hook has failed. */
+  explained(status: ContainerStatus): ContainerStatus {
+    const message = this.#tasks.get(status.task)?.failure ?? null;
+    return message !== null && status.exitCode === KILLED ? { ...status, message } : status;
+  }
+}
+
+function hooksIn(label: string | undefined): readonly Hook[] {
+  if (label === undefined) return [];
+  try {
+    return hooksSchema.parse(parseJson(label));
+  } catch {
+    // One damaged label must not keep the node from listing its containers.
+    return [];
+  }
+}
+
+/** Runs hooks until one fails, and returns why it has failed. Null if none is known to have. */
+async function runAll(
+  container: Docker.Container,
+  hooks: readonly Hook[],
+  signal: AbortSignal,
+): Promise<string | null> {
+  for (const [i, hook] of hooks.entries()) {
+    try {
+      signal.throwIfAborted();
+      const { code, output } = await runOne(container, hook, signal);
+      if (code !== 0)
+        return `hook ${i + 1} exited with code ${code}${output === "" ? "" : `: ${output}`}`;
+    } catch (error) {
+      return statusOf(error) === null ? null : `hook ${i + 1} cannot run: ${textOf(error)}`;
+    }
+  }
+  return null;
+}
+
+async function runOne(
+  container: Docker.Container,
+  { command, user, privileged, workingDir, environment = {} }: Hook,
+  signal: AbortSignal,
+): Promise<{ readonly code: number; readonly output: string }> {
+  const running = await withTimeout(CALL_MS, (abortSignal) =>
+    container.exec({
+      Cmd: [...command],
+      Env: Object.entries(environment).map(([name, value]) => `${name}=${value}`),
+      User: user,
+      WorkingDir: workingDir,
+      Privileged: privileged,
+      AttachStdout: true,
+      AttachStderr: true,
+      abortSignal,
+    }),
+  );
+  const socket = await hijacked(() => running.start({ hijack: true, stdin: true }));
+  try {
+    let output = "";
+    for await (const part of outputOf(addAbortSignal(signal, socket), false)) {
+      if ("data" in part)
+        output = (output + Buffer.from(part.data).toString()).slice(-OUTPUT_CHARACTERS);
+    }
+    return { code: await exitCode(running, signal), output: output.trim() };
+  } finally {
+    socket.destroy();
+  }
+}

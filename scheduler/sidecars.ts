@@ -1,0 +1,116 @@
+import type { ClusterState } from "../state/cluster.ts";
+import { type NodeId, slotName } from "../state/ids.ts";
+import type { Job } from "../state/job.ts";
+import type { Reason } from "../state/reason.ts";
+import { PRIMARY_SLOT, primariesOf, type Reference, referencesOf } from "../state/sidecar.ts";
+import type { ServiceSpec } from "../state/spec.ts";
+import { isTerminal, type Task } from "../state/task.ts";
+import type { ServiceDiff } from "./reconcile.ts";
+
+/** Knows where the primaries of one job are, including those that this pass has placed. */
+export class Primaries {
+  readonly #state: ClusterState;
+  readonly #job: Job;
+  readonly #planned: Map<string, NodeId>;
+
+  /** `planned`: the nodes that this pass has chosen, by the name of the slot. */
+  constructor(state: ClusterState, job: Job, planned: Map<string, NodeId>) {
+    this.#state = state;
+    this.#job = job;
+    this.#planned = planned;
+  }
+
+  /**
+   * Returns the node of each primary of a sidecar. Returns a reason if one has not started, because
+   * the engine needs its container to create that of the sidecar.
+   */
+  nodesFor({ options }: ServiceSpec): readonly NodeId[] | Reason {
+    const nodes: NodeId[] = [];
+    for (const service of primariesOf(options)) {
+      const node = startedPrimary(this.#state, this.#job, service)?.node ?? null;
+      if (node === null)
+        return {
+          code: "waits-for",
+          service,
+          condition: "started",
+          trouble: this.#troubleOf(service),
+        };
+      nodes.push(node);
+    }
+    return nodes;
+  }
+
+  #troubleOf(service: string): string {
+    const { stopped, spec } = this.#job;
+    if (stopped.includes(service)) return "it was stopped";
+    if (spec.services.some(({ name, replicas }) => name === service && replicas === 0))
+      return "it has no replicas";
+    return newestOf(this.#state, this.#job, service)?.state === "failed" ? "it has failed" : "";
+  }
+
+  /**
+   * Returns the node of another primary of the group, because a sidecar may need both on one node.
+   * Null if there is none, or if this slot is not a primary.
+   */
+  nodeBeside(service: string, slot: number, group: readonly ServiceSpec[]): NodeId | null {
+    if (slot !== PRIMARY_SLOT) return null;
+    const primaries = new Set(group.flatMap(({ options }) => primariesOf(options)));
+    if (!primaries.delete(service)) return null;
+    for (const name of primaries) {
+      const task = newestOf(this.#state, this.#job, name);
+      const stays = task !== undefined && (task.state === "complete" || !isTerminal(task.state));
+      const node =
+        this.#planned.get(slotName(this.#job.name, name, slot)) ?? (stays ? task.node : null);
+      if (node !== null) return node;
+    }
+    return null;
+  }
+
+  plan(service: string, slot: number, node: NodeId): void {
+    if (slot === PRIMARY_SLOT) this.#planned.set(slotName(this.#job.name, service, slot), node);
+  }
+}
+
+function newestOf(state: ClusterState, job: Job, service: string): Task | undefined {
+  return state.slotsOfJob(job.name).get(service)?.get(PRIMARY_SLOT)?.at(-1);
+}
+
+/** Returns the task whose container sidecars can use now, or null. */
+function startedPrimary(state: ClusterState, job: Job, service: string): Task | null {
+  const task = newestOf(state, job, service);
+  if (task === undefined || task.version < (job.serviceVersions[service] ?? job.version))
+    return null;
+  const runs = task.state === "running" && task.desired === "running";
+  return runs || task.state === "complete" ? task : null;
+}
+
+/** Adds stops for the tasks of a sidecar that still use an earlier container of a primary. */
+export function stopLeftBehind(
+  state: ClusterState,
+  job: Job,
+  service: ServiceSpec,
+  { stops }: ServiceDiff,
+): void {
+  for (const reference of referencesOf(service.options)) {
+    const primary =
+      reference.kind === "service" ? startedPrimary(state, job, reference.name) : null;
+    if (primary === null) continue;
+    const stopped = new Set(stops.map(({ task }) => task));
+    for (const tasks of state.slotsOfJob(job.name).get(service.name)?.values() ?? []) {
+      const task = tasks.at(-1);
+      if (task !== undefined && !stopped.has(task) && isLeftBehind(task, primary, reference))
+        stops.push({ task, reason: { code: "primary-changed", service: reference.name } });
+    }
+  }
+}
+
+function isLeftBehind(task: Task, primary: Task, { option }: Reference): boolean {
+  if (task.node === null || task.desired === "stopped" || isTerminal(task.state)) return false;
+  // A task of an earlier version may not be a sidecar yet. The update replaces it.
+  if (!primariesOf(task.spec.options).includes(primary.service)) return false;
+  if (task.node !== primary.node) return true;
+  if (task.startedAtMs === null || (primary.startedAtMs ?? 0) <= task.startedAtMs) return false;
+  if (primary.createdAtMs > task.createdAtMs) return true;
+  // A container that restarts keeps its volumes, but gets new namespaces.
+  return option !== "volumesFrom" && task.pause === null;
+}
