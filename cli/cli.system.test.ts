@@ -144,7 +144,7 @@ describe("errors", () => {
     ["forbidden", 403, 77],
     ["bug", 500, 70],
   ])("%s is printed with its hint and ends with its exit code", async (code, status, exit) => {
-    const api = await serve({ "GET /v1/jobs/hello": refuse(code, status) });
+    const api = await serve({ "GET /v1/jobs/hello/spec": refuse(code, status) });
     const done = await orch(["job", "inspect", "hello"], { ORCH_HOST: api.host });
     expect(done).toEqual({
       code: exit,

@@ -274,11 +274,19 @@ function addJob(program: Command): void {
     });
   job
     .command("inspect")
-    .description("show a job as JSON")
+    .description("show a job with all its settings as JSON")
     .argument("<job>")
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { jobInspect } = await import("./commands/job.ts");
       await withContext(flagsOf(command), (context) => jobInspect(context, name));
+    });
+  job
+    .command("export")
+    .description("print a job as a Compose file, without the contents of secrets")
+    .argument("<job>")
+    .action(async (name: string, _flags: unknown, command: Command) => {
+      const { jobExport } = await import("./commands/job-export.ts");
+      await withContext(flagsOf(command), (context) => jobExport(context, name));
     });
   job
     .command("rm")

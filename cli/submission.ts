@@ -15,6 +15,7 @@ import type { Tree } from "../compose/document/tree.ts";
 import { withTravellingFiles } from "../compose/document/travelling-files.ts";
 import { valueOf, type Variables } from "../compose/document/variables.ts";
 import { fault, OrchError } from "../lib/errors.ts";
+import { bootId } from "../node/machine/boot-id.ts";
 import type { JobPutView } from "../node/core/views/types.ts";
 import type { Origin } from "../state/job.ts";
 import { jobNameFrom } from "../state/names.ts";
@@ -170,7 +171,7 @@ export async function submit(
   quiet: boolean,
 ): Promise<JobPutView> {
   const { name, content, file, defaultName, origin } = submission;
-  const body = { ...content, file, defaultName, origin };
+  const body = { ...content, file, defaultName, origin, bootId: bootId() };
   const written = await client.write<JobPutView>("PUT", pathOf("jobs", name ?? "-"), body);
   const warnings = [...submission.warnings, ...written.warnings];
   if (!quiet) for (const warning of warnings) note(`Warning: ${problemText({ ...warning }, file)}`);

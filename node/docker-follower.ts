@@ -11,6 +11,7 @@ import type { Owner } from "../runtime/owner.ts";
 import type { WatchdogClient } from "../runtime/lease-watchdog/client.ts";
 import type { NodeFacts } from "../state/node-record.ts";
 import type { NodeLoop } from "./event-loop.ts";
+import { reportVolumes, volumeFacts } from "./volume-follower.ts";
 
 interface Parts {
   readonly found: EngineChoice;
@@ -25,13 +26,13 @@ interface Parts {
  * What a node that has just started tells the cluster about its drivers. If it may have containers
  * on an engine that does not answer, it can't start anything yet, so it offers no driver.
  */
-export function engineFacts(
+export async function engineFacts(
   { names, docker, address }: EngineChoice,
   mayWork: boolean,
-): Pick<NodeFacts, "drivers" | "engineId"> {
+): Promise<Pick<NodeFacts, "drivers" | "engineId" | "volumes">> {
   const isBlocked = docker?.kind === "away" && address !== null;
   const engineId = docker?.kind === "there" ? docker.id : null;
-  return { drivers: mayWork && !isBlocked ? names : [], engineId };
+  return { drivers: mayWork && !isBlocked ? names : [], engineId, ...(await volumeFacts(docker)) };
 }
 
 /**
@@ -43,15 +44,21 @@ export function followDocker(parts: Parts): () => void {
   if (found.docker === null) return () => {};
   const stop = new AbortController();
   let latest = found.docker;
+  let endReports = reportVolumes(latest, parts.loop, log);
   const tell = (presence: EnginePresence): void => {
     latest = presence;
+    endReports();
+    if (!stop.signal.aborted) endReports = reportVolumes(presence, parts.loop, log);
     log(describePresence(presence));
     updateEngine(parts, presence, () => latest === presence).catch((error: unknown) =>
       log(`The Docker engine cannot be used: ${messageOf(error)}`),
     );
   };
   void followEngine(process.env, found.docker, tell, stop.signal);
-  return () => stop.abort();
+  return () => {
+    stop.abort();
+    endReports();
+  };
 }
 
 /**

@@ -55,7 +55,7 @@ export async function rejoin(
     const known = lastIdentity(path);
     const { addresses, token } = await whereTo(path, target, known);
     const found = await findEngines(settings.driver, path, false);
-    const facts = nodeFacts(settings, engineFacts(found, settings.worker), orchVersion());
+    const facts = nodeFacts(settings, await engineFacts(found, settings.worker), orchVersion());
     const admit = async (file: string): Promise<Identity> =>
       joinCluster(addresses, token, { key: await loadIdentityKey(join(path, file)), facts });
     let file = note?.reason === "copy" ? NEW_KEY_FILE : KEY_FILE;

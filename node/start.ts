@@ -170,7 +170,7 @@ async function prepare(
   const hasImages = before.some(({ container }) => container.image !== null);
   const found = await findEngines(settings.driver, dataDir.path, hasImages);
   options.log(found.summary);
-  const facts = nodeFacts(settings, engineFacts(found, settings.worker), version);
+  const facts = nodeFacts(settings, await engineFacts(found, settings.worker), version);
   const sealingKey = new SealingKey(dataDir.path);
   const newcomer = { key, facts };
   const { image, greeting } = await enter(mode, opened.image, opened.disk, newcomer, sealingKey);

@@ -228,7 +228,7 @@ class Pass {
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     const version = job.serviceVersions[service.name] ?? job.version;
     const failed = failedNodes(slots.values(), version, this.#now);
-    const place = this.#placer.for(job, service, slots.values()).next(task.slot, failed);
+    const place = this.#placer.for(job, service, slots.values()).next(task.slot, failed, null);
     if ("code" in place || !this.#add(lose)) return false;
     const { slot } = task;
     const request = { slot, pending: null, previous: task, rejections: 0, retryAtMs: 0 };
@@ -295,10 +295,11 @@ class Pass {
         this.#wakeAt(request.retryAtMs);
         continue;
       }
+      const before = request.previous?.state === "stopped" ? request.previous.node : null;
       const place =
         this.#holdReason(job, service, request) ??
         this.#delayReason(service, slots.get(request.slot) ?? []) ??
-        placer.next(request.slot, failed);
+        placer.next(request.slot, failed, before);
       const { pending } = request;
       if (pending === null) {
         this.#add(create(job, service, request, place));

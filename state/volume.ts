@@ -1,6 +1,8 @@
+import type { NodeRecord } from "./node-record.ts";
 import type { DataOf } from "./schemas/data.ts";
 import type { volumeRecordSchema } from "./schemas/volume.ts";
-import type { ServiceSpec, VolumeSpec } from "./spec.ts";
+import type { JobSpec, ServiceSpec, VolumeSpec } from "./spec.ts";
+import type { Task } from "./task.ts";
 
 export interface VolumeRecord extends DataOf<typeof volumeRecordSchema> {}
 
@@ -15,6 +17,10 @@ export interface DataMount {
   readonly readOnly: boolean;
   /** Whether this is a path of the machine, and not a volume of the engine. */
   readonly isPath: boolean;
+  /** Whether the path is relative in the Compose file. All replicas then use the same data. */
+  readonly isRelative: boolean;
+  /** Whether this is a volume that orch never creates. */
+  readonly isExternal: boolean;
 }
 
 /** Returns the name under which the engine knows a named volume of a job. Compose uses the same. */
@@ -35,8 +41,8 @@ const PATHS_OF_EVERY_MACHINE =
 
 /**
  * Returns the mounts of a service that tie its tasks to the node with the data: all named volumes,
- * and all writable paths of the machine. Shared volumes and paths that every machine has are left
- * out.
+ * and all writable or relative paths of the machine. Shared volumes and paths that every machine
+ * has are left out.
  */
 export function dataMounts(job: string, service: ServiceSpec): readonly DataMount[] {
   if (service.volumes.length === 0) return NO_MOUNTS;
@@ -45,15 +51,54 @@ export function dataMounts(job: string, service: ServiceSpec): readonly DataMoun
     if ((volume.kind !== "named" && volume.kind !== "bind") || volume.shared) continue;
     const { readOnly } = volume;
     const path = volume.kind === "bind" ? hostPath(volume.source) : null;
-    if (volume.kind === "bind" && (readOnly || path === null)) continue;
-    const name = volume.kind === "bind" ? `${job}:${path}` : engineVolumeName(job, volume);
+    const isRelative = volume.relative !== undefined;
+    if (volume.kind === "bind" && ((readOnly && !isRelative) || path === null)) continue;
+    const name =
+      volume.kind === "bind" ? pathName(job, volume.source) : engineVolumeName(job, volume);
     const isReadOnly = readOnly && (mounts.get(name)?.readOnly ?? true);
-    mounts.set(name, { name, readOnly: isReadOnly, isPath: volume.kind === "bind" });
+    mounts.set(name, {
+      name,
+      readOnly: isReadOnly,
+      isPath: volume.kind === "bind",
+      isRelative: isRelative || mounts.get(name)?.isRelative === true,
+      isExternal: volume.kind === "named" && volume.isExternal === true,
+    });
   }
   return [...mounts.values()];
 }
 
 const NO_MOUNTS: readonly DataMount[] = [];
+
+/** Returns the name in the cluster of the data that a job has in a path of a machine. */
+export function pathName(job: string, path: string): string {
+  return `${job}:${hostPath(path)}`;
+}
+
+/** Returns the slot under which the data of a task in `slot` is recorded. */
+export function dataSlot({ isRelative }: Pick<DataMount, "isRelative">, slot: number): number {
+  return isRelative ? 1 : slot;
+}
+
+/** Whether the task mounts the data of this record as its own. */
+export function usesData({ job, spec, slot }: Task, record: VolumeRecord): boolean {
+  return dataMounts(job, spec).some(
+    (mount) => mount.name === record.name && [slot, dataSlot(mount, slot)].includes(record.slot),
+  );
+}
+
+/** Whether the node's engine has a volume of this name that may hold data. */
+export function holdsVolume({ volumes, ignoredVolumes = [] }: NodeRecord, name: string): boolean {
+  return volumes?.includes(name) === true && !ignoredVolumes.some((each) => each.name === name);
+}
+
+/**
+ * Returns a text that is equal for nodes that share an engine, as those of `orch dev` do. The id
+ * alone is not enough, because machines that were copied from one image have the same.
+ */
+export function engineKey({ engineId, addresses }: NodeRecord): string {
+  const hosts = addresses.map((address) => address.split("/")[2] ?? "");
+  return [engineId, ...hosts.filter((host) => !/^(?:127\.|::1$)/.test(host))].join(" ");
+}
 
 /**
  * Returns the targets of the mounts whose folder on the machine may be created, because no task has
@@ -65,9 +110,10 @@ export function newMounts(
   find: (key: string) => VolumeRecord | undefined,
 ): readonly string[] {
   return spec.volumes.flatMap((volume) => {
-    if (volume.kind !== "bind" || volume.readOnly || volume.shared || volume.mustExist === true)
-      return [];
-    const record = find(volumeKey(`${job}:${hostPath(volume.source)}`, slot));
+    if (volume.kind !== "bind" || volume.shared || volume.mustExist === true) return [];
+    const isRelative = volume.relative !== undefined;
+    if (volume.readOnly && !isRelative) return [];
+    const record = find(volumeKey(pathName(job, volume.source), dataSlot({ isRelative }, slot)));
     return record?.isUsed === false ? [volume.target] : [];
   });
 }
@@ -94,12 +140,19 @@ export function volumeKey(name: string, slot: number): string {
 /**
  * Returns the record that says where the data of a mount is, or undefined if the data does not
  * exist yet. A task that only reads a volume, and has none of its own, reads that of the first
- * replica. `find` returns the record with a key.
+ * replica. The same holds for a relative path. `find` returns the record with a key.
  */
 export function recordOf<Found>(
   find: (key: string) => Found | undefined,
-  { name, readOnly }: DataMount,
+  { name, readOnly, isRelative }: DataMount,
   slot: number,
 ): Found | undefined {
-  return find(volumeKey(name, slot)) ?? (readOnly ? find(volumeKey(name, 1)) : undefined);
+  return (
+    find(volumeKey(name, slot)) ?? (readOnly || isRelative ? find(volumeKey(name, 1)) : undefined)
+  );
+}
+
+/** Returns the names of all data that the services of a job use. */
+export function dataNames({ name: job, services }: JobSpec): ReadonlySet<string> {
+  return new Set(services.flatMap((service) => dataMounts(job, service).map(({ name }) => name)));
 }

@@ -77,6 +77,10 @@ const ROOMS: Readonly<Record<string, Room>> = {
     imports: ["lib/", "compose/document/", "state/names.ts", "state/sidecar.ts", SCHEMAS],
     types: ["state/spec.ts"],
   },
+  "compose/export/": {
+    imports: ["compose/document/", "compose/job/options.ts"],
+    types: ["state/spec.ts"],
+  },
   "node/core/": { imports: CORE },
   "node/storage/": {
     imports: ["lib/", "consensus/", "state/", "node/core/ports/disk.ts"],
@@ -87,7 +91,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
     types: ["node/core/", "runtime/engine.ts", "runtime/worker/checkpoint.ts"],
   },
   "node/api/": {
-    imports: ["lib/", "state/", "compose/", "node/secrets/sealing.ts"],
+    imports: ["lib/", "state/", "compose/", "node/machine/boot-id.ts", "node/secrets/sealing.ts"],
     types: ["node/core/request.ts", "node/core/views/types.ts", "runtime/engine.ts"],
   },
   "node/api/cluster-backend.ts": {
@@ -143,8 +147,9 @@ const ROOMS: Readonly<Record<string, Room>> = {
     ],
     types: ["runtime/", "node/secrets/"],
   },
+  "node/volume-follower.ts": { imports: ["runtime/", "state/"], types: ["node/event-loop.ts"] },
   "node/docker-follower.ts": {
-    imports: ["lib/", "runtime/"],
+    imports: ["lib/", "runtime/", "node/volume-follower.ts"],
     types: ["state/node-record.ts", "node/event-loop.ts"],
   },
   "node/settings.ts": {
@@ -167,7 +172,14 @@ const ROOMS: Readonly<Record<string, Room>> = {
   "node/start.ts": { imports: ["lib/", "consensus/", "state/", "runtime/", "node/"] },
   // The CLI gets everything else over HTTP. Both programs ask for tokens in the same way.
   "cli/": {
-    imports: ["lib/", "state/", "compose/document/", "node/machine/prompt.ts"],
+    imports: [
+      "lib/",
+      "state/",
+      "compose/document/",
+      "compose/export/",
+      "node/machine/boot-id.ts",
+      "node/machine/prompt.ts",
+    ],
     types: ["node/core/views/types.ts"],
   },
 };

@@ -1,4 +1,4 @@
-import type { JobView, TaskView } from "../../node/core/views/types.ts";
+import type { JobSpecView, JobView, TaskView } from "../../node/core/views/types.ts";
 import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
@@ -13,7 +13,7 @@ export async function jobLs({ client, json, quiet }: CommandContext): Promise<vo
   for (const job of jobs) print(job.name);
 }
 
-/** `orch job status JOB`. With --json, prints only the job, as `inspect` does. */
+/** `orch job status JOB`. With --json, prints only the job, without its tasks. */
 export async function jobStatus(
   { client, json, quiet }: CommandContext,
   name: string,
@@ -41,7 +41,7 @@ export async function jobStatus(
 
 /** `orch job inspect JOB` */
 export async function jobInspect({ client, quiet }: CommandContext, name: string): Promise<void> {
-  const job = await client.get<JobView>(pathOf("jobs", name));
+  const job = await client.get<JobSpecView>(pathOf("jobs", name, "/spec"));
   if (quiet) print(job.name);
   else printJson(job);
 }

@@ -2,7 +2,8 @@ import { createReadStream } from "node:fs";
 import { fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
 import type { ConfigView, JobView, WriteView } from "../../node/core/views/types.ts";
 import type { Config } from "../../state/config.ts";
-import type { JobContent } from "../../state/spec.ts";
+import type { JobContent, JobSpec } from "../../state/spec.ts";
+import { dataNames, type VolumeRecord } from "../../state/volume.ts";
 import { type Backup, readBackup } from "../backup-file.ts";
 import { codeOf } from "../boundary.ts";
 import { pathOf } from "../client.ts";
@@ -117,11 +118,31 @@ function itemsOf({ state }: Backup, key: string | null): Item[] {
     kind: "job",
     name,
     version,
-    body: { spec, stopped, version, origin, contents: contentsOf(name), key },
+    body: {
+      spec,
+      stopped,
+      version,
+      origin,
+      contents: contentsOf(name),
+      key,
+      ...dataOf(state, spec),
+    },
     runs: stopped.length < spec.services.length,
   }));
   // Jobs come last, because they use the configs and secrets.
   return [...configs, ...sharedSecrets, ...jobs];
+}
+
+/** Returns where the job's data was, so that its services do not start without it. */
+function dataOf(state: Backup["state"], spec: JobSpec): { volumes?: readonly VolumeRecord[] } {
+  const names = dataNames(spec);
+  const volumes = [...state.volumes.values()]
+    .filter(({ name }) => names.has(name))
+    .map((record) => ({
+      ...record,
+      engineId: state.nodes.get(record.node)?.engineId ?? record.engineId,
+    }));
+  return volumes.length === 0 ? {} : { volumes };
 }
 
 /** Returns a function that selects what came with the job. */

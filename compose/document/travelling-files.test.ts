@@ -128,3 +128,14 @@ test("a travelling file never takes the name of a declared config", () => {
   ]);
   expect(contents.map(({ name }) => name)).toEqual(["nginx.conf", "nginx.conf_2"]);
 });
+
+test.each([
+  ["./conf.d", 0],
+  ["./conf.d/b", 0],
+  [".", 0],
+  ["./conf", 1],
+])("if another service writes to %s, %i copies of ./conf.d travel", (written, copies) => {
+  const document = travelled("[./conf.d:/c:ro]", `  other: {image: a, volumes: ["${written}:/w"]}`);
+  const outcome = parseDocument(document, { file: "compose.yaml", defaultName: "shop" });
+  expect(outcome).toHaveProperty("contents.length", copies);
+});

@@ -48,7 +48,8 @@ interface Travelling extends Owned {
 /**
  * Turns small files and folders that a service mounts read-only into configs, if their path was
  * relative in the Compose file. So the service can run on every node. What not everybody may read
- * here, such as a private key, becomes a secret. All other mounts stay as they are.
+ * here, such as a private key, becomes a secret. All other mounts stay as they are. So does a path
+ * to which a service writes, because a copy would never get the changes.
  */
 export function withTravellingFiles(root: Tree, lookAt: LookAt): Tree {
   const cargo = new Cargo(root, lookAt);
@@ -67,11 +68,13 @@ class Cargo {
   /** The names of all configs and secrets so far. */
   readonly #names: Set<string>;
   readonly #byPath = new Map<string, Travelling | null>();
+  readonly #written: readonly string[];
   #leftBytes = MAX_TRAVELLING_BYTES;
 
   constructor(root: Tree, lookAt: LookAt) {
     const declared = SECTIONS.map((section) => valueAt(root, section));
     this.#lookAt = lookAt;
+    this.#written = writtenPaths(root);
     this.#names = new Set(
       declared.flatMap((files) => (files?.kind === "map" ? [...files.entries.keys()] : [])),
     );
@@ -108,9 +111,8 @@ class Cargo {
 
   #fileOf(mount: Tree): Travelling | null {
     const source = valueAt(mount, "source");
-    const readOnly = valueAt(mount, "read_only");
-    const isReadOnly = readOnly?.kind === "scalar" && String(readOnly.value) === "true";
-    if (textAt(mount, "type") !== "bind" || !isReadOnly || source?.kind !== "scalar") return null;
+    if (textAt(mount, "type") !== "bind" || !isReadOnly(mount) || source?.kind !== "scalar")
+      return null;
     if (source.relative === undefined || typeof source.value !== "string") return null;
     const known = this.#byPath.get(source.value);
     if (known !== undefined) return known;
@@ -120,6 +122,7 @@ class Cargo {
   }
 
   #read(path: string, written: string, at: Position): Travelling | null {
+    if (this.#written.some((other) => isWithin(path, other) || isWithin(other, path))) return null;
     const found = this.#lookAt(path, Math.min(this.#leftBytes, MAX_CONTENT_BYTES));
     if (found.kind === "other") return null;
     const isFolder = found.kind === "folder";
@@ -146,6 +149,28 @@ class Cargo {
     this.#names.add(name);
     return name;
   }
+}
+
+function isReadOnly(mount: Tree): boolean {
+  const readOnly = valueAt(mount, "read_only");
+  return readOnly?.kind === "scalar" && String(readOnly.value) === "true";
+}
+
+function isWithin(path: string, folder: string): boolean {
+  return `${path}/`.startsWith(`${folder}/`);
+}
+
+/** Returns the relative paths that some service may write to, as absolute paths. */
+function writtenPaths(root: Tree): readonly string[] {
+  const services = valueAt(root, "services");
+  return [...(services?.kind === "map" ? services.entries.values() : [])].flatMap(({ value }) => {
+    const volumes = valueAt(value, "volumes");
+    return (volumes?.kind === "list" ? volumes.items : []).flatMap((mount) => {
+      const source = valueAt(mount, "source");
+      const isRelative = source?.kind === "scalar" && source.relative !== undefined;
+      return isRelative && !isReadOnly(mount) ? [source.source] : [];
+    });
+  });
 }
 
 /** Whether there is something that only some users of the machine may read. */

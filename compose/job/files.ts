@@ -29,7 +29,7 @@ interface TopFile {
   readonly external: boolean;
   /** The name in the cluster. */
   readonly name: string;
-  /** The content in base64url without padding. Null if the config or secret is external. */
+  /** The content in base64url without padding. Null if the cluster has it already. */
   readonly data: string | null;
   readonly isFolder: boolean;
 }
@@ -75,13 +75,16 @@ function readTopFile(reading: Reading, kind: Kind, key: string, field: Field): T
     if (CONFIG_NAME.test(known)) return { external: true, name: known, data, isFolder: false };
     return refuse(reading, given ?? field, `the name ${quote(known)} ${CONFIG_NAME_RULE}`, "");
   }
-  if (data === null) {
+  const { isFolder, isKept } = readMarks(reading, fields);
+  if (data !== null && isKept)
+    return refuse(reading, field, `a ${kind} with content cannot have keep`, "Remove x-orch.keep.");
+  if (data === null && !isKept) {
     const isRefused = field.tree.kind === "map" && field.tree.entries.size > 0;
     if (isRefused && reading.problems.size > 0) return null;
     const hint = `Write \`file: PATH\`, or \`external: true\` for one that \`orch ${kind} set\` has created.`;
     return refuse(reading, field, `the ${kind} ${quote(key)} has no content`, hint);
   }
-  return { external: false, name: key, data, isFolder: readIsFolder(reading, fields) };
+  return { external: false, name: key, data, isFolder };
 }
 
 /** Reads `external: true`, or the old form `external: {name: …}`. */
@@ -114,12 +117,21 @@ function readContent(reading: Reading, fields: Fields): string | null {
   return Buffer.from(tree.value, "utf8").toString("base64url");
 }
 
-/** The client packs a folder and marks it with `x-orch: {folder: true}`. */
-function readIsFolder(reading: Reading, fields: Fields): boolean {
+/**
+ * Reads `x-orch`. The client packs a folder and marks it with `folder`. An exported file has `keep`
+ * in place of content that stays in the cluster.
+ */
+function readMarks(
+  reading: Reading,
+  fields: Fields,
+): { readonly isFolder: boolean; readonly isKept: boolean } {
   const orch = fields.get("x-orch");
-  if (orch === undefined) return false;
-  const folder = readSection(reading, orch, TOP_FILE_X_ORCH).get("folder");
-  return folder !== undefined && (readBoolean(reading, folder) ?? false);
+  const marks = orch === undefined ? null : readSection(reading, orch, TOP_FILE_X_ORCH);
+  const has = (key: string): boolean => {
+    const mark = marks?.get(key);
+    return mark !== undefined && readBoolean(reading, mark) === true;
+  };
+  return { isFolder: has("folder"), isKept: has("keep") };
 }
 
 /** Reads the configs and secrets of one service. */

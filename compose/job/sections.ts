@@ -228,14 +228,14 @@ export const TOP_FILE: SectionKeys = {
       "Only the CLI can read variables. Run `orch run` with the Compose file, or write `content`.",
   }),
 };
-export const TOP_FILE_X_ORCH: SectionKeys = { supported: ["folder"], refused: {} };
+export const TOP_FILE_X_ORCH: SectionKeys = { supported: ["folder", "keep"], refused: {} };
 /** A config or secret of a service, in the long form. */
 export const FILE: SectionKeys = {
   supported: ["source", "target", "uid", "gid", "mode"],
   refused: {},
 };
 
-export const VOLUME_X_ORCH: SectionKeys = { supported: ["shared"], refused: {} };
+export const VOLUME_X_ORCH: SectionKeys = { supported: ["shared", "relative"], refused: {} };
 
 export const TOP_NETWORK: SectionKeys = {
   supported: [

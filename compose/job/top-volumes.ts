@@ -1,3 +1,4 @@
+import { posix } from "node:path";
 import { VOLUME_DRIVER, VOLUME_NAME } from "../../state/names.ts";
 import type { VolumeSpec } from "../../state/spec.ts";
 import {
@@ -17,12 +18,12 @@ import {
 } from "./reading.ts";
 import type { Reading } from "../document/problem.ts";
 import { TOP_VOLUME, TOP_VOLUME_EXTERNAL, VOLUME_X_ORCH } from "./sections.ts";
-import { quote } from "../document/tree.ts";
+import { quote, type Tree, valueAt } from "../document/tree.ts";
 
 /** What the top of a Compose file says about a volume. */
 export type TopVolume = Pick<
   Extract<VolumeSpec, { kind: "named" }>,
-  "driver" | "shared" | "engineName" | "isExternal" | "labels"
+  "driver" | "shared" | "engineName" | "isExternal" | "labels" | "relative"
 >;
 
 /** Types of file systems that the engine's driver `local` mounts over the network. */
@@ -61,10 +62,16 @@ function readDefinition(reading: Reading, fields: Fields): TopVolume {
   const labels = fields.get("labels");
   const labelled = labels === undefined ? {} : readRecord(reading, labels);
   const isDefault = name === "local" && Object.keys(options).length === 0;
+  const orch = readOrch(
+    reading,
+    fields,
+    given === undefined ? null : valueAt(given.tree, "device"),
+  );
   return {
+    ...orch,
     driver: isDefault ? null : { name: name ?? "local", options },
     ...(Object.keys(labelled).length === 0 ? {} : { labels: labelled }),
-    shared: readShared(reading, fields) || NETWORK_FILE_SYSTEMS.has(options["type"] ?? ""),
+    shared: orch.shared || NETWORK_FILE_SYSTEMS.has(options["type"] ?? ""),
   };
 }
 
@@ -99,10 +106,25 @@ function parseDriver(text: string): ReturnType<typeof ok<string>> | ReturnType<t
     : bad(`${quote(text)} is not a volume driver`, "Valid values: local, or the name of a plugin.");
 }
 
-/** Reads `x-orch: {shared: true}` of a volume or a mount. */
-export function readShared(reading: Reading, fields: Fields): boolean {
+/**
+ * Reads `x-orch` of a volume or a mount. `path` is its path on the machine, if it has one. An
+ * exported file has only absolute paths, so `x-orch.relative` says which of them were relative.
+ */
+export function readOrch(
+  reading: Reading,
+  fields: Fields,
+  path: Tree | null,
+): Pick<TopVolume, "shared" | "relative"> {
   const orch = fields.get("x-orch");
-  if (orch === undefined) return false;
-  const shared = readSection(reading, orch, VOLUME_X_ORCH).get("shared");
-  return shared === undefined ? false : (readBoolean(reading, shared) ?? false);
+  const keys = orch === undefined ? null : readSection(reading, orch, VOLUME_X_ORCH);
+  const [shared, given] = [keys?.get("shared"), keys?.get("relative")];
+  if (given !== undefined && path === null)
+    refuse(reading, given, "relative can only be used with a path of the machine", "Remove it.");
+  const written = path?.kind === "scalar" ? path.relative : undefined;
+  const relative = written ?? (given === undefined ? null : readWord(reading, given));
+  return {
+    shared: shared !== undefined && readBoolean(reading, shared) === true,
+    // `./data/` and `data` are the same path.
+    ...(relative === null ? {} : { relative: posix.join(relative, ".") }),
+  };
 }

@@ -24,7 +24,7 @@ import {
   warn,
 } from "./reading.ts";
 import { VOLUME, VOLUME_BIND, VOLUME_IMAGE, VOLUME_TMPFS, VOLUME_VOLUME } from "./sections.ts";
-import { readShared, type TopVolume } from "./top-volumes.ts";
+import { readOrch, type TopVolume } from "./top-volumes.ts";
 import { PATH_HINT, readImage } from "./program.ts";
 
 const TARGET_HINT = "Write an absolute path in the container, such as /data.";
@@ -185,8 +185,8 @@ function readLong(reading: Reading, item: Field): VolumeSpec | null {
   if (kind === "image") return readImageMount(reading, item, fields, target);
   const readOnlyField = fields.get("read_only");
   const readOnly = readOnlyField === undefined ? false : readBoolean(reading, readOnlyField);
-  const shared = readShared(reading, fields);
   const source = fields.get("source");
+  const orch = readOrch(reading, fields, kind === "bind" ? (source?.tree ?? null) : null);
   if (source === undefined || asksForNothing(source.tree)) {
     if (kind === "bind")
       return refuse(reading, item, "a volume of the type bind needs a source", SOURCE_HINT);
@@ -195,7 +195,7 @@ function readLong(reading: Reading, item: Field): VolumeSpec | null {
   }
   const from = readPath(reading, source, kind === "volume" ? parseName : parseSource);
   if (kind === null || from === null || target === null || readOnly === null) return null;
-  const common = { target, readOnly, shared };
+  const common = { target, readOnly, ...orch };
   return kind === "bind"
     ? { kind, source: from, ...common, ...readBind(reading, fields.get("bind")) }
     : { kind: "named", name: from, driver: null, ...common, ...readNamed(reading, fields) };

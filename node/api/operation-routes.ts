@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { volumeRecordSchema } from "../../state/schemas/volume.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { type NodeId, nodeId } from "../../state/ids.ts";
 import type { Cluster, Route } from "./call.ts";
@@ -129,6 +130,7 @@ const restoreRoutes: readonly Route[] = [
       stopped: z.array(NAME_SCHEMA).describe("The services that stay stopped"),
       version: restoredVersionSchema,
       origin: originSchema.nullish().describe("Where the job came from"),
+      volumes: z.array(volumeRecordSchema).optional().describe("Where the job's data was"),
       contents: z
         .array(contentSchema)
         .nullish()

@@ -78,6 +78,13 @@ export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", 
     .describe("Pending: two of the task's volumes are on different nodes"),
   z
     .object({
+      code: z.literal("data-ambiguous"),
+      volume: z.string(),
+      nodeNames: z.array(z.string()),
+    })
+    .describe("Pending: several nodes have a volume of this name, and none was chosen"),
+  z
+    .object({
       code: z.literal("waits-for"),
       service: z.string(),
       condition: z.enum(["started", "healthy", "completed"]),

@@ -18,6 +18,7 @@ import {
   WRITE_QUERY,
   writeRoute,
 } from "./plain-routes.ts";
+import { callerOf } from "./relative-paths.ts";
 import { taskSchema, writeSchema } from "./schemas.ts";
 import { sealContents } from "./sealed.ts";
 import { SECRET_ROUTES } from "./secret-routes.ts";
@@ -77,6 +78,14 @@ const jobRoutes: readonly Route[] = [
     answer: { kind: "one", shape: "Job" },
     query: ({ name }) => ({ kind: "job", job: name }),
   }),
+  readRoute({
+    id: "getJobSpec",
+    path: "/v1/jobs/{name}/spec",
+    summary: "Returns one job with everything that was asked for, but no content of a secret",
+    params: jobParams,
+    answer: { kind: "one", shape: "JobWithSpec" },
+    query: ({ name }) => ({ kind: "job-spec", job: name }),
+  }),
   route({
     id: "putJob",
     method: "PUT",
@@ -102,12 +111,16 @@ const jobRoutes: readonly Route[] = [
       "no-manager",
       "unknown",
     ],
-    run: async ({ cluster, params, body, key, ifVersion }) => {
+    run: async ({ cluster, params, body, key, ifVersion }, { backend }) => {
       const name = params.name === "-" ? null : params.name;
       const { warnings, contents: plain, ...job } = submissionOf(name, body);
       const contents = await sealContents(cluster, job.spec.name, plain);
       const brought = contents.length === 0 ? {} : { contents };
-      const done = await cluster.write({ kind: "job-put", ...job, ...brought, ifVersion }, key);
+      const from = callerOf(job.spec, body, backend);
+      const done = await cluster.write(
+        { kind: "job-put", ...job, ...brought, ...from, ifVersion },
+        key,
+      );
       const written = writeSchema.parse(done.body);
       return json(
         {

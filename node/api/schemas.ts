@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { ERRORS } from "../../lib/errors.ts";
 import type { Fault } from "../../lib/errors.ts";
-import { originSchema } from "../../state/schemas/job.ts";
+import { jobSpecSchema, originSchema } from "../../state/schemas/job.ts";
 import { TRANSITIONS } from "../../state/task.ts";
 import type {
   MassFailureHoldView,
@@ -11,6 +11,7 @@ import type {
   EventView,
   HealthView,
   JobPutView,
+  JobSpecView,
   JobView,
   LocalView,
   LogLineView,
@@ -146,7 +147,7 @@ export const serviceSchema: z.ZodType<ServiceView> = z.object({
     ),
 });
 
-export const jobSchema: z.ZodType<JobView> = z.object({
+const job = z.object({
   name: z.string(),
   origin: originSchema
     .nullable()
@@ -156,6 +157,16 @@ export const jobSchema: z.ZodType<JobView> = z.object({
   services: z.array(serviceSchema),
   createdAt: time,
   updatedAt: time,
+});
+
+export const jobSchema: z.ZodType<JobView> = job;
+
+const jobWithSpecSchema: z.ZodType<JobSpecView> = job.extend({
+  stopped: z.array(z.string()).describe("The services that the user has stopped"),
+  spec: jobSpecSchema,
+  configs: z
+    .array(z.object({ name: z.string(), data: z.string() }))
+    .describe("The contents of the job's own configs in base64url; large ones are left out"),
 });
 
 export const taskSchema: z.ZodType<TaskView> = z.object({
@@ -426,6 +437,7 @@ export const SHAPES: Readonly<Record<string, z.ZodType>> = {
   Resources: resourcesSchema,
   Usage: usageSchema,
   Job: jobSchema,
+  JobWithSpec: jobWithSpecSchema,
   Service: serviceSchema,
   Task: taskSchema,
   TaskStats: taskStatsSchema,

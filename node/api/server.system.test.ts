@@ -107,7 +107,6 @@ test("every answer matches its schema in the document", async () => {
   > = {
     getNode: { path: "/v1/nodes/a" },
     putJoinToken: { path: "/v1/nodes/token", body: { secret: "A".repeat(43) } },
-    getJob: { path: "/v1/jobs/shop" },
     putJob: { path: "/v1/jobs/again", body: { compose: COMPOSE } },
     startJob: { path: "/v1/jobs/shop/start", body: {} },
     stopJob: { path: "/v1/jobs/shop/stop", body: { service: "web" } },
@@ -140,7 +139,8 @@ test("every answer matches its schema in the document", async () => {
   // A volume can be forgotten only if no task uses it.
   await call("DELETE", "/v1/nodes/d?force=true");
   for (const route of ROUTES.filter(({ answer }) => !/events|channel/u.test(answer.kind))) {
-    const { path, body, headers } = paths[route.id] ?? { path: route.path };
+    const usual = route.path.replace("{name}", "shop");
+    const { path, body, headers } = paths[route.id] ?? { path: usual };
     const reply = await call(route.method, path, body, headers);
     expect([route.id, reply.status]).toEqual([route.id, 200]);
     expect(reply.headers["cache-control"]).toBe("no-store");

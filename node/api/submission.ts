@@ -23,6 +23,7 @@ export interface JobSubmission {
   readonly file?: string | null | undefined;
   readonly defaultName?: string | null | undefined;
   readonly origin?: Origin | null | undefined;
+  readonly bootId?: string | null | undefined;
   readonly environment?: Readonly<Record<string, string>> | null | undefined;
   readonly spec?: JobSpec | null | undefined;
 }
@@ -51,6 +52,11 @@ export const submissionSchema: z.ZodType<JobSubmission> = z
       .describe(
         "Where the job comes from; defaultName then only updates a job from the same place",
       ),
+    bootId: z
+      .string()
+      .max(255)
+      .nullish()
+      .describe("The boot id of the client's machine; new relative paths need that of the node"),
     environment: z
       .record(z.string(), z.string())
       .nullish()

@@ -12,7 +12,9 @@ import type { Digest, KnownMembers, Member, NodeMessage } from "./message.ts";
 import type { Request, Response } from "./request.ts";
 
 /** The facts about a machine that can change while its node runs. */
-export type ChangingFacts = Partial<Pick<NodeFacts, "addresses" | "drivers" | "engineId">>;
+export type ChangingFacts = Partial<
+  Pick<NodeFacts, "addresses" | "drivers" | "engineId" | "volumes">
+>;
 
 /** Everything that can happen to a node. */
 export type NodeInput =

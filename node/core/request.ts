@@ -29,6 +29,8 @@ export type Query =
   | { readonly kind: "node"; readonly node: string }
   | { readonly kind: "jobs" }
   | { readonly kind: "job"; readonly job: string }
+  /** Asks for a job with everything that was submitted, except the contents of secrets. */
+  | { readonly kind: "job-spec"; readonly job: string }
   /** Asks for the tasks that match all given filters. `all`: includes tasks that have ended. */
   | {
       readonly kind: "tasks";

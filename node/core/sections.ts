@@ -62,7 +62,7 @@ interface Section<N extends Name> {
 const SECTIONS: { readonly [N in Name]: Section<N> } = {
   tasks: {
     changeFor: (sent, node, state) =>
-      assignmentChange(sent, node, state.tasksOfNode(node.id), state.volumes),
+      assignmentChange(sent, node, state.tasksOfNode(node.id), state),
     noRows: { upsert: [], remove: [] },
     apply: (worker, change, full, now) => worker.assign({ full, ...change }, now),
   },

@@ -27,3 +27,18 @@ test("a change of addresses is reported when two checks in a row find it, and a 
   stop();
   expect(told.at(-1)).toEqual(["b"]);
 });
+
+test("a machine keeps its addresses while its cable is out", async () => {
+  const [old, next] = [["/ip4/10.0.0.5/tcp/1"], ["/ip4/10.0.0.6/tcp/1"]];
+  const out = ["/ip4/127.0.0.1/tcp/1", "/ip6/::1/tcp/1"];
+  const looks = [old, out, out, out, old, old, out, out];
+  const told: (readonly string[])[] = [];
+  const stop = followAddresses(
+    () => looks.shift() ?? next,
+    (addresses) => told.push(addresses),
+    1,
+  );
+  await vi.waitFor(() => expect(told.at(-1)).toEqual(next), patient);
+  stop();
+  expect(told).toEqual([old, next]);
+});

@@ -41,6 +41,9 @@ test("a node that listens on all interfaces announces the machine's addresses, b
   };
   const found = reachable("/ip4/0.0.0.0/tcp/7400", interfaces);
   expect(found).toEqual(["/ip4/10.0.0.5/tcp/7400", "/ip4/10.0.1.5/tcp/7400"]);
+  // An interface without a cable is not listed, so only the bridges are left.
+  const unplugged = { ...interfaces, eth0: [], br0: [] };
+  expect(reachable("/ip4/0.0.0.0/tcp/7400", unplugged)).toEqual(["/ip4/127.0.0.1/tcp/7400"]);
   expect(reachable("/ip4/0.0.0.0/tcp/7400", {})).toEqual(["/ip4/127.0.0.1/tcp/7400"]);
 });
 

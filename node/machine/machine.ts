@@ -27,7 +27,7 @@ function capacity(settings: NodeSettings): Resources {
 
 export function nodeFacts(
   settings: NodeSettings,
-  engines: Pick<NodeFacts, "drivers" | "engineId">,
+  engines: Pick<NodeFacts, "drivers" | "engineId" | "volumes">,
   orchVersion: string,
 ): NodeFacts {
   return {
@@ -87,7 +87,10 @@ export function followAddresses(
   tell(told);
   const timer = setInterval(() => {
     const now = look();
-    if (now.join() === seen.join() && now.join() !== told.join()) {
+    // A machine without a cable has only its loopback address, which is of no use to anybody. It
+    // will probably get its old address back.
+    const isUnplugged = now.every((address) => /^\/ip[46]\/(?:127\.|::1\/)/.test(address));
+    if (!isUnplugged && now.join() === seen.join() && now.join() !== told.join()) {
       told = now;
       tell(told);
     }

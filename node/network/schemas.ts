@@ -59,7 +59,7 @@ export const memberSchema: z.ZodType<Member> = z.object({
 const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   z.object({ kind: z.enum(["nodes", "jobs", "configs", "secrets", "cluster", "token"]) }),
   z.object({ kind: z.literal("node"), node: text }),
-  z.object({ kind: z.literal("job"), job: text }),
+  z.object({ kind: z.enum(["job", "job-spec"]), job: text }),
   z.object({ kind: z.literal("config"), config: text }),
   z.object({ kind: z.literal("secret"), secret: text }),
   z.object({ kind: z.literal("volumes"), volume: text.nullable() }),

@@ -323,6 +323,8 @@ describe("a field", () => {
 
   /** The fields of a service that only a few services have. */
   const optional = optionalFields(jsonSchemaOf(serviceSchema));
+  const OPTIONAL_OF_DATA =
+    /(?:facts\.volumes|command\.(?:caller|volumes(?:\.\d+\.cause)?)|container\.jobCreatedAtMs)$/;
 
   it("that is missing, however deep, makes the message invalid", () => {
     fc.assert(
@@ -330,6 +332,7 @@ describe("a field", () => {
         // Skip `tasks`, because a session update may leave out its sections (see
         // node/core/sections.ts). A job may leave out `contents`.
         fc.pre(path.join() !== "tasks" && path.at(-1) !== "contents");
+        fc.pre(!OPTIONAL_OF_DATA.test(path.join(".")));
         const isOfService = path.includes("container") || path.includes("services");
         fc.pre(!isOfService || !optional.has(path.at(-1) ?? ""));
         // If an item of a list is undefined, JSON has null in its place.

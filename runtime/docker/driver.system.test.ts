@@ -3,7 +3,17 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import {
+  afterAll,
+  afterEach,
+  beforeAll,
+  beforeEach,
+  describe,
+  expect,
+  onTestFinished,
+  test,
+  vi,
+} from "vitest";
 import type { TaskId } from "../../state/ids.ts";
 import { taskId } from "../../state/ids.ts";
 import { EngineBench, eventually, specOf } from "../../test/compliance/engine.ts";
@@ -13,6 +23,7 @@ import type { ContainerSpec } from "../engine.ts";
 import { connect } from "./client.ts";
 import { askEngines } from "./presence.ts";
 import { DockerDriver } from "./driver.ts";
+import { followVolumes } from "./volumes.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
 import type { Owner } from "../owner.ts";
 
@@ -169,6 +180,60 @@ test("a volume that must have data is not created anew if it is gone", async () 
     fault: { code: "engine-refused", message: expect.stringContaining("shop_gone") },
   });
   await bench.does({ kind: "create", spec: spec(FOREVER, { usedVolumes: ["shop_there"] }) });
+});
+
+test("a new volume is reported, and no task is created while Compose's container writes to it", async () => {
+  const client = connect(engine.address);
+  const stop = new AbortController();
+  onTestFinished(() => stop.abort());
+  let names: readonly string[] | null = null;
+  void followVolumes(engine.address, (now) => (names = now), stop.signal);
+  await vi.waitUntil(() => names !== null, 30_000);
+  const old = await client.createContainer({
+    Image: IMAGE,
+    Cmd: ["sleep", "600"],
+    Labels: { "com.docker.compose.service": "web" },
+    HostConfig: { Binds: ["shop_earlier:/d"], NetworkMode: "none" },
+  });
+  await old.start();
+  await vi.waitUntil(() => names?.includes("shop_earlier"), 30_000);
+  const volume = {
+    kind: "named",
+    name: "earlier",
+    target: "/d",
+    driver: null,
+    shared: false,
+  } as const;
+  const writer = spec(FOREVER, { volumes: [{ ...volume, readOnly: false }] });
+  const outcome = await bench.step({ kind: "create", spec: writer });
+  await old.remove({ force: true });
+  expect(outcome).toMatchObject({ kind: "failed", fault: { code: "conflict" } });
+  await bench.does({ kind: "create", spec: writer });
+  await bench.removeAll();
+  await client.getVolume("shop_earlier").remove();
+});
+
+test("the VOLUME of an image outlives a task, but a new job of the same name gets a new one", async () => {
+  const client = connect(engine.address);
+  const model = await client.createContainer({
+    Image: IMAGE,
+    Cmd: ["sh"],
+    Volumes: { "/kept/": {}, "/fast": {} },
+  });
+  await model.commit({ repo: "orch-test/with-volume", tag: "1" });
+  await model.remove({ v: true });
+  const keys = { image: "orch-test/with-volume:1", options: { tmpfs: ["/fast:size=1m"] } };
+  const nowMs = Date.now();
+  const seen: string[] = [];
+  for (const [i, jobCreatedAtMs] of [nowMs, nowMs, nowMs + 1].entries()) {
+    const task = taskId(`v-${i}`);
+    await bench.runs(
+      spec(`touch /kept/${i}; echo /kept/*; ${FOREVER}`, { ...keys, jobCreatedAtMs }, task),
+    );
+    seen.push((await bench.firstLine(task)).text);
+    await bench.does({ kind: "remove", task });
+  }
+  expect(seen).toEqual(["/kept/0", "/kept/0 /kept/1", "/kept/2"]);
 });
 
 test("a container of another cluster with the same name is not touched, and does not prevent a create", async () => {

@@ -44,6 +44,7 @@ import {
 } from "./spec.ts";
 import { pull } from "./pull.ts";
 import { measure } from "./usage.ts";
+import { requireSoleWriter, withImageVolumes } from "./volumes.ts";
 import type { ContainerLookup } from "./watch.ts";
 import { LastStatuses, watchContainers } from "./watch.ts";
 
@@ -242,6 +243,7 @@ export class DockerDriver implements Driver {
     if (image === null) throw new OrchError(needsImage(spec));
     if (this.#containerIds.has(spec.task)) return;
     await requireNeeds(this.#client, spec);
+    await requireSoleWriter(this.#client, spec, this.#options);
     await createFolders(this.#options.address, spec);
     await createLabelled(this.#client, spec);
     const name = `${spec.slot}.${spec.task}`;
@@ -270,7 +272,8 @@ export class DockerDriver implements Driver {
   ): Promise<void> {
     const query = { name, ...platformOf(spec) };
     const joined = await withContainerIds(this.#client, this.#options, spec);
-    const options = createOptions({ ...joined, image: spec.image }, this.#options, sources);
+    const whole = await withImageVolumes(this.#client, { ...joined, image: spec.image });
+    const options = createOptions(whole, this.#options, sources);
     this.#hooks.note(spec.task, options.Labels);
     const id = await this.#networks.createContainer(spec, query, options);
     this.#containerIds.set(spec.task, id);

@@ -37,12 +37,12 @@ export function mountFields(
 }
 
 /**
- * The name of an anonymous volume. It depends only on the slot and the path, so the next container
- * of the slot gets the content, as with Compose.
+ * The name of an anonymous volume. As with Compose, the next container of the slot gets the same
+ * volume, but a job that was removed and is run again gets a new one.
  */
-export function anonymousVolumeName(slot: string, target: string): string {
+function anonymousVolumeName({ slot, jobCreatedAtMs = 0 }: ContainerSpec, target: string): string {
   const path = target.replace(/\/+$/u, "");
-  return `${slot}_${createHash("sha256").update(path).digest("hex").slice(0, 16)}`;
+  return `${slot}_${createHash("sha256").update(`${jobCreatedAtMs}${path}`).digest("hex").slice(0, 16)}`;
 }
 
 type Labelled = Extract<VolumeSpec, { kind: "named" | "bind" }>;
@@ -66,7 +66,7 @@ function bindOf(job: string, volume: Labelled): string {
   return `${source}:${volume.target}:${options.join(",")}`;
 }
 
-function mountOf({ job, slot }: ContainerSpec, volume: VolumeSpec): MountSettings {
+function mountOf(spec: ContainerSpec, volume: VolumeSpec): MountSettings {
   const { target } = volume;
   switch (volume.kind) {
     case "tmpfs": {
@@ -89,11 +89,11 @@ function mountOf({ job, slot }: ContainerSpec, volume: VolumeSpec): MountSetting
       return { ...mount, ...(subpath === undefined ? {} : { ImageOptions: { Subpath: subpath } }) };
     }
     case "anonymous": {
-      const Source = anonymousVolumeName(slot, target);
+      const Source = anonymousVolumeName(spec, target);
       return { Type: "volume", Source, Target: target, ReadOnly: volume.readOnly };
     }
     case "named": {
-      const Source = engineVolumeName(job, volume);
+      const Source = engineVolumeName(spec.job, volume);
       const mount = { Type: "volume", Source, Target: target, ReadOnly: volume.readOnly } as const;
       return { ...mount, ...volumeOptions(volume) };
     }

@@ -25,7 +25,7 @@ class Worker {
   /** Returns the changed assignments that the manager would send to node a now. */
   change(): AssignmentChange | null {
     const { state } = this.cluster;
-    return assignmentChange(this.told, this.record, state.tasksOfNode(idOf("a")), state.volumes);
+    return assignmentChange(this.told, this.record, state.tasksOfNode(idOf("a")), state);
   }
 
   /** Submits a job with one task, which is placed on node a. */

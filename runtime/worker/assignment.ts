@@ -1,11 +1,12 @@
 import { assert } from "../../lib/assert.ts";
+import type { ClusterState } from "../../state/cluster.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { slotName } from "../../state/ids.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import { containerPartSchema } from "../../state/schemas/task.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { type Task, isTerminal } from "../../state/task.ts";
-import { newMounts, type VolumeRecord } from "../../state/volume.ts";
+import { newMounts } from "../../state/volume.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { fillTemplates } from "./templates.ts";
 
@@ -17,12 +18,10 @@ function concernsWorker(task: Task): boolean {
   return task.state !== "lost" && task.state !== "orphaned" && task.state !== "rejected";
 }
 
+type Known = Pick<ClusterState, "volumes" | "jobs">;
+
 /** Builds the assignment of a task, including the ORCH_* variables that its program can read. */
-function assignmentOf(
-  task: Task,
-  node: NodeRecord,
-  volumes: ReadonlyMap<string, VolumeRecord>,
-): Assignment {
+function assignmentOf(task: Task, node: NodeRecord, { volumes, jobs }: Known): Assignment {
   const { spec } = task;
   const isProcess = spec.image === null;
   const slot = slotName(task.job, task.service, task.slot);
@@ -31,6 +30,7 @@ function assignmentOf(
     // A process uses the machine's ports directly, while a container has ports of its own.
     String(isProcess ? host : container),
   ]);
+  const job = jobs.get(task.job);
   const part = containerPartOf(spec);
   const filled = fillTemplates({ ...part, usedVolumes: task.usedVolumes }, task, node);
   return {
@@ -54,6 +54,7 @@ function assignmentOf(
         ORCH_NODE_NAME: node.name,
         ORCH_PUBLISH_ADDRESS: isProcess ? node.publishAddress : "0.0.0.0",
       },
+      ...(job === undefined ? {} : { jobCreatedAtMs: job.createdAtMs }),
       newMounts: newMounts(task, (key) => volumes.get(key)),
       ports: task.ports.map((port, i) => {
         const address = spec.ports[i]?.address;
@@ -115,7 +116,7 @@ export function assignmentChange(
   lastSent: SentAssignments,
   node: NodeRecord,
   tasks: readonly Task[],
-  volumes: ReadonlyMap<string, VolumeRecord>,
+  state: Known,
 ): AssignmentChange | null {
   const upsert: Assignment[] = [];
   const current = new Set<TaskId>();
@@ -125,7 +126,7 @@ export function assignmentChange(
     const sent = `${desiredOf(task)} ${task.released}`;
     if (lastSent.get(task.id) === sent) continue;
     lastSent.set(task.id, sent);
-    upsert.push(assignmentOf(task, node, volumes));
+    upsert.push(assignmentOf(task, node, state));
   }
   const remove = [...lastSent.keys()].filter((id) => !current.has(id));
   for (const id of remove) lastSent.delete(id);

@@ -13,6 +13,8 @@ export interface DataGroup {
   readonly services: readonly ServiceSpec[];
   /** The mounts of all services in the group. */
   readonly mounts: readonly DataMount[];
+  /** How many slots have data of their own: the most replicas of a service that writes. */
+  readonly slots: number;
 }
 
 /** Returns the group of each service that uses data. Other services have no group. */
@@ -31,7 +33,11 @@ export function dataGroups(job: JobSpec): ReadonlyMap<string, DataGroup> {
   for (const members of new Set(byKey.values())) {
     const services = [...members];
     const mounts = services.flatMap((service) => dataMounts(job.name, service));
-    for (const { name } of services) groups.set(name, { services, mounts });
+    const writers = services.filter((each) =>
+      dataMounts(job.name, each).some(({ readOnly }) => !readOnly),
+    );
+    const slots = Math.max(1, ...writers.map(({ replicas }) => replicas));
+    for (const { name } of services) groups.set(name, { services, mounts, slots });
   }
   return groups;
 }
@@ -58,7 +64,9 @@ function sharedKeys({ name: job, services }: JobSpec): ReadonlyMap<ServiceSpec, 
 }
 
 function writtenPath(volume: VolumeSpec): readonly string[] {
-  if (volume.kind !== "bind" || volume.shared || volume.readOnly) return [];
+  if (volume.kind !== "bind" || volume.shared) return [];
+  // A relative path is on one node only, even if no task writes to it.
+  if (volume.readOnly && volume.relative === undefined) return [];
   const path = hostPath(volume.source);
   return path === null ? [] : [path];
 }

@@ -1,9 +1,19 @@
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
+import type { NodeRecord } from "../../state/node-record.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { type DataMount, dataMounts, recordOf, volumeKey } from "../../state/volume.ts";
+import {
+  type DataMount,
+  dataMounts,
+  dataSlot,
+  holdsVolume,
+  recordOf,
+  volumeKey,
+} from "../../state/volume.ts";
 import { type DataGroup, dataGroups } from "./data-groups.ts";
+import { isEligible } from "./filter.ts";
+import type { FoundVolume } from "./found-data.ts";
 
 /** The node that has some data. */
 export interface DataPlace {
@@ -11,7 +21,7 @@ export interface DataPlace {
   readonly volume: string;
   readonly node: NodeId;
   readonly nodeName: string;
-  /** Whether a task has started with it, so that the node may have data. */
+  /** Whether the node may have data, because a task has started or the data was there before. */
   readonly isUsed: boolean;
 }
 
@@ -20,6 +30,7 @@ export class DataPlaces {
   readonly #state: ClusterState;
   readonly #planned = new Map<string, DataPlace>();
   readonly #groups = new Map<Job, ReadonlyMap<string, DataGroup>>();
+  readonly #holders = new Map<string, readonly NodeRecord[]>();
   /** The names of the data on each node. Null until a slot needs a node for new data. */
   #onNodes: Map<NodeId, Set<string>> | null = null;
 
@@ -45,7 +56,8 @@ export class DataPlaces {
   #recorded(key: string): DataPlace | undefined {
     const record = this.#state.volumes.get(key);
     if (record === undefined) return undefined;
-    const { name, node, isUsed } = record;
+    const { name, node } = record;
+    const isUsed = record.isUsed || record.cause !== undefined;
     const nodeName = this.#state.nodes.get(node)?.name ?? record.nodeName;
     return { volume: name, node, nodeName, isUsed };
   }
@@ -60,10 +72,19 @@ export class DataPlaces {
     return this.#onNodes.get(node)?.has(name) ?? false;
   }
 
+  /** Returns the nodes whose engines have a volume of this name that belongs to no slot yet. */
+  holdersOf(name: string): readonly NodeRecord[] {
+    const all =
+      this.#holders.get(name) ??
+      [...this.#state.nodes.values()].filter((node) => holdsVolume(node, name));
+    this.#holders.set(name, all);
+    return all.filter(({ id }) => !this.hasData(id, name));
+  }
+
   /** Remembers that this pass places the slot's data on a node, unless it is somewhere already. */
   plan(mount: DataMount, slot: number, node: NodeId, nodeName: string): void {
     if (this.find(mount, slot) !== undefined) return;
-    this.#planned.set(volumeKey(mount.name, slot), {
+    this.#planned.set(volumeKey(mount.name, dataSlot(mount, slot)), {
       volume: mount.name,
       node,
       nodeName,
@@ -114,6 +135,29 @@ export class ServiceData {
       if (place !== undefined) return [place];
     }
     return [];
+  }
+
+  /**
+   * Returns the volumes that the slot has no record of, but that exist on some nodes. If the slot
+   * has no place yet, those of the services that share its data count too.
+   */
+  foundFor(slot: number): readonly FoundVolume[] {
+    const mounts = this.placesOf(slot).length > 0 ? this.#mounts : this.group.mounts;
+    return mounts.flatMap((mount) => {
+      if (mount.isPath || this.#places.find(mount, slot) !== undefined) return [];
+      // If another replica has the volume already, the user has excluded the remaining copies.
+      const isChosen = this.#places.find(mount, 1) !== undefined;
+      if (isChosen && this.placesOf(slot).length > 0) return [];
+      const nodes = this.#places
+        .holdersOf(mount.name)
+        .filter((node) => !isChosen || this.isForAll(node));
+      return nodes.length === 0 ? [] : [{ volume: mount.name, nodes }];
+    });
+  }
+
+  /** Whether all services that share the data may run on the node. */
+  isForAll(node: NodeRecord): boolean {
+    return this.group.services.every((service) => isEligible(node, service));
   }
 
   /**

@@ -1,3 +1,4 @@
+import { present } from "../../lib/assert.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
@@ -9,7 +10,8 @@ import { isTerminal } from "../../state/task.ts";
 import { type DataPlace, DataPlaces, type ServiceData } from "./data-places.ts";
 import type { BusyNodes } from "../busy-nodes.ts";
 import { type FailedNodes } from "../failed-nodes.ts";
-import { exclusionOf, explainNoFit, fits, isEligible } from "./filter.ts";
+import { exclusionOf, explainNoFit, fits } from "./filter.ts";
+import { apart, chooseFound, type FoundVolume } from "./found-data.ts";
 import { Heap } from "./heap.ts";
 import { NodeDraft } from "./node-draft.ts";
 import { spreadScore } from "./score.ts";
@@ -119,13 +121,14 @@ export class ServicePlacer {
    * Chooses the best node for the next task of a slot, and reserves the task's resources and ports
    * there. If the slot has data, only the node with the data is possible. Nodes in `failed` are
    * used only if no other node fits, and then the one that failed first. Returns the reason if the
-   * task cannot be placed.
+   * task cannot be placed. `before`: the node on which the slot's last task was stopped, if any.
    */
-  next(slot: number, failed: FailedNodes): Placement | Reason {
-    if (this.#data !== null) return this.#nextWithData(this.#data, slot, failed);
+  next(slot: number, failed: FailedNodes, before: NodeId | null): Placement | Reason {
+    if (this.#data !== null) return this.#nextWithData(this.#data, slot, failed, before);
     const known = this.#failures.get(this.#needs);
     if (known !== undefined) return known;
-    const best = this.#placeOnBest((node) => this.#rate(node, failed));
+    const best =
+      this.#placeAgain(before, failed) ?? this.#placeOnBest((node) => this.#rate(node, failed));
     if (best !== null) return best;
     const reason = explainNoFit(this.#drafts, this.#service);
     this.#failures.set(this.#needs, reason);
@@ -141,7 +144,7 @@ export class ServicePlacer {
     const data = this.#data;
     const isTied =
       from === null ? data?.placesOf(slot).length !== 0 : data?.mayLeave(slot) !== true;
-    if (data !== null && isTied) return false;
+    if (data !== null && (isTied || data.foundFor(slot).length > 0)) return false;
     return this.#drafts.some((draft) => {
       const { id } = draft.record;
       if (id === from || failed.has(id) || data?.isTakenOn(id) === true) return false;
@@ -153,30 +156,56 @@ export class ServicePlacer {
     return primariesOf(this.#service.options).length > 0;
   }
 
-  #nextWithData(data: ServiceData, slot: number, failed: FailedNodes): Placement | Reason {
-    const placement = this.#placeInGroup(data, slot, failed);
+  #nextWithData(
+    data: ServiceData,
+    slot: number,
+    failed: FailedNodes,
+    before: NodeId | null,
+  ): Placement | Reason {
+    const placement = this.#placeInGroup(data, slot, failed, before);
     if ("code" in placement) return placement;
     data.plan(slot, placement.node, placement.nodeName);
     this.#primaries.plan(this.#service.name, slot, placement.node);
     return placement;
   }
 
-  #placeInGroup(data: ServiceData, slot: number, failed: FailedNodes): Placement | Reason {
-    if (this.#isSidecar) return this.#placeSidecar(data.ownPlacesOf(slot));
+  #placeInGroup(
+    data: ServiceData,
+    slot: number,
+    failed: FailedNodes,
+    before: NodeId | null,
+  ): Placement | Reason {
+    const found = data.foundFor(slot);
+    if (this.#isSidecar) return this.#placeSidecar(data.ownPlacesOf(slot), slot === 1 ? found : []);
     const [place, other] = data.placesOf(slot);
-    if (place !== undefined) return this.#placeAtData(place, other);
+    if (place !== undefined) {
+      const away = found.find(({ nodes }) => !nodes.some(({ id }) => id === place.node));
+      return away === undefined ? this.#placeAtData(place, other) : apart(place, away);
+    }
+    const atFound = this.#placeAtFound(data, slot, found, failed);
+    if (atFound !== null) return atFound;
     const beside = this.#primaries.nodeBeside(this.#service.name, slot, data.group.services);
     const isFree = beside !== null && !data.isTakenOn(beside) && !failed.has(beside);
     const placement = isFree ? this.#placeOnBest(({ id }) => (id === beside ? BEST : null)) : null;
-    return placement ?? this.#placeFirst(data, failed);
+    const mayStay = this.#drafts.some(
+      ({ record }) => record.id === before && data.isForAll(record) && !data.isTakenOn(record.id),
+    );
+    return (
+      placement ??
+      this.#placeAgain(mayStay ? before : null, failed) ??
+      this.#placeFirst(data, failed)
+    );
   }
 
-  /** Places a sidecar on the node of its primaries. `places` say where its own data is. */
-  #placeSidecar(places: readonly DataPlace[]): Placement | Reason {
+  /** Places a sidecar on the node of its primaries. `places` and `found` are its data. */
+  #placeSidecar(places: readonly DataPlace[], found: readonly FoundVolume[]): Placement | Reason {
     const nodes = this.#primaries.nodesFor(this.#service);
     if ("code" in nodes) return nodes;
     const hasAll = (node: NodeId): boolean => nodes.every((each) => each === node);
-    const away = places.find(({ node }) => !hasAll(node));
+    const missed = found.find((each) => !each.nodes.some(({ id }) => hasAll(id)));
+    const away =
+      places.find(({ node }) => !hasAll(node)) ??
+      (missed && { volume: missed.volume, nodeName: missed.nodes[0]?.name ?? "" });
     if (away !== undefined) {
       const { volume, nodeName } = away;
       return {
@@ -193,6 +222,47 @@ export class ServicePlacer {
     const others = this.#drafts.length - possible.length;
     if (others > 0) excluded.push({ filter: "primary", nodes: others });
     return { code: "no-node-fits", nodes: this.#drafts.length, excluded };
+  }
+
+  /**
+   * Places a task on the slot's earlier node, because its anonymous volumes are there. Any image
+   * may declare such volumes. If the service itself has none, an even spread is more important.
+   */
+  #placeAgain(before: NodeId | null, failed: FailedNodes): Placement | null {
+    if (before === null || this.#service.image === null || failed.has(before)) return null;
+    const draft = this.#drafts.find(({ record }) => record.id === before);
+    if (draft === undefined || !fits(draft, this.#service)) return null;
+    const siblings = (this.#siblings ??= countByNode(this.#slots));
+    const own = siblings.get(before) ?? 0;
+    const isEmptier = (other: NodeDraft): boolean =>
+      (siblings.get(other.record.id) ?? 0) < own && fits(other, this.#service);
+    const isAsked = this.#service.volumes.some(({ kind }) => kind === "anonymous");
+    if (!isAsked && own > 0 && this.#drafts.some(isEmptier)) return null;
+    this.#heap = null;
+    return this.#take(draft);
+  }
+
+  /** Places the first task of a slot where its volumes exist already. Null if none does. */
+  #placeAtFound(
+    data: ServiceData,
+    slot: number,
+    [first, ...others]: readonly FoundVolume[],
+    failed: FailedNodes,
+  ): Placement | Reason | null {
+    if (first === undefined) return null;
+    // The first replica chooses first, because it is the one that stays if the service shrinks.
+    const isEarly = slot > 1 && data.placesOf(1).length === 0;
+    const openSlots = data.group.slots - (isEarly ? 0 : slot - 1);
+    const chosen = chooseFound(first, others, openSlots, (node) => data.isForAll(node));
+    if ("code" in chosen) return chosen;
+    const { volume, nodes } = chosen;
+    const { id, name } = present(nodes[0], "a found volume has a node");
+    const exclusion = { filter: "other-replica", nodes: 1 } as const;
+    if (isEarly) return { code: "data-elsewhere", volume, nodeName: name, exclusion };
+    return (
+      this.#placeOnBest((node) => (nodes.includes(node) ? this.#rate(node, failed) : null)) ??
+      this.#placeAtData({ volume, node: id, nodeName: name, isUsed: true }, undefined)
+    );
   }
 
   #placeAtData(place: DataPlace, other: DataPlace | undefined): Placement | Reason {
@@ -215,14 +285,11 @@ export class ServicePlacer {
    * and its data only if the service can run on one node alone, as under Compose.
    */
   #placeFirst(data: ServiceData, failed: FailedNodes): Placement | Reason {
-    const { services } = data.group;
-    const isForAll = (node: NodeRecord): boolean =>
-      services.every((service) => isEligible(node, service));
-    const mayShare = this.#drafts.filter(({ record }) => isForAll(record)).length === 1;
+    const mayShare = this.#drafts.filter(({ record }) => data.isForAll(record)).length === 1;
     const isTaken = ({ id }: NodeRecord): boolean => !mayShare && data.isTakenOn(id);
     const best = this.#placeOnBest((node) => {
       if (isTaken(node)) return null;
-      return Math.max(this.#rate(node, failed), isForAll(node) ? BEST : SPARE);
+      return Math.max(this.#rate(node, failed), data.isForAll(node) ? BEST : SPARE);
     });
     if (best !== null) return best;
     const reason = explainNoFit(this.#drafts, this.#service);

@@ -16,6 +16,8 @@ import { mustOutlast } from "../dependencies.ts";
 import { checkGuessedName } from "./guessed-name.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { type NewVersion, pinFiles } from "./pins.ts";
+import { settlePaths } from "./relative-paths.ts";
+import { restoreData } from "./volumes.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -36,9 +38,19 @@ export function applyJobPut(
   const wrongGuess =
     old !== undefined && command.isNameGuessed ? checkGuessedName(old, origin) : null;
   if (wrongGuess !== null) return refused(wrongGuess);
-  const pinned = pinFiles(tables, command.spec, command.contents ?? [], false);
+  const settled = settlePaths(tables, command.spec, command.caller, change);
+  if ("code" in settled) return refused(settled);
+  const pinned = pinFiles(tables, settled.spec, command.contents ?? [], false);
   if ("code" in pinned) return refused(pinned);
   const { spec, added } = pinned;
+  const full = checkAdded(tables, added);
+  if (full !== null) return refused(full);
+  for (const record of settled.records)
+    tables.putVolume(
+      record,
+      change,
+      `the relative path ${record.name} stays on ${record.nodeName}`,
+    );
   if (old !== undefined && old.stopped.length === 0 && same(old.spec, spec)) {
     // If a folder was moved, one submission with the job's name is enough. After that, the name can
     // be guessed again.
@@ -47,8 +59,6 @@ export function applyJobPut(
     }
     return { kind: "done", changed: false, version: current };
   }
-  const full = checkAdded(tables, added);
-  if (full !== null) return refused(full);
   const version = (old?.version ?? tables.cluster.jobFloor) + 1;
   const job: Job = {
     name: spec.name,
@@ -123,6 +133,7 @@ export function applyJobRestore(
     modifiedIndex: change.index,
   };
   putAdded(tables, spec.name, added, change);
+  restoreData(tables, spec, command.volumes ?? [], change);
   tables.putJob(job, change, null, `version ${version} was restored from a backup`);
   return { kind: "done", changed: true, version };
 }

@@ -7,6 +7,7 @@ import type { NodeFacts, NodeRecord } from "../node-record.ts";
 import type { Outcome } from "../outcome.ts";
 import type { Change, Tables } from "../tables.ts";
 import { isTerminal, type Task } from "../task.ts";
+import { knownVolumes } from "./found-volumes.ts";
 import { stopTask } from "./jobs.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { reinstate } from "./reinstate.ts";
@@ -32,6 +33,7 @@ export function applyAdmit(
   if (old?.leaving === true && old.removing) return refused(removalFault(old));
   const node: NodeRecord = {
     ...facts,
+    ...knownVolumes(old, facts, change),
     // The node may join again while its engine is away. It is still the same engine.
     engineId: facts.engineId ?? old?.engineId ?? null,
     name: uniqueName(tables, facts.name, command.node),
@@ -108,7 +110,8 @@ export function applyFacts(
   const lives = { liveness, livenessAtMs, livenessIndex, downs };
   const departure = { leaving, removing };
   const times = { ...engineLoss(old, facts, change), joinedAtMs, admittedIndex, modifiedIndex };
-  const next: NodeRecord = { ...facts, id, raftId, ...lives, ...departure, ...times };
+  const volumes = knownVolumes(old, facts, change);
+  const next: NodeRecord = { ...facts, ...volumes, id, raftId, ...lives, ...departure, ...times };
   if (same(old, next)) return UNCHANGED;
   const message = describeChange(old, next);
   const node = { ...next, modifiedIndex: change.index };

@@ -4,10 +4,21 @@ import type { CommandOf } from "../command.ts";
 import type { NodeId } from "../ids.ts";
 import type { NodeRecord } from "../node-record.ts";
 import type { Outcome } from "../outcome.ts";
-import type { ServiceSpec } from "../spec.ts";
+import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
 import { isTerminal, type Task } from "../task.ts";
-import { type DataMount, dataMounts, recordOf, type VolumeRecord, volumeKey } from "../volume.ts";
+import {
+  type DataMount,
+  dataMounts,
+  dataNames,
+  dataSlot,
+  holdsVolume,
+  recordOf,
+  usesData,
+  type VolumeRecord,
+  volumeKey,
+} from "../volume.ts";
+import { ignoreVolume } from "./found-volumes.ts";
 import { CHANGED, refused } from "./outcomes.ts";
 
 /**
@@ -49,18 +60,47 @@ export function recordData(tables: Tables, task: Task, change: Change): void {
   if (node === undefined) return;
   for (const mount of dataMounts(task.job, task.spec)) {
     if (recordOf((key) => tables.volumes.rows.get(key), mount, task.slot) !== undefined) continue;
-    const record = {
-      name: mount.name,
-      slot: task.slot,
-      job: task.job,
-      node: node.id,
-      nodeName: node.name,
-      engineId: node.engineId,
-      isUsed: false,
-      createdAtMs: change.timeMs,
-      modifiedIndex: change.index,
-    };
-    tables.putVolume(record, change, null);
+    const data = { name: mount.name, slot: dataSlot(mount, task.slot), job: task.job };
+    const record = newRecord(data, node, change);
+    if (holdsVolume(node, mount.name)) {
+      const message = `the volume ${mount.name} was found on ${node.name}`;
+      tables.putVolume({ ...record, cause: "found" }, change, message);
+    } else tables.putVolume(record, change, null);
+  }
+}
+
+/** Returns the record for data on a node that no task has used yet. */
+export function newRecord(
+  data: Pick<VolumeRecord, "name" | "slot" | "job">,
+  { id, name, engineId }: NodeRecord,
+  { timeMs, index }: Change,
+): VolumeRecord {
+  const times = { createdAtMs: timeMs, modifiedIndex: index };
+  return { ...data, node: id, nodeName: name, engineId, isUsed: false, ...times };
+}
+
+/**
+ * Takes over a job's records from a backup. The machines are new nodes now, so the ids of their
+ * engines say which has the data. If a machine has not joined yet, its tasks wait for it.
+ */
+export function restoreData(
+  tables: Tables,
+  job: JobSpec,
+  records: readonly VolumeRecord[],
+  change: Change,
+): void {
+  const names = dataNames(job);
+  for (const old of records) {
+    if (!names.has(old.name) || tables.volumes.rows.has(volumeKey(old.name, old.slot))) continue;
+    const record = { ...old, createdAtMs: change.timeMs, modifiedIndex: change.index };
+    const alike = [...tables.nodes.rows.values()].filter(
+      ({ engineId }) => engineId !== null && engineId === old.engineId,
+    );
+    const heir = alike.find(({ name }) => alike.length === 1 || name === old.nodeName);
+    if (tables.nodes.rows.has(old.node) || alike.length === 0)
+      tables.putVolume(record, change, null);
+    else if (heir === undefined) tables.putVolume({ ...record, engineId: null }, change, null);
+    else inherit(tables, record, heir, change);
   }
 }
 
@@ -73,13 +113,16 @@ export function updateData(tables: Tables, task: Task, change: Change): void {
   const isLost = task.state === "lost" || task.state === "orphaned";
   const hasStarted = task.startedAtMs !== null || task.state === "running" || isLost;
   if (!hasStarted && !isTerminal(task.state)) return;
-  for (const { name } of dataMounts(task.job, task.spec)) {
-    const record = tables.volumes.rows.get(volumeKey(name, task.slot));
+  for (const mount of dataMounts(task.job, task.spec)) {
+    const record = tables.volumes.rows.get(volumeKey(mount.name, dataSlot(mount, task.slot)));
     if (record === undefined || record.isUsed || record.node !== task.node) continue;
     if (hasStarted) {
       tables.putVolume({ ...record, isUsed: true, modifiedIndex: change.index }, change, null);
-    } else if (userOf(tables, record) === undefined) {
+    } else if (record.cause !== "relative" && userOf(tables, record) === undefined) {
       tables.removeVolume(record, change, null);
+      // The engine may have made an empty volume for the task, which must not attract the next one.
+      if (!mount.isPath && !mount.isExternal && record.cause !== "found")
+        ignoreVolume(tables, record.node, record.name, change);
     }
   }
 }
@@ -97,6 +140,12 @@ export function applyVolumeForget(
   const named = all.filter(({ name }) => name === volume);
   const records = named.filter((record) => slot === null || record.slot === slot);
   if (records.length === 0) {
+    // A task also waits for a volume that was only found so far.
+    const holders = [...tables.nodes.rows.values()].filter(
+      (node) => holdsVolume(node, volume) && !named.some((record) => record.node === node.id),
+    );
+    for (const { id } of holders) ignoreVolume(tables, id, volume, change);
+    if (holders.length > 0) return CHANGED;
     const names = new Set(all.map(({ name }) => name));
     const message =
       named.length === 0
@@ -115,6 +164,7 @@ export function applyVolumeForget(
   for (const record of records) {
     const message = `the volume ${record.name} of slot ${record.slot} on ${record.nodeName} was forgotten`;
     tables.removeVolume(record, change, message);
+    ignoreVolume(tables, record.node, record.name, change);
   }
   return CHANGED;
 }
@@ -123,12 +173,7 @@ export function applyVolumeForget(
 function userOf(tables: Tables, record: VolumeRecord): Task | undefined {
   return tables.tasks
     .ofNode(record.node)
-    .find(
-      (task) =>
-        !isTerminal(task.state) &&
-        task.slot === record.slot &&
-        dataMounts(task.job, task.spec).some(({ name }) => name === record.name),
-    );
+    .find((task) => !isTerminal(task.state) && usesData(task, record));
 }
 
 /**

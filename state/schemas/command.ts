@@ -2,6 +2,7 @@ import { z } from "zod";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
 import { nodeFactsSchema } from "./node.ts";
+import { volumeRecordSchema } from "./volume.ts";
 import { type Outline, outlineOf } from "./outline.ts";
 import { reasonSchema } from "./reason.ts";
 import { taskPortSchema, taskReportSchema } from "./task.ts";
@@ -75,6 +76,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
    */
   z.object({
     kind: z.literal("job-put"),
+    /** The node on whose machine `orch run` was called. It has the job's new relative paths. */
+    caller: nodeIdSchema.optional(),
     spec: jobSpecSchema,
     ifVersion,
     origin: originSchema.nullable(),
@@ -100,6 +103,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     stopped: z.array(text),
     version: restoredVersionSchema,
     origin: originSchema.nullable(),
+    /** Where the job's data was when the backup was made. */
+    volumes: z.array(volumeRecordSchema).optional(),
     contents,
   }),
   /** Stops one task. Its slot gets a new task if the service still needs it. */

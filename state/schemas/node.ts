@@ -19,6 +19,9 @@ export const MAX_FIGURE = 1_000_000_000_000;
  */
 export const MAX_ADDRESSES = 100;
 
+/** The maximum number of volumes that a node reports. */
+export const MAX_NODE_VOLUMES = 1000;
+
 const line = z.string().refine(isLine, "must be a single line of at most 1,000 characters");
 export const figureSchema = countSchema.max(MAX_FIGURE);
 const port = z.int().min(1).max(65_535);
@@ -52,6 +55,8 @@ export const nodeFactsSchema = z.object({
   drivers: z.array(driverSchema),
   /** The id that the node's Docker engine gave itself. Null if the node has no such engine. */
   engineId: line.nullable(),
+  /** The names of the engine's volumes, sorted. Absent if the node does not know them now. */
+  volumes: z.array(line.max(255)).max(MAX_NODE_VOLUMES).optional(),
   /** Where users reach the node's published ports: an IP address or host name. */
   publishAddress: line,
   /**
@@ -103,6 +108,11 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
   engineLostAtMs: countSchema.nullable(),
   /** The log index of the entry that said so. Zero if the node never lost its engine. */
   engineLostIndex: countSchema,
+  /**
+   * The volumes of the engine that attract no task, because a user has forgotten them, or because
+   * they were made for a task that never started.
+   */
+  ignoredVolumes: z.array(z.object({ name: z.string(), sinceMs: countSchema })).optional(),
   joinedAtMs: countSchema,
   /** The log index at which the node was given its raft id. */
   admittedIndex: countSchema,

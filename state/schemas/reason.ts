@@ -80,6 +80,15 @@ export const reasonSchema = z.discriminatedUnion("code", [
     nodeName: z.string(),
     exclusion: exclusionSchema.nullable(),
   }),
+  /**
+   * The task is pending because several nodes have a volume of this name, and nobody knows which
+   * has the right data. `nodeNames` are the first of them.
+   */
+  z.object({
+    code: z.literal("data-ambiguous"),
+    volume: z.string(),
+    nodeNames: z.array(z.string()),
+  }),
   /** The task is pending because two of its volumes are on different nodes. */
   z.object({
     code: z.literal("data-apart"),

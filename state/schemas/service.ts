@@ -117,6 +117,12 @@ const shared = z.boolean();
 /** How SELinux labels the content: `z` for several containers, `Z` for this one alone. */
 const selinux = z.enum(["z", "Z"]).optional();
 
+/**
+ * The path as the Compose file has it, if it is relative there. Such a path exists only on the node
+ * where `orch run` was called, so all replicas run there.
+ */
+const relative = text.min(1).max(MAX_PATH).optional();
+
 export const volumeSchema = z.discriminatedUnion("kind", [
   /** A volume that the engine manages. It belongs to the job and is named `<job>_<name>`. */
   z.strictObject({
@@ -148,6 +154,8 @@ export const volumeSchema = z.discriminatedUnion("kind", [
     noCopy: z.literal(true).optional(),
     /** A folder of the volume, which is mounted instead of the whole volume. */
     subpath: text.min(1).optional(),
+    /** Set if the volume is a folder of the machine: see the driver's option `device`. */
+    relative,
     selinux,
     shared,
   }),
@@ -164,6 +172,7 @@ export const volumeSchema = z.discriminatedUnion("kind", [
   z.strictObject({
     kind: z.literal("bind"),
     source: pathSchema,
+    relative,
     target: mountTargetSchema,
     readOnly: z.boolean(),
     propagation: z.enum(["private", "rprivate", "shared", "rshared", "slave", "rslave"]).optional(),

@@ -154,6 +154,8 @@ export const containerSchema = containerPartSchema.extend({
   service: z.string(),
   /** The volumes that must exist already, by the engine's names. */
   usedVolumes: z.array(z.string()),
+  /** Tells the job from an earlier one of the same name. Absent if the job is gone. */
+  jobCreatedAtMs: countSchema.optional(),
   /** The targets of the mounts whose folder on the machine is created if it is missing. */
   newMounts: z.array(mountTargetSchema),
   /** `address` is the address on which a port listens, if it is not `publishAddress`. */

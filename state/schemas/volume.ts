@@ -25,6 +25,11 @@ export const volumeRecordSchema = z.object({
    * starts, the record is removed, and the next task may use another node.
    */
   isUsed: z.boolean(),
+  /**
+   * Why the node may have data although no task has started. `found`: its engine had the volume
+   * already. `relative`: the path is relative, and `orch run` was called on this node.
+   */
+  cause: z.enum(["found", "relative"]).optional(),
   createdAtMs: countSchema,
   modifiedIndex: countSchema,
 });

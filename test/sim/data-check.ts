@@ -1,8 +1,27 @@
-import type { NodeId } from "../../state/ids.ts";
+import { type NodeId, nodeId } from "../../state/ids.ts";
+import type { NodeFacts } from "../../state/node-record.ts";
 import { checkFiles } from "./files-check.ts";
 import type { SimHost } from "./host.ts";
+import type { SimOptions } from "./options.ts";
 import { Violation } from "./violation.ts";
 import { DATA } from "./workload.ts";
+
+/** Returns the volumes that machine `n` has before the cluster exists. */
+export function oldData(n: number, { hasOldData }: SimOptions): Pick<NodeFacts, "volumes"> {
+  return hasOldData && n === 1 ? { volumes: [`${DATA}_files`] } : {};
+}
+
+/**
+ * Returns the machine with the old data, or null if there is none or its node was removed. The
+ * cluster knows only the volumes of its members.
+ */
+function oldHome(hosts: ReadonlyMap<NodeId, SimHost>): string | null {
+  const first = hosts.get(nodeId("node-1"));
+  if (first?.facts.volumes === undefined) return null;
+  const states = [...hosts.values()].flatMap(({ node }) => node?.replica.state ?? []);
+  const isKnown = states.some(({ nodes }) => nodes.has(first.id));
+  return isKnown && !states.some((state) => state.isRetired(1)) ? first.machineName : null;
+}
 
 /**
  * Checks that each slot with data always runs on the machine that has the data, and that two tasks
@@ -24,6 +43,8 @@ export class DataCheck {
           throw new Violation("data keeps its service", text);
         }
         running.set(spec.slot, spec.task);
+        if (spec.slot.endsWith(".1") && !this.#homes.has("1"))
+          this.#homes.set("1", oldHome(hosts) ?? machineName);
         this.#checkHome(spec.slot, spec.service === "reader", machineName);
       }
     }

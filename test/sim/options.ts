@@ -60,6 +60,8 @@ export interface SimOptions {
   readonly hasOnce: boolean;
   /** Whether users also submit a job with data. */
   readonly hasData: boolean;
+  /** Whether the first machine has the volume of that job before the cluster exists. */
+  readonly hasOldData: boolean;
   /** Whether users also submit a job with configs. */
   readonly hasFiles: boolean;
   /** Whether users also submit a job whose services have health checks and depend on each other. */
@@ -198,6 +200,7 @@ export function drawOptions(seed: number): SimOptions {
     rareEveryMs: maybe(300, 1_000, 5_000),
     hasOnce: prng.chance(600),
     hasData: prng.chance(600),
+    hasOldData: seed % 4 === 3,
     hasFiles: seed % 2 === 0,
     hasSidecars: new Prng(seed ^ 0x51de).chance(200),
     hasOrder: new Prng(seed ^ 0x0dde).chance(600),

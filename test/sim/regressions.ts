@@ -18,6 +18,7 @@ export const CALM = {
   rareEveryMs: null,
   hasOnce: false,
   hasData: false,
+  hasOldData: false,
   hasFiles: false,
   hasOrder: false,
   hasSidecars: false,

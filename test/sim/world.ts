@@ -20,7 +20,7 @@ import { SimNetwork } from "./network.ts";
 import type { SimOptions } from "./options.ts";
 import { convergence } from "./convergence.ts";
 import { checkOnce } from "./once.ts";
-import { DataCheck } from "./data-check.ts";
+import { DataCheck, oldData } from "./data-check.ts";
 import { HealthWatch } from "./health-check.ts";
 import { Registers } from "./registers.ts";
 import { Violation } from "./violation.ts";
@@ -172,7 +172,7 @@ export class SimWorld implements HostWorld {
 
   #facts(n: number): NodeFacts {
     const featureLevel = this.options.mixedLevels ? this.#prng.between(1, 3) : 1;
-    return { ...factsOf(n), featureLevel };
+    return { ...factsOf(n), ...oldData(n, this.options), featureLevel };
   }
 
   #founding(): void {

@@ -162,11 +162,18 @@ test("secrets set on one node are files on all others, survive the manager, and 
   const updated = await served(worker, PUBLIC);
   expect(updated.map(({ id }) => id)).not.toEqual(tasks.map(({ id }) => id));
 
+  // The export changes nothing either, although it has no secret.
+  const exported = (await worker.orch("job", "export", "site")).stdout;
+  expect(JSON.parse((await made.put(worker, "site", exported)).text)).toMatchObject({
+    changed: false,
+  });
+
   // Nobody can read a secret back, and it is in no file of a node or of the engine.
   const shown: string[] = [];
   for (const words of [
     ["events", "--json"],
     ["job", "inspect", "site"],
+    ["job", "export", "site"],
     ["secret", "ls", "--json"],
   ])
     shown.push((await worker.orch(...words)).stdout);

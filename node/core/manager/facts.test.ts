@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { nodeFacts } from "../../../test/fixtures/cluster.ts";
 import { sameFacts } from "./facts.ts";
 
-const FACTS = nodeFacts("web", { labels: { a: "1", b: "2" } });
+const FACTS = nodeFacts("web", { labels: { a: "1", b: "2" }, volumes: ["one"] });
 
 const OTHER = {
   addresses: ["/ip4/10.0.0.2/tcp/7400"],
@@ -13,6 +13,7 @@ const OTHER = {
   resources: { ...FACTS.resources, diskMib: 1 },
   drivers: ["process"],
   engineId: "another",
+  volumes: [],
   publishAddress: "10.0.0.2",
   portRange: { first: 20_000, last: 20_001 },
   orchVersion: "0.2.0",

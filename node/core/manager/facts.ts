@@ -1,10 +1,13 @@
+import { same } from "../../../state/equal.ts";
 import type { NodeFacts } from "../../../state/node-record.ts";
 
 /** Whether the facts that a node reports equal those in its record. */
 export function sameFacts(record: NodeFacts, facts: NodeFacts): boolean {
-  // A node whose engine does not answer does not know the engine's id.
+  // A node whose engine does not answer does not know the engine's id and volumes.
   const engineId = facts.engineId ?? record.engineId;
+  const volumes = facts.volumes ?? record.volumes;
   return (
+    same(volumes, record.volumes) &&
     outline({ ...record, name: "" }) === outline({ ...facts, name: "", engineId }) &&
     sameName(record.name, facts.name)
   );

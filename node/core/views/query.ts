@@ -20,6 +20,7 @@ import type { Query } from "../request.ts";
 import { type ClusterDate, dateOf, dateOrNull } from "./date.ts";
 import { explainsEmptySlot } from "./empty-slot.ts";
 import { jobView } from "./job.ts";
+import { jobSpecView } from "./job-spec.ts";
 import { messageText, reasonView } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
 import { listVolumes } from "./volumes.ts";
@@ -90,9 +91,11 @@ export function answerQuery(
     }
     case "jobs":
       return ok([...state.jobs.values()].toSorted(byName).map((job) => jobView(state, job)));
-    case "job": {
+    case "job":
+    case "job-spec": {
+      const view = query.kind === "job" ? jobView : jobSpecView;
       const job = state.jobs.get(query.job);
-      return job === undefined ? noSuchJob(state, query.job) : ok(jobView(state, job));
+      return job === undefined ? noSuchJob(state, query.job) : ok(view(state, job));
     }
     case "tasks":
       return listTasks(state, query);

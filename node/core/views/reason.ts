@@ -1,5 +1,6 @@
 import { unreachable } from "../../../lib/assert.ts";
 import type { Millis } from "../../../lib/millis.ts";
+import { listInWords } from "../../../lib/words.ts";
 import type { Exclusion, TaskMessage, Reason } from "../../../state/reason.ts";
 import { type ClusterDate, dateOf, dateOrNull } from "./date.ts";
 import type { ReasonView } from "./types.ts";
@@ -36,6 +37,8 @@ function sentence(reason: Reason, source: ClusterDate): string {
       return replacementDelay(reason, source);
     case "data-elsewhere":
       return dataElsewhere(reason);
+    case "data-ambiguous":
+      return `a volume ${reason.volume} exists on ${listInWords(reason.nodeNames)}; choose the node with the right data with a constraint (\`node.hostname == NAME\`), or remove the other volumes`;
     case "data-apart":
       return `its volume ${reason.volume} is on ${reason.nodeName}, but its volume ${reason.otherVolume} is on ${reason.otherNodeName}; \`orch volume forget\` gives up one of them`;
     case "waits-for":

@@ -1,5 +1,6 @@
 import type { Origin } from "../../../state/job.ts";
 import type { Exclusion } from "../../../state/reason.ts";
+import type { JobSpec } from "../../../state/spec.ts";
 
 /**
  * The data that the API returns and that `--json` prints. Programs depend on it, so add fields but
@@ -129,6 +130,14 @@ export interface JobView {
   readonly updatedAt: string;
 }
 
+export interface JobSpecView extends JobView {
+  /** The services that the user has stopped. */
+  readonly stopped: readonly string[];
+  readonly spec: JobSpec;
+  /** The contents of the job's own configs in base64url. Large ones are left out. */
+  readonly configs: readonly { readonly name: string; readonly data: string }[];
+}
+
 /** Why the scheduler placed, stopped or did not place a task. `Reason` explains the codes. */
 export type ReasonView =
   | {
@@ -153,6 +162,11 @@ export type ReasonView =
       readonly volume: string;
       readonly nodeName: string;
       readonly exclusion: Exclusion | null;
+    }
+  | {
+      readonly code: "data-ambiguous";
+      readonly volume: string;
+      readonly nodeNames: readonly string[];
     }
   | {
       readonly code: "data-apart";

@@ -2,7 +2,7 @@ import { fault } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { isTerminal } from "../../../state/task.ts";
-import { dataMounts, type VolumeRecord } from "../../../state/volume.ts";
+import { usesData, type VolumeRecord } from "../../../state/volume.ts";
 import { dateOf } from "./date.ts";
 import type { QueryResult } from "./query.ts";
 import type { VolumeView } from "./types.ts";
@@ -32,12 +32,7 @@ function volumeView(state: ClusterState, record: VolumeRecord): VolumeView {
   const node = state.nodes.get(record.node);
   const tasks = state
     .tasksOfNode(record.node)
-    .filter(
-      (task) =>
-        !isTerminal(task.state) &&
-        task.slot === slot &&
-        dataMounts(task.job, task.spec).some((mount) => mount.name === name),
-    );
+    .filter((task) => !isTerminal(task.state) && usesData(task, record));
   return {
     name,
     slot,

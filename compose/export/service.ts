@@ -1,0 +1,146 @@
+import type {
+  Dependency,
+  HealthCheck,
+  Hook,
+  Options,
+  PortSpec,
+  ServiceFile,
+  ServiceSpec,
+} from "../../state/spec.ts";
+import { DEFAULTS } from "../document/limits.ts";
+import { OPTION_KEYS } from "../job/options.ts";
+import { fileEntry, mountEntry } from "./mounts.ts";
+import { networkEntries } from "./networks.ts";
+import { durationText, type Section, section, sizeText, unless } from "./values.ts";
+
+/** Writes a service with the keys of Compose. `allFiles`: the configs and secrets of its job. */
+export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFile[]): Section {
+  const { image, entrypoint, command, health } = service;
+  const filesOf = (kind: ServiceFile["kind"]): readonly Section[] =>
+    service.files.filter((file) => file.kind === kind).map((file) => fileEntry(file, allFiles));
+  return {
+    ...section({ image }),
+    // An empty list replaces the words of the image, so it must stay.
+    ...(entrypoint === null ? {} : { entrypoint }),
+    ...(command === null ? {} : { command }),
+    ...section({
+      environment: service.environment,
+      working_dir: service.workingDir,
+      ports: service.ports.map(portEntry),
+      volumes: service.volumes.map(mountEntry),
+      configs: filesOf("config"),
+      secrets: filesOf("secret"),
+      networks: networkEntries(service.networks ?? []),
+      healthcheck: health === null ? null : healthEntry(health),
+      depends_on: new Map(service.dependsOn.map(dependencyEntry)),
+      stop_grace_period: durationText(unless(DEFAULTS.stopGraceMs, service.stopGraceMs)),
+    }),
+    ...optionEntries(service.options),
+    ...section({
+      deploy: deployEntry(service),
+      "x-orch": section({
+        driver: image === null ? null : service.driver,
+        partition: unless(DEFAULTS.partition, service.partition),
+        disk: sizeText(service.reservations.diskMib),
+      }),
+    }),
+  };
+}
+
+function portEntry({ container, host, hostRange, protocol, address }: PortSpec): Section {
+  return section({
+    target: container,
+    published: hostRange === undefined ? host : `${hostRange.first}-${hostRange.last}`,
+    protocol: unless("tcp", protocol),
+    host_ip: address,
+  });
+}
+
+function healthEntry(health: HealthCheck): Section {
+  return section({
+    test: health.test,
+    interval: durationText(health.intervalMs),
+    timeout: durationText(health.timeoutMs),
+    retries: health.retries,
+    start_period: durationText(health.startPeriodMs),
+    start_interval: durationText(health.startIntervalMs),
+  });
+}
+
+const CONDITIONS = {
+  started: "service_started",
+  healthy: "service_healthy",
+  completed: "service_completed_successfully",
+} as const;
+
+function dependencyEntry({
+  service,
+  condition,
+  isRequired,
+  restarts,
+}: Dependency): readonly [string, Section] {
+  const others = { required: unless(true, isRequired), restart: unless(false, restarts) };
+  return [service, section({ condition: CONDITIONS[condition], ...others })];
+}
+
+function amounts({ cpuMilli, memoryMib }: ServiceSpec["limits"]): Section {
+  return section({
+    cpus: unless("0", String((cpuMilli ?? 0) / 1000)),
+    memory: sizeText(memoryMib),
+  });
+}
+
+function deployEntry(service: ServiceSpec): Section {
+  const { restart, options } = service;
+  const devices = options.deviceRequests?.map(({ deviceIds, count, driver, ...rest }) => {
+    const which = deviceIds.length > 0 ? { device_ids: deviceIds } : { count };
+    return section({ driver: unless("", driver), ...which, ...rest });
+  });
+  const reservations = { ...amounts(service.reservations), ...(devices && { devices }) };
+  const constraints = service.constraints.map(
+    ({ attribute, operator, value }) => `${attribute} ${operator} ${value}`,
+  );
+  return section({
+    replicas: unless(DEFAULTS.replicas, service.replicas),
+    labels: service.labels,
+    resources: section({ limits: amounts(service.limits), reservations }),
+    restart_policy: section({
+      condition: restart.condition,
+      delay: durationText(unless(DEFAULTS.restartDelayMs, restart.delayMs)),
+      max_attempts: restart.maxAttempts,
+      window: durationText(unless(DEFAULTS.restartWindowMs, restart.windowMs)),
+    }),
+    placement: section({ constraints }),
+  });
+}
+
+function hookEntry({ workingDir, ...others }: Hook): Section {
+  return { ...others, working_dir: workingDir };
+}
+
+/** Writes each option under its key. Most values have the same form in a file. */
+function optionEntries(options: Options): Section {
+  const { blkio, logging, shmSizeMib = null, memswapLimitMib = null } = options;
+  const values: Section = {
+    ...options,
+    // These are written under `deploy`.
+    deviceRequests: null,
+    postStart: options.postStart?.map(hookEntry),
+    preStop: options.preStop?.map(hookEntry),
+    shmSizeMib: sizeText(shmSizeMib),
+    memswapLimitMib: memswapLimitMib === -1 ? -1 : sizeText(memswapLimitMib),
+    logging: logging && section({ driver: unless("", logging.driver), options: logging.options }),
+    blkio: blkio && {
+      weight: blkio.weight,
+      weight_device: blkio.weightDevices,
+      device_read_bps: blkio.readBps,
+      device_write_bps: blkio.writeBps,
+      device_read_iops: blkio.readIops,
+      device_write_iops: blkio.writeIops,
+    },
+  };
+  const entries = Object.entries(OPTION_KEYS).map(
+    ([name, [key]]) => [key, values[name] ?? null] as const,
+  );
+  return Object.fromEntries(entries.filter(([, value]) => value !== null));
+}

@@ -1,0 +1,25 @@
+import type { ClusterState } from "../../../state/cluster.ts";
+import { configKey } from "../../../state/config.ts";
+import type { Job } from "../../../state/job.ts";
+import { jobView } from "./job.ts";
+import type { JobSpecView } from "./types.ts";
+
+/** How much content one view has, so that the exported Compose file is small enough to be read. */
+const MAX_CONTENT_CHARACTERS = 100_000;
+
+/** Returns a job with all that was asked for. It never has the content of a secret. */
+export function jobSpecView(state: ClusterState, job: Job): JobSpecView {
+  const { spec, stopped } = job;
+  const own = spec.services
+    .flatMap(({ files }) => files)
+    .filter(({ kind, external }) => kind === "config" && !external);
+  const configs: { name: string; data: string }[] = [];
+  let left = MAX_CONTENT_CHARACTERS;
+  for (const name of new Set(own.map((file) => file.name))) {
+    const data = state.configs.get(configKey(job.name, name))?.data;
+    if (data === undefined || data.length > left) continue;
+    left -= data.length;
+    configs.push({ name, data });
+  }
+  return { ...jobView(state, job), stopped, spec, configs };
+}

@@ -1,0 +1,144 @@
+import { posix } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import type Docker from "dockerode";
+import { z } from "zod";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { engineVolumeName, hostPath } from "../../state/volume.ts";
+import type { ContainerSpec } from "../engine.ts";
+import type { Owner } from "../owner.ts";
+import type { EngineAddress } from "./address.ts";
+import { CALL_MS, connect, withTimeout } from "./client.ts";
+import { CLUSTER_LABEL, isOwn } from "./spec.ts";
+
+/** How long the engine may take to list its volumes. A volume plugin can make it hang. */
+const LIST_MS = 5_000;
+/** The shortest time between two lists, because each change becomes an entry of the log. */
+const PAUSE_MS = 250;
+/** How often the volumes are listed without an event, because events can get lost. */
+const RELIST_MS = 10_000;
+
+/** Matches the names that the engine and orch give to anonymous volumes. */
+const ANONYMOUS = /^[0-9a-f]{64}$|\.\d+_[0-9a-f]{16}$/u;
+const listSchema = z.object({ Volumes: z.array(z.object({ Name: z.string() })).nullish() });
+
+/** Returns the sorted names of an engine's named volumes, or null if the engine does not tell. */
+export async function volumeNames(address: EngineAddress): Promise<readonly string[] | null> {
+  try {
+    const answer = await withTimeout(LIST_MS, (abortSignal) =>
+      connect(address).listVolumes({ abortSignal }),
+    );
+    const names = (listSchema.parse(answer).Volumes ?? []).map(({ Name }) => Name);
+    return names
+      .filter((name) => /^[\w.-]{1,255}$/u.test(name) && !ANONYMOUS.test(name))
+      .toSorted();
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * Calls `tell` with the names of the engine's volumes, at once and whenever they may have changed,
+ * until `signal` aborts. It follows the engine's events, because a script may create a volume and
+ * run its job in the same second.
+ */
+export async function followVolumes(
+  address: EngineAddress,
+  tell: (names: readonly string[]) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const filters = JSON.stringify({
+    type: ["volume"],
+    event: ["create", "destroy", "remove", "prune"],
+  });
+  while (!signal.aborted) {
+    const round = new AbortController();
+    const end = (): void => round.abort();
+    signal.addEventListener("abort", end);
+    // Listen before the list is read, so that no change falls between the two.
+    await withTimeout(LIST_MS, async () => {
+      const events = await connect(address).getEvents({ filters, abortSignal: round.signal });
+      events.on("data", end).on("error", end);
+    }).catch(() => undefined);
+    const names = await volumeNames(address);
+    if (names !== null && !signal.aborted) tell(names);
+    await delay(PAUSE_MS, undefined, { ref: false });
+    await delay(RELIST_MS, undefined, { signal: round.signal, ref: false }).catch(() => undefined);
+    signal.removeEventListener("abort", end);
+    end();
+  }
+}
+
+const imageSchema = z.object({ Config: z.object({ Volumes: z.record(z.string(), z.unknown()) }) });
+
+/**
+ * Adds an anonymous volume for each VOLUME of the image on which nothing else is mounted. The
+ * engine would give every container an empty one, but Compose keeps the content over an update.
+ * Throws the client's error 404 if the engine does not have the image.
+ */
+export async function withImageVolumes<Spec extends ContainerSpec & { readonly image: string }>(
+  client: Docker,
+  spec: Spec,
+): Promise<Spec> {
+  // A mount of its own would hide the volume that the container gets from another one.
+  if (spec.options.volumesFrom !== undefined) return spec;
+  const image: unknown = await withTimeout(CALL_MS, () => client.getImage(spec.image).inspect());
+  const declared = Object.keys(imageSchema.safeParse(image).data?.Config.Volumes ?? {});
+  const taken = [
+    ...[...spec.volumes, ...spec.files].map(({ target }) => target),
+    ...(spec.options.tmpfs ?? []).map((entry) => entry.replace(/:.*/su, "")),
+  ].map(normal);
+  const added = [...new Set(declared.filter((path) => path.startsWith("/")).map(normal))]
+    .filter((target) => !taken.includes(target))
+    .map((target) => ({ kind: "anonymous", target, readOnly: false }) as const);
+  return { ...spec, volumes: [...spec.volumes, ...added] };
+}
+
+function normal(path: string): string {
+  return posix.resolve("/", path);
+}
+
+/**
+ * Throws OrchError `conflict` while the service still runs outside this cluster and writes to the
+ * same data, for example under Docker Compose. Two databases would destroy their files. Other
+ * programs may share the data, as they may under Compose.
+ */
+export async function requireSoleWriter(
+  client: Docker,
+  spec: ContainerSpec,
+  owner: Owner,
+): Promise<void> {
+  const written = spec.volumes.flatMap((volume) => {
+    if (volume.kind !== "named" && volume.kind !== "bind") return [];
+    if (volume.readOnly || volume.shared) return [];
+    return volume.kind === "named"
+      ? engineVolumeName(spec.job, volume)
+      : (hostPath(volume.source) ?? []);
+  });
+  if (written.length === 0) return;
+  const running = await withTimeout(CALL_MS, (abortSignal) =>
+    client.listContainers({ abortSignal }),
+  );
+  for (const container of running.filter((each) => isSameService(each, spec, owner))) {
+    const data = written.find((name) =>
+      container.Mounts.some(({ RW, Name, Source }) => RW && (Name === name || Source === name)),
+    );
+    if (data === undefined) continue;
+    const name = container.Names[0]?.replace(/^\//u, "") ?? container.Id;
+    const message = `The container ${name}, which is not of this cluster, still writes to ${data}`;
+    const hint = `Stop it on that node, with \`docker compose down\` or \`docker stop ${name}\`.`;
+    throw new OrchError(fault("conflict", message, hint, { task: spec.task }));
+  }
+}
+
+function isSameService(
+  container: Docker.ContainerInfo,
+  { job, service, image }: ContainerSpec,
+  owner: Owner,
+): boolean {
+  const { Labels, Image } = container;
+  if (isOwn(container, owner) || Labels[CLUSTER_LABEL] === owner.clusterId) return false;
+  const name = Labels["com.docker.compose.service"] ?? Labels["orch.service"];
+  if (name === service || Labels["com.docker.swarm.service.name"] === `${job}_${service}`)
+    return true;
+  return Image === image;
+}

@@ -1,0 +1,127 @@
+import { type Fault, fault } from "../../lib/errors.ts";
+import type { NodeId } from "../ids.ts";
+import type { NodeRecord } from "../node-record.ts";
+import type { JobSpec, ServiceSpec, VolumeSpec } from "../spec.ts";
+import type { Change, Tables } from "../tables.ts";
+import {
+  dataMounts,
+  dataNames,
+  engineKey,
+  pathName,
+  type VolumeRecord,
+  volumeKey,
+} from "../volume.ts";
+import { newRecord } from "./volumes.ts";
+
+/** A job whose relative paths all have a node. */
+interface SettledJob {
+  readonly spec: JobSpec;
+  /** The records for the paths that are new. */
+  readonly records: readonly VolumeRecord[];
+}
+
+/** Where a relative path led in the job's present version. */
+interface Earlier {
+  readonly source: string;
+  readonly record: VolumeRecord;
+}
+
+/**
+ * Decides where the relative paths of a submitted job are. A new path is on the node `callerId`. A
+ * known path keeps its node and its folder if the job now comes from another machine. Changes
+ * nothing. Returns a fault if the service of a new path could not run where the path is.
+ */
+export function settlePaths(
+  tables: Tables,
+  submitted: JobSpec,
+  callerId: NodeId | undefined,
+  change: Change,
+): SettledJob | Fault {
+  if (!hasRelativePaths(submitted)) return { spec: submitted, records: [] };
+  const job = submitted.name;
+  const caller = callerId === undefined ? undefined : tables.nodes.rows.get(callerId);
+  const nearCaller = (record: VolumeRecord): NodeRecord | undefined => {
+    const node = tables.nodes.rows.get(record.node);
+    return node && caller && engineKey(node) === engineKey(caller) ? node : undefined;
+  };
+  const old = tables.jobs.rows.get(job)?.spec;
+  const earlier = earlierPaths(tables, old, submitted);
+  const keep = (volume: VolumeSpec): VolumeSpec => {
+    if (!isRelative(volume)) return volume;
+    const before = earlier.get(pathName(job, volume.source));
+    const isElsewhere = before !== undefined && nearCaller(before.record) === undefined;
+    return isElsewhere ? { ...volume, source: before.source } : volume;
+  };
+  const services = submitted.services.map((each) => ({ ...each, volumes: each.volumes.map(keep) }));
+  const records = new Map<string, VolumeRecord>();
+  const find = ({ name }: { readonly name: string }): VolumeRecord | undefined =>
+    records.get(name) ?? tables.volumes.rows.get(volumeKey(name, 1));
+  for (const service of services) {
+    const mounts = dataMounts(job, service);
+    const other = mounts.map(find).find((record) => record !== undefined);
+    const node = other === undefined ? caller : nearCaller(other);
+    for (const { name } of mounts.filter((each) => each.isRelative && find(each) === undefined)) {
+      // The user has forgotten the place of this path, so the scheduler may choose one.
+      if (node === undefined && old !== undefined && dataNames(old).has(name)) continue;
+      if (node === undefined) return unreachablePath(job, service, name, other);
+      // If the project is in another folder now, its data must have moved with it.
+      const isUsed = earlier.get(name)?.record.isUsed ?? false;
+      const record = newRecord({ name, slot: 1, job }, node, change);
+      records.set(name, { ...record, isUsed, cause: "relative" });
+    }
+  }
+  return { spec: { ...submitted, services }, records: [...records.values()] };
+}
+
+/** Whether the job has data that must stay where `orch run` is called. */
+export function hasRelativePaths({ name, services }: JobSpec): boolean {
+  return services.some((service) => dataMounts(name, service).some((mount) => mount.isRelative));
+}
+
+type Bind = Extract<VolumeSpec, { kind: "bind" }>;
+
+function isRelative(volume: VolumeSpec): volume is Bind & { readonly relative: string } {
+  return volume.kind === "bind" && volume.relative !== undefined && !volume.shared;
+}
+
+/** Returns where the relative paths of `next` led before, by the new names of their data. */
+function earlierPaths(
+  tables: Tables,
+  old: JobSpec | undefined,
+  next: JobSpec,
+): ReadonlyMap<string, Earlier> {
+  const names = new Set(next.services.map(({ name }) => name));
+  const known = new Map(
+    old?.services.map((service) => [service.name, service.volumes.filter(isRelative)]),
+  );
+  // A service may have been renamed. Other services do not count, because included files can have
+  // the same relative path for different folders.
+  const left = [...known].flatMap(([name, paths]) => (names.has(name) ? [] : paths));
+  const found = new Map<string, Earlier>();
+  for (const service of next.services) {
+    for (const { relative, target, source } of service.volumes.filter(isRelative)) {
+      const alike = (known.get(service.name) ?? left).filter((each) => each.relative === relative);
+      const before = alike.find((each) => each.target === target) ?? alike[0];
+      if (before === undefined) continue;
+      const record = tables.volumes.rows.get(volumeKey(pathName(next.name, before.source), 1));
+      if (record !== undefined)
+        found.set(pathName(next.name, source), { source: before.source, record });
+    }
+  }
+  return found;
+}
+
+function unreachablePath(
+  job: string,
+  { name: service }: ServiceSpec,
+  volume: string,
+  other: VolumeRecord | undefined,
+): Fault {
+  const start = `Service "${service}" has a relative path (${volume}) that stays on your machine`;
+  const but =
+    other === undefined
+      ? "the node that you talk to is on another machine"
+      : `its volume ${other.name} is on ${other.nodeName}`;
+  const hint = `Call \`orch run\` on ${other?.nodeName ?? "the node that has the data"}, or use a named volume. A small file or folder travels with the job if you mount it with \`:ro\`.`;
+  return fault("conflict", `${start}, but ${but}`, hint, { job, service, volume });
+}
