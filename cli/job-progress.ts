@@ -1,5 +1,6 @@
 import { isOver, stateWord } from "./boundary.ts";
 import type { JobView, TaskView } from "../node/core/views/types.ts";
+import { PULLS } from "../state/image.ts";
 
 /** How far a job has come. */
 export type Assessment =
@@ -64,6 +65,7 @@ function summary(job: JobView, live: readonly TaskView[]): string {
     .map((service) => `${service.name} ${service.healthy}/${service.desired}`)
     .join(", ");
   const reason =
+    live.find((task) => task.message.startsWith(PULLS))?.message ??
     live.find((task) => task.state === "pending" && task.message !== "")?.message ??
     job.services.find((service) => service.message !== "")?.message;
   return reason === undefined ? counts : `${counts}: ${reason}`;

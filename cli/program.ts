@@ -14,6 +14,7 @@ import { addConfig, addSecret } from "./config-commands.ts";
 import { addStreams } from "./stream-commands.ts";
 import { usageFault } from "./usage-hint.ts";
 import { addVolume } from "./volume-commands.ts";
+import { addRegistry } from "./registry-commands.ts";
 
 // The module of a command is imported only when the command runs, so that `orch ps` starts quickly.
 
@@ -94,6 +95,7 @@ export function buildProgram(): Command {
   addVolume(program);
   addConfig(program);
   addSecret(program);
+  addRegistry(program);
   program.commandsGroup("Cluster:");
   addNode(program);
   addCluster(program);

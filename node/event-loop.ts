@@ -3,7 +3,13 @@ import { NONE } from "../consensus/message.ts";
 import { type Fault, fault, faultOf } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { Prng } from "../lib/prng.ts";
-import type { ContainerSpec, EngineStep, ListOutcome, Usage } from "../runtime/engine.ts";
+import type {
+  ContainerSpec,
+  EngineStep,
+  ListOutcome,
+  PullContext,
+  Usage,
+} from "../runtime/engine.ts";
 import type { FileStore } from "../runtime/file-store.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import type { NodeId } from "../state/ids.ts";
@@ -63,7 +69,7 @@ export interface LoopParts {
   readonly disk: Disk;
   readonly engines: Engines;
   readonly files: Pick<FileStore, "provide" | "sweep">;
-  readonly vault: Pick<Vault, "mayFollow">;
+  readonly vault: Pick<Vault, "login" | "mayFollow">;
   readonly watchdog: WatchdogClient;
   readonly measure: () => Usage;
   /** Called once, if the process cannot continue. The fault says why. */
@@ -375,7 +381,12 @@ export class NodeLoop {
 
   #engine(step: EngineStep): void {
     const task = step.kind === "create" ? step.spec.task : step.task;
-    this.#steps.perform(step, (outcome) =>
+    const pulling: PullContext = {
+      login: (host) => this.#parts.vault.login(host),
+      progress: (text) => this.deliver({ kind: "pulling", task, text }),
+      isWanted: () => !this.#stopped && this.node.worker.wants(task),
+    };
+    this.#steps.perform(step.kind === "create" ? { ...step, pulling } : step, (outcome) =>
       this.deliver({ kind: "step-done", task, step: step.kind, outcome }),
     );
   }

@@ -6,6 +6,7 @@ import type { TaskId } from "../state/ids.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 import type { containerSchema } from "../state/schemas/task.ts";
 import type { OtherContainer } from "./owner.ts";
+import type { ImagePin, Login } from "../state/image.ts";
 
 /**
  * This file defines the interface between a worker and the engine that runs its tasks. Each task
@@ -29,6 +30,8 @@ export type EngineStep =
       readonly kind: "create";
       readonly spec: ContainerSpec;
       readonly sources?: readonly string[];
+      /** The event loop adds this, too. */
+      readonly pulling?: PullContext;
     }
   /** Starts the container. It may have run and exited before. */
   | { readonly kind: "start"; readonly task: TaskId }
@@ -47,6 +50,29 @@ export type EngineStep =
    * container is killed first.
    */
   | { readonly kind: "remove"; readonly task: TaskId; readonly isLeftover?: true };
+
+/** What a driver needs from its node while it pulls the image of a task. */
+export interface PullContext {
+  /** The cluster's login to a registry, or null if it has none. Throws if nobody can say. */
+  login(host: string): Promise<Login | null>;
+  /** Takes a short text that says how far the pull is. */
+  progress(text: string): void;
+  /** Whether the task should still run. */
+  isWanted(): boolean;
+}
+
+/** What an engine can find out about images and registries. */
+export interface ImageSource {
+  /** The image that the engine has under this name. Null if it has none for the platform. */
+  local(image: string, platform: string | null): Promise<ImagePin | null>;
+  /** The digest of a tag in its registry, for all platforms. Throws OrchError `image-missing`. */
+  remote(image: string, login: Login | null): Promise<string>;
+  /**
+   * Returns null if the registry accepts the login, or else why it could not be asked. Throws
+   * OrchError `invalid` if the registry refuses the login.
+   */
+  checkLogin(host: string, login: Login): Promise<string | null>;
+}
 
 export type StepOutcome =
   | { readonly kind: "done" }
@@ -114,6 +140,8 @@ export interface Engine {
  * tasks. The simulator needs only `Engine`.
  */
 export interface Driver extends Engine {
+  /** Absent if the driver has no images. */
+  readonly images?: ImageSource;
   /**
    * Yields the lines of a task's output, oldest first. With `follow` it waits for further lines
    * until `signal` aborts.

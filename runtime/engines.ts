@@ -99,6 +99,11 @@ export class Engines {
     for (const driver of this.#drivers.values()) driver.watch(listener);
   }
 
+  /** Undefined if the node has no driver for Docker. */
+  get images(): Driver["images"] {
+    return this.#drivers.get("docker")?.images;
+  }
+
   has(name: DriverName): boolean {
     return this.#drivers.has(name);
   }

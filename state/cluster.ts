@@ -292,7 +292,10 @@ function forgottenFault(key: string | null): Fault {
 
 function hashOf(command: Command): number {
   const hash = new RollingHash();
-  hash.add(JSON.stringify(command));
+  // A repeated request is the same write, even if a tag has moved since the first attempt.
+  hash.add(
+    JSON.stringify(command.kind === "job-put" ? { ...command, images: undefined } : command),
+  );
   return hash.number();
 }
 

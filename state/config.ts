@@ -1,6 +1,6 @@
 import type { Fault } from "../lib/errors.ts";
 import { fault } from "../lib/errors.ts";
-import { CONFIG_NAME, CONFIG_NAME_RULE } from "./names.ts";
+import { CONFIG_NAME, CONFIG_NAME_RULE, isLoginName } from "./names.ts";
 import type { configSchema } from "./schemas/cluster.ts";
 import type { DataOf } from "./schemas/data.ts";
 import type { ServiceFile } from "./spec.ts";
@@ -59,7 +59,7 @@ export function contentBytes(kind: ConfigKind, data: string): number {
 /** Returns why the name or the content is not valid for any config, or null if both are valid. */
 export function checkConfig(kind: ConfigKind, name: string, data: string): Fault | null {
   const details = { [kind]: name.slice(0, 100) };
-  if (!CONFIG_NAME.test(name)) {
+  if (!CONFIG_NAME.test(name) && !(kind === "secret" && isLoginName(name))) {
     const message = `${titleOf(kind)} "${name.slice(0, 100)}": the name ${CONFIG_NAME_RULE}`;
     return fault("invalid", message, "Choose another name.", details);
   }

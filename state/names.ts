@@ -46,6 +46,19 @@ export const CONFIG_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/;
 export const CONFIG_NAME_RULE =
   "must have 1 to 63 characters (letters, digits, dots, dashes and underscores) and start with a letter or digit";
 
+/** The host of a registry in lower case, with its port if it has one. */
+export const REGISTRY_HOST: RegExp =
+  /^(?:[a-z0-9][a-z0-9.-]{0,127}|\[[0-9a-f:]{2,45}\])(?::\d{1,5})?$/;
+/**
+ * The login to a registry is the secret `registry:<host>`. No job can mount it, because CONFIG_NAME
+ * allows no colon.
+ */
+export const LOGIN_PREFIX = "registry:";
+
+export function isLoginName(name: string): boolean {
+  return name.startsWith(LOGIN_PREFIX) && REGISTRY_HOST.test(name.slice(LOGIN_PREFIX.length));
+}
+
 /** The name of the engine's driver for a volume. A plugin has a name like that of an image. */
 export const VOLUME_DRIVER: RegExp = /^[A-Za-z0-9][A-Za-z0-9_.:/-]{0,254}$/;
 

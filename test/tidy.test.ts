@@ -100,6 +100,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
       "state/",
       "node/api/",
       "node/core/",
+      "node/images/",
       "node/network/",
       "node/secrets/",
       "node/storage/",
@@ -110,6 +111,10 @@ const ROOMS: Readonly<Record<string, Room>> = {
   "node/streams/": {
     imports: ["lib/", "state/", "node/api/"],
     types: ["node/core/", "node/event-loop.ts", "runtime/"],
+  },
+  "node/images/": {
+    imports: ["lib/", "state/"],
+    types: ["node/api/backend.ts", "node/core/", "node/secrets/", "runtime/"],
   },
   "node/secrets/": {
     imports: ["lib/", "state/", "node/storage/"],

@@ -197,7 +197,7 @@ function would({ kind, name, version }: Item): Outcome {
 async function restore(client: Client, item: Item, sha256: string): Promise<Outcome> {
   const { kind, name, version, body, runs } = item;
   const path = pathOf(`${kind}s`, name, "/restore");
-  const key = `restore-${sha256.slice(0, 32)}-${kind}-${name}`;
+  const key = `restore-${sha256.slice(0, 32)}-${kind}-${name.slice(0, 80)}`;
   try {
     let written = await client
       .write<WriteView>("POST", path, body, key)

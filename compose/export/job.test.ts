@@ -19,6 +19,7 @@ const RATE = "[{path: /dev/sda, rate: 12}]";
  */
 const KEYS: readonly (readonly string[])[] = [
   ["command: [TEXT, b]", "command: []", "command: a 'b c'"],
+  ["pull_policy: always", "pull_policy: never", "pull_policy: weekly", "pull_policy: refresh"],
   ["entrypoint: [TEXT]", "entrypoint: []"],
   ["environment: {A: TEXT, '1': 812345678901234567, no: '', a$b: x}", "working_dir: /srv"],
   ["ports: ['80', '8080:81', '127.0.0.1:53:53/udp', '9000-9005:90', '[::1]::70']"],
@@ -115,7 +116,15 @@ function run(cluster: TestCluster, folder: Folder, node: string): Outcome {
   const read = parseDocument(present(document, "it is YAML"), { file: "f", defaultName: node });
   if (read.kind === "invalid") throw new Error(JSON.stringify(read.problems));
   const { spec, contents } = read;
-  return cluster.apply({ ...jobPut(spec.name, ...spec.services), contents, caller: idOf(node) });
+  // Only the first node has the image, so the export must keep the pin without naming it.
+  const pin = { digest: `sha256:${"a".repeat(64)}`, id: `sha256:${"b".repeat(64)}` };
+  const images = node === "a" ? [{ service: "web", source: "engine", pin } as const] : [];
+  return cluster.apply({
+    ...jobPut(spec.name, ...spec.services),
+    contents,
+    images,
+    caller: idOf(node),
+  });
 }
 
 /** Runs a file and then its export, which must change nothing. Returns the job's services. */

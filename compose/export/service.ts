@@ -15,11 +15,15 @@ import { durationText, type Section, section, sizeText, unless } from "./values.
 
 /** Writes a service with the keys of Compose. `allFiles`: the configs and secrets of its job. */
 export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFile[]): Section {
-  const { image, entrypoint, command, health } = service;
+  const { image, pull, entrypoint, command, health } = service;
   const filesOf = (kind: ServiceFile["kind"]): readonly Section[] =>
     service.files.filter((file) => file.kind === kind).map((file) => fileEntry(file, allFiles));
   return {
-    ...section({ image }),
+    ...section({
+      image,
+      pull_policy: pull?.kind,
+      pull_refresh_after: pull?.kind === "refresh" ? durationText(pull.afterMs) : null,
+    }),
     // An empty list replaces the words of the image, so it must stay.
     ...(entrypoint === null ? {} : { entrypoint }),
     ...(command === null ? {} : { command }),

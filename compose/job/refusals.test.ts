@@ -252,8 +252,8 @@ links: ['nope:b', 'web:c']
 => 4:12 services.web.links: "nope" is not a service of this file
 
 image: a
-pull_policy: always
-=> 4:18 services.web.pull_policy: the policy always is not supported by this version of orch
+pull_policy: often
+=> 4:18 services.web.pull_policy: "often" is not a pull policy
 
 image: a
 deploy: {update_config: {parallelism: 2}}

@@ -58,6 +58,7 @@ export const SERVICE: SectionKeys = {
     "mem_reservation",
     "stop_grace_period",
     "pull_policy",
+    "pull_refresh_after",
     "build",
     "attach",
     "develop",
@@ -67,7 +68,7 @@ export const SERVICE: SectionKeys = {
     "use_api_socket",
     "x-orch",
   ],
-  refused: refused("pull_refresh_after", {
+  refused: {
     cpu_count: WINDOWS,
     cpu_percent: WINDOWS,
     credential_spec: WINDOWS,
@@ -75,7 +76,7 @@ export const SERVICE: SectionKeys = {
     models: MODELS,
     provider:
       "A provider is a plugin of Docker Compose on your machine. Run it yourself, and pass its results in `environment`.",
-  }),
+  },
 };
 
 export const HOOK: SectionKeys = {

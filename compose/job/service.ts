@@ -30,6 +30,7 @@ import { type SectionKeys, SERVICE, SERVICE_X_ORCH } from "./sections.ts";
 import { readCommand, readEnvironment, readImage, readWorkingDir } from "./program.ts";
 import type { TopVolume } from "./top-volumes.ts";
 import { readVolumes, withApiSocket } from "./volumes.ts";
+import { readPullPolicy } from "./pull-policy.ts";
 
 /**
  * What the services of a job have in common: the volumes, networks, configs and secrets that the
@@ -77,6 +78,7 @@ export function readService(
     name,
     type: "service",
     image,
+    ...readPullPolicy(reading, fields),
     driver,
     entrypoint,
     command,
@@ -110,29 +112,19 @@ export function readService(
     health: at("healthcheck", (value) => readHealth(reading, value)),
     dependsOn: at("depends_on", (value) => readDependsOn(reading, value)) ?? [],
   };
-  at("pull_policy", (value) => readPullPolicy(reading, value));
-  at("build", (value) => noteBuild(reading, value, image));
+  at("build", (value) => noteBuild(reading, value, service));
   if (service.driver === "process") refuseForProcess(reading, fields, service);
   else checkOptions(reading, fields, service);
   return withApiSocket(reading, fields, service);
 }
 
-function noteBuild(reading: Reading, field: Field, image: string | null): void {
+function noteBuild(reading: Reading, field: Field, { image, pull }: ServiceSpec): void {
   if (asksForNothing(field.tree)) return;
   const hint = "Build the image and push it to a registry, then name it with `image`.";
   if (image === null) notSupported(reading, field, "build", hint);
+  else if (pull?.kind === "never")
+    warn(reading, field, `build is ignored, so each node must have ${image}`, "");
   else warn(reading, field, `build is ignored, and ${image} is pulled from its registry`, "");
-}
-
-function readPullPolicy(reading: Reading, field: Field): void {
-  readChoice(reading, field, ["missing", "if_not_present"], (text) =>
-    /^(?:always|never|build|refresh|daily|weekly|every_.+)$/.test(text)
-      ? {
-          message: `the policy ${text} is not supported by this version of orch`,
-          hint: "Remove it. An image is pulled if the node does not have it.",
-        }
-      : null,
-  );
 }
 
 interface OrchKeys {

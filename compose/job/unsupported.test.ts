@@ -5,7 +5,7 @@ import { problemsOf } from "../../test/fixtures/compose.ts";
 const REFUSED: readonly (readonly [string, string])[] = [
   ["services.web", "build"],
   ["services.web", "models provider"],
-  ["services.web", "cpu_count cpu_percent credential_spec isolation pull_refresh_after"],
+  ["services.web", "cpu_count cpu_percent credential_spec isolation"],
   ["services.web.deploy.resources.reservations", "generic_resources pids"],
   [
     "services.web.x-orch",

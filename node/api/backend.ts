@@ -3,6 +3,8 @@ import type { Request, Response } from "../core/request.ts";
 import type { HistogramView } from "../../lib/histogram.ts";
 import type { Moment } from "../../lib/moment.ts";
 import type { ChannelRequest, LogLine } from "../../runtime/engine.ts";
+import type { Login, ResolvedImage } from "../../state/image.ts";
+import type { JobSpec } from "../../state/spec.ts";
 
 /** What the HTTP API needs from its node. Every call works on every node of the cluster. */
 export interface Backend {
@@ -46,6 +48,7 @@ export interface Backend {
     timeoutMs: number,
     signal: AbortSignal,
   ): AsyncIterable<string>;
+  readonly registries: Registries;
   local(): LocalView;
   counters(): Readonly<Record<string, number>>;
   /** How long the node's operations take, such as disk writes, by the name of the operation. */
@@ -64,4 +67,17 @@ export interface TaskLogOptions {
   readonly follow: boolean;
   readonly tail: number | null;
   readonly since: Moment | null;
+}
+
+/** Asks engines and registries. `leftMs` is the time that is left for the whole request. */
+export interface Registries {
+  /** Finds out what the tags of a job stand for. Never throws. */
+  resolve(job: JobSpec, leftMs: number): Promise<Resolution>;
+  /** See `ImageSource.checkLogin`. */
+  checkLogin(host: string, login: Login, leftMs: number): Promise<string | null>;
+}
+
+export interface Resolution {
+  readonly images: readonly ResolvedImage[];
+  readonly failures: readonly Readonly<Record<"service" | "image" | "reason" | "hint", string>>[];
 }

@@ -132,6 +132,7 @@ export interface Cluster {
   left(): number;
   read(query: Query): Promise<ClusterReply>;
   write(command: UserCommand, key: string): Promise<ClusterReply>;
+  readonly registries: Backend["registries"];
   /** See `Backend.seal`. */
   seal(name: string, content: Uint8Array): Promise<string>;
   /**
@@ -277,6 +278,7 @@ function clusterOf(backend: Backend, timeoutMs: number, stale: boolean): Cluster
   };
   return {
     left,
+    registries: backend.registries,
     seal: (name, content) => backend.seal(name, content),
     read: async (query) =>
       ask(

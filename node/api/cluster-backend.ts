@@ -25,6 +25,8 @@ import { backupSecrets, backupText } from "./backup.ts";
 import { eventFeed } from "./event-feed.ts";
 import { joinedTexts } from "./joined-texts.ts";
 import { eventSchema } from "./schemas.ts";
+import { ImageResolver } from "../images/resolver.ts";
+import { imageSchema } from "../../state/schemas/service.ts";
 
 /**
  * How often an event stream checks whether its node has left the cluster, or has started or stopped
@@ -64,6 +66,7 @@ const BulkRequest = z.discriminatedUnion("kind", [
     secrets: z.object({ key: z.string(), salt: z.string() }).nullable(),
     timeoutMs: z.number(),
   }),
+  z.object({ kind: z.literal("image-digest"), image: imageSchema }),
   SnapshotRequest,
   ...VaultRequest.options,
 ]);
@@ -95,15 +98,16 @@ export type LocalNode = Pick<
   "node" | "request" | "watch" | "hasLeft" | "counts" | "diskWrites"
 >;
 type PeerStreams = Pick<Network, "self" | "isConnected" | "bulk" | "channel" | "counters">;
-type TaskOutput = Pick<Engines, "logs" | "open" | "measure">;
+type TaskOutput = Pick<Engines, "logs" | "open" | "measure"> & Partial<Pick<Engines, "images">>;
 type SavedSnapshots = Pick<Disk, "findSnapshot" | "readSnapshot">;
-type Secrets = Pick<Vault, "answer" | "open" | "seal">;
+type Secrets = Pick<Vault, "answer" | "login" | "open" | "seal">;
 
 /**
  * Connects the API to its node. Requests go through the core, which forwards them to the manager.
  * Output, events and backups come as streams, directly from the node that has the data.
  */
 export class ClusterBackend implements Backend {
+  readonly registries: ImageResolver;
   readonly #local: LocalNode;
   readonly #network: PeerStreams;
   readonly #output: TaskOutput;
@@ -125,6 +129,13 @@ export class ClusterBackend implements Backend {
     this.#output = output;
     this.#snapshots = snapshots;
     this.#vault = vault;
+    this.registries = new ImageResolver({
+      local,
+      network,
+      engines: output,
+      vault,
+      ask: (peer, image, signal) => this.#bulk(peer, { kind: "image-digest", image }, signal),
+    });
     this.#paths = new PeerPaths(local, network);
     this.#channels = new TaskChannels(this.#paths, network, output);
     this.#meter = new TaskMeter(network.self, this.#paths, output, (peer, tasks, node, signal) =>
@@ -356,6 +367,9 @@ export class ClusterBackend implements Backend {
       case "backup":
         for await (const line of this.#ownBackup(request.secrets, request.timeoutMs))
           yield text.encode(line);
+        return;
+      case "image-digest":
+        yield* jsonLines([await this.registries.askRegistry(request.image)]);
         return;
       case "events":
         yield* jsonLines(this.#ownEvents(request.since, signal));

@@ -26,6 +26,7 @@ import { nameSchema } from "../../state/schemas/service.ts";
 import { eventStream, logStream } from "./streams.ts";
 import { submissionOf, submissionSchema } from "./submission.ts";
 import { readTask, taskParams } from "./task-input.ts";
+import { imageWarnings, REGISTRY_ROUTES } from "./registry-routes.ts";
 
 /** All routes of the API. The server, the input checks and the OpenAPI document use this table. */
 
@@ -115,7 +116,12 @@ const jobRoutes: readonly Route[] = [
       const name = params.name === "-" ? null : params.name;
       const { warnings, contents: plain, ...job } = submissionOf(name, body);
       const contents = await sealContents(cluster, job.spec.name, plain);
-      const brought = contents.length === 0 ? {} : { contents };
+      const resolution = await cluster.registries.resolve(job.spec, cluster.left());
+      const { images } = resolution;
+      const brought = {
+        ...(contents.length > 0 && { contents }),
+        ...(images.length > 0 && { images }),
+      };
       const from = callerOf(job.spec, body, backend);
       const done = await cluster.write(
         { kind: "job-put", ...job, ...brought, ...from, ifVersion },
@@ -126,7 +132,11 @@ const jobRoutes: readonly Route[] = [
         {
           ...written,
           name: job.spec.name,
-          warnings: [...warnings, ...(await enginesWarning(job.spec, cluster))],
+          warnings: [
+            ...warnings,
+            ...imageWarnings(resolution),
+            ...(await enginesWarning(job.spec, cluster)),
+          ],
         },
         { ...done.headers, "idempotency-key": key },
       );
@@ -470,6 +480,7 @@ export const ROUTES: readonly Route[] = [
   ...volumeRoutes,
   ...CONFIG_ROUTES,
   ...SECRET_ROUTES,
+  ...REGISTRY_ROUTES,
   ...clusterRoutes,
   ...OPERATION_ROUTES,
   ...ownRoutes,

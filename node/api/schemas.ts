@@ -14,6 +14,7 @@ import type {
   JobSpecView,
   JobView,
   LocalView,
+  LoginPutView,
   LogLineView,
   LogView,
   NodeView,
@@ -341,6 +342,11 @@ export const jobPutSchema: z.ZodType<JobPutView> = z.object({
   warnings: z.array(problemSchema).describe("Parts of the file that have no effect"),
 });
 
+const loginPutSchema: z.ZodType<LoginPutView> = z.object({
+  ...write,
+  unchecked: z.string().nullable().describe("Why the registry could not be asked"),
+});
+
 export const tokenSchema: z.ZodType<TokenView> = z.object({ token: z.string() });
 
 export const healthSchema: z.ZodType<HealthView> = z.object({
@@ -455,6 +461,7 @@ export const SHAPES: Readonly<Record<string, z.ZodType>> = {
   Log: logSchema,
   Write: writeSchema,
   JobPut: jobPutSchema,
+  LoginPut: loginPutSchema,
   Transfer: transferSchema,
   Token: tokenSchema,
   Health: healthSchema,

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { MAX_SECRET_BYTES } from "../../state/config.ts";
 import { restoredVersionSchema } from "../../state/schemas/job.ts";
-import { configNameSchema } from "../../state/schemas/service.ts";
+import { configNameSchema, storedNameSchema } from "../../state/schemas/service.ts";
 import type { Route } from "./call.ts";
 import { json, NO_BODY, route } from "./call.ts";
 import { NAME_SCHEMA, NO_PARAMS, readRoute, WRITE_QUERY, writeRoute } from "./plain-routes.ts";
@@ -73,7 +73,7 @@ export const SECRET_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/secrets/{name}/restore",
     summary: "Creates a secret from a backup, unless there is a secret of this name",
-    params: newParams,
+    params: z.strictObject({ name: storedNameSchema }),
     query: WRITE_QUERY,
     body: z.strictObject({
       data: z.string().describe("The sealed content, as it is in the backup"),

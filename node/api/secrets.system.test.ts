@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
 import { BACKUP_KEY, SEALED } from "../../test/fixtures/secrets.ts";
 import { seal } from "../secrets/sealing.ts";
+import { jobSpec, serviceSpec } from "../../test/fixtures/cluster.ts";
 
 const OCTETS = { "content-type": "application/octet-stream" };
 const JSON_BODY = { "content-type": "application/json" };
@@ -50,4 +51,28 @@ test("a secret is in no answer, and a backup has it only with a key", async () =
     status: 400,
     text: expect.stringContaining("another passphrase"),
   });
+});
+
+test("a login is in no answer, and no job can mount it", async () => {
+  const login = { kind: "password", username: "ann", password: "hunter2" };
+  expect((await call("PUT", "/v1/registries/r.io", login)).status).toBe(200);
+  const answers = [
+    await call("GET", "/v1/registries"),
+    await call("GET", "/v1/secrets/registry:r.io"),
+  ];
+  for (const { text } of answers) {
+    expect(text).toContain("r.io");
+    expect(text).not.toContain("hunter2");
+  }
+  await call("PUT", "/v1/secrets/db", "x");
+  const mount = async (name: string): Promise<number> => {
+    const file = { kind: "secret", external: true, name, version: 0, isFolder: false } as const;
+    const files = [{ ...file, target: "/s", uid: 0, gid: 0, mode: 0o444 }];
+    return (await call("PUT", "/v1/jobs/j", { spec: jobSpec("j", serviceSpec("s", { files })) }))
+      .status;
+  };
+  expect([await mount("db"), await mount("registry:r.io")]).toEqual([200, 400]);
+  expect(
+    (await call("PUT", "/v1/registries/r.io", { kind: "helper", helper: "a/../sh" })).status,
+  ).toBe(400);
 });

@@ -92,10 +92,8 @@ function expectFault(reply: Reply, code: ErrorCode): Fault {
 }
 
 async function submit(): Promise<string> {
-  const reply = await call("PUT", "/v1/jobs/-", { compose: COMPOSE });
-  expect(reply.status).toBe(200);
-  const { body } = await call("GET", "/v1/tasks/shop.web.1");
-  return taskSchema.parse(body).id;
+  expect((await call("PUT", "/v1/jobs/-", { compose: COMPOSE })).status).toBe(200);
+  return taskSchema.parse((await call("GET", "/v1/tasks/shop.web.1")).body).id;
 }
 
 test("every answer matches its schema in the document", async () => {
@@ -119,6 +117,8 @@ test("every answer matches its schema in the document", async () => {
     putSecret: { path: "/v1/secrets/db", body: "x", headers: OCTETS },
     deleteSecret: { path: "/v1/secrets/db" },
     restoreSecret: { path: "/v1/secrets/back/restore", body: SEALED },
+    putRegistry: { path: "/v1/registries/r.io", body: { kind: "helper", helper: "pass" } },
+    deleteRegistry: { path: "/v1/registries/r.io" },
     getConfig: { path: "/v1/configs/app" },
     getVolume: { path: "/v1/volumes/data_files" },
     forgetVolume: { path: "/v1/volumes/data_files/forget" },

@@ -52,6 +52,8 @@ export type NodeInput =
       readonly others: readonly OtherContainer[];
     }
   | { readonly kind: "container"; readonly status: ContainerStatus }
+  /** How far the pull is for which a create waits. */
+  | { readonly kind: "pulling"; readonly task: TaskId; readonly text: string }
   | {
       readonly kind: "step-done";
       readonly task: TaskId;

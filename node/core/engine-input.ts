@@ -3,7 +3,10 @@ import type { Worker } from "../../runtime/worker/worker.ts";
 import type { NodeInput } from "./effect.ts";
 import type { Leftovers } from "./leftovers.ts";
 
-type EngineInput = Extract<NodeInput, { kind: "engine-listed" | "container" | "step-done" }>;
+type EngineInput = Extract<
+  NodeInput,
+  { kind: "engine-listed" | "container" | "pulling" | "step-done" }
+>;
 
 /** Tells the worker what its engines report. Returns what the worker wants done next. */
 export function fromEngine(
@@ -17,6 +20,8 @@ export function fromEngine(
       return worker.listed(input.statuses, now, leftovers.listed(input.others));
     case "container":
       return worker.observed(input.status, now);
+    case "pulling":
+      return worker.pulling(input.task, input.text, now);
     case "step-done":
       return worker.stepDone(input.task, input.step, input.outcome, now);
   }

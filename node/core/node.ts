@@ -246,6 +246,7 @@ export class Node {
         return;
       case "engine-listed":
       case "container":
+      case "pulling":
       case "step-done":
         this.#workerOutputs.perform(fromEngine(input, this.#worker, this.#leftovers, this.#now));
         return;

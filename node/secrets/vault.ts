@@ -11,6 +11,9 @@ import type { Node } from "../core/node.ts";
 import type { Network } from "../core/ports/network.ts";
 import { open, seal } from "./sealing.ts";
 import type { SealingKey } from "./sealing-key.ts";
+import { type Login, parseImage } from "../../state/image.ts";
+import { LOGIN_PREFIX } from "../../state/names.ts";
+import { loginSchema } from "../../state/schemas/image.ts";
 
 /** How long another node may take to answer. */
 const ASK_MS = 5_000;
@@ -25,6 +28,8 @@ export const VaultRequest = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("seal"), name: z.string(), content: z.string() }),
   /** A node needs a config or secret of one of its tasks. */
   z.object({ kind: z.literal("content"), job: z.string(), file: fileSchema }),
+  /** A node needs the login to a registry. The answer is empty if the cluster has none. */
+  z.object({ kind: z.literal("login"), host: z.string() }),
 ]);
 export type VaultRequest = z.infer<typeof VaultRequest>;
 
@@ -110,6 +115,44 @@ export class Vault {
     }
   }
 
+  /**
+   * Returns the cluster's login to a registry, or null if it has none. Throws OrchError if no log
+   * holder answers, or if this node has neither the log nor a task with an image of the registry.
+   */
+  async login(host: string): Promise<Login | null> {
+    const { node, network } = this.#surroundings;
+    const { manager } = node;
+    const request = { kind: "login", host } as const;
+    let bytes: Uint8Array;
+    if (!node.holdsLog) bytes = await this.#ask(request);
+    else if (manager === null || manager === network.self) bytes = this.#readLogin(host);
+    // This node's copy of the state may not have a login yet that was stored a moment ago.
+    else bytes = await this.#askOne(manager, request).catch(() => this.#readLogin(host));
+    return bytes.length === 0 ? null : loginSchema.parse(JSON.parse(Buffer.from(bytes).toString()));
+  }
+
+  #readLogin(host: string): Uint8Array {
+    const secret = this.#node.replica.state.secrets.get(LOGIN_PREFIX + host);
+    return secret === undefined ? new Uint8Array() : this.open(secret.name, secret.data);
+  }
+
+  /** Log holders may have every login, because they have the sealing key anyway. */
+  #mayHaveLogin(node: NodeId, host: string): boolean {
+    const { memberList, replica } = this.#node;
+    return (
+      memberList.others("holders").includes(node) ||
+      replica.state
+        .tasksOfNode(node)
+        .some(
+          ({ state, spec: { image, pull } }) =>
+            !isTerminal(state) &&
+            image !== null &&
+            pull?.kind !== "never" &&
+            parseImage(image).host === host,
+        )
+    );
+  }
+
   /** Opens a secret of the state. `name` is its `configKey`. Only a log holder can do this. */
   open(name: string, data: string): Uint8Array {
     if (this.#key.bytes === null) throw noKey();
@@ -132,6 +175,12 @@ export class Vault {
         if (this.#key.bytes === null) throw noKey();
         const content = Buffer.from(request.content, "base64url");
         return Buffer.from(seal(this.#key.bytes, request.name, content));
+      }
+      case "login": {
+        const login = this.#readLogin(request.host);
+        if (login.length === 0 || this.#mayHaveLogin(from, request.host)) return login;
+        const message = `Node ${from} has no task with an image of ${request.host}`;
+        throw new OrchError(fault("forbidden", message, ""));
       }
       case "content": {
         const content = this.#uses(from, request) ? this.#read(request.job, request.file) : null;

@@ -42,7 +42,7 @@ import {
   statusFrom,
   TASK_LABEL,
 } from "./spec.ts";
-import { pull } from "./pull.ts";
+import { Images } from "./images.ts";
 import { measure } from "./usage.ts";
 import { requireSoleWriter, withImageVolumes } from "./volumes.ts";
 import type { ContainerLookup } from "./watch.ts";
@@ -74,6 +74,7 @@ export interface DockerDriverOptions extends Owner {
  */
 export class DockerDriver implements Driver {
   readonly name: DriverName = "docker";
+  readonly images: Images;
   readonly #options: DockerDriverOptions;
   readonly #client: Docker;
   readonly #networks: Networks;
@@ -94,6 +95,7 @@ export class DockerDriver implements Driver {
   constructor(options: DockerDriverOptions) {
     this.#options = options;
     this.#client = connect(options.address);
+    this.images = new Images(this.#client);
     this.#networks = new Networks(this.#client, options);
   }
 
@@ -224,7 +226,7 @@ export class DockerDriver implements Driver {
   async #run(step: EngineStep): Promise<void> {
     switch (step.kind) {
       case "create":
-        await this.#create(step.spec, step.sources ?? []);
+        await this.#create(step);
         break;
       case "start":
         await this.#start(step.task);
@@ -238,7 +240,7 @@ export class DockerDriver implements Driver {
     }
   }
 
-  async #create(spec: ContainerSpec, sources: readonly string[]): Promise<void> {
+  async #create({ spec, sources = [], pulling }: EngineStep & { kind: "create" }): Promise<void> {
     const { image } = spec;
     if (image === null) throw new OrchError(needsImage(spec));
     if (this.#containerIds.has(spec.task)) return;
@@ -247,14 +249,16 @@ export class DockerDriver implements Driver {
     await createFolders(this.#options.address, spec);
     await createLabelled(this.#client, spec);
     const name = `${spec.slot}.${spec.task}`;
-    const make = (as: string): Promise<void> => this.#make({ ...spec, image }, sources, as);
+    const make = (as: string): Promise<void> =>
+      this.images.use(
+        { ...spec, image },
+        (found) => this.#make({ ...spec, image: found }, sources, as),
+        pulling,
+      );
     try {
       await make(name);
     } catch (error) {
-      if (statusOf(error) === 404) {
-        await pull(this.#client, image, spec);
-        await make(name);
-      } else if (statusOf(error) === 409) {
+      if (statusOf(error) === 409) {
         // Another container already has the name. It may belong to another cluster on this engine.
         // Or an earlier create succeeded although it seemed to have failed.
         if ((await this.#lookUp(spec.task)) !== null) return;

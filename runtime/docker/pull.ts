@@ -1,37 +1,131 @@
 import type Docker from "dockerode";
-import { OrchError } from "../../lib/errors.ts";
-import type { ContainerSpec } from "../engine.ts";
+import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { LineDecoder } from "../../lib/line-buffer.ts";
+import { parseImage } from "../../state/image.ts";
+import type { ContainerSpec, PullContext } from "../engine.ts";
 import { CALL_MS, textOf, withTimeout } from "./client.ts";
-import { imageMissing, platformOf } from "./spec.ts";
+import { type Credentials, credentialsFor } from "./credentials.ts";
+import { isDenied, pullHint } from "./pull-hint.ts";
+import { PullProgress } from "./pull-progress.ts";
+import { platformOf } from "./spec.ts";
 
 /**
- * The time limit for pulling an image, which is long enough for a large image over a slow
- * connection. If it is exceeded, the pull is repeated and continues with the layers that are
- * already there.
+ * A pull fails if the engine says nothing for this long. The whole pull has no limit, because a
+ * large image may need hours on a slow connection.
  */
-const PULL_MS = 15 * 60_000;
+const SILENCE_MS = 5 * 60_000;
+/** How often a task looks at the pull for which it waits. */
+const LOOK_MS = 500;
 
-/** Pulls an image. Throws OrchError `image-missing` if the engine answers but cannot pull it. */
-export async function pull(client: Docker, image: string, spec: ContainerSpec): Promise<void> {
-  try {
-    await withTimeout(PULL_MS, async (abortSignal) => {
-      const progress = await client.pull(image, { abortSignal, ...platformOf(spec) });
-      await new Promise<void>((resolve, reject) => {
-        client.modem.followProgress(progress, (error) =>
-          error === null ? resolve() : reject(error),
-        );
-      });
-    });
-  } catch (error) {
-    const text = textOf(error);
-    if (await answers(client)) throw new OrchError(imageMissing(image, spec.slot, text), error);
-    throw error;
-  }
+export type PullOutcome =
+  | { readonly kind: "pulled"; readonly digest: string | null }
+  | { readonly kind: "failed"; readonly reason: string; readonly hint: string };
+
+interface Transfer {
+  readonly progress: PullProgress;
+  readonly cancel: AbortController;
 }
 
-function answers(client: Docker): Promise<boolean> {
-  return withTimeout(CALL_MS, () => client.version()).then(
-    () => true,
-    () => false,
-  );
+/**
+ * The running pulls of one engine. Tasks that need the same image share one pull. The worker limits
+ * their number, because each pull is part of a create: see start-places.ts.
+ */
+export class Pulls {
+  readonly #client: Docker;
+  readonly #running = new Map<
+    string,
+    Transfer & { readonly outcome: Promise<PullOutcome>; tasks: number }
+  >();
+
+  constructor(client: Docker) {
+    this.#client = client;
+  }
+
+  /**
+   * Pulls an image for a task. Throws if the failure says nothing about the image: the engine or
+   * the cluster does not answer, or the task was stopped. The pull ends with its last task.
+   */
+  async pull(image: string, spec: ContainerSpec, context: PullContext): Promise<PullOutcome> {
+    const { repository, tag, digest } = parseImage(image);
+    const key = `${repository} ${digest ?? tag} ${spec.options.platform ?? ""}`;
+    let pull = this.#running.get(key);
+    if (pull === undefined) {
+      const transfer = { progress: new PullProgress(), cancel: new AbortController() };
+      pull = { ...transfer, outcome: this.#run(image, spec, context, transfer), tasks: 0 };
+      this.#running.set(key, pull);
+    }
+    const { progress } = pull;
+    let timer: NodeJS.Timeout | undefined;
+    const stopped = new Promise<never>((_, reject) => {
+      timer = setInterval(() => {
+        if (context.isWanted()) context.progress(progress.text);
+        else reject(new Error("the task was stopped while its image was pulled"));
+      }, LOOK_MS);
+    });
+    pull.tasks += 1;
+    try {
+      return await Promise.race([pull.outcome, stopped]);
+    } finally {
+      clearInterval(timer);
+      pull.tasks -= 1;
+      if (pull.tasks === 0) {
+        this.#running.delete(key);
+        pull.cancel.abort();
+      }
+    }
+  }
+
+  async #run(
+    image: string,
+    spec: ContainerSpec,
+    context: PullContext,
+    transfer: Transfer,
+  ): Promise<PullOutcome> {
+    const { host } = parseImage(image);
+    // A public image must not wait for a cluster that does not answer.
+    const login = await context.login(host).catch(messageOf);
+    const isUnknown = typeof login === "string";
+    const credentials = await credentialsFor(host, isUnknown ? null : login, process.env);
+    try {
+      await this.#load(image, spec, credentials, transfer);
+      return { kind: "pulled", digest: transfer.progress.digest };
+    } catch (error) {
+      // This throws if the engine itself is the problem.
+      await withTimeout(CALL_MS, () => this.#client.version());
+      const isSilent = transfer.cancel.signal.aborted;
+      const reason = isSilent ? `no answer within ${SILENCE_MS / 1000} s` : textOf(error);
+      if (!isUnknown || !isDenied(reason))
+        return { kind: "failed", reason, hint: pullHint(reason, host, credentials) };
+      const message = `The cluster's login for ${host} is not on this node yet: ${login}`;
+      throw new OrchError(fault("engine-unavailable", message, ""), error);
+    }
+  }
+
+  async #load(
+    image: string,
+    spec: ContainerSpec,
+    credentials: Credentials,
+    { progress, cancel }: Transfer,
+  ): Promise<void> {
+    const { repository, tag, digest } = parseImage(image);
+    const silence = setTimeout(() => cancel.abort(), SILENCE_MS);
+    try {
+      const answer = await this.#client.createImage(
+        credentials.kind === "found" ? credentials.auth : {},
+        {
+          fromImage: repository,
+          tag: digest ?? tag,
+          ...platformOf(spec),
+          abortSignal: cancel.signal,
+        },
+      );
+      const lines = new LineDecoder();
+      for await (const chunk of answer) {
+        silence.refresh();
+        for (const line of lines.add(Buffer.from(chunk))) progress.add(line);
+      }
+    } finally {
+      clearTimeout(silence);
+    }
+  }
 }

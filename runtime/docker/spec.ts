@@ -266,15 +266,6 @@ export function isTransient(status: number | null, text: string): boolean {
   );
 }
 
-export function imageMissing(image: string, slot: string, reason: string): Fault {
-  return fault(
-    "image-missing",
-    `The image "${image}" of ${slot} is not on this node and cannot be pulled: ${reason}`,
-    `Check the name with \`docker pull ${image}\` on that node. It must be able to reach the registry.`,
-    { image },
-  );
-}
-
 export function needsImage(spec: ContainerSpec): Fault {
   return fault(
     "engine-refused",

@@ -8,6 +8,7 @@ import { rememberEnd } from "./observation.ts";
 import { backOffMs } from "./restart.ts";
 import type { Goal, StepKind, WorkerTask } from "./task.ts";
 import { advance, updateReport, endBackOff, goalOf, backOff } from "./task.ts";
+import { endPull } from "./pulls.ts";
 
 /**
  * This file updates a task when it gets or loses its assignment, and when a step begins or ends.
@@ -106,6 +107,7 @@ export function endStep(task: WorkerTask, kind: StepKind, outcome: StepOutcome, 
   );
   task.step = null;
   task.steppedAtMs = now;
+  endPull(task);
   if (outcome.kind === "failed") return failStep(task, kind, outcome.fault, now);
   task.retries = 0;
   switch (kind) {

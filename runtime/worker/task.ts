@@ -151,6 +151,8 @@ export interface WorkerTask {
   container: Container;
   /** The step that the engine is carrying out. Null if there is none. */
   step: StepKind | null;
+  /** When the pull of this step was first reported, and when it may be reported again. */
+  pull: { readonly sinceMs: Millis; readonly nextMs: Millis } | null;
   /** When the last start began, or null if this process has begun none. */
   startBeganAtMs: Millis | null;
   /**
@@ -236,6 +238,7 @@ export function newTask(
     unhealthy: null,
     container: running ? "running" : "absent",
     step: null,
+    pull: null,
     startBeganAtMs: null,
     foundAtMs: null,
     newestStartMs: null,

@@ -12,6 +12,7 @@ import type { StepKind, WorkerTask } from "./task.ts";
 import { onListedAsCreated, onNotListed, onStatus } from "./observation.ts";
 import { applyAssignment, markForRemoval, completeStop, beginStep, endStep } from "./steps.ts";
 import { STEPS, endBackOff, goalOf, newTask } from "./task.ts";
+import { imagesFirst, onPullProgress } from "./pulls.ts";
 
 const UNCHECKED = "nobody has seen its container since its node started";
 
@@ -193,6 +194,18 @@ export class Worker {
     return this.#settle(now);
   }
 
+  /** Takes the progress of the pull for which a task waits. */
+  pulling(id: TaskId, text: string, now: Millis): WorkerOutput {
+    const task = this.#tasks.get(id);
+    if (task !== undefined) onPullProgress(task, text, now);
+    return this.#settle(now);
+  }
+
+  /** Whether the task is assigned and was not told to stop. */
+  wants(id: TaskId): boolean {
+    return this.#tasks.get(id)?.assignment?.desired === "running";
+  }
+
   /** Starts the steps whose waiting time is over. */
   tick(now: Millis): WorkerOutput {
     return this.#settle(now);
@@ -333,7 +346,7 @@ export class Worker {
       if (places.take(task.job, "start")) steps.push(this.#begin(task, "start", now));
     }
     const ending = creates.length > 0 ? this.#ending() : [];
-    for (const task of creates) {
+    for (const task of imagesFirst(creates)) {
       if (ending.some((other) => mustEndFirst(other, task))) continue;
       if (places.take(task.job, "create")) steps.push(this.#begin(task, "create", now));
     }

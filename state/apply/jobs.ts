@@ -18,6 +18,7 @@ import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { type NewVersion, pinFiles } from "./pins.ts";
 import { settlePaths } from "./relative-paths.ts";
 import { restoreData } from "./volumes.ts";
+import { pinImages } from "./images.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -42,7 +43,8 @@ export function applyJobPut(
   if ("code" in settled) return refused(settled);
   const pinned = pinFiles(tables, settled.spec, command.contents ?? [], false);
   if ("code" in pinned) return refused(pinned);
-  const { spec, added } = pinned;
+  const { added } = pinned;
+  const { spec, ...times } = pinImages(old, pinned.spec, command.images ?? [], change.timeMs);
   const full = checkAdded(tables, added);
   if (full !== null) return refused(full);
   for (const record of settled.records)
@@ -54,9 +56,9 @@ export function applyJobPut(
   if (old !== undefined && old.stopped.length === 0 && same(old.spec, spec)) {
     // If a folder was moved, one submission with the job's name is enough. After that, the name can
     // be guessed again.
-    if (origin !== null && !same(old.origin, origin)) {
-      tables.putJob({ ...old, origin, modifiedIndex: change.index }, change, null, null);
-    }
+    const next = { ...old, ...times, origin: origin ?? old.origin };
+    if (!same(old, next))
+      tables.putJob({ ...next, modifiedIndex: change.index }, change, null, null);
     return { kind: "done", changed: false, version: current };
   }
   const version = (old?.version ?? tables.cluster.jobFloor) + 1;
@@ -65,6 +67,7 @@ export function applyJobPut(
     version,
     spec,
     origin,
+    ...times,
     stopped: [],
     removing: false,
     serviceVersions: serviceVersions(old, spec, version),

@@ -6,6 +6,7 @@ import type { Change, Tables } from "../tables.ts";
 import type { Task, TaskReport } from "../task.ts";
 import { isTerminal, MAX_MESSAGE_CHARACTERS, TRANSITIONS } from "../task.ts";
 import { updateData } from "./volumes.ts";
+import { PULLS } from "../image.ts";
 
 /**
  * Stores what a worker reports about its own tasks. Reports that are out of date are skipped: those
@@ -95,9 +96,15 @@ function isEqual(a: Task, b: Task): boolean {
 function eventMessage(before: Task, after: Task): TaskMessage | null {
   if (before.state !== after.state) return after.message;
   if (before.attempts === after.attempts && before.healthy === after.healthy) {
+    // A pull has one event, because its progress would push all other events out.
+    if (isPulling(before) && (isPulling(after) || after.message === "")) return null;
     return before.message === after.message ? null : after.message;
   }
   if (after.message !== "") return after.message;
   if (before.attempts !== after.attempts) return `attempt ${after.attempts}`;
   return after.healthy === false ? "unhealthy" : "healthy";
+}
+
+function isPulling({ message }: Task): boolean {
+  return typeof message === "string" && message.startsWith(PULLS);
 }

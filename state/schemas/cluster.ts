@@ -2,7 +2,7 @@ import { z } from "zod";
 import { BASE64URL, MAX_CONFIG_CHARACTERS } from "../config.ts";
 import { faultSchema } from "./fault.ts";
 import { countSchema } from "./ids.ts";
-import { configNameSchema, nameSchema } from "./service.ts";
+import { storedNameSchema, nameSchema } from "./service.ts";
 
 /**
  * The values of the replicated state that are not rows of a table. All are 0 or empty until the
@@ -44,7 +44,7 @@ const data = z
 
 /** A config or secret: a piece of content with a name and a version. */
 export const configSchema = z.object({
-  name: configNameSchema,
+  name: storedNameSchema,
   /** The job that it came with and belongs to. Null if a user manages it. */
   job: nameSchema.nullable(),
   version: countSchema.min(1),

@@ -6,6 +6,7 @@ import { volumeRecordSchema } from "./volume.ts";
 import { type Outline, outlineOf } from "./outline.ts";
 import { reasonSchema } from "./reason.ts";
 import { taskPortSchema, taskReportSchema } from "./task.ts";
+import { resolvedImageSchema } from "./image.ts";
 
 const text = z.string();
 const slotNumber = z.int();
@@ -82,6 +83,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     ifVersion,
     origin: originSchema.nullable(),
     isNameGuessed: z.boolean(),
+    images: z.array(resolvedImageSchema).optional(),
     contents,
   }),
   /** Stops a job (`service` null) or one of its services. */

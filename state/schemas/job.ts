@@ -130,6 +130,8 @@ export const jobSchema = z.object({
    * version are replaced.
    */
   serviceVersions: z.record(serviceNameSchema, countSchema),
+  /** When each service with the pull policy `refresh` last took its digest from the registry. */
+  refreshed: z.array(z.object({ service: serviceNameSchema, atMs: countSchema })).optional(),
   createdAtMs: countSchema,
   updatedAtMs: countSchema,
   modifiedIndex: countSchema,

@@ -4,6 +4,7 @@ import { countSchema } from "./ids.ts";
 import {
   CONFIG_NAME,
   CONFIG_NAME_RULE,
+  isLoginName,
   isServiceName,
   LABEL_KEY,
   NAME,
@@ -17,6 +18,7 @@ import {
 import { networkSchema } from "./network.ts";
 import { keySchema, MAX_SIZE_MIB, optionsSchema, textSchema as text } from "./options.ts";
 import { primariesOf } from "../sidecar.ts";
+import { imagePinSchema, pullPolicySchema } from "./image.ts";
 
 /*
  * These schemas describe what a user may ask for. The Compose reader, the API, the messages between
@@ -72,6 +74,10 @@ export const serviceNameSchema = z
   .regex(SERVICE_NAME, SERVICE_NAME_RULE)
   .refine(isServiceName, SERVICE_NAME_RULE);
 export const configNameSchema = z.string().regex(CONFIG_NAME, CONFIG_NAME_RULE);
+/** The name of a config or secret in the state, which may also be a login. */
+export const storedNameSchema = z
+  .string()
+  .refine((name) => CONFIG_NAME.test(name) || isLoginName(name), CONFIG_NAME_RULE);
 export const pathSchema = z
   .string()
   .max(MAX_PATH)
@@ -289,6 +295,9 @@ export const dependencySchema = z.strictObject({
 export const containerFields = {
   /** Null means that the task has no image and runs as a process on the node. */
   image: imageSchema.nullable(),
+  pull: pullPolicySchema.optional(),
+  /** The replicated state sets this. Absent if the tag was not resolved. */
+  imagePin: imagePinSchema.optional(),
   /** Null means that the image's own entrypoint is used. */
   entrypoint: z.array(text).max(MAX_WORDS).nullable(),
   /** Null means that the image's own command is used. */

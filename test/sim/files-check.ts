@@ -2,10 +2,12 @@ import type { NodeId } from "../../state/ids.ts";
 import { dataOf, keyOfFile } from "../../state/apply/pins.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { same } from "../../state/equal.ts";
-import { isTerminal } from "../../state/task.ts";
+import { isTerminal, type Task } from "../../state/task.ts";
 import type { SimHost } from "./host.ts";
 import { Violation } from "./violation.ts";
 import { FILES } from "./workload.ts";
+import { isCurrent } from "../../state/apply/plan.ts";
+import type { ContainerSpec } from "../../runtime/engine.ts";
 
 /**
  * Checks that a running task has exactly the versions of its configs that the state names, and that
@@ -19,6 +21,7 @@ export function checkFiles(hosts: ReadonlyMap<NodeId, SimHost>): void {
       newest ??= newestState(hosts);
       const task = newest?.tasks.get(spec.task);
       if (newest === null || task === undefined || isTerminal(task.state)) continue;
+      checkImage(newest, task, spec);
       if (!same(task.spec.files, spec.files))
         throw new Violation("pinned files", `${spec.task} has other files than the state says`);
       for (const file of spec.files) {
@@ -29,6 +32,15 @@ export function checkFiles(hosts: ReadonlyMap<NodeId, SimHost>): void {
       }
     }
   }
+}
+
+/** Checks that all current replicas of a service run the image that their job names. */
+function checkImage(state: ClusterState, task: Task, { imagePin }: ContainerSpec): void {
+  const job = state.jobs.get(task.job);
+  if (job === undefined || !isCurrent(job, task)) return;
+  const service = job.spec.services.find(({ name }) => name === task.service);
+  if (imagePin === undefined || !same(service?.imagePin, imagePin))
+    throw new Violation("pinned images", `${task.id} has another image than its service`);
 }
 
 function newestState(hosts: ReadonlyMap<NodeId, SimHost>): ClusterState | null {

@@ -155,9 +155,13 @@ export class Workload {
       const command = { kind: "config-put", name: SHARED, data, ifVersion: null } as const;
       return { request: { kind: "write", key: `shared-${this.#keys}`, command }, done: () => {} };
     }
+    const spec = withFiles(this.#prng);
+    // The tag moves now and then.
+    const pin = { digest: `sha256:${String(this.#keys % 2).repeat(64)}`, id: null };
     return this.#write(FILES, {
       kind: "job-put",
-      spec: withFiles(this.#prng),
+      spec,
+      images: spec.services.map(({ name }) => ({ service: name, source: "registry", pin })),
       contents: [{ kind: "config", name: "own", data }],
       ifVersion: null,
       origin: null,

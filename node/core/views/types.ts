@@ -487,3 +487,8 @@ export interface HealthView {
   /** The libp2p multiaddrs on which the node listens, without the peer id. */
   readonly addresses: readonly string[];
 }
+
+export interface LoginPutView extends WriteView {
+  /** Why the registry could not be asked. Null if it has accepted the login. */
+  readonly unchecked: string | null;
+}

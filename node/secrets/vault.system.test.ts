@@ -1,0 +1,53 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { present } from "../../lib/assert.ts";
+import { jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
+import { NodeWorld } from "../../test/fixtures/node-world.ts";
+import { SealingKey } from "./sealing-key.ts";
+import { Vault } from "./vault.ts";
+
+function bulk(): never {
+  throw new Error("The manager asks nobody");
+}
+
+test("a node without the log gets a login only while it has a task from that registry", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "orch-vault-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const key = new SealingKey(folder);
+  await key.create();
+  const { world, a } = NodeWorld.founded();
+  const others = "b c d e f g h"
+    .split(" ")
+    .map((name) => world.join(name, a, { drivers: ["docker"] }));
+  world.pass(30_000);
+  const worker = present(
+    others.find(({ node }) => !node.holdsLog),
+    "at most seven nodes hold the log",
+  );
+  const vault = new Vault(key, () => undefined);
+  vault.begin({ node: a.node, network: { self: a.id, bulk } });
+  for (const name of ["registry:r.io", "registry:other.io"])
+    a.write(
+      {
+        kind: "secret-put",
+        name,
+        data: await vault.seal(name, Buffer.from(name)),
+        ifVersion: null,
+      },
+      name,
+    );
+  const ask = (host: string): string => {
+    world.pass(1_000);
+    return Buffer.from(vault.answer(worker.id, { kind: "login", host })).toString();
+  };
+  expect(ask("public.io")).toBe("");
+  expect(() => ask("r.io")).toThrow("has no task");
+  const constraints = [{ attribute: "node.id", operator: "==", value: worker.id } as const];
+  a.write(jobPut("j", serviceSpec("s", { image: "r.io/app", driver: null, constraints })), "put");
+  expect(ask("r.io")).toBe("registry:r.io");
+  expect(() => ask("other.io")).toThrow("has no task");
+  a.write({ kind: "job-stop", job: "j", service: null }, "stop");
+  expect(() => ask("r.io")).toThrow("has no task");
+});

@@ -1,0 +1,50 @@
+import { z } from "zod";
+
+const lineSchema = z.object({
+  id: z.string().default(""),
+  status: z.string().default(""),
+  progressDetail: z
+    .object({ current: z.number().optional(), total: z.number().optional() })
+    .nullish(),
+  error: z.string().optional(),
+  errorDetail: z.object({ message: z.string().optional() }).nullish(),
+});
+
+const LAYER = /^(?:Pulling fs layer|Waiting|Download|Extracting|Pull complete|Already exists)/u;
+const MIB = 1024 * 1024;
+
+/** Sums up the lines that an engine writes while it pulls an image. */
+export class PullProgress {
+  /** The digest of the image. Null until the engine has named it. */
+  digest: string | null = null;
+  readonly #layers = new Map<string, { bytes: number; totalBytes: number; isDone: boolean }>();
+
+  /**
+   * Takes one line. Throws if it reports a failure. The engine cannot say this with the status of
+   * its answer, because it has sent the status already.
+   */
+  add(line: string): void {
+    if (line.trim() === "") return;
+    const { data } = lineSchema.safeParse(JSON.parse(line));
+    if (data === undefined) return;
+    const { id, status, progressDetail: detail } = data;
+    const failure = data.errorDetail?.message ?? data.error;
+    if (failure !== undefined) throw new Error(failure);
+    this.digest = /^Digest: (\S+)/u.exec(status)?.[1] ?? this.digest;
+    if (id === "" || !LAYER.test(status)) return;
+    const layer = this.#layers.get(id) ?? { bytes: 0, totalBytes: 0, isDone: false };
+    this.#layers.set(id, layer);
+    layer.isDone = status === "Pull complete" || status === "Already exists";
+    layer.totalBytes = Math.max(layer.totalBytes, detail?.total ?? 0);
+    layer.bytes = status === "Downloading" ? (detail?.current ?? 0) : layer.totalBytes;
+  }
+
+  /** There is no percentage, because the engine tells a layer's size only when it loads it. */
+  get text(): string {
+    const layers = [...this.#layers.values()];
+    if (layers.length === 0) return "waits for the registry";
+    const done = layers.filter(({ isDone }) => isDone).length;
+    const sizeMib = layers.reduce((sum, { bytes }) => sum + bytes, 0) / MIB;
+    return `${done} of ${layers.length} layers, ${sizeMib.toFixed(1)} MiB`;
+  }
+}

@@ -1,0 +1,98 @@
+import { expect, test } from "vitest";
+import { jobSpec, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import type { ImagePin, ResolvedImage } from "../image.ts";
+import type { Outcome } from "../outcome.ts";
+import type { ServiceSpec } from "../spec.ts";
+
+const A = { digest: `sha256:${"a".repeat(64)}`, id: null };
+const B = { digest: `sha256:${"b".repeat(64)}`, id: null };
+const BUILT = { digest: null, id: `sha256:${"c".repeat(64)}` };
+const PUSHED = { ...A, id: BUILT.id };
+const ALWAYS = { pull: { kind: "always" } } as const;
+
+type Found = readonly [ResolvedImage["source"], ImagePin] | null;
+
+function put(
+  cluster: TestCluster,
+  fields: Partial<ServiceSpec>,
+  found: Found,
+  key?: string,
+): Outcome {
+  const spec = jobSpec("j", serviceSpec("s", { image: "app:1", ...fields }));
+  const images = found === null ? [] : [{ service: "s", source: found[0], pin: found[1] }];
+  return cluster.apply(
+    { kind: "job-put", spec, images, ifVersion: null, origin: null, isNameGuessed: false },
+    key,
+  );
+}
+
+function pinOf(cluster: TestCluster): ImagePin | undefined {
+  return cluster.state.jobs.get("j")?.spec.services[0]?.imagePin;
+}
+
+test.each<[string, Partial<ServiceSpec>, ImagePin, Found, ImagePin]>([
+  ["a moved tag is not followed", {}, A, ["registry", B], A],
+  ["latest is followed", { image: "app" }, A, ["registry", B], B],
+  ["always follows a moved tag", ALWAYS, A, ["registry", B], B],
+  ["an unchanged tag changes nothing", ALWAYS, A, ["registry", A], A],
+  ["a silent registry changes nothing", ALWAYS, A, null, A],
+  ["an old copy of the state changes nothing", {}, B, ["job", A], B],
+  ["a new build is an update", {}, A, ["engine", BUILT], BUILT],
+  ["a build that was pushed gets its digest", {}, BUILT, ["engine", PUSHED], PUSHED],
+  ["a loaded copy of the image changes nothing", {}, PUSHED, ["engine", BUILT], PUSHED],
+  ["a pulled copy of the image changes nothing", {}, A, ["engine", PUSHED], A],
+])("the same job again: %s", (_, fields, first, found, expected) => {
+  const cluster = new TestCluster();
+  put(cluster, fields, ["engine", first]);
+  expect(put(cluster, fields, found)).toMatchObject({ changed: expected !== first });
+  expect(pinOf(cluster)).toEqual(expected);
+});
+
+test.each<Partial<ServiceSpec>>([
+  { image: "app:2" },
+  { image: "app:2", imagePin: A },
+  { options: { platform: "linux/arm64" } },
+  { pull: { kind: "never" } },
+])("a pin does not survive %j", (fields) => {
+  const cluster = new TestCluster();
+  put(cluster, {}, ["registry", A]);
+  put(cluster, fields, null);
+  expect(pinOf(cluster)).toBeUndefined();
+});
+
+test("a repeated request has its first outcome, although the tag has moved", () => {
+  const cluster = new TestCluster();
+  const first = put(cluster, ALWAYS, ["registry", A], "key");
+  expect(put(cluster, ALWAYS, ["registry", B], "key")).toEqual(first);
+  expect(pinOf(cluster)).toEqual(A);
+});
+
+test("the period of refresh counts from the last answer that was taken", () => {
+  const cluster = new TestCluster();
+  const after = (ms: number, pin: ImagePin): ImagePin | undefined => {
+    cluster.now += ms;
+    put(cluster, { pull: { kind: "refresh", afterMs: 100 } }, ["registry", pin]);
+    return pinOf(cluster);
+  };
+  expect([after(0, A), after(99, B), after(1, A), after(99, B), after(1, B)]).toEqual([
+    A,
+    A,
+    A,
+    A,
+    B,
+  ]);
+});
+
+test("a pull causes one event, however long it takes", () => {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  cluster.put("j", serviceSpec("s"));
+  cluster.pass();
+  cluster.report(cluster.task("j", "s", 1), "preparing");
+  cluster.events.length = 0;
+  for (const message of ["pulls a: 1", "pulls a: 2", ""]) {
+    cluster.report(cluster.task("j", "s", 1), "preparing", { message });
+    expect(cluster.task("j", "s", 1).message).toBe(message);
+  }
+  expect(cluster.events).toMatchObject([{ message: "pulls a: 1" }]);
+});

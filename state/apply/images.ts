@@ -1,0 +1,55 @@
+import type { Millis } from "../../lib/millis.ts";
+import { type ImagePin, parseImage, type ResolvedImage } from "../image.ts";
+import type { Job } from "../job.ts";
+import type { JobSpec, ServiceSpec } from "../spec.ts";
+
+/**
+ * Chooses the pin of each service of a submitted job: the one that it has in `old`, or the one that
+ * was resolved now. Pins in the submitted spec are ignored, because they may belong to another
+ * image. Changes nothing.
+ */
+export function pinImages(
+  old: Job | undefined,
+  spec: JobSpec,
+  resolved: readonly ResolvedImage[],
+  nowMs: Millis,
+): Pick<Job, "spec" | "refreshed"> {
+  const refreshed: { service: string; atMs: Millis }[] = [];
+  const services = spec.services.map(({ imagePin: _ignored, ...service }): ServiceSpec => {
+    const { name, pull } = service;
+    const before = presentPin(old, service);
+    const found = resolved.find((each) => each.service === name);
+    const lastMs = before && old?.refreshed?.find((each) => each.service === name)?.atMs;
+    const isFresh = pull?.kind === "refresh" && nowMs - (lastMs ?? -Infinity) < pull.afterMs;
+    const counts = { engine: true, registry: followsRegistry(service) && !isFresh, job: false };
+    const now = found && (before === undefined || counts[found.source]) ? found.pin : undefined;
+    const atMs = now === undefined ? lastMs : nowMs;
+    if (pull?.kind === "refresh" && atMs !== undefined) refreshed.push({ service: name, atMs });
+    const imagePin = now === undefined || (before && isSameImage(before, now)) ? before : now;
+    return imagePin === undefined ? service : { ...service, imagePin };
+  });
+  return { spec: { ...spec, services }, ...(refreshed.length > 0 && { refreshed }) };
+}
+
+/** The pin that the service has in the job, unless its image or its platform has changed. */
+export function presentPin(job: Job | undefined, service: ServiceSpec): ImagePin | undefined {
+  const old = job?.spec.services.find(({ name }) => name === service.name);
+  if (old?.image !== service.image || old.options.platform !== service.options.platform)
+    return undefined;
+  // With `never` a node uses the image that it has, so it must not be held to a digest.
+  return (old.pull?.kind === "never") === (service.pull?.kind === "never")
+    ? old.imagePin
+    : undefined;
+}
+
+/** Whether a tag that has moved in the registry updates the service when its job is run again. */
+export function followsRegistry({ image, pull }: ServiceSpec): boolean {
+  if (pull !== undefined) return pull.kind !== "never";
+  return image !== null && parseImage(image).tag === "latest";
+}
+
+function isSameImage(a: ImagePin, b: ImagePin): boolean {
+  if (a.digest !== null && a.digest === b.digest) return true;
+  // An image that was pushed meanwhile needs its new digest, because other nodes now pull it.
+  return a.id !== null && a.id === b.id && (a.digest !== null || b.digest === null);
+}

@@ -1,0 +1,46 @@
+import { z } from "zod";
+import { REGISTRY_HOST } from "../names.ts";
+import { countSchema } from "./ids.ts";
+
+export const imageDigestSchema = z.string().regex(/^sha(?:256|384|512):[0-9a-f]{64,128}$/);
+
+/** When the registry is asked. A service without a policy asks it only for a missing image. */
+export const pullPolicySchema = z.discriminatedUnion("kind", [
+  z.strictObject({ kind: z.literal("always") }),
+  z.strictObject({ kind: z.literal("never") }),
+  z.strictObject({ kind: z.literal("refresh"), afterMs: countSchema }),
+]);
+
+/** The image that a tag stood for when its job was submitted. See docs/decisions/0043. */
+export const imagePinSchema = z.strictObject({
+  /** The digest in the registry. Null if the image did not come from a registry. */
+  digest: imageDigestSchema.nullable(),
+  /** The id on an engine. Null if only the registry was asked. */
+  id: imageDigestSchema.nullable(),
+});
+
+/** What a tag stands for now, and who says so. `job` is the present version of the job. */
+export const resolvedImageSchema = z.object({
+  service: z.string(),
+  source: z.enum(["engine", "registry", "job"]),
+  pin: imagePinSchema,
+});
+
+export const registryHostSchema = z
+  .string()
+  .regex(REGISTRY_HOST, "must be the host of a registry, such as ghcr.io or registry:5000");
+
+/** The name has no slash, because it must not choose any other program of a node. */
+export const helperNameSchema = z
+  .string()
+  .regex(/^[A-Za-z0-9][\w.-]{0,62}$/, "must be the name of a credential helper, such as ecr-login");
+
+/** The content of a login before it is sealed. */
+export const loginSchema = z.discriminatedUnion("kind", [
+  z.strictObject({
+    kind: z.literal("password"),
+    username: z.string().min(1).max(256),
+    password: z.string().min(1).max(16_384),
+  }),
+  z.strictObject({ kind: z.literal("helper"), helper: helperNameSchema }),
+]);

@@ -1,0 +1,190 @@
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { beforeAll, beforeEach, expect, test } from "vitest";
+import type { TaskView } from "../../node/core/views/types.ts";
+import { connect } from "../../runtime/docker/client.ts";
+import { install, type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";
+import { orch, type OrchFinished } from "../fixtures/orch-process.ts";
+import { RealCluster } from "../fixtures/real-cluster.ts";
+import { PASSWORD, Registry, USER } from "../fixtures/registry.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "orch-registry-"));
+let registry: Registry;
+let engine: PrivateEngine;
+let cluster: RealCluster;
+
+beforeAll(async () => {
+  install("docker-registry", "docker-registry");
+  registry = new Registry(folder);
+  await registry.listen();
+  return () => {
+    registry.stop();
+    rmSync(folder, { recursive: true });
+  };
+});
+
+beforeAll(async () => {
+  engine = await startPrivateEngine();
+  return () => engine.stop();
+});
+
+beforeAll(async () => {
+  const environment = {
+    DOCKER_HOST: engine.host,
+    DOCKER_CONFIG: folder,
+    PATH: `${process.env["PATH"]}:${folder}`,
+  };
+  cluster = await RealCluster.start({ nodes: 3, flags: ["--driver", "docker"], environment });
+  return () => cluster.stop();
+});
+
+beforeEach(async () => {
+  registry.hangs = null;
+  registry.spoils = null;
+  await login(PASSWORD);
+});
+
+function cli(line: string, input = ""): Promise<OrchFinished> {
+  return orch(line.split(" "), { ORCH_HOST: `unix://${cluster.node(2).socketPath}` }, input);
+}
+
+function login(password: string): Promise<OrchFinished> {
+  return cli(`registry login ${registry.host} -u ${USER}`, `${password}\n`);
+}
+
+/** Submits a job with one service, and returns what `orch run` says. */
+async function run(name: string, service: object, flags = "--no-wait"): Promise<string> {
+  const services = { s: { network_mode: "none", ...service } };
+  return (await cli(`run - ${flags}`, JSON.stringify({ name, services }))).stderr;
+}
+
+async function labels(job: string, name = "content"): Promise<unknown[]> {
+  const all = await connect(engine.address).listContainers({
+    filters: { label: [`orch.job=${job}`] },
+  });
+  return all.map(({ Labels }) => Labels[name]);
+}
+
+async function messages(job: string): Promise<string> {
+  const tasks = await cluster.node(1).get<TaskView[]>(`/v1/tasks?job=${job}&all=true`);
+  return tasks.map(({ state, message }) => `${state}: ${message}`).join("\n");
+}
+
+test("a private image needs a login, which is checked, sealed and part of a backup", async () => {
+  const image = await registry.push("private", "one");
+  writeFileSync(join(folder, "phrase"), "open sesame");
+  const backup = `${folder}/backup --passphrase-file ${folder}/phrase`;
+  expect(await cli(`cluster backup ${backup}`)).toMatchObject({ code: 0 });
+  await cli(`registry logout ${registry.host}`);
+  expect((await login("wrong")).stderr).toContain("refuses the login");
+  expect((await cli("registry ls -q")).stdout).toBe("");
+  expect(await run("private", { image })).toContain(`orch registry login ${registry.host}`);
+  await expect.poll(() => messages("private")).toContain("If the image is private");
+  expect(await cli(`cluster restore ${backup}`)).toMatchObject({ code: 0 });
+  expect((await cli("registry ls -q")).stdout).toBe(`${registry.host}\n`);
+  await expect.poll(() => labels("private")).toEqual(["one"]);
+  const places = cluster.nodes.flatMap(({ socketPath, logPath }) => [dirname(socketPath), logPath]);
+  expect(spawnSync("grep", ["-rF", PASSWORD, `${folder}/backup`, ...places]).status).toBe(1);
+});
+
+test("later replicas get the first digest, until the policy follows the moved tag", async () => {
+  const image = await registry.push("moving", "one");
+  await run("moving", { image, scale: 0 });
+  await registry.push("moving", "two");
+  await run("moving", { image, scale: 2 });
+  await expect.poll(() => labels("moving")).toEqual(["one", "one"]);
+  const always = { image, pull_policy: "always" };
+  await run("moving", always);
+  await expect.poll(() => labels("moving")).toEqual(["two"]);
+  expect(await run("moving", always)).toContain("has not changed");
+  registry.hangs = "/moving/";
+  expect(await run("moving", always)).toMatch(/did not answer in time.*has not changed/su);
+});
+
+test("a local image never reaches the registry, and a new build is an update", async () => {
+  const repo = `${registry.host}/built`;
+  const build = async (): Promise<void> => {
+    await engine.importBusybox("built:1");
+    await connect(engine.address).getImage("built:1").tag({ repo });
+  };
+  const service = { image: repo, command: "sleep 600", stop_signal: "SIGKILL" };
+  await build();
+  expect(await run("built", service, "--timeout 60s")).toContain("runs (version");
+  expect(await run("built", service)).toContain("has not changed");
+  await build();
+  expect(await run("built", service)).toContain("was submitted");
+  await run("never", { image: `${repo}:2`, pull_policy: "never" });
+  await expect.poll(() => messages("never")).toContain("forbids a pull");
+  expect(registry.requests.join()).not.toContain("/built/");
+});
+
+test("one engine runs two platforms of one tag, and a missing platform is named", async () => {
+  const image = await registry.push("multi", "one");
+  for (const name of ["amd64", "s390x"]) {
+    await run(name, { image, platform: `linux/${name}` });
+    await expect.poll(() => labels(name, "architecture")).toEqual([name]);
+  }
+  await run("native", { image });
+  await expect
+    .poll(() => labels("native", "architecture"))
+    .toEqual([process.arch === "x64" ? "amd64" : "arm64"]);
+  await run("riscv", { image, platform: "linux/riscv64" });
+  await expect.poll(() => messages("riscv")).toContain("not built for this platform");
+});
+
+test("a helper runs at each pull, and the node's own login is the fallback", async () => {
+  const helper = (Secret: string): void =>
+    writeFileSync(
+      join(folder, "docker-credential-test"),
+      `#!/bin/sh\necho '${JSON.stringify({ Username: USER, Secret })}'`,
+      { mode: 0o755 },
+    );
+  helper(PASSWORD);
+  expect((await cli(`registry login ${registry.host} --helper test`)).stderr).toContain("accepts");
+  helper("expired");
+  await run("helped", { image: await registry.push("helped", "one") });
+  await expect.poll(() => messages("helped")).toContain("the login from docker-credential-test");
+  helper(PASSWORD);
+  await expect.poll(() => labels("helped")).toEqual(["one"]);
+  await cli(`registry logout ${registry.host}`);
+  const auths = { [registry.host]: { auth: btoa(`${USER}:${PASSWORD}`) } };
+  writeFileSync(join(folder, "config.json"), JSON.stringify({ auths }));
+  await run("own", { image: await registry.push("own", "one") });
+  await expect.poll(() => labels("own")).toEqual(["one"]);
+  rmSync(join(folder, "config.json"));
+});
+
+test("replicas share a pull, which shows its progress and does not delay their stop", async () => {
+  const image = await registry.push("slow", "one");
+  registry.hangs = "/slow/blobs/";
+  registry.requests.length = 0;
+  expect(await run("slow", { image, scale: 6 }, "--timeout 8s")).toContain(`pulls ${image}: `);
+  await expect.poll(() => messages("slow")).toContain(`preparing: pulls ${image}: 0 of 1 layers`);
+  // Each node's pull asks for the image's config. The engine asks for the layer only once.
+  expect(registry.requests.filter((line) => line.includes("/slow/blobs/"))).toHaveLength(4);
+  expect(await cli("stop slow")).toMatchObject({ code: 0 });
+  await expect.poll(() => messages("slow")).toMatch(/^(?:stopped: .*\n?){6}$/u);
+});
+
+test("a failure in the middle of a pull is the task's reason", async () => {
+  const image = await registry.push("spoilt", "one");
+  registry.spoils = "/spoilt/blobs/";
+  await run("spoilt", { image });
+  await expect
+    .poll(() => messages("spoilt"))
+    .toMatch(/rejected: .*cannot be pulled: .*verification failed/u);
+});
+
+test("a pull continues after the engine was killed, and its task is not rejected", async () => {
+  const image = await registry.push("crash", "one");
+  registry.hangs = "/crash/blobs/";
+  await run("crash", { image });
+  await expect.poll(() => messages("crash")).toContain("layers");
+  await engine.kill();
+  registry.hangs = null;
+  await engine.restart();
+  await expect.poll(() => labels("crash")).toEqual(["one"]);
+  expect(await messages("crash")).not.toContain("rejected");
+});
