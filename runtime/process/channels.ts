@@ -9,7 +9,7 @@ import type { TaskId } from "../../state/ids.ts";
 import { feed } from "../channel/input.ts";
 import { connectPort, joinSocket } from "../channel/tcp.ts";
 import type { ChannelRequest } from "../engine.ts";
-import { exitCodeOf, startCommand } from "./command.ts";
+import { discard, exitCodeOf, kept, startCommand } from "./command.ts";
 import type { StoredTask } from "./files.ts";
 import { asUser, launchOf } from "./launch.ts";
 import { accountOf } from "./user.ts";
@@ -110,6 +110,8 @@ async function* exec(
     signal.removeEventListener("abort", hangUp);
     ended.removeEventListener("abort", kill);
     hangUp();
+    discard(running.stdout);
+    discard(running.stderr);
   }
 }
 
@@ -147,8 +149,15 @@ async function* copyFrom(task: OpenTask, path: string, signal: AbortSignal): Out
   const tar = startTar(task, ["-c", "-C", folder, "--", name], signal);
   tar.stdin.end();
   const ended = endOfTar(tar, full);
-  yield { kind: "started", hasTerminal: false, file: kind };
-  yield* printed("stdout", tar.stdout);
+  // If the client goes away, `tar` fails and nobody waits for it.
+  ended.catch(() => undefined);
+  const archive = kept(tar.stdout);
+  try {
+    yield { kind: "started", hasTerminal: false, file: kind };
+    yield* printed("stdout", archive);
+  } finally {
+    archive.destroy();
+  }
   await ended;
   yield { kind: "exit", code: 0 };
 }
@@ -182,10 +191,7 @@ async function endOfTar(tar: ChildProcess, path: string): Promise<void> {
   tar.stderr?.on("data", (text: Buffer) => {
     if (errors.length < 20) errors.push(text.toString());
   });
-  const ended = once(tar, "close");
-  // The caller may still read the archive when this fails.
-  ended.catch(() => undefined);
-  await ended.catch((error: unknown) => {
+  await once(tar, "close").catch((error: unknown) => {
     throw refusal(`Cannot copy ${path}: ${messageOf(error)}`, "");
   });
   const code = exitCodeOf(tar);

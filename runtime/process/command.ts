@@ -78,8 +78,8 @@ export async function startCommand(
   });
   return {
     stdin: child.stdin,
-    stdout: child.stdout,
-    stderr: child.stderr,
+    stdout: kept(child.stdout),
+    stderr: kept(child.stderr),
     exit,
     kill: (signal) => {
       if (child.exitCode !== null || child.signalCode !== null) return;
@@ -93,6 +93,23 @@ export async function startCommand(
       await once(spawn("stty", size, { stdio: "ignore" }), "close");
     },
   };
+}
+
+/**
+ * Keeps the output of a process until it is read. When a process ends, Node.js drops the output for
+ * which nobody listens yet.
+ */
+export function kept(output: Readable): Readable {
+  return output.on("readable", () => undefined);
+}
+
+/** Drops all further output of a process, which would otherwise wait for a reader for ever. */
+export function discard(output: Readable): void {
+  const drop = (): void => {
+    while (output.read() !== null);
+  };
+  output.on("readable", drop);
+  drop();
 }
 
 function withTerminal(argv: readonly string[], { columns, rows }: TerminalSize): string[] {
