@@ -131,6 +131,21 @@ test("services of a job find each other by all their names, and two jobs never m
   await vi.waitFor(async () => expect(await networks()).toEqual([]), patient);
 });
 
+test("two jobs do not meet if their names and those of their networks add up to the same", async () => {
+  const first = serving("shop.db", { networks: [{ name: "test_back" }] });
+  const second = serving("shop_test.db", { networks: [{ name: "back" }] });
+  await Promise.all([one.runs(first), one.runs(second)]);
+  expect(await networks()).toHaveLength(2);
+});
+
+test("a job stays in one network when the network that had its name is gone", async () => {
+  const foreign = await connect(engine.address).createNetwork({ Name: "shop_default" });
+  await one.runs(serving("shop.db"));
+  await foreign.remove();
+  await other.runs(serving("shop.web"));
+  expect(await networks()).toHaveLength(1);
+});
+
 test("jobs meet in an external network, which must exist and stays", async () => {
   const client = connect(engine.address);
   const proxy: NetworkSpec = { name: "proxy", engineName: "orch-test-proxy", isExternal: true };

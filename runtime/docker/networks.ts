@@ -111,8 +111,8 @@ export class Networks {
   }
 
   async #areThere(endpoints: readonly Endpoint[]): Promise<boolean> {
-    const owners = await Promise.all(endpoints.map(({ network }) => this.#ownerOf(network)));
-    return !owners.includes(null);
+    const found = await Promise.all(endpoints.map(({ network }) => this.#exists(network)));
+    return !found.includes(false);
   }
 
   /** Whether the engine can create a container in only one network. */
@@ -142,24 +142,36 @@ export class Networks {
   /** Creates the network if it does not exist. Returns its name on the engine. */
   #ensure(spec: ContainerSpec, network: NetworkSpec): Promise<string> {
     const name = engineNetworkName(spec.job, network);
-    const known = this.#creating.get(name);
+    const key = network.engineName ?? `${spec.job} ${name}`;
+    const known = this.#creating.get(key);
     if (known !== undefined) return known;
-    const creating = this.#find(spec, network, name).finally(() => this.#creating.delete(name));
-    this.#creating.set(name, creating);
+    const creating = this.#find(spec, network, name).finally(() => this.#creating.delete(key));
+    this.#creating.set(key, creating);
     return creating;
   }
 
   async #find(spec: ContainerSpec, network: NetworkSpec, name: string): Promise<string> {
-    const found = await this.#ownerOf(name);
-    if (network.isExternal === true && found === null)
+    const listed = await this.#containing(name);
+    const isFree = (wanted: string): boolean => listed.every(({ Name }) => Name !== wanted);
+    if (network.isExternal === true && isFree(name))
       throw new OrchError(externalMissing(name, spec));
     // A name that the user has chosen is meant to be shared.
-    const isOurs = found === this.#owner.clusterId || network.engineName !== undefined;
-    if (found !== null && (isOurs || (await this.#isUsed(name)))) return name;
-    // Another cluster, or Docker Compose, has a job of this name on the same engine.
-    const own = found === null ? name : `${name}.${this.#owner.clusterId.slice(-8)}`;
-    if (own === name || (await this.#ownerOf(own)) === null) await this.#create(spec, network, own);
-    return own;
+    if (network.engineName !== undefined && !isFree(name)) return name;
+    // Another cluster or Docker Compose may have the name. So may another job: `a_b_c` is the
+    // network `b_c` of job `a`, and the network `c` of job `a_b`.
+    const { clusterId } = this.#owner;
+    const namesIn = (cluster: string): readonly string[] => {
+      const longer = `${name}.${cluster.slice(-8)}`;
+      return [name, longer, `${longer}.${spec.job}`];
+    };
+    for (const { Name, Labels } of listed) {
+      const cluster = Labels?.[CLUSTER_LABEL] ?? "";
+      if (Labels?.[JOB_LABEL] !== spec.job || !namesIn(cluster).includes(Name)) continue;
+      if (cluster === clusterId || (await this.#isUsed(Name))) return Name;
+    }
+    const own = namesIn(clusterId).find(isFree);
+    if (own === undefined) throw new OrchError(networkRefused(name, "the name is taken", spec));
+    return (await this.#create(spec, network, own)) ? own : this.#find(spec, network, name);
   }
 
   /** Whether this node has containers in a network. They stay when a cluster is recovered. */
@@ -171,18 +183,20 @@ export class Networks {
     return found.length > 0;
   }
 
-  /** Returns the cluster that has created a network, "" if none has, or null if it is missing. */
-  async #ownerOf(name: string): Promise<string | null> {
+  /** The networks whose names contain this text. */
+  #containing(name: string): Promise<readonly Docker.NetworkInspectInfo[]> {
     const filters = { name: [name] };
-    const listed = await withTimeout(CALL_MS, (abortSignal) =>
+    return withTimeout(CALL_MS, (abortSignal) =>
       this.#client.listNetworks({ filters, abortSignal }),
     );
-    // The engine also finds networks that only contain the name.
-    const found = listed.find(({ Name }) => Name === name);
-    return found === undefined ? null : (found.Labels?.[CLUSTER_LABEL] ?? "");
   }
 
-  async #create(spec: ContainerSpec, network: NetworkSpec, name: string): Promise<void> {
+  async #exists(name: string): Promise<boolean> {
+    return (await this.#containing(name)).some(({ Name }) => Name === name);
+  }
+
+  /** Returns false if somebody else has just created a network of this name. */
+  async #create(spec: ContainerSpec, network: NetworkSpec, name: string): Promise<boolean> {
     const labels = { [CLUSTER_LABEL]: this.#owner.clusterId, [JOB_LABEL]: spec.job };
     const bridge = bridgeName(await this.#folder(), name);
     const options = networkOptions(network, name, { labels, bridge });
@@ -190,9 +204,10 @@ export class Networks {
       await withTimeout(CALL_MS, (abortSignal) =>
         this.#client.createNetwork({ ...options, abortSignal }),
       );
+      return true;
     } catch (error) {
       if (statusOf(error) === null) throw error;
-      if (isTaken(error) && (await this.#appears(name))) return;
+      if (isTaken(error) && (await this.#appears(name))) return false;
       throw new OrchError(networkRefused(name, textOf(error), spec), error);
     }
   }
@@ -206,7 +221,7 @@ export class Networks {
   /** Waits for a network that another node on this engine is creating. */
   async #appears(name: string): Promise<boolean> {
     const until = performance.now() + CALL_MS;
-    while ((await this.#ownerOf(name)) === null) {
+    while (!(await this.#exists(name))) {
       if (performance.now() > until) return false;
       await delay(50);
     }
