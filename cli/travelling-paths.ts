@@ -34,14 +34,16 @@ function filesIn(root: string, maxBytes: number): readonly PackedFile[] | null {
     for (const name of readdirSync(join(root, folder))) {
       const path = join(folder, name);
       const stats = lstatSync(join(root, path));
-      if (stats.isDirectory()) folders.push(path);
-      else if (!isSmall(stats, leftBytes)) return null;
+      if (stats.isDirectory()) {
+        folders.push(path);
+        files.push({ path, mode: stats.mode & PERMISSIONS, data: null });
+      } else if (!isSmall(stats, leftBytes)) return null;
       else {
         leftBytes -= stats.size;
         const data = readFileSync(join(root, path)).toString("base64");
         files.push({ path, mode: stats.mode & PERMISSIONS, data });
       }
-      if (files.length + folders.length > MAX_FILES) return null;
+      if (files.length >= MAX_FILES) return null;
     }
   }
   return files;

@@ -1,15 +1,15 @@
 import { parseJson } from "./json.ts";
 
 /**
- * A small folder as one text, so that it can travel as the content of a config. Empty folders are
- * left out.
+ * A small folder as one text, so that it can travel as the content of a config. The folders in it
+ * are listed too, because their modes may protect files, and empty ones may be places for mounts.
  */
 export interface PackedFile {
   /** The path in the folder, such as `conf.d/site.conf`. */
   readonly path: string;
   readonly mode: number;
-  /** The content in base64. */
-  readonly data: string;
+  /** The content in base64. Null for a folder. */
+  readonly data: string | null;
 }
 
 /** Equal folders give equal texts, in whatever order the files are listed. */
@@ -38,6 +38,6 @@ function isPackedFile(value: unknown): value is PackedFile {
     path.split("/").every((part) => !["", ".", ".."].includes(part) && !part.includes("\0")) &&
     typeof mode === "number" &&
     Number.isInteger(mode) &&
-    typeof data === "string"
+    (typeof data === "string" || data === null)
   );
 }

@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import {
   chmodSync,
   mkdtempSync,
@@ -128,4 +129,33 @@ test("if the content cannot be fetched, nothing is left, and the next attempt fe
   const [path = ""] = await store.provide(spec);
   expect(path.startsWith(folder)).toBe(true);
   expect(readFileSync(path, "utf8")).toBe("late");
+});
+
+test("a node without root and with a strict umask writes and removes a read-only folder", () => {
+  const { folder } = bench();
+  chmodSync(folder, 0o777);
+  const packed = packFolder([
+    { path: "bin", mode: 0o555, data: null },
+    { path: "bin/run", mode: 0o555, data: "aGk=" },
+    { path: "empty", mode: 0o755, data: null },
+  ]);
+  const spec = { job: "shop", files: [file({ isFolder: true, mode: 0o555 })] };
+  const script = `
+    const { statSync } = await import("node:fs");
+    const { FileStore } = await import(${JSON.stringify(join(import.meta.dirname, "file-store.ts"))});
+    if (process.getuid() === 0) process.setuid(65534);
+    process.umask(0o077);
+    const store = new FileStore(process.argv[1], async () => Buffer.from(process.argv[2]));
+    const [path] = await store.provide(${JSON.stringify(spec)});
+    console.log(...["", "/bin", "/empty"].map((name) => statSync(path + name).mode.toString(8)));
+    store.sweep([]);`;
+  const said = execFileSync(process.execPath, [
+    "--input-type=module",
+    "-e",
+    script,
+    folder,
+    packed,
+  ]);
+  expect(said.toString()).toBe("40555 40555 40755\n");
+  expect(readdirSync(folder)).toEqual([]);
 });

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import {
   accessSync,
+  chmodSync,
   constants,
   existsSync,
   lstatSync,
@@ -10,7 +11,7 @@ import {
   rmSync,
   statfsSync,
 } from "node:fs";
-import { chmod, chown, mkdir, open, rename, rm } from "node:fs/promises";
+import { chmod, chown, mkdir, open, rename } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { fault, messageOf, OrchError } from "../lib/errors.ts";
 import { unpackFolder } from "../lib/packed-folder.ts";
@@ -76,7 +77,7 @@ export class FileStore {
       for (const name of readdirSync(folder)) {
         const path = join(folder, name);
         const isNew = [...this.#writing.keys()].some((written) => path.startsWith(written));
-        if (!used.has(path) && !isNew) rmSync(path, { recursive: true, force: true });
+        if (!used.has(path) && !isNew) remove(path);
       }
       if (readdirSync(folder).length === 0) rmdirSync(folder);
     }
@@ -113,7 +114,7 @@ export class FileStore {
     const temporary = `${path}.new`;
     try {
       makeOwnFolder(dirname(path));
-      await rm(temporary, { recursive: true, force: true });
+      remove(temporary);
       if (file.isFolder) await writeFolder(temporary, content, file);
       else await writeOne(temporary, content, file, file.mode);
       await rename(temporary, path);
@@ -137,10 +138,28 @@ async function writeFolder(path: string, content: Uint8Array, file: ServiceFile)
   await mkdir(path, { mode: 0o755 });
   for (const { path: inner, mode, data } of files) {
     await mkdir(join(path, dirname(inner)), { recursive: true, mode: 0o755 });
-    await writeOne(join(path, inner), Buffer.from(data, "base64"), file, mode);
+    if (data === null) await mkdir(join(path, inner), { recursive: true });
+    else await writeOne(join(path, inner), Buffer.from(data, "base64"), file, mode);
   }
-  await give(path, file, file.mode);
-  await chmod(path, file.mode);
+  // Folders get their modes last and from the inside, because a mode may forbid changes.
+  const folders = files.filter(({ data }) => data === null).toReversed();
+  for (const { path: inner, mode } of [...folders, { path: "", mode: file.mode }]) {
+    await give(join(path, inner), file, mode);
+    await chmod(join(path, inner), mode);
+  }
+}
+
+/** Removes a file or folder if it exists, even if it is read-only. */
+function remove(path: string): void {
+  // Root needs no permission, and must not walk through folders that another user can change.
+  if (process.getuid?.() !== 0) makeWritable(path);
+  rmSync(path, { recursive: true, force: true });
+}
+
+function makeWritable(path: string): void {
+  if (lstatSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return;
+  chmodSync(path, 0o700);
+  for (const name of readdirSync(path)) makeWritable(join(path, name));
 }
 
 async function writeOne(

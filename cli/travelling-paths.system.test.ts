@@ -1,0 +1,15 @@
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { lookAtPath } from "./travelling-paths.ts";
+
+// The mode of a folder may be all that protects a key. An empty folder may be the place of a mount.
+test("the folders in a folder travel with their modes, also empty ones", () => {
+  const root = mkdtempSync(join(tmpdir(), "orch-travel-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  mkdirSync(join(root, "private"), { mode: 0o700 });
+  expect(lookAtPath(root, 1_000)).toMatchObject({
+    files: [{ path: "private", mode: 0o700, data: null }],
+  });
+});
