@@ -252,7 +252,7 @@ class Pass {
       this.#wakeAt(this.#now + SESSION_WAIT_MS);
     }
     for (const task of waiting) {
-      const dueMs = wait === null ? 0 : releasedAt(task, wait, tasks);
+      const dueMs = wait === null ? 0 : releasedAt(job, task, wait, tasks);
       if (dueMs !== null && dueMs <= this.#now) {
         const reason: Reason = { code: "released", isLate: wait !== null };
         this.#add({ kind: "release", task: task.id, reason });

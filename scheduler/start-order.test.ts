@@ -118,6 +118,17 @@ describe("a service that will never be ready", () => {
     expect(mayStart(clusterWith({ condition, isRequired: false }))).toBe(false);
   });
 
+  test.each(["healthy", "completed"] as const)(
+    "is not waited for until it is %s if it is not required and restarts after a failure",
+    (condition) => {
+      for (const isRequired of [true, false]) {
+        const cluster = clusterWith({ condition, isRequired });
+        dbReport(cluster, "running", { healthy: false, pause: "restart", exitCode: 1 });
+        expect(mayStart(cluster)).toBe(!isRequired);
+      }
+    },
+  );
+
   test("is not waited for if it is not required", () => {
     const cluster = clusterWith({ condition: "completed", isRequired: false });
     expect(mayStart(cluster)).toBe(false);
@@ -168,6 +179,10 @@ describe("a task whose service has run before", () => {
     cluster.now += 1;
     cluster.pass();
     expect(webTask(cluster).desired).toBe("stopped");
+    // The service is down now, so its new task must not wait for another minute.
+    cluster.report(webTask(cluster), "stopped");
+    expect(mayStart(cluster)).toBe(true);
+    expect(webTask(cluster).version).toBe(2);
   });
 });
 

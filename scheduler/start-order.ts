@@ -64,7 +64,7 @@ export function waitReason({ service, condition, trouble }: Wait): Reason {
 function waitFor(
   state: ClusterState,
   job: Job,
-  { service: name, condition }: Dependency,
+  { service: name, condition, isRequired }: Dependency,
   isSeen: IsSeenRunning,
 ): Wait | null {
   const wait = { service: name, condition, trouble: "", isPending: false };
@@ -85,8 +85,15 @@ function waitFor(
   // A replica for which there is no room does not hold up the others' users.
   if (condition !== "completed" && ready > 0 && ready + pending === service.replicas) return null;
   if (job.stopped.includes(name)) return { ...wait, trouble: "it was stopped" };
+  // Most services restart without a limit, so their tasks never reach the state `failed`.
+  if (!isRequired && missing !== null && missing.version >= version && hasJustFailed(missing))
+    return null;
   const trouble = missing === null ? "" : troubleOf(job, service, missing, condition);
   return { ...wait, trouble, isPending: pending > 0 };
+}
+
+function hasJustFailed({ pause, exitCode }: Task): boolean {
+  return pause === "restart" && exitCode !== 0;
 }
 
 function isReady(
@@ -125,11 +132,21 @@ function troubleOf(
  * Returns when a waiting task is released although its service still has this `wait`. Null if it
  * must wait until that service is ready. `tasks` are all tasks of its own service.
  */
-export function releasedAt(task: Task, wait: Wait, tasks: readonly Task[]): Millis | null {
+export function releasedAt(
+  job: Job,
+  task: Task,
+  wait: Wait,
+  tasks: readonly Task[],
+): Millis | null {
   // The worker itself ends the wait after a restart of its machine, because it may be cut off.
   if (task.pause === "order" || wait.condition === "completed") return null;
   const hasRun = tasks.some(({ startedAtMs }) => startedAtMs !== null);
-  return hasRun ? task.createdAtMs + LATE_MS : null;
+  if (!hasRun) return null;
+  // An update has waited already, while the earlier task still ran.
+  const previous = tasks.find(({ id }) => id === task.previous);
+  const version = job.serviceVersions[task.service] ?? job.version;
+  const isUpdate = previous !== undefined && previous.version < version;
+  return Math.min(task.createdAtMs, isUpdate ? job.updatedAtMs : Infinity) + LATE_MS;
 }
 
 /**

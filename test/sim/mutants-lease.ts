@@ -91,7 +91,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     rule: "decision 0040",
     name: "a task is released before the services that it depends on are ready",
     file: "scheduler/schedule.ts",
-    find: "const dueMs = wait === null ? 0 : releasedAt(task, wait, tasks);",
+    find: "const dueMs = wait === null ? 0 : releasedAt(job, task, wait, tasks);",
     replace: "const dueMs = wait === null ? 0 : 1;",
   },
   {
