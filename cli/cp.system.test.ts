@@ -90,3 +90,22 @@ test("a copy fails if the node sends something else", async () => {
   expect(done.stderr).toContain("did not send /etc/hosts");
   expect(readdirSync(mine)).toEqual([]);
 });
+
+test("a link that gets another name stays a link, even if it leads nowhere here", async () => {
+  const { theirs, mine } = folders();
+  symlinkSync("gone", join(theirs, "link"));
+  const host = await serve(theirs, ["link"]);
+  await orch(["cp", "hello.web.1:/link", join(mine, "new")], { ORCH_HOST: host });
+  expect(lstatSync(join(mine, "new")).isSymbolicLink()).toBe(true);
+});
+
+test("a copy never replaces a device or a pipe, such as /dev/null", async () => {
+  const { theirs, mine } = folders();
+  writeFileSync(join(theirs, "hosts"), "theirs");
+  const pipe = join(mine, "pipe");
+  execFileSync("mkfifo", [pipe]);
+  const host = await serve(theirs, ["hosts"]);
+  const done = await orch(["cp", "hello.web.1:/etc/hosts", pipe], { ORCH_HOST: host });
+  expect(done.stderr).toContain("neither a file nor a folder");
+  expect(lstatSync(pipe).isFIFO()).toBe(true);
+});

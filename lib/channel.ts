@@ -41,6 +41,8 @@ export type ChannelOutput =
       readonly hasTerminal: boolean;
       /** What the path of a copy is on the other end. Null if there is nothing. */
       readonly file: "file" | "folder" | null;
+      /** The name that a copy must get, if its path is a link to something with another name. */
+      readonly name?: string;
     }
   | { readonly kind: "stdout" | "stderr"; readonly data: Uint8Array }
   | { readonly kind: "stdout-end" }

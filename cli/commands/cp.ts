@@ -40,6 +40,8 @@ async function copyFrom(client: Client, { task, path }: TaskPath, to: string): P
   try {
     if (to === "-") return await writeOutput(channel, process.stdout);
     if (kindOf(to) === "folder") return await unpackInto(channel, path, to);
+    if (statSync(to, { throwIfNoEntry: false })?.isFile() === false)
+      throw refusal(`Cannot copy over ${to}, because it is neither a file nor a folder`);
     const isFolder = channel.started.file === "folder";
     if (isFolder && kindOf(to) === "file")
       throw refusal(`Cannot copy the folder ${path} over the file ${to}`);
@@ -51,7 +53,7 @@ async function copyFrom(client: Client, { task, path }: TaskPath, to: string): P
     try {
       await unpack(channel, folder);
       const inner = join(folder, basename(path));
-      renameSync(kindOf(inner) === null || /(^|\/)\.$/u.test(path) ? folder : inner, to);
+      renameSync(lstatSync(inner, { throwIfNoEntry: false }) === undefined ? folder : inner, to);
     } finally {
       rmSync(folder, { recursive: true, force: true });
     }
@@ -110,7 +112,7 @@ async function unpack(channel: Channel, folder: string): Promise<void> {
 
 async function writeOutput(channel: Channel, sink: NodeJS.WritableStream): Promise<void> {
   for await (const output of channel.outputs()) {
-    if (output.kind === "stdout" && !sink.write(output.data)) await drained(sink);
+    if (output.kind === "stdout" && sink.writable && !sink.write(output.data)) await drained(sink);
   }
 }
 
@@ -120,7 +122,7 @@ async function copyTo(client: Client, from: string, { task, path }: TaskPath): P
   const { id } = await runningTask(client, task);
   const channel = await Channel.open(client, id, "copy-to", { path });
   try {
-    const { file } = channel.started;
+    const { file, name = basename(path) } = channel.started;
     if (from === "-") {
       if (file !== "folder") throw refusal(`There is no folder ${path} in ${task}`);
       return await send(channel, process.stdin);
@@ -129,7 +131,7 @@ async function copyTo(client: Client, from: string, { task, path }: TaskPath): P
       throw refusal(`Cannot copy the folder ${from} over the file ${path}`);
     if (kind === "file" && file === null && path.endsWith("/"))
       throw refusal(`There is no folder ${path} in ${task}`);
-    const tar = spawn("tar", packing(from, file === "folder" ? null : basename(path)), {
+    const tar = spawn("tar", packing(from, file === "folder" ? null : name), {
       stdio: ["ignore", "pipe", "inherit"],
     });
     const ended = endOf(tar);
@@ -169,7 +171,7 @@ async function send(
 }
 
 /** Resolves when `tar` has succeeded. It prints its own errors. */
-async function endOf(tar: ChildProcess): Promise<void> {
+function endOf(tar: ChildProcess): Promise<void> {
   const ended = once(tar, "close");
   const end = async (): Promise<void> => {
     await ended.catch((error: unknown) => {
@@ -178,6 +180,7 @@ async function endOf(tar: ChildProcess): Promise<void> {
     if (tar.exitCode !== 0) throw refusal("Not everything was copied: see the messages of tar");
   };
   const result = end();
+  // The caller may still be busy with the archive when `tar` fails.
   result.catch(() => undefined);
   return result;
 }

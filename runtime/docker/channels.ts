@@ -1,3 +1,4 @@
+import { basename } from "node:path";
 import { Duplex, Readable } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
@@ -197,6 +198,7 @@ async function* copyTo(
     kind: "started",
     hasTerminal: false,
     file: found === null ? null : found.isFolder ? "folder" : "file",
+    ...(basename(target) === basename(path) ? {} : { name: basename(target) }),
   };
   await container.putArchive(Readable.from(stdinOf(input), { objectMode: false }), {
     path: folder,

@@ -29,7 +29,8 @@ const JOB = `
 services:
   box:
     image: ${IMAGE}
-    command: [sh, -c, "echo hello from a box >/tmp/index.html; exec httpd -f -p 8080 -h /tmp"]
+    command: [sh, -c, "echo hello from a box >/tmp/index.html; httpd -p 8080 -h /tmp; exec cat"]
+    stdin_open: true
     stop_grace_period: 1s
     deploy: &deploy
       placement: {constraints: [node.name == n2]}
@@ -215,6 +216,21 @@ describe.each(["job.box", "job.plain"])("%s", (target) => {
     const archive = start("cp", `${target}:/tmp/${target}/deep`, "-");
     expect(await text(present(archive.stdout, "it is piped"))).toContain("deep/file");
   });
+});
+
+test("attach gives a task only what the user types", async () => {
+  const child = start("attach", "job.box");
+  const heard = listener(child);
+  child.stdin?.write("typed\n");
+  await heard.until("typed\n");
+  expect(heard.said()).toBe("typed\n");
+});
+
+test("a copy to a link in a container changes the file to which the link leads", async () => {
+  await run(["exec", "job.box", "sh", "-c", "echo old >/tmp/real; busybox ln -s /tmp/real /link"]);
+  writeFileSync(join(folder, "new"), "new");
+  expect(await run(["cp", join(folder, "new"), "job.box:/link"])).toMatchObject({ code: 0 });
+  expect(await run(["exec", "job.box", "cat", "/tmp/real"])).toMatchObject({ stdout: "new" });
 });
 
 test("stats shows the figures of every task", async () => {
