@@ -137,3 +137,16 @@ describe("a service with data", () => {
     },
   );
 });
+
+test.each(["none", "on-failure", "any"] as const)(
+  "a task that cannot be created moves with the restart condition %s",
+  (condition) => {
+    const cluster = new TestCluster();
+    cluster.admit("a", "b");
+    cluster.put("j", serviceSpec("s", { restart: { ...serviceSpec("s").restart, condition } }));
+    cluster.pass();
+    cluster.report(cluster.task("j", "s", 1), "preparing", { isFailing: true, attempts: 0 });
+    cluster.settle();
+    expect(cluster.task("j", "s", 1)).toMatchObject({ node: idOf("b"), state: "running" });
+  },
+);

@@ -104,3 +104,14 @@ describe("if the engine of a node stops answering", () => {
     expect(cluster.task("shop", "web", 1)).toMatchObject({ node: idOf("b"), state: "running" });
   });
 });
+
+test("an at-most-one slot does not wait for the engine of a node that it has left long ago", () => {
+  const cluster = running({ partition: "at-most-one" });
+  cluster.liveness("a", "down");
+  cluster.settle();
+  cluster.liveness("a", "ready");
+  engine(cluster, false);
+  cluster.put("shop", serviceSpec("web", { partition: "at-most-one", image: "nginx:2" }));
+  cluster.settle();
+  expect(cluster.task("shop", "web", 1)).toMatchObject({ version: 2, state: "running" });
+});

@@ -162,7 +162,7 @@ function waitsForData({ message }: Task): boolean {
 }
 
 /** Whether the task should run, does run, and is not unhealthy. */
-function isUp(task: Task): boolean {
+export function isUp(task: Task): boolean {
   return task.desired === "running" && task.state === "running" && task.healthy !== false;
 }
 
@@ -241,6 +241,8 @@ function replaceAt(task: Task, { job, service, version }: DesiredService): Milli
     case "failed":
       return task.version < job.version ? 0 : null;
     case "stopped":
+      // A task that was moved before it ever ran is not restarted, but started.
+      if (task.isFailing && task.startedAtMs === null) return 0;
       return condition === "none" && task.version >= job.version ? null : 0;
     case "rejected":
       return (

@@ -29,6 +29,10 @@ export function replacementDelay(
   now: Millis,
 ): ReplacementDelay | null {
   if (service.partition !== "at-most-one") return null;
+  // When the last leased task was placed, all tasks before it had surely ended.
+  const placed = tasks.findLastIndex(
+    ({ node, spec }) => node !== null && spec.partition === "at-most-one",
+  );
   for (const task of tasks) {
     if (task.node === null || !isUnobserved(task)) continue;
     const node = state.nodes.get(task.node);
@@ -38,7 +42,7 @@ export function replacementDelay(
       if (untilMs > now) return { code: "replacement-delay", untilMs, task: task.id, nodeName };
       // The watchdog ends a container through the same engine. So the container may go on until the
       // engine is back.
-      if (mayLackWatchdog(task, node))
+      if (mayLackWatchdog(task, node) && tasks.indexOf(task) >= placed)
         return { code: "replacement-delay", untilMs: null, task: task.id, nodeName };
     } else if (node?.liveness === "down") {
       // The task has no lease that would end it. So the slot stays empty until the node is back.

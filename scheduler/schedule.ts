@@ -98,23 +98,11 @@ function* diffsOf(
   now: Millis,
 ): Generator<[ServiceSpec | null, ServiceDiff]> {
   const slots = state.slotsOfJob(job.name);
-  const wanted = new Set<string>();
-  // A task that waits holds its room. So a service gets its room before those that wait for it.
-  for (const service of inStartOrder(job.spec.services)) {
-    if (job.stopped.includes(service.name)) continue;
-    wanted.add(service.name);
-    const wait = service.dependsOn.length === 0 ? null : firstWait(state, job, service);
-    const updateMs = updatedAt(job, wait);
-    const mayUpdate = updateMs !== null && updateMs <= now;
-    const diff = reconcile(job, service, slots.get(service.name) ?? NO_SLOTS, now, mayUpdate);
-    if (updateMs !== null && !mayUpdate) {
-      diff.wakeAtMs = Math.min(diff.wakeAtMs ?? updateMs, updateMs);
-    }
-    stopLeftBehind(state, job, service, diff);
-    yield [service, diff];
-  }
+  const wanted = new Set(job.spec.services.map(({ name }) => name));
+  for (const name of job.stopped) wanted.delete(name);
   const hasEnded = (task: Task): boolean =>
     isUnknown(task, task.node === null ? undefined : state.nodes.get(task.node));
+  // Stops come first, because a new service may use the data of one that was removed.
   for (const [name, tasks] of slots) {
     if (wanted.has(name)) continue;
     const reason: Reason = job.stopped.includes(name)
@@ -128,6 +116,19 @@ function* diffsOf(
         now,
       }),
     ];
+  }
+  // A task that waits holds its room. So a service gets its room before those that wait for it.
+  for (const service of inStartOrder(job.spec.services)) {
+    if (!wanted.has(service.name)) continue;
+    const wait = service.dependsOn.length === 0 ? null : firstWait(state, job, service);
+    const updateMs = updatedAt(job, wait);
+    const mayUpdate = updateMs !== null && updateMs <= now;
+    const diff = reconcile(job, service, slots.get(service.name) ?? NO_SLOTS, now, mayUpdate);
+    if (updateMs !== null && !mayUpdate) {
+      diff.wakeAtMs = Math.min(diff.wakeAtMs ?? updateMs, updateMs);
+    }
+    stopLeftBehind(state, job, service, diff);
+    yield [service, diff];
   }
 }
 

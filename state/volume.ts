@@ -34,10 +34,11 @@ export function engineVolumeName(
 /**
  * Paths that every machine has and that hold nothing of a service's own: the interfaces of the
  * kernel, sockets, and files that describe the machine. Compose files often mount them without
- * `:ro`, for example /var/run/docker.sock and /etc/localtime.
+ * `:ro`, for example /var/run/docker.sock and /etc/localtime. Two folders in /run do hold data,
+ * because desktop systems mount disks there.
  */
 const PATHS_OF_EVERY_MACHINE =
-  /^\/(?:(?:dev|proc|sys|run|var\/run|lib\/modules|usr\/share\/zoneinfo|tmp\/\.X11-unix)(?:\/|$)|etc\/(?:localtime|timezone|hostname|hosts|resolv\.conf|machine-id|passwd|group)$)/;
+  /^\/(?:(?:dev|proc|sys|run(?!\/media|\/desktop\/mnt)|var\/run|lib\/modules|usr\/share\/zoneinfo|tmp\/\.X11-unix)(?:\/|$)|etc\/(?:localtime|timezone|hostname|hosts|resolv\.conf|machine-id|passwd|group)$)/;
 
 /**
  * Returns the mounts of a service that tie its tasks to the node with the data: all named volumes,

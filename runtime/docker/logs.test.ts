@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { LogLine } from "../engine.ts";
-import { dockerLogs, type LogSource } from "./logs.ts";
+import { demultiplex, dockerLogs, framesOf, type LogSource } from "./logs.ts";
 
 const HOUR = 3_600_000;
 const BEGIN = Date.UTC(2026, 0, 2, 3);
@@ -122,3 +122,17 @@ test("a duration as `since` counts from the engine's own date", async () => {
   container.runs(3);
   expect(await read(container, { follow: false, agoMs: HOUR / 2 })).toEqual(numbered(4, 6));
 });
+
+test.each([7, 16_415, 1e6])(
+  "long lines of a terminal stay whole in chunks of %i bytes",
+  async (size) => {
+    const [stamp, part] = ["2026-01-02T03:04:05.123456789Z ", "x".repeat(16_384)];
+    const bytes = Buffer.from(`${stamp}a\r\n${stamp}${part}${stamp}${part}${stamp}y\r\n${stamp}z`);
+    const chunks: Buffer[] = [];
+    for (let at = 0; at < bytes.length; at += size) chunks.push(bytes.subarray(at, at + size));
+    const texts: string[] = [];
+    for await (const { text } of demultiplex(framesOf(chunks)))
+      texts.push(text.replaceAll(part, "X"));
+    expect(texts).toEqual(["a", "XXy", "z"]);
+  },
+);

@@ -18,6 +18,8 @@ const STDERR = 2;
 /** Matches the time with which the engine begins a line, such as 2026-01-02T03:04:05.123456789Z. */
 const STAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)(?: |$)/;
 const STAMP_MAX = 40;
+/** The engine splits lines into parts of 16 KiB, so no real part is this long. */
+const MAX_PART_BYTES = 64 * 1024;
 
 type OutputChunks = AsyncIterable<string | Buffer> | Iterable<Buffer>;
 
@@ -60,13 +62,35 @@ export async function outputOf(
 }
 
 /** A container with a terminal has only one stream, which the engine sends without frames. */
-async function* framesOf(chunks: OutputChunks): AsyncGenerator<Buffer, void, undefined> {
+export async function* framesOf(chunks: OutputChunks): AsyncGenerator<Buffer, void, undefined> {
+  let rest: Buffer = Buffer.alloc(0);
   for await (const chunk of chunks) {
-    const content = Buffer.from(chunk);
-    const header = Buffer.alloc(HEADER_BYTES);
-    header.writeUInt32BE(content.length, 4);
-    yield Buffer.concat([header, content]);
+    rest = Buffer.concat([rest, Buffer.from(chunk)]);
+    for (let length = partLength(rest); length > 0; length = partLength(rest)) {
+      yield frameOf(rest.subarray(0, length));
+      rest = rest.subarray(length);
+    }
   }
+  yield frameOf(rest);
+}
+
+/**
+ * The length of the first line, or of its first part if the engine has split it. All parts begin
+ * with the same time. Returns 0 if the end has not arrived yet.
+ */
+function partLength(output: Buffer): number {
+  const lineLength = output.indexOf("\n") + 1;
+  const line = lineLength === 0 ? output : output.subarray(0, lineLength);
+  const stamp = line.subarray(0, stampLength(line));
+  const next = stamp.length === 0 ? -1 : line.indexOf(stamp, stamp.length);
+  if (next !== -1) return next;
+  return line.length > MAX_PART_BYTES ? line.length : lineLength;
+}
+
+function frameOf(content: Buffer): Buffer {
+  const header = Buffer.alloc(HEADER_BYTES);
+  header.writeUInt32BE(content.length, 4);
+  return Buffer.concat([header, content]);
 }
 
 /** The client's own `logs` would keep the whole output in memory, unless it follows it. */

@@ -4,6 +4,8 @@ import type { TaskId } from "../../state/ids.ts";
 import type { TaskReport } from "../../state/task.ts";
 import { isTerminal } from "../../state/task.ts";
 import type { ContainerStatus, EngineStep, StepOutcome } from "../engine.ts";
+import { hasRun } from "./attempt.ts";
+import { requiringData, writeSameData } from "./data.ts";
 import { StartPlaces } from "./start-places.ts";
 import type { OtherContainer } from "../owner.ts";
 import { type LeaseGuard, WorkerLease } from "./lease.ts";
@@ -358,8 +360,9 @@ export class Worker {
   /** The tasks that are no longer wanted, but whose containers may still run. */
   #ending(): readonly WorkerTask[] {
     return [...this.#tasks.values()].filter(
-      ({ pendingRemoval, container }) =>
-        pendingRemoval && (container === "running" || container === "unknown"),
+      ({ pendingRemoval, assignment, container }) =>
+        (pendingRemoval || assignment?.desired === "stopped") &&
+        (container === "running" || container === "unknown"),
     );
   }
 
@@ -379,8 +382,8 @@ export class Worker {
   #begin(task: WorkerTask, kind: StepKind, now: Millis): EngineStep {
     beginStep(task, kind, now);
     if (kind === "create") {
-      const assignment = present(task.assignment, "only an assigned task is created");
-      return { kind, spec: assignment.container };
+      const { container } = present(task.assignment, "only an assigned task is created");
+      return { kind, spec: hasRun(task) ? requiringData(container) : container };
     }
     const of = task.isLeftover ? { task: task.id, isLeftover: true as const } : { task: task.id };
     if (kind === "stop") return { kind, ...of, graceMs: task.graceMs };
@@ -423,5 +426,8 @@ function isWaiting(task: WorkerTask, now: Millis): boolean {
  * starting on this node.
  */
 function mustEndFirst(ending: WorkerTask, next: WorkerTask): boolean {
+  // The manager still counts a task that is only stopping. But a renamed service has the same data.
+  if (ending.assignment !== null && next.assignment !== null)
+    return writeSameData(ending.assignment.container, next.assignment.container);
   return ending.retries === 0 || ending.job === "" || ending.job === next.job;
 }

@@ -46,6 +46,7 @@ describe("a service with data", () => {
     ["a named volume", DATA],
     ["a read-only volume", { ...DATA, readOnly: true }],
     ["a writable path of the machine", FILES],
+    ["a disk of a desktop system", { ...FILES, source: "/run/media/me/disk" }],
   ])(
     "with %s comes back to its node after an update, although another node is emptier",
     (_, volume) => {

@@ -58,8 +58,7 @@ export class NodeLiveness implements ManagerPart {
   #propose(node: NodeId, liveness: "ready" | "down", now: Millis, reason = ""): void {
     if (this.#inFlight.has(node)) return;
     const { state } = this.#context.replica;
-    const stillRunning =
-      liveness === "ready" ? this.#sessions.stillRunning(node, state.tasksOfNode(node)) : [];
+    const stillRunning = liveness === "ready" ? this.#sessions.stillRunning(node, state) : [];
     const outcome = this.#proposals.propose(
       { kind: "node-liveness", node, liveness, stillRunning, reason },
       now,

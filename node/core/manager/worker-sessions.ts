@@ -1,4 +1,5 @@
 import type { Millis } from "../../../lib/millis.ts";
+import { isUp } from "../../../scheduler/reconcile.ts";
 import type { Usage } from "../../../runtime/engine.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
@@ -36,7 +37,7 @@ interface WorkerSession {
   /**
    * The tasks whose containers run, as the worker reports, and that it was not told to remove.
    */
-  readonly running: Set<TaskId>;
+  readonly running: Map<TaskId, Pick<TaskReport, "healthy">>;
   /**
    * The first update that was sent after the node was last declared down or ready. `livenessIndex`:
    * the log index of that declaration.
@@ -98,7 +99,7 @@ export class SessionTable {
       sent: nothingSent(),
       dirty: true,
       members: { revision: -1, baseRevision: opening.membersRevision, sentAtMs: 0 },
-      running: new Set(),
+      running: new Map(),
       livenessUpdate: null,
       isDamped: false,
     });
@@ -107,8 +108,8 @@ export class SessionTable {
 
   reported(node: NodeId, reports: readonly TaskReport[]): void {
     const running = this.#sessions.get(node)?.running;
-    for (const { task, state, pause } of reports) {
-      if (state === "running" && pause === null) running?.add(task);
+    for (const { task, state, pause, healthy } of reports) {
+      if (state === "running" && pause === null) running?.set(task, { healthy });
       else running?.delete(task);
     }
   }
@@ -120,10 +121,15 @@ export class SessionTable {
 
   /**
    * Returns the tasks that count as lost although the node's worker reports that they still run.
+   * Leaves out a task that is not healthy if its slot has one that is.
    */
-  stillRunning(node: NodeId, tasks: readonly Task[]): readonly TaskId[] {
-    return tasks
-      .filter(({ id, state }) => state === "lost" && this.isRunning(node, id))
+  stillRunning(node: NodeId, state: ClusterState): readonly TaskId[] {
+    const isBeaten = ({ id, job, service, slot }: Task): boolean =>
+      this.#sessions.get(node)?.running.get(id)?.healthy === false &&
+      state.tasksOfSlot(job, service, slot).some(isUp);
+    return state
+      .tasksOfNode(node)
+      .filter((task) => task.state === "lost" && this.isRunning(node, task.id) && !isBeaten(task))
       .map(({ id }) => id);
   }
 
@@ -317,7 +323,7 @@ export class SessionTable {
     if (newLiveness) {
       session.livenessUpdate = { livenessIndex: record.livenessIndex, seq: session.seq };
     }
-    for (const task of session.running) {
+    for (const task of session.running.keys()) {
       if (!session.sent.tasks.has(task)) session.running.delete(task);
     }
     return {

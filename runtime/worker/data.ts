@@ -1,0 +1,29 @@
+import { engineVolumeName, hostPath } from "../../state/volume.ts";
+import type { ContainerSpec } from "../engine.ts";
+
+/**
+ * Returns the container for a task that has run before, so that its data must exist. The manager
+ * says this only of the data of earlier tasks.
+ */
+export function requiringData(container: ContainerSpec): ContainerSpec {
+  const usedVolumes = container.volumes.flatMap((volume) =>
+    volume.kind === "named" && !volume.shared ? engineVolumeName(container.job, volume) : [],
+  );
+  return { ...container, usedVolumes, newMounts: [] };
+}
+
+/** Whether two containers of one node write to the same volume or path, unless it is `shared`. */
+export function writeSameData(a: ContainerSpec, b: ContainerSpec): boolean {
+  const written = writtenData(a);
+  return written.length > 0 && writtenData(b).some((name) => written.includes(name));
+}
+
+function writtenData({ job, volumes }: ContainerSpec): readonly string[] {
+  return volumes.flatMap((volume) => {
+    if (volume.kind !== "named" && volume.kind !== "bind") return [];
+    if (volume.readOnly || volume.shared) return [];
+    return volume.kind === "named"
+      ? engineVolumeName(job, volume)
+      : (hostPath(volume.source) ?? []);
+  });
+}
