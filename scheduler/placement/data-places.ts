@@ -64,12 +64,21 @@ export class DataPlaces {
 
   /** Whether the node has data with this name, which then belongs to some slot. */
   hasData(node: NodeId, name: string): boolean {
+    return this.#namesOnNodes().get(node)?.has(name) ?? false;
+  }
+
+  /** Whether more than one node has data with this name. Nodes that were removed count too. */
+  isSpread(name: string): boolean {
+    return [...this.#namesOnNodes().values()].filter((names) => names.has(name)).length > 1;
+  }
+
+  #namesOnNodes(): ReadonlyMap<NodeId, ReadonlySet<string>> {
     if (this.#onNodes === null) {
       this.#onNodes = new Map();
       for (const record of this.#state.volumes.values()) this.#note(record.node, record.name);
       for (const place of this.#planned.values()) this.#note(place.node, place.volume);
     }
-    return this.#onNodes.get(node)?.has(name) ?? false;
+    return this.#onNodes;
   }
 
   /** Returns the nodes whose engines have a volume of this name that belongs to no slot yet. */
@@ -174,6 +183,11 @@ export class ServiceData {
    */
   isTakenOn(node: NodeId): boolean {
     return this.#mounts.some(({ name, readOnly }) => !readOnly && this.#places.hasData(node, name));
+  }
+
+  /** Whether the replicas already have separate data, on several nodes. */
+  isSpread(): boolean {
+    return this.#mounts.some(({ name }) => this.#places.isSpread(name));
   }
 
   plan(slot: number, node: NodeId, nodeName: string): void {

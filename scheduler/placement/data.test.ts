@@ -330,3 +330,16 @@ test("no task is ever placed on a node without the data that its slot has", () =
     { numRuns: 150 },
   );
 });
+
+test.each([
+  { kind: "node-leave", node: idOf("b") },
+  { kind: "node-remove", node: idOf("b"), force: true },
+  { kind: "node-facts", node: idOf("b"), facts: nodeFacts("b", { mayWork: false }) },
+] as const)("replicas do not begin to share data when $kind leaves only one node", (command) => {
+  const cluster = clusterOf("a", "b");
+  cluster.put("shop", database({ replicas: 3 }));
+  cluster.settle();
+  cluster.apply(command);
+  cluster.settle();
+  expect(placeOf(cluster, "db", 3)).toBe("nowhere pending");
+});

@@ -285,7 +285,8 @@ export class ServicePlacer {
    * and its data only if the service can run on one node alone, as under Compose.
    */
   #placeFirst(data: ServiceData, failed: FailedNodes): Placement | Reason {
-    const mayShare = this.#drafts.filter(({ record }) => data.isForAll(record)).length === 1;
+    const mayShare =
+      this.#drafts.filter(({ record }) => data.isForAll(record)).length === 1 && !data.isSpread();
     const isTaken = ({ id }: NodeRecord): boolean => !mayShare && data.isTakenOn(id);
     const best = this.#placeOnBest((node) => {
       if (isTaken(node)) return null;
