@@ -76,6 +76,12 @@ export async function readSubmission(choice: ComposeChoice): Promise<ComposeSubm
  * and `invalid` if there is a problem in the files.
  */
 export async function readJob(choice: ComposeChoice): Promise<ReadJob> {
+  const job = await readComposeFiles(choice);
+  return { ...job, document: withTravellingFiles(job.document, lookAtPath) };
+}
+
+/** Like `readJob`, but small files stay mounts, as they do under Docker Compose. */
+export async function readComposeFiles(choice: ComposeChoice): Promise<ReadJob> {
   const reading = { problems: new ProblemList(), warnings: new ProblemList() };
   const paths = chosenFiles(choice);
   const [first = "-"] = paths;
@@ -97,7 +103,7 @@ export async function readJob(choice: ComposeChoice): Promise<ReadJob> {
   if (document === null || reading.problems.size > 0)
     throw new OrchError(invalidFault(file, reading.problems.list()));
   return {
-    document: withTravellingFiles(document, lookAtPath),
+    document,
     file,
     name,
     defaultName,

@@ -76,7 +76,7 @@ function portId(item: Tree): string | null {
 }
 
 /** How many ports of a list are written out. A service cannot publish more anyway. */
-const MAX_WRITTEN_PORTS = 200;
+const MAX_WRITTEN_PORTS = 512;
 
 /**
  * Writes out the ranges of ports, so that one port can replace a part of a range. A range of host

@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { readJob } from "../../cli/submission.ts";
+import { readComposeFiles } from "../../cli/submission.ts";
 import { valueAt, withEntries, type Tree } from "../../compose/document/tree.ts";
 import { OrchError } from "../../lib/errors.ts";
 
@@ -63,7 +63,7 @@ export class Readers {
     Object.assign(process.env, { HOME: this.#home, ...shell });
     try {
       const choice = { files: named, name: "shop", profiles, envFiles: [] };
-      const { document } = await readJob(choice);
+      const { document } = await readComposeFiles(choice);
       const file = join(this.#home, "document.json");
       writeFileSync(file, JSON.stringify(composeFile(document)));
       return this.readWithPeer({ ...options, named: [file], shell: {} }, ["-p", "shop"]);
