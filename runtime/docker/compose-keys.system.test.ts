@@ -16,6 +16,7 @@ import { nameOf } from "./address.ts";
 import { connect } from "./client.ts";
 import { DockerDriver } from "./driver.ts";
 import { isOlder } from "./needs.ts";
+import { Images } from "./images.ts";
 
 /**
  * Every key of a Compose file that goes to the engine: the container is created by a real engine,
@@ -383,6 +384,16 @@ test("an image is mounted, unless the engine is too old for that", async () => {
       ? tooOld
       : host({ Mounts: [{ Type: "image", Source: IMAGE, ImageOptions: { Subpath: "bin" } }] }),
   );
+});
+
+test("a mounted image is pulled only if it is missing", async () => {
+  const images = new Images(connect(engine.address));
+  const use = (source: string): Promise<void> => {
+    const spec = containerOf({ volumes: [{ type: "image", source, target: "/other" }] }, 992);
+    return images.use({ ...spec, image: IMAGE }, () => Promise.resolve());
+  };
+  await use(IMAGE);
+  await expect(use("127.0.0.1:1/files")).rejects.toThrow(/"127.0.0.1:1\/files".*cannot be pulled/u);
 });
 
 test("a device of CDI is requested together with the GPUs", async () => {

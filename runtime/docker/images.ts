@@ -111,6 +111,7 @@ export class Images implements ImageSource {
     create: (image: string) => Promise<void>,
     context: PullContext = ALONE,
   ): Promise<void> {
+    await this.#getMounted(spec, context);
     const { image, imagePin, pull } = spec;
     const digest = imagePin?.digest ?? parseImage(image).digest;
     const asksFirst = digest === null && (pull?.kind === "always" || pull?.kind === "refresh");
@@ -135,6 +136,17 @@ export class Images implements ImageSource {
       if (byTag.kind === "pulled" && byTag.digest === digest) return create(image);
     }
     throw await this.#notPulled(spec, outcome);
+  }
+
+  /** Pulls the missing images that the task mounts as volumes, because the engine does not. */
+  async #getMounted(spec: ContainerSpec, context: PullContext): Promise<void> {
+    for (const volume of spec.volumes) {
+      if (volume.kind !== "image" || (await this.local(volume.source, null)) !== null) continue;
+      const outcome = await this.#pulls.pull(volume.source, spec, context);
+      if (outcome.kind === "pulled") continue;
+      const what = `is not on this node and cannot be pulled: ${outcome.reason}`;
+      throw missing({ ...spec, image: volume.source }, what, outcome.hint);
+    }
   }
 
   /** Prefers the tag while it stands for the pinned image, because `docker ps` shows this name. */
