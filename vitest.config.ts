@@ -21,7 +21,13 @@ export default defineConfig({
       {
         test: {
           name: "unit",
-          exclude: [...exclude, "test/system/**", "test/drills/**", "**/*.system.test.ts"],
+          exclude: [
+            ...exclude,
+            "test/system/**",
+            "test/engines/**",
+            "test/drills/**",
+            "**/*.system.test.ts",
+          ],
           include: ["**/*.test.ts"],
           // Loading all modules again for each file would take a third of the time.
           isolate: false,
@@ -37,6 +43,8 @@ export default defineConfig({
           include: ["test/system/**/*.test.ts", "**/*.system.test.ts"],
         },
       },
+      // `npm run test:engines` starts the engines for these, and may run them as another user.
+      { test: { ...REAL, globalSetup: [], name: "engines", include: ["test/engines/*.test.ts"] } },
       { test: { ...REAL, name: "drills", include: ["test/drills/**/*.test.ts"] } },
     ],
   },

@@ -16,7 +16,8 @@ export function printNodes(nodes: readonly NodeView[]): void {
   const { header, rows } = nodeTable(nodes);
   printTable(header, rows, (row) => {
     const node = nodes[row];
-    return node?.status === "ready" && node.engineLostAt === null ? null : "yellow";
+    const isWell = node?.status === "ready" && node.engineLostAt === null;
+    return isWell && node.diskPressure === null ? null : "yellow";
   });
 }
 
@@ -44,7 +45,7 @@ export function nodeTable(nodes: readonly NodeView[]): {
     ],
     rows: nodes.map((node) => [
       node.name,
-      node.status ?? "unknown",
+      `${node.status ?? "unknown"}${node.diskPressure === null ? "" : ", disk pressure"}`,
       roleText(node),
       share(node, (resources) => resources.cpuMilli / 1_000),
       share(node, (resources) => resources.memoryMib),

@@ -44,6 +44,7 @@ describe("without any settings", () => {
       massFailurePercent: 50,
       reserveCpuMilli: 200,
       reserveMemoryMib: 256,
+      minFreeDiskMib: null,
       ephemeral: false,
       explicit: { name: ["n1"] },
     });
@@ -69,6 +70,7 @@ describe("flags", () => {
       "mass-failure-percent": ["100"],
       "reserve-cpus": ["0.35"],
       "reserve-memory": ["100M"],
+      "min-free-disk": ["5g"],
       ephemeral: ["true"],
     };
     expect(read(flags)).toMatchObject({
@@ -92,6 +94,7 @@ describe("flags", () => {
       massFailurePercent: 100,
       reserveCpuMilli: 350,
       reserveMemoryMib: 100,
+      minFreeDiskMib: 5120,
       ephemeral: true,
     });
   });
@@ -182,6 +185,7 @@ describe("a value that is not valid is refused with the name of its flag", () =>
     ["reserve-cpus", String(availableParallelism())],
     ["reserve-memory", "256"],
     ["reserve-memory", "1t"],
+    ["min-free-disk", "10%"],
     ["reserve-memory", `${Math.floor(totalmem() / 1024 / 1024)}m`],
   ])("--%s %s", (flag, word) => {
     expect(refusal({ [flag]: [word] })).toBe(`usage ${flag}`);

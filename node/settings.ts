@@ -41,6 +41,8 @@ export interface NodeSettings {
   readonly massFailurePercent: number;
   readonly reserveCpuMilli: number;
   readonly reserveMemoryMib: number;
+  /** Null means that the limit depends on the size of the disk. */
+  readonly minFreeDiskMib: number | null;
   readonly ephemeral: boolean;
   /**
    * The settings that were given and not left to the defaults. They are stored for the next
@@ -207,6 +209,13 @@ export const SETTINGS = [
     fallback: () => "256m",
   },
   {
+    flag: "min-free-disk",
+    value: "SIZE",
+    many: false,
+    help: "take no new tasks with less free disk space; 0: no limit (default: auto, which is 2g or a tenth of a small disk)",
+    fallback: () => "auto",
+  },
+  {
     flag: "ephemeral",
     value: null,
     many: false,
@@ -299,6 +308,7 @@ function settingsOf(raw: Raw): Omit<NodeSettings, "explicit"> {
     massFailurePercent: massFailurePercent(one("mass-failure-percent")),
     reserveCpuMilli: cpus(one("reserve-cpus")),
     reserveMemoryMib: memory(one("reserve-memory")),
+    minFreeDiskMib: minFreeDisk(one("min-free-disk")),
     ephemeral: isOn("ephemeral", one("ephemeral")),
   };
 }
@@ -425,11 +435,23 @@ function cpus(word: string): number {
   return Math.round(value * 1000);
 }
 
-function memory(word: string): number {
+/** Returns NaN if the word is not a size. */
+function mibOf(word: string): number {
   const match = /^(\d+)([mg])$/i.exec(word);
-  const mib = Number(match?.[1]) * (match?.[2]?.toLowerCase() === "g" ? 1024 : 1);
+  return Number(match?.[1]) * (match?.[2]?.toLowerCase() === "g" ? 1024 : 1);
+}
+
+function minFreeDisk(word: string): number | null {
+  if (word === "auto") return null;
+  const mib = word === "0" ? 0 : mibOf(word);
+  if (Number.isSafeInteger(mib)) return mib;
+  throw usage("min-free-disk", `"${word}" is not a size`, "Use a size such as 10g, 0 or auto.");
+}
+
+function memory(word: string): number {
+  const mib = mibOf(word);
   const most = Math.floor(totalmem() / 1024 / 1024);
-  if (match === null || mib >= most) {
+  if (Number.isNaN(mib) || mib >= most) {
     throw usage(
       "reserve-memory",
       `"${word}" is not a size below ${most}m`,

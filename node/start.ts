@@ -22,6 +22,7 @@ import type { NodeSetup } from "./core/node-setup.ts";
 import { LOG_BOUNDS } from "./core/timing.ts";
 import { damaged, type DataDir, KEY_FILE, noNode, openDataDir } from "./storage/data-dir.ts";
 import { openDisk } from "./storage/disk.ts";
+import { followDisks } from "./disk-follower.ts";
 import { engineFacts, followDocker } from "./docker-follower.ts";
 import { NodeLoop } from "./event-loop.ts";
 import { writeSecret } from "./storage/files.ts";
@@ -263,6 +264,7 @@ async function start(settings: NodeSettings, parts: Parts, closers: Closers): Pr
   );
   closers.add(stopFollowing);
   if (settings.worker) closers.add(followDocker(parts));
+  closers.add(followDisks(settings, parts));
   await writeSecret(join(dataDir.path, SETTINGS_FILE), `${JSON.stringify(settings.explicit)}\n`);
   return api;
 }

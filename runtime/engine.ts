@@ -161,10 +161,23 @@ export interface Driver extends Engine {
   ): AsyncIterable<ChannelOutput>;
   /** Measures tasks. Leaves out those that do not run. */
   measure(tasks: readonly TaskId[]): Promise<readonly TaskUsage[]>;
+  /** Missing if the driver keeps everything in the node's data folder. */
+  readonly storage?: EngineStorage;
   /** Checks that the engine answers. Throws OrchError `engine-unavailable` if it does not. */
   ping(): Promise<void>;
   /** Stops watching. The containers keep running. */
   close(): Promise<void>;
+}
+
+/** What an engine keeps on its own disk. The methods throw if the engine does not answer. */
+export interface EngineStorage {
+  /** Returns the folder with the engine's data, or null if it is on another machine. */
+  folder(): Promise<string | null>;
+  /**
+   * Removes the images that this node has pulled and that no container has used for a while, and
+   * returns their names. Call it often: it does nothing until a look is due. `nowMs` is the date.
+   */
+  removeImages(isUrgent: boolean, nowMs: number): Promise<readonly string[]>;
 }
 
 export interface LogOptions {

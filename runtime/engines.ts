@@ -108,6 +108,10 @@ export class Engines {
     return this.#drivers.has(name);
   }
 
+  get storage(): Driver["storage"] {
+    return this.#drivers.get("docker")?.storage;
+  }
+
   /** Adds a driver whose engine has appeared only now. */
   add(driver: Driver): void {
     assert(!this.has(driver.name), "a node has one driver of each kind");

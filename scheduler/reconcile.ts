@@ -291,7 +291,7 @@ const NOT_NEEDED_MS = HISTORY_MS;
 const REMOVED_MS = 0;
 
 /** Whether the record of a task is needed to know that the service could not run on its node. */
-function isRemembered({ failedNodes: failed }: ServiceDiff, task: Task): boolean {
+export function isRemembered({ failedNodes: failed }: ServiceDiff, task: Task): boolean {
   return task.node !== null && failed.get(task.node) === task;
 }
 

@@ -13,6 +13,7 @@ import type { BusyNodes } from "./busy-nodes.ts";
 import { type MassFailureHold, massFailureHold, holdsReplacement } from "./mass-failure.ts";
 import type { Placement, ServicePlacer } from "./placement/place.ts";
 import { Placer } from "./placement/place.ts";
+import { forgetUnderPressure } from "./disk-pressure.ts";
 import { failedNodes } from "./failed-nodes.ts";
 import { hasReasonChanged } from "./reason-change.ts";
 import type { ServiceDiff, PlacementRequest } from "./reconcile.ts";
@@ -128,6 +129,7 @@ function* diffsOf(
       diff.wakeAtMs = Math.min(diff.wakeAtMs ?? updateMs, updateMs);
     }
     stopLeftBehind(state, job, service, diff);
+    forgetUnderPressure(diff, slots.get(service.name)?.values() ?? [], state.nodes, now);
     yield [service, diff];
   }
 }
@@ -229,7 +231,7 @@ class Pass {
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     const version = job.serviceVersions[service.name] ?? job.version;
     const failed = failedNodes(slots.values(), version, this.#now);
-    const place = this.#placer.for(job, service, slots.values()).next(task.slot, failed, null);
+    const place = this.#placer.for(job, service, slots.values()).next(task.slot, failed, null, []);
     if ("code" in place || !this.#add(lose)) return false;
     const { slot } = task;
     const request = { slot, pending: null, previous: task, rejections: 0, retryAtMs: 0 };
@@ -300,7 +302,7 @@ class Pass {
       const place =
         this.#holdReason(job, service, request) ??
         this.#delayReason(service, slots.get(request.slot) ?? []) ??
-        placer.next(request.slot, failed, before);
+        placer.next(request.slot, failed, before, slots.get(request.slot) ?? []);
       const { pending } = request;
       if (pending === null) {
         this.#add(create(job, service, request, place));

@@ -153,6 +153,10 @@ const ROOMS: Readonly<Record<string, Room>> = {
     types: ["runtime/", "node/secrets/"],
   },
   "node/volume-follower.ts": { imports: ["runtime/", "state/"], types: ["node/event-loop.ts"] },
+  "node/disk-follower.ts": {
+    imports: ["state/", "node/machine/"],
+    types: ["runtime/", "node/event-loop.ts", "node/settings.ts"],
+  },
   "node/docker-follower.ts": {
     imports: ["lib/", "runtime/", "node/volume-follower.ts"],
     types: ["state/node-record.ts", "node/event-loop.ts"],

@@ -108,6 +108,7 @@ async function start({
     arch: arch(),
     resources: { cpuMilli: 1_000, memoryMib: 1_000, diskMib: 1_000 },
     drivers: [],
+    diskPressure: null,
     engineId: null,
     publishAddress: "127.0.0.1",
     portRange: { first: 20_000, last: 32_000 },

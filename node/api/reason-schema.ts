@@ -5,7 +5,10 @@ const count = z.int().min(0);
 const nodes = count.describe("How many nodes are excluded by this filter");
 
 const exclusionSchema = z.discriminatedUnion("filter", [
-  z.object({ filter: z.enum(["down", "leaving", "takes-no-tasks", "port-range"]), nodes }),
+  z.object({
+    filter: z.enum(["down", "leaving", "takes-no-tasks", "port-range", "disk-pressure"]),
+    nodes,
+  }),
   z.object({ filter: z.literal("driver"), nodes, driver: z.string() }),
   z.object({
     filter: z.literal("constraint"),

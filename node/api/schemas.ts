@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { diskPressureSchema } from "../../state/schemas/node.ts";
 import { ERRORS } from "../../lib/errors.ts";
 import type { Fault } from "../../lib/errors.ts";
 import { jobSpecSchema, originSchema } from "../../state/schemas/job.ts";
@@ -122,6 +123,7 @@ export const nodeSchema: z.ZodType<NodeView> = z.object({
     .string()
     .nullable()
     .describe("The id of the Docker engine; several nodes may use the same one"),
+  diskPressure: diskPressureSchema.nullable().describe("The disk that is almost full, if any"),
   engineLostAt: time
     .nullable()
     .describe("When the Docker engine stopped answering; null if it answers or there is none"),

@@ -13,7 +13,7 @@ import type { Request, Response } from "./request.ts";
 
 /** The facts about a machine that can change while its node runs. */
 export type ChangingFacts = Partial<
-  Pick<NodeFacts, "addresses" | "drivers" | "engineId" | "volumes">
+  Pick<NodeFacts, "addresses" | "drivers" | "engineId" | "volumes" | "diskPressure">
 >;
 
 /** Everything that can happen to a node. */

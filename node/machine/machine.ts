@@ -39,6 +39,7 @@ export function nodeFacts(
     arch: arch(),
     resources: capacity(settings),
     ...engines,
+    diskPressure: null,
     publishAddress: settings.publish,
     portRange: settings.portRange,
     orchVersion,

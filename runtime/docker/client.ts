@@ -29,7 +29,34 @@ export async function askEngine(address: EngineAddress, limitMs: number): Promis
     client.listContainers({ limit: 1, abortSignal }),
   );
   if (!Array.isArray(containers)) throw new Error("its answer is not a list of containers");
+  // Podman invents a new id for each answer, and starts several programs to describe itself.
+  if (await isPodman(client, limitMs)) return { address, id: null };
   return { address, id: idIn(await withTimeout(limitMs, () => client.info())) };
+}
+
+const podmans = new WeakMap<Docker, boolean>();
+
+/** Whether the engine is Podman. Each client asks only once. Throws the client's errors. */
+export async function isPodman(client: Docker, limitMs: number = CALL_MS): Promise<boolean> {
+  const known = podmans.get(client);
+  if (known !== undefined) return known;
+  const found = await withTimeout(limitMs, (abortSignal) => {
+    // Only Podman has this path. Unlike its version, it costs nothing.
+    const request = {
+      path: "/libpod/_ping",
+      method: "GET",
+      statusCodes: { 200: true },
+      abortSignal,
+    };
+    return new Promise<boolean>((resolve, reject) => {
+      client.modem.dial(request, (error, answer) => {
+        if (error !== null && statusOf(error) === null) reject(error);
+        else resolve(Buffer.isBuffer(answer) && answer.toString() === "OK");
+      });
+    });
+  });
+  podmans.set(client, found);
+  return found;
 }
 
 function idIn(info: unknown): string | null {

@@ -24,6 +24,7 @@ import { connect } from "./client.ts";
 import { askEngines } from "./presence.ts";
 import { DockerDriver } from "./driver.ts";
 import { followVolumes } from "./volumes.ts";
+import { DockerStorage } from "./storage.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
 import type { Owner } from "../owner.ts";
 
@@ -108,7 +109,8 @@ test("a container has its name, labels, limits and mounts", async () => {
     lines.push(line.text);
     if (line.text === "/tmp") break;
   }
-  expect(lines.join("\n")).toMatch(/ \/data .* rw[\s\S]* \/fast tmpfs rw.*size=4096k/u);
+  expect(lines.join("\n")).toMatch(/ \/data .* rw/u);
+  expect(lines.join("\n")).toMatch(/ \/fast tmpfs rw.*size=4096k/u);
   expect(lines.find((line) => line.includes(" /host "))).toMatch(/ ro[, ]/u);
   await bench.does({ kind: "remove", task: TASK });
   const volume = client.getVolume("shop_data");
@@ -383,4 +385,32 @@ test("an engine that accepts connections but never answers is not used", async (
   for (const socket of sockets) socket.destroy();
   server.close();
   rmSync(folder, { recursive: true });
+});
+
+test("only images that the node has pulled, and that nobody uses, are removed", async () => {
+  const client = connect(engine.address);
+  const owner = { ...OWNER, folder: mkdtempSync(join(tmpdir(), "orch-images-")) };
+  const prefix = `orch-test/clean-${process.pid}`;
+  const storage = new DockerStorage(client, owner);
+  const load = (tag: string): Promise<void> => engine.importBusybox(`${prefix}:${tag}`);
+  for (const tag of ["unused", "used", "tagged"])
+    await storage.pulling(`${prefix}:${tag}`, () => load(tag));
+  await load("own");
+  // The pull finds that the operator's image is up to date.
+  await storage.pulling(`${prefix}:own`, () => Promise.resolve());
+  await client.getImage(`${prefix}:tagged`).tag({ repo: prefix, tag: "mine" });
+  const container = await client.createContainer({ Image: `${prefix}:used`, Cmd: ["true"] });
+  const nowMs = Date.now();
+  const after = (hours: number, isUrgent: boolean): Promise<readonly string[]> =>
+    new DockerStorage(client, owner).removeImages(isUrgent, nowMs + hours * 3_600_000);
+
+  expect(await after(1, false)).toEqual([]);
+  expect(await after(1, true)).toEqual([`${prefix}:unused`]);
+  await container.remove();
+  expect(await after(24.5, false)).toEqual([]);
+  expect(await after(25, false)).toEqual([`${prefix}:used`]);
+  expect(await after(100, true)).toEqual([]);
+  // This fails if one of them is gone.
+  for (const tag of ["own", "tagged", "mine"]) await client.getImage(`${prefix}:${tag}`).remove();
+  rmSync(owner.folder, { recursive: true });
 });

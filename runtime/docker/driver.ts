@@ -27,6 +27,7 @@ import { dockerLogs, type LogSource, outputOf } from "./logs.ts";
 import { Hooks } from "./hooks.ts";
 import { withContainerIds } from "./references.ts";
 import { Networks } from "./networks.ts";
+import { isNameTaken, PodmanChecks, requirePaths } from "./podman.ts";
 import { createFolders, createLabelled, isOlder, requireNeeds } from "./needs.ts";
 import type { OtherContainer, Owner } from "../owner.ts";
 import {
@@ -43,6 +44,7 @@ import {
   TASK_LABEL,
 } from "./spec.ts";
 import { Images } from "./images.ts";
+import { DockerStorage } from "./storage.ts";
 import { measure } from "./usage.ts";
 import { requireSoleWriter, withImageVolumes } from "./volumes.ts";
 import type { ContainerLookup } from "./watch.ts";
@@ -75,9 +77,11 @@ export interface DockerDriverOptions extends Owner {
 export class DockerDriver implements Driver {
   readonly name: DriverName = "docker";
   readonly images: Images;
+  readonly storage: DockerStorage;
   readonly #options: DockerDriverOptions;
   readonly #client: Docker;
   readonly #networks: Networks;
+  readonly #checks: PodmanChecks;
   readonly #lastStatuses = new LastStatuses();
   readonly #closing = new AbortController();
   readonly #hooks = new Hooks(this.#closing.signal);
@@ -95,8 +99,10 @@ export class DockerDriver implements Driver {
   constructor(options: DockerDriverOptions) {
     this.#options = options;
     this.#client = connect(options.address);
-    this.images = new Images(this.#client);
+    this.storage = new DockerStorage(this.#client, options);
+    this.images = new Images(this.#client, this.storage);
     this.#networks = new Networks(this.#client, options);
+    this.#checks = new PodmanChecks(this.#client, this.#closing.signal);
   }
 
   perform(step: EngineStep, done: (outcome: StepOutcome) => void): void {
@@ -247,6 +253,7 @@ export class DockerDriver implements Driver {
     await requireNeeds(this.#client, spec);
     await requireSoleWriter(this.#client, spec, this.#options);
     await createFolders(this.#options.address, spec);
+    await requirePaths(this.#client, this.storage, spec);
     await createLabelled(this.#client, spec);
     const name = `${spec.slot}.${spec.task}`;
     const make = (as: string): Promise<void> =>
@@ -258,7 +265,7 @@ export class DockerDriver implements Driver {
     try {
       await make(name);
     } catch (error) {
-      if (statusOf(error) === 409) {
+      if (isNameTaken(error)) {
         // Another container already has the name. It may belong to another cluster on this engine.
         // Or an earlier create succeeded although it seemed to have failed.
         if ((await this.#lookUp(spec.task)) !== null) return;
@@ -279,7 +286,9 @@ export class DockerDriver implements Driver {
     const whole = await withImageVolumes(this.#client, { ...joined, image: spec.image });
     const options = createOptions(whole, this.#options, sources);
     this.#hooks.note(spec.task, options.Labels);
-    const id = await this.#networks.createContainer(spec, query, options);
+    const id = await this.#checks.create(options, (body) =>
+      this.#networks.createContainer(spec, query, body),
+    );
     this.#containerIds.set(spec.task, id);
     this.#lastStatuses.update({
       task: spec.task,
@@ -417,7 +426,9 @@ export class DockerDriver implements Driver {
       const { State } = await withTimeout(CALL_MS, (abortSignal) =>
         container.inspect({ abortSignal }),
       );
-      return this.#hooks.explained(statusFrom(task, State));
+      const status = statusFrom(task, State);
+      if (status.health !== null) this.#checks.follow(containerId, () => this.#tellStarted(task));
+      return this.#hooks.explained(status);
     } catch (error) {
       if (statusOf(error) === 404) return null;
       throw error;

@@ -8,6 +8,7 @@ import { CALL_MS, statusOf, textOf, withTimeout } from "./client.ts";
 import { credentialsFor } from "./credentials.ts";
 import { type PullOutcome, Pulls } from "./pull.ts";
 import { isDenied, pullHint } from "./pull-hint.ts";
+import type { DockerStorage } from "./storage.ts";
 
 const OWN_ARCHITECTURE = process.arch === "x64" ? "amd64" : process.arch;
 
@@ -31,9 +32,9 @@ export class Images implements ImageSource {
   readonly #client: Docker;
   readonly #pulls: Pulls;
 
-  constructor(client: Docker) {
+  constructor(client: Docker, storage: DockerStorage) {
     this.#client = client;
-    this.#pulls = new Pulls(client);
+    this.#pulls = new Pulls(client, storage);
   }
 
   async local(image: string, platform: string | null): Promise<ImagePin | null> {

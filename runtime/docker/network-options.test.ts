@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { taskId } from "../../state/ids.ts";
 import { specOf } from "../../test/compliance/engine.ts";
-import { networkRefused } from "./network-options.ts";
+import { networkRefused, withEndpoints } from "./network-options.ts";
 
 const spec = specOf({ image: "a", commands: { forever: [] } }, taskId("1-0"));
 
@@ -17,4 +17,11 @@ test.each([
 test("any other refusal has the engine's own words", () => {
   const text = "invalid subnet 10.5.0.1/16";
   expect(networkRefused("shop_back", text, spec).message).toContain(text);
+});
+
+test("the MAC address of a container is also that of its first endpoint", () => {
+  const mac = { MacAddress: "02:42:ac:11:65:43" };
+  const endpoints = ["a", "b"].map((network) => ({ network, settings: {} }));
+  const { NetworkingConfig } = withEndpoints(mac, endpoints);
+  expect(NetworkingConfig).toEqual({ EndpointsConfig: { a: mac, b: {} } });
 });

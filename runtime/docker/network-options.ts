@@ -87,7 +87,11 @@ export function withEndpoints(
 ): ContainerCreateOptions {
   const [first] = endpoints;
   if (first === undefined) return options;
-  const all = endpoints.map(({ network, settings }) => [network, settings] as const);
+  // Since API 1.44 the MAC address belongs to the endpoint. Older engines read the container's.
+  const mac = options.MacAddress === undefined ? {} : { MacAddress: options.MacAddress };
+  const all = endpoints.map(
+    ({ network, settings }, i) => [network, i === 0 ? { ...mac, ...settings } : settings] as const,
+  );
   return {
     ...options,
     HostConfig: { ...options.HostConfig, NetworkMode: first.network, Links: undefined },

@@ -64,7 +64,7 @@ async function containerOf(task: TaskId): Promise<ContainerInspectInfo> {
 async function networks(): Promise<readonly string[]> {
   const listed = await connect(engine.address).listNetworks();
   const names = listed.map(({ Name }) => Name);
-  return names.filter((name) => !["bridge", "host", "none"].includes(name)).toSorted();
+  return names.filter((name) => !["bridge", "host", "none", "podman"].includes(name)).toSorted();
 }
 
 /** Asks a name from inside a container. Returns the answer, or "" if there is none. */

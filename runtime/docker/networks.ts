@@ -7,7 +7,7 @@ import { OrchError } from "../../lib/errors.ts";
 import type { NetworkSpec } from "../../state/spec.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { Owner } from "../owner.ts";
-import { CALL_MS, statusOf, textOf, withTimeout } from "./client.ts";
+import { CALL_MS, isPodman, statusOf, textOf, withTimeout } from "./client.ts";
 import { isOlder } from "./needs.ts";
 import {
   type Endpoint,
@@ -214,6 +214,8 @@ export class Networks {
 
   /** The folder with the engine's data. No other engine of the machine has the same. */
   async #folder(): Promise<string> {
+    // Podman may need many seconds to answer this.
+    if (await isPodman(this.#client)) return "podman";
     const info: unknown = await withTimeout(CALL_MS, () => this.#client.info());
     return z.object({ DockerRootDir: z.string().default("") }).parse(info).DockerRootDir;
   }

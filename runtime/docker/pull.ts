@@ -6,6 +6,7 @@ import type { ContainerSpec, PullContext } from "../engine.ts";
 import { CALL_MS, textOf, withTimeout } from "./client.ts";
 import { type Credentials, credentialsFor } from "./credentials.ts";
 import { isDenied, pullHint } from "./pull-hint.ts";
+import type { DockerStorage } from "./storage.ts";
 import { PullProgress } from "./pull-progress.ts";
 import { platformOf } from "./spec.ts";
 
@@ -32,13 +33,15 @@ interface Transfer {
  */
 export class Pulls {
   readonly #client: Docker;
+  readonly #storage: DockerStorage;
   readonly #running = new Map<
     string,
     Transfer & { readonly outcome: Promise<PullOutcome>; tasks: number }
   >();
 
-  constructor(client: Docker) {
+  constructor(client: Docker, storage: DockerStorage) {
     this.#client = client;
+    this.#storage = storage;
   }
 
   /**
@@ -87,7 +90,7 @@ export class Pulls {
     const isUnknown = typeof login === "string";
     const credentials = await credentialsFor(host, isUnknown ? null : login, process.env);
     try {
-      await this.#load(image, spec, credentials, transfer);
+      await this.#storage.pulling(image, () => this.#load(image, spec, credentials, transfer));
       return { kind: "pulled", digest: transfer.progress.digest };
     } catch (error) {
       // This throws if the engine itself is the problem.

@@ -174,7 +174,7 @@ export function statusFrom(task: TaskId, state: EngineState): ContainerStatus {
   const startedAtMs = timeOf(state.StartedAt);
   const times = { startedAtMs, finishedAtMs: null };
   const none = { task, exitCode: null, message: "", health: null, ...times };
-  if (state.Status === "created" || state.Status === "configured")
+  if (["created", "configured", "initialized"].includes(state.Status))
     return { ...none, state: "created" };
   if (["running", "paused", "restarting", "stopping"].includes(state.Status))
     return { ...none, state: "running", ...healthFrom(state.Health) };

@@ -5,7 +5,7 @@ import type { TaskId } from "../../state/ids.ts";
 import { taskId } from "../../state/ids.ts";
 import type { ContainerStatus } from "../engine.ts";
 import { exitMessage } from "../exit-message.ts";
-import { withTimeout, CALL_MS } from "./client.ts";
+import { withTimeout, CALL_MS, statusOf } from "./client.ts";
 import type { Owner } from "../owner.ts";
 import { exitCodeOf, ownLabels, TASK_LABEL } from "./spec.ts";
 
@@ -218,7 +218,11 @@ async function handleEvent(
     if (status !== null)
       report({ ...status, state: "running", exitCode: null, message: "", finishedAtMs: null });
   } else if (action === "die" || action === "died") {
-    const status = await lookup.inspect(containerId, task);
+    const status = await lookup.inspect(containerId, task).catch((error: unknown) => {
+      // Podman answers with an error while it removes the container.
+      if (statusOf(error) === null) throw error;
+      return null;
+    });
     if (status?.state === "exited") return report(status);
     // The container was restarted or removed after this event, so only the event itself describes
     // this exit.

@@ -23,6 +23,7 @@ const MEMORY = 10_001;
 const DISK = 10_002;
 const HOST_PORT = 20_000;
 const PORT_RANGE = 30_000;
+const DISK_PRESSURE = 30_001;
 
 /** Whether the node can take a task of the service now. */
 export function fits(draft: NodeDraft, service: ServiceSpec): boolean {
@@ -38,9 +39,12 @@ export function isEligible(node: NodeRecord, service: ServiceSpec): boolean {
   return service.constraints.every((each) => holds(each, node));
 }
 
-/** Returns why this node cannot take a task of the service now, or null if it can. */
+/**
+ * Returns why this node cannot take a task whose slot belongs there, or null if it can. Disk
+ * pressure is no reason, because the slot would otherwise run nowhere.
+ */
 export function exclusionOf(draft: NodeDraft, service: ServiceSpec): Exclusion | null {
-  const failed = firstFailure(draft, service);
+  const failed = firstHardFailure(draft, service);
   return failed === FITS ? null : describe(failed, service, 1, Math.max(0, freeOf(draft, failed)));
 }
 
@@ -72,6 +76,12 @@ export function explainNoFit(
 
 /** Returns the first filter that excludes the node, or FITS if none does. */
 function firstFailure(draft: NodeDraft, service: ServiceSpec): number {
+  const failed = firstHardFailure(draft, service);
+  return failed === FITS && draft.record.diskPressure !== null ? DISK_PRESSURE : failed;
+}
+
+/** Like `firstFailure`, but only for the filters that have no exception. */
+function firstHardFailure(draft: NodeDraft, service: ServiceSpec): number {
   const node = draft.record;
   if (node.liveness !== "ready") return DOWN;
   if (node.leaving) return LEAVING;
@@ -114,6 +124,7 @@ function describe(
   if (failed === CPU) return shortOf("cpuMilli");
   if (failed === MEMORY) return shortOf("memoryMib");
   if (failed === DISK) return shortOf("diskMib");
+  if (failed === DISK_PRESSURE) return { filter: "disk-pressure", nodes };
   if (failed === PORT_RANGE) return { filter: "port-range", nodes };
   const port = service.ports[failed - HOST_PORT];
   if (port !== undefined) {

@@ -9,7 +9,7 @@ import type { Task, TaskPort } from "../../state/task.ts";
 import { isTerminal } from "../../state/task.ts";
 import { type DataPlace, DataPlaces, type ServiceData } from "./data-places.ts";
 import type { BusyNodes } from "../busy-nodes.ts";
-import { type FailedNodes } from "../failed-nodes.ts";
+import { type FailedNodes, NO_FAILED_NODES } from "../failed-nodes.ts";
 import { exclusionOf, explainNoFit, fits } from "./filter.ts";
 import { apart, chooseFound, type FoundVolume } from "./found-data.ts";
 import { Heap } from "./heap.ts";
@@ -94,6 +94,8 @@ export class ServicePlacer {
   #siblings: Map<NodeId, number> | null = null;
   /** The nodes that fit, the best one first. Null if they must be ranked before the next use. */
   #heap: Heap<Candidate> | null = null;
+  /** The nodes with disk pressure. Null until it is needed. */
+  #pressed: readonly NodeDraft[] | null = null;
 
   constructor(
     nodes: {
@@ -122,9 +124,17 @@ export class ServicePlacer {
    * there. If the slot has data, only the node with the data is possible. Nodes in `failed` are
    * used only if no other node fits, and then the one that failed first. Returns the reason if the
    * task cannot be placed. `before`: the node on which the slot's last task was stopped, if any.
+   * `earlier`: all tasks that the slot has had.
    */
-  next(slot: number, failed: FailedNodes, before: NodeId | null): Placement | Reason {
-    if (this.#data !== null) return this.#nextWithData(this.#data, slot, failed, before);
+  next(
+    slot: number,
+    failed: FailedNodes,
+    before: NodeId | null,
+    earlier: readonly Task[],
+  ): Placement | Reason {
+    if (this.#data !== null) return this.#nextWithData(this.#data, slot, failed, before, earlier);
+    const home = this.#pressedHome(slot, failed, earlier);
+    if (home !== undefined) return this.#take(home);
     const known = this.#failures.get(this.#needs);
     if (known !== undefined) return known;
     const best =
@@ -156,13 +166,30 @@ export class ServicePlacer {
     return primariesOf(this.#service.options).length > 0;
   }
 
+  /**
+   * Returns a node with disk pressure on which the slot has been, if the slot has no better choice.
+   * Otherwise an update would stop a task that nothing replaces.
+   */
+  #pressedHome(slot: number, failed: FailedNodes, earlier: readonly Task[]): NodeDraft | undefined {
+    this.#pressed ??= this.#drafts.filter(({ record }) => record.diskPressure !== null);
+    const home = this.#pressed.find(
+      (draft) =>
+        earlier.some(({ node }) => node === draft.record.id) &&
+        exclusionOf(draft, this.#service) === null,
+    );
+    if (home === undefined) return undefined;
+    const worse = failed.has(home.record.id) ? NO_FAILED_NODES : failed;
+    return this.hasUntried(slot, worse, null) ? undefined : home;
+  }
+
   #nextWithData(
     data: ServiceData,
     slot: number,
     failed: FailedNodes,
     before: NodeId | null,
+    earlier: readonly Task[],
   ): Placement | Reason {
-    const placement = this.#placeInGroup(data, slot, failed, before);
+    const placement = this.#placeInGroup(data, slot, failed, before, earlier);
     if ("code" in placement) return placement;
     data.plan(slot, placement.node, placement.nodeName);
     this.#primaries.plan(this.#service.name, slot, placement.node);
@@ -174,6 +201,7 @@ export class ServicePlacer {
     slot: number,
     failed: FailedNodes,
     before: NodeId | null,
+    earlier: readonly Task[],
   ): Placement | Reason {
     const found = data.foundFor(slot);
     if (this.#isSidecar) return this.#placeSidecar(data.ownPlacesOf(slot), slot === 1 ? found : []);
@@ -190,11 +218,13 @@ export class ServicePlacer {
     const mayStay = this.#drafts.some(
       ({ record }) => record.id === before && data.isForAll(record) && !data.isTakenOn(record.id),
     );
-    return (
+    const first =
       placement ??
       this.#placeAgain(mayStay ? before : null, failed) ??
-      this.#placeFirst(data, failed)
-    );
+      this.#placeFirst(data, failed);
+    const home = "code" in first ? this.#pressedHome(slot, failed, earlier) : undefined;
+    if (home === undefined) return first;
+    return data.isTakenOn(home.record.id) && this.#drafts.length > 1 ? first : this.#take(home);
   }
 
   /** Places a sidecar on the node of its primaries. `places` and `found` are its data. */
@@ -217,7 +247,7 @@ export class ServicePlacer {
     }
     const possible = this.#drafts.filter(({ record }) => hasAll(record.id));
     const [draft] = possible;
-    if (draft !== undefined && fits(draft, this.#service)) return this.#take(draft);
+    if (draft !== undefined && exclusionOf(draft, this.#service) === null) return this.#take(draft);
     const excluded = [...explainNoFit(possible, this.#service).excluded];
     const others = this.#drafts.length - possible.length;
     if (others > 0) excluded.push({ filter: "primary", nodes: others });
@@ -231,12 +261,13 @@ export class ServicePlacer {
   #placeAgain(before: NodeId | null, failed: FailedNodes): Placement | null {
     if (before === null || this.#service.image === null || failed.has(before)) return null;
     const draft = this.#drafts.find(({ record }) => record.id === before);
-    if (draft === undefined || !fits(draft, this.#service)) return null;
+    if (draft === undefined || exclusionOf(draft, this.#service) !== null) return null;
     const siblings = (this.#siblings ??= countByNode(this.#slots));
     const own = siblings.get(before) ?? 0;
     const isEmptier = (other: NodeDraft): boolean =>
       (siblings.get(other.record.id) ?? 0) < own && fits(other, this.#service);
     const isAsked = this.#service.volumes.some(({ kind }) => kind === "anonymous");
+    if (!isAsked && draft.record.diskPressure !== null) return null;
     if (!isAsked && own > 0 && this.#drafts.some(isEmptier)) return null;
     this.#heap = null;
     return this.#take(draft);

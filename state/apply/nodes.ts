@@ -1,6 +1,7 @@
 import { assert } from "../../lib/assert.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
+import { describePressure } from "../disk-pressure.ts";
 import { same } from "../equal.ts";
 import type { NodeId } from "../ids.ts";
 import type { NodeFacts, NodeRecord } from "../node-record.ts";
@@ -135,11 +136,13 @@ function engineLoss(
 }
 
 /** Returns the message of the event about a node's new facts. */
-function describeChange(old: NodeRecord, { name, drivers, engineLostAtMs }: NodeRecord): string {
+function describeChange(old: NodeRecord, next: NodeRecord): string {
+  const { name, drivers, engineLostAtMs, diskPressure } = next;
   if (engineLostAtMs !== null && old.engineLostAtMs === null)
     return `the Docker engine of ${name} stopped answering, so nobody knows whether its containers run`;
   if (drivers.includes("docker") && !old.drivers.includes("docker"))
     return `the Docker engine of ${name} answers`;
+  if (!same(diskPressure, old.diskPressure)) return describePressure(name, diskPressure);
   const renamed = old.name === name ? "" : ` (it was named ${old.name})`;
   return `${name} updated its node description${renamed}`;
 }

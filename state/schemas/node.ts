@@ -31,6 +31,12 @@ const resources = z.object({
   diskMib: figureSchema,
 });
 
+/** Which disk is almost full: that of the Docker engine, or that of the node's data folder. */
+export const diskPressureSchema = z.object({
+  disk: z.enum(["engine", "data"]),
+  lacks: z.enum(["bytes", "inodes"]),
+});
+
 export const addressesSchema = z.array(line).max(MAX_ADDRESSES);
 export const versionSchema = z.string().regex(/^[\w.+-]{1,64}$/);
 export const uniqueNodeNameSchema = z.string().regex(UNIQUE_NODE_NAME);
@@ -57,6 +63,8 @@ export const nodeFactsSchema = z.object({
   engineId: line.nullable(),
   /** The names of the engine's volumes, sorted. Absent if the node does not know them now. */
   volumes: z.array(line.max(255)).max(MAX_NODE_VOLUMES).optional(),
+  /** Null if the node's disks have enough room. */
+  diskPressure: diskPressureSchema.nullable(),
   /** Where users reach the node's published ports: an IP address or host name. */
   publishAddress: line,
   /**

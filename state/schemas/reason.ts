@@ -10,7 +10,10 @@ const nodes = countSchema;
  * reasons apply counts only for the first.
  */
 export const exclusionSchema = z.discriminatedUnion("filter", [
-  z.object({ filter: z.enum(["down", "leaving", "takes-no-tasks", "port-range"]), nodes }),
+  z.object({
+    filter: z.enum(["down", "leaving", "takes-no-tasks", "port-range", "disk-pressure"]),
+    nodes,
+  }),
   z.object({ filter: z.literal("driver"), nodes, driver: z.string() }),
   /** `constraint` is written as in the Compose file: `node.labels.zone==eu`. */
   z.object({ filter: z.literal("constraint"), nodes, constraint: z.string() }),

@@ -4,6 +4,7 @@ import type { SimHost } from "./host.ts";
 import { attack } from "./hostile.ts";
 import { loseMost } from "./mass-loss.ts";
 import { expectDown, expectReady } from "./missing.ts";
+import { fillDisks } from "./disk-drill.ts";
 import { rage } from "./noisy-drill.ts";
 import { clone, goBack } from "./old-disks.ts";
 import type { Drill } from "./options.ts";
@@ -154,6 +155,7 @@ export class Drills {
         return;
       case "the engine of a node stops":
         loseEngine(world, this.#prng);
+        fillDisks(world, this.#prng);
         return;
       case "a node is cut off and comes back":
         comeBack(world, this.#prng);

@@ -487,6 +487,7 @@ function factsOf(n: number): NodeFacts {
     arch: "x64",
     resources: { cpuMilli: 4_000, memoryMib: 4_096, diskMib: 10_000 },
     drivers: ["docker", "process"],
+    diskPressure: null,
     engineId: `engine-${n}`,
     publishAddress: "127.0.0.1",
     portRange: { first: 20_000, last: 20_099 },

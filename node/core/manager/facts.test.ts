@@ -14,6 +14,7 @@ const OTHER = {
   drivers: ["process"],
   engineId: "another",
   volumes: [],
+  diskPressure: { disk: "data", lacks: "inodes" },
   publishAddress: "10.0.0.2",
   portRange: { first: 20_000, last: 20_001 },
   orchVersion: "0.2.0",

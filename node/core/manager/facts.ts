@@ -35,6 +35,8 @@ function outline(facts: NodeFacts): string {
     facts.resources,
     facts.drivers,
     facts.engineId,
+    facts.diskPressure?.disk,
+    facts.diskPressure?.lacks,
     facts.publishAddress,
     facts.portRange,
     facts.orchVersion,

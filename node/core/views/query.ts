@@ -153,6 +153,7 @@ export function nodeView(state: ClusterState, node: NodeRecord, context: ViewCon
     tasks: allocated.tasks,
     version: node.orchVersion,
     driver: node.drivers.join(","),
+    diskPressure: node.diskPressure,
     engineId: node.engineId,
     engineLostAt: dateOrNull(node.engineLostAtMs, state),
     joinedAt: dateOf(node.joinedAtMs, state),

@@ -144,6 +144,8 @@ function causeOf(exclusion: Exclusion): string {
       return `${one ? "has" : "have"} the data of another replica`;
     case "primary":
       return `${one ? "lacks" : "lack"} a service whose container it uses`;
+    case "disk-pressure":
+      return `${one ? "has" : "have"} disk pressure (too little free space or inodes)`;
     case "port-range":
       return one ? "has no free port left in its range" : "have no free port left in their range";
     default:

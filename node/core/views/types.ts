@@ -1,3 +1,4 @@
+import type { DiskPressure } from "../../../state/disk-pressure.ts";
 import type { Origin } from "../../../state/job.ts";
 import type { Exclusion } from "../../../state/reason.ts";
 import type { JobSpec } from "../../../state/spec.ts";
@@ -86,6 +87,8 @@ export interface NodeView {
    * When the node's Docker engine stopped answering. Null if it answers, or if the node has none.
    */
   readonly engineLostAt: string | null;
+  /** Null if the node's disks have enough room, or if this is unknown. */
+  readonly diskPressure: DiskPressure | null;
   readonly joinedAt: string | null;
 }
 

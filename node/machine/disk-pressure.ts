@@ -1,0 +1,48 @@
+import type { DiskPressure } from "../../state/disk-pressure.ts";
+
+/** What `statfs` says about one of the node's disks. */
+export interface DiskFigures {
+  readonly disk: DiskPressure["disk"];
+  readonly bsize: number;
+  readonly blocks: number;
+  readonly bavail: number;
+  readonly files: number;
+  readonly ffree: number;
+}
+
+const MIB = 1024 * 1024;
+/** Enough for a large image. A share alone would call a big disk with 100 GB free almost full. */
+const FREE_MIB = 2048;
+const FREE_INODES = 50_000;
+/** A small disk needs only this share free. */
+const FREE_SHARE = 0.1;
+/** Pressure ends only at this multiple of the limit, so that it does not come and go. */
+const RELIEF_FACTOR = 1.5;
+
+/**
+ * Returns the pressure of a node with these disks, or null if it has none. `before`: the last
+ * result. `minFreeMib`: the node's setting, where null chooses a limit and 0 means no pressure.
+ */
+export function diskPressure(
+  disks: readonly DiskFigures[],
+  before: DiskPressure | null,
+  minFreeMib: number | null,
+): DiskPressure | null {
+  if (minFreeMib === 0) return null;
+  const isShort = (figures: DiskFigures, lacks: DiskPressure["lacks"], factor: number): boolean => {
+    const { bsize, blocks, bavail, files, ffree } = figures;
+    // Some file systems, such as Btrfs, report no inodes at all. Their limit is then 0.
+    if (lacks === "inodes") return ffree < Math.min(FREE_INODES, files * FREE_SHARE) * factor;
+    const limitMib = minFreeMib ?? Math.min(FREE_MIB, ((blocks * bsize) / MIB) * FREE_SHARE);
+    return blocks > 0 && (bavail * bsize) / MIB < limitMib * factor;
+  };
+  const last = disks.find(({ disk }) => disk === before?.disk);
+  if (before !== null && last !== undefined && isShort(last, before.lacks, RELIEF_FACTOR))
+    return before;
+  for (const figures of disks) {
+    for (const lacks of ["bytes", "inodes"] as const) {
+      if (isShort(figures, lacks, 1)) return { disk: figures.disk, lacks };
+    }
+  }
+  return null;
+}
