@@ -46,15 +46,13 @@ export class Images implements ImageSource {
     );
     const { data } = localSchema.safeParse(answer);
     if (data === undefined) return null;
-    const [os = data.Os, architecture = data.Architecture] = platform?.split("/") ?? [];
+    // A pull for another platform may have moved the tag.
+    const [os = data.Os, architecture = OWN_ARCHITECTURE] = platform?.split("/") ?? [];
     if (os !== data.Os || architecture !== data.Architecture) return null;
     const { repository } = parseImage(image);
     const named = data.RepoDigests?.map(parseImage).find((each) => each.repository === repository);
     const { data: digest } = imageDigestSchema.safeParse(named?.digest);
-    // A pull for another platform may have moved the tag. The digest is right for all platforms.
-    const isForeign =
-      digest !== undefined && platform === null && architecture !== OWN_ARCHITECTURE;
-    return { digest: digest ?? null, id: isForeign ? null : data.Id };
+    return { digest: digest ?? null, id: data.Id };
   }
 
   async remote(image: string, login: Login | null): Promise<string> {
@@ -155,8 +153,9 @@ export class Images implements ImageSource {
     const { image, imagePin } = spec;
     const id = imagePin?.id ?? null;
     if (id === null) return withDigest(spec);
-    if ((await this.local(image, spec.options.platform ?? null))?.id === id) return image;
-    return (await this.local(id, null)) === null ? withDigest(spec) : id;
+    const { platform = null } = spec.options;
+    if ((await this.local(image, platform))?.id === id) return image;
+    return (await this.local(id, platform)) === null ? withDigest(spec) : id;
   }
 
   async #notPulled(
