@@ -9,7 +9,7 @@ import { webOf } from "../fixtures/compose.ts";
 const KEYS: readonly (readonly [keys: object, script: string, output: RegExp])[] = [
   [{ cap_add: ["NET_ADMIN"], cap_drop: ["ALL"] }, "cat /proc/1/status", /CapEff: 0+1000 /u],
   [{ security_opt: ["no-new-privileges:true"] }, "cat /proc/1/status", /NoNewPrivs: 1/u],
-  [{ devices: ["/dev/zero:/dev/z:r"] }, "ls -l /dev/z", /^c/u],
+  [{ devices: ["/dev/net/tun"] }, "ls -l /dev/net/tun", /^c/u],
   [{ sysctls: { "net.core.somaxconn": 999 } }, "cat /proc/sys/net/core/somaxconn", /999/u],
   [{ mac_address: "02:42:ac:11:65:43" }, "busybox ip link", /02:42:ac:11:65:43/u],
   [{ tmpfs: ["/t:size=1m"] }, "busybox grep ' /t ' /proc/mounts", /size=1024k/u],
