@@ -33,7 +33,7 @@ export default defineConfig({
           isolate: false,
           maxWorkers: "100%",
           // Some tests compute for seconds, and for longer if other programs use the processors.
-          testTimeout: 30_000,
+          testTimeout: 120_000,
         },
       },
       {

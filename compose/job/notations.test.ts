@@ -15,6 +15,8 @@ const NOTATIONS: readonly (readonly [string, object])[] = [
     { options: { init: true, tty: true, privileged: false } },
   ],
   ["user: 1000", { options: { user: "1000" } }],
+  ["userns_mode: keep-id", { options: { usernsMode: "keep-id" } }],
+  ["network_mode: default\nisolation: default", { options: { networkMode: "default" } }],
   // Sizes have more units, and 0 means that there is no limit.
   ["mem_limit: 512MiB\ncpus: 0.5", { limits: { memoryMib: 512, cpuMilli: 500 } }],
   ["mem_limit: '0'\ncpus: 0", { limits: { memoryMib: null, cpuMilli: null } }],

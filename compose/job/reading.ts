@@ -61,7 +61,9 @@ export function readSection(reading: Reading, field: Field, section: SectionKeys
     if (section.supported.includes(key)) {
       found.set(key, value);
     } else if (Object.hasOwn(section.refused, key)) {
-      if (!asksForNothing(value.tree))
+      const isDefault =
+        key === "isolation" && value.tree.kind === "scalar" && value.tree.value === "default";
+      if (!isDefault && !asksForNothing(value.tree))
         notSupported(reading, { ...value, at: keyAt }, key, section.refused[key]);
     } else if (key === "x-orch") {
       reading.problems.add(path, keyAt, "x-orch is not allowed here", "Move it to a service.");

@@ -110,9 +110,10 @@ export const optionsSchema = z
     pid: z.enum(["host"]).or(otherContainer),
     uts: z.enum(["host"]),
     cgroup: z.enum(["host", "private"]),
-    usernsMode: z.enum(["host"]),
+    /** Docker has only `host`. Podman has more modes, such as `keep-id`. */
+    usernsMode: word,
     cgroupParent: word,
-    networkMode: z.enum(["host", "none", "bridge"]).or(otherContainer),
+    networkMode: z.enum(["host", "none", "bridge", "default"]).or(otherContainer),
     /** Each is the name of a service or `container:name`, with an optional `:ro` or `:rw`. */
     volumesFrom: z.array(
       z
