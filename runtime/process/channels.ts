@@ -11,7 +11,7 @@ import { connectPort, joinSocket } from "../channel/tcp.ts";
 import type { ChannelRequest } from "../engine.ts";
 import { discard, exitCodeOf, kept, startCommand } from "./command.ts";
 import type { StoredTask } from "./files.ts";
-import { asUser, launchOf } from "./launch.ts";
+import { asUser, DEFAULT_PATH, launchOf } from "./launch.ts";
 import { accountOf } from "./user.ts";
 
 type Output = AsyncGenerator<ChannelOutput, void, undefined>;
@@ -181,8 +181,11 @@ function startTar(
   words: readonly string[],
   signal: AbortSignal,
 ): ChildProcessWithoutNullStreams {
-  const [program = "", ...rest] = asUser(spec, ["tar", ...words]);
-  return spawn(program, rest, { signal });
+  // The user can read the variables of `tar`, and those of the node may contain passwords.
+  const { PATH = DEFAULT_PATH } = process.env;
+  const { argv, environment: env } = asUser(spec, ["tar", ...words], { PATH });
+  const [program = "", ...rest] = argv;
+  return spawn(program, rest, { env, signal });
 }
 
 /** Resolves when `tar` has succeeded. Rejects with the reason that it printed. */

@@ -1,17 +1,29 @@
 import { spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer, Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { EngineBench, eventually, specOf } from "../../test/compliance/engine.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { taskId } from "../../state/ids.ts";
-import type { ContainerSpec } from "../engine.ts";
+import type { ChannelRequest, ContainerSpec } from "../engine.ts";
 import { PROCESS_LOG_BOUND, ProcessDriver } from "./driver.ts";
+import { copiesFolder, removeCopies } from "./user.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
 
 const TASK = taskId("1-0");
@@ -331,9 +343,12 @@ test.runIf(existsSync("/sys/fs/cgroup/memory/cgroup.procs") && process.getuid?.(
   },
 );
 
-async function printed(user: string | null, script: string): Promise<string> {
+function printed(user: string | null, script: string): Promise<string> {
   const how = { environment: [], user, workingDir: null, terminal: null };
-  const request = { kind: "exec", command: ["sh", "-c", script], ...how } as const;
+  return answerTo({ kind: "exec", command: ["sh", "-c", script], ...how });
+}
+
+async function answerTo(request: ChannelRequest): Promise<string> {
   const nothing = (async function* (): AsyncGenerator<never> {})();
   let text = "";
   for await (const part of bench.driver.open(TASK, request, nothing, new AbortController().signal))
@@ -362,6 +377,39 @@ describe.runIf(process.getuid?.() === 0)("a task with a user", () => {
       expect(outcome).toMatchObject({ fault: { code: "engine-refused" } });
     },
   );
+
+  test("is the first that gets its variables, because they can make root load its code", async () => {
+    // With LD_DEBUG the loader makes a file for each process, which belongs to the process's user.
+    const traces = mkdtempSync(join(tmpdir(), "orch-traces-"));
+    onTestFinished(() => rmSync(traces, { recursive: true }));
+    chmodSync(traces, 0o777);
+    const environment = {
+      LD_DEBUG: "libs",
+      LD_DEBUG_OUTPUT: join(traces, "t"),
+      ODD: "a='$b' *\nc",
+    };
+    await bench.runs(spec("exec sleep 1000", { options: { user: "4321" }, environment }));
+    expect(await printed(null, 'echo "$ODD"; env | grep ^orch_')).toBe(environment.ODD);
+    const owners = readdirSync(traces).map((name) => statSync(join(traces, name)).uid);
+    expect([...new Set(owners)]).toEqual([4321]);
+  });
+
+  test("does not get the variables of the node during a copy", async () => {
+    await bench.runs(spec("exec sleep 1000", { options: { user: "4321" } }));
+    vi.stubEnv("TAR_OPTIONS", "--label=of-the-node");
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const archive = await answerTo({ kind: "copy-from", path: "/etc/passwd" });
+    expect(["root:", "of-the-node"].filter((text) => archive.includes(text))).toEqual(["root:"]);
+  });
+
+  test("cannot make root delete in a folder that it has put in place of its copies", () => {
+    const planted = copiesFolder(dataDir);
+    onTestFinished(() => rmSync(planted, { recursive: true, force: true }));
+    mkdirSync(planted);
+    chownSync(planted, 4321, 4321);
+    removeCopies(dataDir);
+    expect(existsSync(planted)).toBe(true);
+  });
 
   test("has this user in checks and commands, and only this user can read its secrets", async () => {
     const source = join(dataDir, "secret");

@@ -288,7 +288,8 @@ export class ProcessDriver implements Driver {
     const { health, startedAtMs } = task.status;
     const check = completeCheck(spec?.health ?? null);
     if (spec === null || check === null || health === null || startedAtMs === null) return;
-    const { cwd, environment } = surroundingsOf(spec, folder);
+    const { cwd, environment: variables } = surroundingsOf(spec, folder);
+    const { argv, environment } = asUser(spec, check.argv, variables);
     const checks = new AbortController();
     task.checks = checks;
     const tell = (next: Health, message: string): void => {
@@ -296,7 +297,7 @@ export class ProcessDriver implements Driver {
       tryWriteHealth(folder, run, next);
       this.#tell(task, { health: next, message });
     };
-    const own = { ...check, argv: asUser(spec, check.argv) };
+    const own = { ...check, argv };
     void followHealth({ check: own, cwd, environment, startedAtMs, health }, tell, checks.signal);
   }
 

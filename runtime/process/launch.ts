@@ -4,7 +4,7 @@ import { type Fault, fault, OrchError } from "../../lib/errors.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { StoredTask } from "./files.ts";
 
-const DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+export const DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /** Returns why the process driver can never run this task, or null if it can. */
 export function refusalOf(spec: ContainerSpec): Fault | null {
@@ -84,24 +84,42 @@ export function launchOf(
       ),
     );
   }
-  return { argv: asUser(spec, [program, ...rest]), cwd, environment };
+  return { ...asUser(spec, [program, ...rest], environment), cwd };
 }
 
 /**
- * Returns a command that runs `argv` as the user of the task. Only the command changes its user,
- * because the shell before it must still join control groups and write to the task's folder.
+ * Returns a command that runs `argv` with `environment` as the user of the task. Only the command
+ * changes its user, because the shell before it must still join control groups and write to the
+ * task's folder.
+ *
+ * Until then the variables have other names. Otherwise PATH or LD_LIBRARY_PATH could make root run
+ * the user's code. They are not arguments, because everybody can read those.
  */
-export function asUser({ account }: StoredTask, argv: readonly string[]): string[] {
-  if (account === null) return [...argv];
-  const groups = account.hasGroups ? "--init-groups" : "--clear-groups";
-  return [
+export function asUser(
+  { account }: StoredTask,
+  argv: readonly string[],
+  environment: Readonly<Record<string, string>>,
+): { argv: string[]; environment: Record<string, string> } {
+  if (account === null) return { argv: [...argv], environment };
+  const outer: Record<string, string> = { PATH: DEFAULT_PATH };
+  let script = "";
+  for (const [i, [name, value]] of Object.entries(environment).entries()) {
+    if (/^[A-Za-z_]\w*$/u.test(name)) {
+      outer[`orch_${i}`] = `${name}=${value}`;
+      script += `command export "$orch_${i}"; unset orch_${i}; `;
+    } else {
+      // A shell cannot set such a name, and the loader knows none.
+      outer[name] = value;
+    }
+  }
+  const setpriv = [
     findSetpriv() ?? "/usr/bin/setpriv",
     `--reuid=${account.uid}`,
     `--regid=${account.gid}`,
-    groups,
-    "--",
-    ...argv,
+    account.hasGroups ? "--init-groups" : "--clear-groups",
   ];
+  const shell = ["/bin/sh", "-c", `${script}exec "$@"`, "orch-user"];
+  return { argv: [...setpriv, "--", ...shell, ...argv], environment: outer };
 }
 
 /** The task's own PATH does not count, because this program runs as root. */

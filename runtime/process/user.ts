@@ -3,6 +3,7 @@ import {
   chmodSync,
   chownSync,
   copyFileSync,
+  lstatSync,
   mkdirSync,
   readdirSync,
   rmSync,
@@ -110,5 +111,8 @@ function copy(from: string, to: string, account: Account): void {
 
 export function removeCopies(taskFolder: string): void {
   const folder = secretFolder(taskFolder);
-  if (folder !== null) rmSync(folder, { recursive: true, force: true });
+  if (folder === null) return;
+  // Everybody may write to /dev/shm. In a folder of another user, a link could lead root anywhere.
+  if (lstatSync(folder, { throwIfNoEntry: false })?.uid === 0)
+    rmSync(folder, { recursive: true, force: true });
 }
