@@ -295,6 +295,11 @@ export function isRemembered({ failedNodes: failed }: ServiceDiff, task: Task): 
   return task.node !== null && failed.get(task.node) === task;
 }
 
+/** Returns the newest task of a slot that has started. Its node has the anonymous volumes. */
+export function lastStarted(tasks: readonly Task[]): Task | undefined {
+  return tasks.findLast(({ startedAtMs }) => startedAtMs !== null);
+}
+
 function collectHistory(
   diff: ServiceDiff,
   tasks: readonly Task[],
@@ -304,7 +309,8 @@ function collectHistory(
   const newest = tasks.length - 1;
   for (const [i, task] of tasks.entries()) {
     if (!isTerminal(task.state) || isRemembered(diff, task)) continue;
-    const othersMs = i >= newest - HISTORY_KEPT ? Math.min(newestMs, HISTORY_MS) : 0;
+    const isKept = i >= newest - HISTORY_KEPT || task === lastStarted(tasks);
+    const othersMs = isKept ? Math.min(newestMs, HISTORY_MS) : 0;
     const keptMs = i === newest ? newestMs : othersMs;
     const endMs = task.finishedAtMs ?? task.createdAtMs;
     if (now - endMs >= keptMs) diff.forgets.push(task);

@@ -86,6 +86,6 @@ export function mayLackWatchdog(task: Task, node: NodeRecord | undefined): boole
   return task.spec.partition === "at-most-one" && neededDriver(task.spec) === "docker";
 }
 
-function isUnobserved({ state }: Task): boolean {
+export function isUnobserved({ state }: Task): boolean {
   return state === "lost" || state === "orphaned";
 }

@@ -17,9 +17,10 @@ import { forgetUnderPressure } from "./disk-pressure.ts";
 import { failedNodes } from "./failed-nodes.ts";
 import { hasReasonChanged } from "./reason-change.ts";
 import type { ServiceDiff, PlacementRequest } from "./reconcile.ts";
-import { diffStopped, reconcile } from "./reconcile.ts";
+import { diffStopped, lastStarted, reconcile } from "./reconcile.ts";
 import {
   delaysReplacementUntil,
+  isUnobserved,
   type LostSince,
   mayLackWatchdog,
   replacementDelay,
@@ -298,11 +299,13 @@ class Pass {
         this.#wakeAt(request.retryAtMs);
         continue;
       }
-      const before = request.previous?.state === "stopped" ? request.previous.node : null;
+      const earlier = slots.get(request.slot) ?? [];
+      const last = lastStarted(earlier) ?? request.previous;
+      const before = last === null || isUnobserved(last) ? null : last.node;
       const place =
         this.#holdReason(job, service, request) ??
-        this.#delayReason(service, slots.get(request.slot) ?? []) ??
-        placer.next(request.slot, failed, before, slots.get(request.slot) ?? []);
+        this.#delayReason(service, earlier) ??
+        placer.next(request.slot, failed, before, earlier);
       const { pending } = request;
       if (pending === null) {
         this.#add(create(job, service, request, place));

@@ -1,5 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { present } from "../../lib/assert.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { idOf, jobSpec, nodeFacts, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
@@ -209,3 +210,22 @@ test.each<[string, readonly VolumeSpec[], number, readonly string[]]>([
   run(cluster, database({ volumes, replicas, ...on("d") }));
   expect(run(cluster, database({ volumes, replicas }))).toEqual(expected);
 });
+
+test.each([1, 2, 10])(
+  "a slot returns to its anonymous volumes after %i rejected tasks",
+  (count) => {
+    const cluster = clusterWith({});
+    run(cluster, database({ volumes: [], ...on("d") }));
+    const first = present(cluster.live("shop")[0], "the service runs");
+    cluster.report(first, "running", { attempts: 2, startedAtMs: cluster.now });
+    cluster.put("shop", database({ volumes: [], image: "misspelt" }));
+    cluster.pass();
+    cluster.work();
+    for (let i = 0; i < count; i++) {
+      cluster.now += 120_000;
+      cluster.pass();
+      cluster.report(cluster.task("shop", first.service, 1), "rejected", { startedAtMs: null });
+    }
+    expect(run(cluster, database({ volumes: [] }))).toEqual(["d"]);
+  },
+);

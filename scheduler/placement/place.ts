@@ -123,7 +123,7 @@ export class ServicePlacer {
    * Chooses the best node for the next task of a slot, and reserves the task's resources and ports
    * there. If the slot has data, only the node with the data is possible. Nodes in `failed` are
    * used only if no other node fits, and then the one that failed first. Returns the reason if the
-   * task cannot be placed. `before`: the node on which the slot's last task was stopped, if any.
+   * task cannot be placed. `before`: the node on which the slot has last run, unless it was lost.
    * `earlier`: all tasks that the slot has had.
    */
   next(
