@@ -50,4 +50,10 @@ test("a node without the log gets a login only while it has a task from that reg
   expect(() => ask("other.io")).toThrow("has no task");
   a.write({ kind: "job-stop", job: "j", service: null }, "stop");
   expect(() => ask("r.io")).toThrow("has no task");
+  const volumes = [{ kind: "image", source: "other.io/files", target: "/files" } as const];
+  a.write(
+    jobPut("k", serviceSpec("s", { image: "app", driver: null, constraints, volumes })),
+    "mount",
+  );
+  expect(ask("other.io")).toBe("registry:other.io");
 });

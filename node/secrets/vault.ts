@@ -5,6 +5,7 @@ import { dataOf, keyOfFile } from "../../state/apply/pins.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { fileSchema } from "../../state/schemas/service.ts";
 import type { ServiceFile } from "../../state/spec.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal } from "../../state/task.ts";
 import type { NodeMessage } from "../core/message.ts";
 import type { Node } from "../core/node.ts";
@@ -143,13 +144,7 @@ export class Vault {
       memberList.others("holders").includes(node) ||
       replica.state
         .tasksOfNode(node)
-        .some(
-          ({ state, spec: { image, pull } }) =>
-            !isTerminal(state) &&
-            image !== null &&
-            pull?.kind !== "never" &&
-            parseImage(image).host === host,
-        )
+        .some(({ state, spec }) => !isTerminal(state) && pullsFrom(spec, host))
     );
   }
 
@@ -264,4 +259,10 @@ function noKey(): OrchError {
   const hint =
     "Copy the file sealing.key from a copy of a voter's data folder, and restart that voter. If there is none, see docs/operations.md.";
   return new OrchError(fault("key-missing", message, hint));
+}
+
+function pullsFrom({ image, pull, volumes }: ServiceSpec, host: string): boolean {
+  const own = image === null || pull?.kind === "never" ? [] : [image];
+  const mounted = volumes.flatMap((volume) => (volume.kind === "image" ? volume.source : []));
+  return [...own, ...mounted].some((name) => parseImage(name).host === host);
 }
