@@ -292,9 +292,11 @@ function forgottenFault(key: string | null): Fault {
 
 function hashOf(command: Command): number {
   const hash = new RollingHash();
-  // A repeated request is the same write, even if a tag has moved since the first attempt.
+  // A repeated request is the same write, even if a tag has moved or another node takes it.
   hash.add(
-    JSON.stringify(command.kind === "job-put" ? { ...command, images: undefined } : command),
+    JSON.stringify(
+      command.kind === "job-put" ? { ...command, images: undefined, caller: undefined } : command,
+    ),
   );
   return hash.number();
 }

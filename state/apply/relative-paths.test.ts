@@ -124,3 +124,13 @@ test("neither a rejected task nor a lost node releases the service, but forgetti
   shop.apply({ kind: "volume-forget", volume: "shop:/shop/data", slot: null });
   expect(shop.nodes()).toBe("a");
 });
+
+test("a request that is repeated through another node has its first outcome", () => {
+  const shop = new Shop();
+  const put = jobPut("shop", ...read(web()).services);
+  const [first, ...repeated] = [{ caller: idOf("b") }, { caller: idOf("c") }, {}].map((from) =>
+    shop.apply({ ...put, ...from }, "key"),
+  );
+  expect(repeated).toEqual([first, first]);
+  expect(shop.nodes()).toBe("b");
+});
