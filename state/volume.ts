@@ -157,3 +157,20 @@ export function recordOf<Found>(
 export function dataNames({ name: job, services }: JobSpec): ReadonlySet<string> {
   return new Set(services.flatMap((service) => dataMounts(job, service).map(({ name }) => name)));
 }
+
+/** Returns the volumes and paths of its node that a task writes to, unless they are `shared`. */
+export function writtenData({
+  job,
+  volumes,
+}: {
+  readonly job: string;
+  readonly volumes: readonly VolumeSpec[];
+}): readonly string[] {
+  return volumes.flatMap((volume) => {
+    if (volume.kind !== "named" && volume.kind !== "bind") return [];
+    if (volume.readOnly || volume.shared) return [];
+    return volume.kind === "named"
+      ? engineVolumeName(job, volume)
+      : (hostPath(volume.source) ?? []);
+  });
+}

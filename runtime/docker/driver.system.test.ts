@@ -236,6 +236,18 @@ test("the VOLUME of an image outlives a task, but a new job of the same name get
     await bench.does({ kind: "remove", task });
   }
   expect(seen).toEqual(["/kept/0", "/kept/0 /kept/1", "/kept/2"]);
+
+  // Only the path that another container provides is left out.
+  const other = await client.createContainer({
+    Image: IMAGE,
+    Cmd: ["sh"],
+    Volumes: { "/fast": {} },
+  });
+  onTestFinished(() => other.remove({ v: true }));
+  const options = { volumesFrom: [`container:${other.id}:ro`] };
+  const script = `touch /fast/x 2>&-; echo /kept/* /fast/*; ${FOREVER}`;
+  await bench.runs(spec(script, { ...keys, options, jobCreatedAtMs: nowMs }));
+  expect((await bench.firstLine(TASK)).text).toBe("/kept/0 /kept/1 /fast/*");
 });
 
 test("a container of another cluster with the same name is not touched, and does not prevent a create", async () => {
@@ -399,6 +411,8 @@ test("only images that the node has pulled, and that nobody uses, are removed", 
   // The pull finds that the operator's image is up to date.
   await storage.pulling(`${prefix}:own`, () => Promise.resolve());
   await client.getImage(`${prefix}:tagged`).tag({ repo: prefix, tag: "mine" });
+  // A pull of the operator's tag does not make it a tag of the node.
+  await storage.pulling(`${prefix}:mine`, () => Promise.resolve());
   const container = await client.createContainer({ Image: `${prefix}:used`, Cmd: ["true"] });
   const nowMs = Date.now();
   const after = (hours: number, isUrgent: boolean): Promise<readonly string[]> =>

@@ -64,11 +64,13 @@ export class DockerStorage implements EngineStorage {
     if (before === null || image === null) return;
     const tags = parseImage(name).digest === null ? [fullTag(name)] : [];
     // If the pull has moved an operator's tag, the operator still needs an image with that tag.
-    const isOperators = before.some(
-      ({ Id, RepoTags }) =>
-        !this.#pulled.has(Id) &&
-        (Id === image.Id || (RepoTags ?? []).some((tag) => tags.includes(fullTag(tag)))),
-    );
+    const isOperators = before.some(({ Id, RepoTags }) => {
+      const ownTags = this.#pulled.get(Id)?.tags;
+      if (ownTags === undefined && Id === image.Id) return true;
+      return (RepoTags ?? [])
+        .map(fullTag)
+        .some((tag) => tags.includes(tag) && ownTags?.includes(tag) !== true);
+    });
     if (isOperators) return;
     const all = new Set([...(this.#pulled.get(image.Id)?.tags ?? []), ...tags]);
     this.#pulled.set(image.Id, { name, tags: [...all], usedAtMs: Date.now() });

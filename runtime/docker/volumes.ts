@@ -3,7 +3,8 @@ import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import { z } from "zod";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { engineVolumeName, hostPath } from "../../state/volume.ts";
+import { referencesOf } from "../../state/sidecar.ts";
+import { writtenData } from "../../state/volume.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { Owner } from "../owner.ts";
 import type { EngineAddress } from "./address.ts";
@@ -79,18 +80,32 @@ export async function withImageVolumes<Spec extends ContainerSpec & { readonly i
   client: Docker,
   spec: Spec,
 ): Promise<Spec> {
-  // A mount of its own would hide the volume that the container gets from another one.
-  if (spec.options.volumesFrom !== undefined) return spec;
   const image: unknown = await withTimeout(CALL_MS, () => client.getImage(spec.image).inspect());
   const declared = Object.keys(imageSchema.safeParse(image).data?.Config.Volumes ?? {});
   const taken = [
     ...[...spec.volumes, ...spec.files].map(({ target }) => target),
     ...(spec.options.tmpfs ?? []).map((entry) => entry.replace(/:.*/su, "")),
+    ...(await inheritedTargets(client, spec)),
   ].map(normal);
   const added = [...new Set(declared.filter((path) => path.startsWith("/")).map(normal))]
     .filter((target) => !taken.includes(target))
     .map((target) => ({ kind: "anonymous", target, readOnly: false }) as const);
   return { ...spec, volumes: [...spec.volumes, ...added] };
+}
+
+/** Returns the paths at which `volumes_from` mounts something. The spec must name containers. */
+async function inheritedTargets(
+  client: Docker,
+  { options }: ContainerSpec,
+): Promise<readonly string[]> {
+  const id = referencesOf(options).flatMap(({ option, name }) =>
+    option === "volumesFrom" ? name : [],
+  );
+  if (id.length === 0) return [];
+  const sources = await withTimeout(CALL_MS, (abortSignal) =>
+    client.listContainers({ all: true, filters: { id }, abortSignal }),
+  );
+  return sources.flatMap(({ Mounts }) => Mounts.map(({ Destination }) => Destination));
 }
 
 function normal(path: string): string {
@@ -107,13 +122,7 @@ export async function requireSoleWriter(
   spec: ContainerSpec,
   owner: Owner,
 ): Promise<void> {
-  const written = spec.volumes.flatMap((volume) => {
-    if (volume.kind !== "named" && volume.kind !== "bind") return [];
-    if (volume.readOnly || volume.shared) return [];
-    return volume.kind === "named"
-      ? engineVolumeName(spec.job, volume)
-      : (hostPath(volume.source) ?? []);
-  });
+  const written = writtenData(spec);
   if (written.length === 0) return;
   const running = await withTimeout(CALL_MS, (abortSignal) =>
     client.listContainers({ abortSignal }),

@@ -1,4 +1,4 @@
-import { engineVolumeName, hostPath } from "../../state/volume.ts";
+import { engineVolumeName, writtenData } from "../../state/volume.ts";
 import type { ContainerSpec } from "../engine.ts";
 
 /**
@@ -16,14 +16,4 @@ export function requiringData(container: ContainerSpec): ContainerSpec {
 export function writeSameData(a: ContainerSpec, b: ContainerSpec): boolean {
   const written = writtenData(a);
   return written.length > 0 && writtenData(b).some((name) => written.includes(name));
-}
-
-function writtenData({ job, volumes }: ContainerSpec): readonly string[] {
-  return volumes.flatMap((volume) => {
-    if (volume.kind !== "named" && volume.kind !== "bind") return [];
-    if (volume.readOnly || volume.shared) return [];
-    return volume.kind === "named"
-      ? engineVolumeName(job, volume)
-      : (hostPath(volume.source) ?? []);
-  });
 }
