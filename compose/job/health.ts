@@ -17,7 +17,7 @@ import {
 } from "./reading.ts";
 import { HEALTHCHECK } from "./sections.ts";
 
-const NO_CHECK: HealthCheck = {
+export const NO_CHECK: HealthCheck = {
   test: ["NONE"],
   intervalMs: null,
   timeoutMs: null,

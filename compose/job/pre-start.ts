@@ -5,6 +5,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { DEFAULT_RESTART } from "./deploy.ts";
 import { keyOf } from "./depends-on.ts";
+import { NO_CHECK } from "./health.ts";
 import { MAX_HOOKS, readHook } from "./hooks.ts";
 import { readImage } from "./program.ts";
 import { type Field, listItems, readSection, refuse } from "./reading.ts";
@@ -60,16 +61,6 @@ function after(service: ServiceSpec, steps: readonly ServiceSpec[]): ServiceSpec
   return { ...service, dependsOn: [...service.dependsOn, wait] };
 }
 
-/** The image's own check is for the service, and would end a step that takes long. */
-const NO_CHECK = {
-  test: ["NONE"],
-  intervalMs: null,
-  timeoutMs: null,
-  retries: null,
-  startPeriodMs: null,
-  startIntervalMs: null,
-};
-
 /** A step is like its service, but has nothing by which others find or call the service. */
 function readStep(reading: Reading, item: Field, service: ServiceSpec): ServiceSpec {
   const fields = readSection(reading, item, PRE_START);
@@ -103,6 +94,7 @@ function readStep(reading: Reading, item: Field, service: ServiceSpec): ServiceS
     // The tasks of the service hold their room while they wait for the step.
     reservations: { cpuMilli: 0, memoryMib: 0, diskMib: 0 },
     restart: { ...DEFAULT_RESTART, condition: "none" },
+    // The image's own check is for the service, and would end a step that takes long.
     health: NO_CHECK,
   };
 }
