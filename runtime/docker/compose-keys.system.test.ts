@@ -16,7 +16,6 @@ import { nameOf } from "./address.ts";
 import { connect } from "./client.ts";
 import { DockerDriver } from "./driver.ts";
 import { isOlder } from "./needs.ts";
-import { Images } from "./images.ts";
 
 /**
  * Every key of a Compose file that goes to the engine: the container is created by a real engine,
@@ -387,7 +386,7 @@ test("an image is mounted, unless the engine is too old for that", async () => {
 });
 
 test("a mounted image is pulled only if it is missing", async () => {
-  const images = new Images(connect(engine.address));
+  const { images } = new DockerDriver({ ...ownerOf("node-keys"), address: engine.address });
   const use = (source: string): Promise<void> => {
     const spec = containerOf({ volumes: [{ type: "image", source, target: "/other" }] }, 992);
     return images.use({ ...spec, image: IMAGE }, () => Promise.resolve());

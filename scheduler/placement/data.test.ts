@@ -332,7 +332,7 @@ test("no task is ever placed on a node without the data that its slot has", () =
 });
 
 test.each([
-  { kind: "node-leave", node: idOf("b") },
+  { kind: "node-leave", node: idOf("b"), force: false },
   { kind: "node-remove", node: idOf("b"), force: true },
   { kind: "node-facts", node: idOf("b"), facts: nodeFacts("b", { mayWork: false }) },
 ] as const)("replicas do not begin to share data when $kind leaves only one node", (command) => {
