@@ -13,11 +13,11 @@ test("an engine that hangs while it lists the containers does not count as back"
   const inputs: NodeInput[] = [];
   const list = new SlowList();
   const parts = {
-    engines: { has: () => true, add: () => undefined },
+    engines: { has: () => true, add: () => undefined, problemOf: () => null },
     watchdog: { useDocker: () => undefined },
     loop: {
       deliver: (input: NodeInput) => void inputs.push(input),
-      listContainers: () => list.listed,
+      untilListed: () => list.listed,
     },
     owner: ownerOf("a"),
   };

@@ -15,9 +15,9 @@ import { reportVolumes, volumeFacts } from "./volume-follower.ts";
 
 interface Parts {
   readonly found: EngineChoice;
-  readonly engines: Pick<Engines, "has" | "add">;
+  readonly engines: Pick<Engines, "has" | "add" | "problemOf">;
   readonly watchdog: Pick<WatchdogClient, "useDocker">;
-  readonly loop: Pick<NodeLoop, "deliver" | "listContainers">;
+  readonly loop: Pick<NodeLoop, "deliver" | "untilListed">;
   readonly owner: Owner;
   readonly log: (line: string) => void;
 }
@@ -54,7 +54,13 @@ export function followDocker(parts: Parts): () => void {
       log(`The Docker engine cannot be used: ${messageOf(error)}`),
     );
   };
-  void followEngine(process.env, found.docker, tell, stop.signal);
+  void followEngine(
+    process.env,
+    found.docker,
+    tell,
+    () => parts.engines.problemOf("docker"),
+    stop.signal,
+  );
   return () => {
     stop.abort();
     endReports();
@@ -78,7 +84,7 @@ export async function updateEngine(
   if (!engines.has("docker")) engines.add((await dockerDriver(docker.address))(owner));
   watchdog.useDocker({ address: docker.address, ...owner });
   // First look which containers still run. Otherwise the cluster would take them all for running.
-  await loop.listContainers();
+  await loop.untilListed();
   // The engine may have hung while it listed them. It then counts as away already.
   if (!isLatest()) return;
   loop.deliver({ kind: "new-facts", facts: { drivers, engineId: docker.id } });

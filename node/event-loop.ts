@@ -3,13 +3,7 @@ import { NONE } from "../consensus/message.ts";
 import { type Fault, fault, faultOf } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { Prng } from "../lib/prng.ts";
-import type {
-  ContainerSpec,
-  EngineStep,
-  ListOutcome,
-  PullContext,
-  Usage,
-} from "../runtime/engine.ts";
+import type { ContainerSpec, EngineStep, PullContext, Usage } from "../runtime/engine.ts";
 import type { FileStore } from "../runtime/file-store.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import type { NodeId } from "../state/ids.ts";
@@ -26,7 +20,7 @@ import { secretsOf } from "./network/cluster-id.ts";
 import type { NodeMessage } from "./core/message.ts";
 import type { Request, Response } from "./core/request.ts";
 import { EngineSteps } from "./engine-steps.ts";
-import { Repeated } from "./repeated.ts";
+import { ContainerLists } from "./container-lists.ts";
 import { decodeDigest, encodeDigest } from "./network/gossip-codec.ts";
 import { LIMITS } from "./network/libp2p/network-limits.ts";
 import type { Network } from "./core/ports/network.ts";
@@ -40,16 +34,6 @@ import type { Vault } from "./secrets/vault.ts";
 
 /** How often the usage is measured. The core decides when to report it. */
 const USAGE_MS = 1_000;
-/**
- * The wait after a failed attempt to list the containers. It is short, because the node starts no
- * task before the first list.
- */
-const LIST_RETRY_MS = 1_000;
-/**
- * How often the containers are listed. The list shows changes that an engine did not report, for
- * example because the engine restarted.
- */
-const LIST_MS = 60_000;
 
 const TRANSFER_POLL_MS = 5;
 /** Smaller corrections of the machine's date are not passed to the core. */
@@ -100,11 +84,9 @@ export class NodeLoop {
   readonly #watchers: Set<(events: readonly StateEvent[]) => void> = new Set();
   readonly #timers: NodeJS.Timeout[] = [];
   #lastTickMs = 0;
-  readonly #lists: Repeated = new Repeated(() => this.#list());
+  readonly #lists: ContainerLists;
   /** What the last `date-set` input said. */
   #dateLeadMs: number | null = 0;
-  /** Whether the last list failed. Only the first of several failures is logged. */
-  #isListFailing = false;
   /** Aborts the snapshot fetch in progress. */
   #fetching: AbortController | null = null;
   /** Until this time, offers of a snapshot are ignored, because the last fetch has failed. */
@@ -132,6 +114,7 @@ export class NodeLoop {
     this.node = new Node(setup, image, state, new Prng(seed), epochMs());
     const containers = (): readonly ContainerSpec[] =>
       this.node.worker.assignments.map(({ container }) => container);
+    this.#lists = new ContainerLists({ ...parts, deliver: (input) => this.deliver(input) });
     this.#steps = new EngineSteps({ ...parts, containers });
   }
 
@@ -142,7 +125,7 @@ export class NodeLoop {
     const { engines, measure } = this.#parts;
     engines.watch((status) => this.deliver({ kind: "container", status }));
     this.#steps.sweep();
-    void this.listContainers();
+    this.#lists.now();
     this.#lastTickMs = epochMs();
     this.#timers.push(
       setInterval(() => this.#tick(), TICK_MS),
@@ -186,7 +169,7 @@ export class NodeLoop {
    */
   peerUp(peer: NodeId): void {
     this.deliver({ kind: "peer-up", peer });
-    if (this.#steps.lacksFiles) void this.listContainers();
+    if (this.#steps.lacksFiles) this.#lists.now();
   }
 
   gossip(from: NodeId, payload: Uint8Array): void {
@@ -267,23 +250,9 @@ export class NodeLoop {
     this.deliver({ kind: "date-set", leadMs });
   }
 
-  /**
-   * Lists the containers now, and again after LIST_MS. If the engine does not answer, tries again
-   * every second. Resolves after the first attempt.
-   */
-  listContainers(): Promise<void> {
-    return this.#lists.now();
-  }
-
-  /** Lists the containers once. Returns the wait before the next list. */
-  async #list(): Promise<number> {
-    const outcome = await new Promise<ListOutcome>((resolve) => this.#parts.engines.list(resolve));
-    const isListed = outcome.kind === "listed";
-    if (isListed) this.deliver({ ...outcome, kind: "engine-listed" });
-    else if (!this.#isListFailing && !this.#stopped)
-      this.#parts.log(`${outcome.fault.message}. Trying again`);
-    this.#isListFailing = !isListed;
-    return isListed ? LIST_MS : LIST_RETRY_MS;
+  /** Lists the containers. Resolves when the core has received a list, however long that takes. */
+  untilListed(): Promise<void> {
+    return this.#lists.untilListed();
   }
 
   deliver(input: NodeInput): void {

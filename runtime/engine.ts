@@ -142,6 +142,8 @@ export interface Engine {
 export interface Driver extends Engine {
   /** Absent if the driver has no images. */
   readonly images?: ImageSource;
+  /** Why the driver cannot tell now which containers run. Null or missing if it can. */
+  readonly problem?: string | null;
   /**
    * Yields the lines of a task's output, oldest first. With `follow` it waits for further lines
    * until `signal` aborts.

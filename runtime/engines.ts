@@ -104,6 +104,11 @@ export class Engines {
     return this.#drivers.get("docker")?.images;
   }
 
+  /** Why this driver cannot tell now which containers run. Null if it can, or does not exist. */
+  problemOf(name: DriverName): string | null {
+    return this.#drivers.get(name)?.problem ?? null;
+  }
+
   has(name: DriverName): boolean {
     return this.#drivers.has(name);
   }

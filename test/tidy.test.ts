@@ -137,11 +137,12 @@ const ROOMS: Readonly<Record<string, Room>> = {
     ],
   },
   "node/repeated.ts": { imports: [] },
+  "node/container-lists.ts": { imports: ["node/repeated.ts"], types: ["runtime/", "node/core/"] },
   "node/engine-steps.ts": { imports: ["lib/"], types: ["runtime/", "state/ids.ts"] },
   "node/event-loop.ts": {
     imports: [
       "node/engine-steps.ts",
-      "node/repeated.ts",
+      "node/container-lists.ts",
       "lib/",
       "consensus/",
       "state/",

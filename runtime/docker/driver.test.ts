@@ -8,7 +8,8 @@ import { engineAddresses } from "./address.ts";
 import { textOf } from "./client.ts";
 import { demultiplex } from "./logs.ts";
 import { createOptions, isTransient, refusal, statusFrom, TASK_LABEL } from "./spec.ts";
-import { LastStatuses, parseEvent } from "./watch.ts";
+import { LastStatuses } from "./last-statuses.ts";
+import { parseEvent } from "./watch.ts";
 
 const TASK = taskId("1-0");
 

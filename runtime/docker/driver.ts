@@ -6,7 +6,6 @@ import type { Fault } from "../../lib/errors.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { TaskId } from "../../state/ids.ts";
-import { taskId } from "../../state/ids.ts";
 import type { DriverName } from "../../state/spec.ts";
 import type {
   ChannelRequest,
@@ -29,26 +28,24 @@ import { withContainerIds } from "./references.ts";
 import { Networks } from "./networks.ts";
 import { isNameTaken, PodmanChecks, requirePaths } from "./podman.ts";
 import { createFolders, createLabelled, isOlder, requireNeeds } from "./needs.ts";
-import type { OtherContainer, Owner } from "../owner.ts";
+import type { Owner } from "../owner.ts";
 import {
   createOptions,
-  isOwn,
   isTransient,
   needsImage,
   notCreated,
-  otherContainer,
   ownLabels,
   platformOf,
   refusal,
   statusFrom,
-  TASK_LABEL,
 } from "./spec.ts";
 import { Images } from "./images.ts";
 import { DockerStorage } from "./storage.ts";
 import { measure } from "./usage.ts";
 import { requireSoleWriter, withImageVolumes } from "./volumes.ts";
-import type { ContainerLookup } from "./watch.ts";
-import { LastStatuses, watchContainers } from "./watch.ts";
+import { bareStatus } from "./last-statuses.ts";
+import { Survey } from "./survey.ts";
+import { watchContainers } from "./watch.ts";
 
 const REMOVE_MS = 30_000;
 /** The extra time that a stop may take after the task's stop grace is over. */
@@ -58,7 +55,6 @@ const STOP_EXTRA_MS = 20_000;
  * support it.
  */
 const OLDEST_API = [1, 40] as const;
-const PARALLEL_INSPECTIONS = 8;
 
 /** The container that a step affects: see `EngineStep`. */
 interface Target {
@@ -82,13 +78,9 @@ export class DockerDriver implements Driver {
   readonly #client: Docker;
   readonly #networks: Networks;
   readonly #checks: PodmanChecks;
-  readonly #lastStatuses = new LastStatuses();
+  readonly #survey: Survey;
   readonly #closing = new AbortController();
   readonly #hooks = new Hooks(this.#closing.signal);
-  /** The ids of the containers, as far as they are known. Some may no longer exist. */
-  readonly #containerIds = new Map<TaskId, string>();
-  /** The ids of the containers that other nodes of the cluster created, as last listed. */
-  readonly #otherIds = new Map<TaskId, string>();
   #listener: ((status: ContainerStatus) => void) | null = null;
   #watching: Promise<void> = Promise.resolve();
 
@@ -103,6 +95,16 @@ export class DockerDriver implements Driver {
     this.images = new Images(this.#client, this.storage);
     this.#networks = new Networks(this.#client, options);
     this.#checks = new PodmanChecks(this.#client, this.#closing.signal);
+    this.#survey = new Survey({
+      client: this.#client,
+      owner: options,
+      inspect: (containerId, task) => this.#inspect(containerId, task),
+      tell: (status) => this.#listener?.(status),
+    });
+  }
+
+  get problem(): string | null {
+    return this.#survey.problem;
   }
 
   perform(step: EngineStep, done: (outcome: StepOutcome) => void): void {
@@ -113,11 +115,8 @@ export class DockerDriver implements Driver {
   }
 
   list(done: (outcome: ListOutcome) => void): void {
-    void this.#list().then(
-      (listed) => {
-        for (const status of listed.statuses) this.#lastStatuses.update(status);
-        done({ kind: "listed", ...listed });
-      },
+    void this.#survey.list().then(
+      (listed) => done({ kind: "listed", ...listed }),
       (error: unknown) => {
         done({
           kind: "failed",
@@ -133,28 +132,17 @@ export class DockerDriver implements Driver {
     if (!first || this.#closing.signal.aborted) return;
     // The node may have ended before it could do this.
     this.#networks.sweepSoon();
-    const lookup: ContainerLookup = {
-      inspect: (containerId, task) => this.#inspect(containerId, task),
-      find: (task) => this.#find(task),
-      all: async () => (await this.#list()).statuses,
-    };
-    const tell = (status: ContainerStatus): void => {
-      if (status.state === "gone") this.#containerIds.delete(status.task);
-      this.#listener?.(status);
-    };
     this.#watching = watchContainers(
       this.#client,
       this.#options,
-      lookup,
-      this.#lastStatuses,
-      tell,
+      this.#survey,
       this.#closing.signal,
     );
   }
 
   async *logs(task: TaskId, options: LogOptions): AsyncGenerator<LogLine, void, undefined> {
     try {
-      const containerId = this.#containerIds.get(task) ?? (await this.#lookUp(task));
+      const containerId = this.#survey.ids.get(task) ?? (await this.#lookUp(task));
       if (containerId === null) return;
       const container = this.#client.getContainer(containerId);
       const source: LogSource = {
@@ -182,7 +170,7 @@ export class DockerDriver implements Driver {
     signal: AbortSignal,
   ): AsyncGenerator<ChannelOutput, void, undefined> {
     try {
-      const containerId = this.#containerIds.get(task) ?? (await this.#lookUp(task));
+      const containerId = this.#survey.ids.get(task) ?? (await this.#lookUp(task));
       if (containerId === null)
         throw new OrchError(fault("not-found", `Task ${task} has no container`, "", { task }));
       yield* openChannel(this.#client.getContainer(containerId), request, input, signal);
@@ -194,7 +182,7 @@ export class DockerDriver implements Driver {
 
   async measure(tasks: readonly TaskId[]): Promise<readonly TaskUsage[]> {
     const containers = tasks.flatMap((task) => {
-      const id = this.#containerIds.get(task);
+      const id = this.#survey.ids.get(task);
       return id === undefined ? [] : { task, container: this.#client.getContainer(id) };
     });
     return measure(containers).catch((error: unknown) => {
@@ -249,7 +237,7 @@ export class DockerDriver implements Driver {
   async #create({ spec, sources = [], pulling }: EngineStep & { kind: "create" }): Promise<void> {
     const { image } = spec;
     if (image === null) throw new OrchError(needsImage(spec));
-    if (this.#containerIds.has(spec.task)) return;
+    if (this.#survey.ids.has(spec.task)) return;
     await requireNeeds(this.#client, spec);
     await requireSoleWriter(this.#client, spec, this.#options);
     await createFolders(this.#options.address, spec);
@@ -289,42 +277,24 @@ export class DockerDriver implements Driver {
     const id = await this.#checks.create(options, (body) =>
       this.#networks.createContainer(spec, query, body),
     );
-    this.#containerIds.set(spec.task, id);
-    this.#lastStatuses.update({
-      task: spec.task,
-      state: "created",
-      exitCode: null,
-      message: "",
-      health: null,
-      startedAtMs: null,
-      finishedAtMs: null,
-    });
+    this.#survey.ids.set(spec.task, id);
+    this.#survey.report(bareStatus(spec.task, "created"));
   }
 
   async #start(task: TaskId): Promise<void> {
     const isThere = await this.#withContainer({ task }, async (container) => {
       const start = (abortSignal: AbortSignal): Promise<unknown> =>
         container.start({ abortSignal });
+      const before = this.#survey.statuses.get(task);
       const isNew = await this.#ignoring(304, start, CALL_MS * 4);
       if (isNew) void this.#hooks.afterStart(task, container);
+      await this.#survey.started(container.id, task, before);
     });
     if (!isThere) {
       // It also cannot start if one of its networks was removed. The next container gets a new one.
       await this.#remove({ task });
       throw new OrchError(notCreated(task));
     }
-    await this.#tellStarted(task);
-  }
-
-  /**
-   * Reports the started container before the step ends, because only the engine knows whether the
-   * image has a health check. Without this, the task would count as up for a moment.
-   */
-  async #tellStarted(task: TaskId): Promise<void> {
-    const containerId = this.#containerIds.get(task);
-    if (containerId === undefined) return;
-    const status = await this.#inspect(containerId, task).catch(() => null);
-    if (status?.state === "running" && this.#lastStatuses.update(status)) this.#listener?.(status);
   }
 
   async #stop(target: Target, graceMs: number): Promise<void> {
@@ -345,7 +315,7 @@ export class DockerDriver implements Driver {
         container.remove({ force: true, v: true, abortSignal });
       // Status 409 means that the engine is already removing the container.
       const isRemoved = await this.#ignoring(409, remove, REMOVE_MS);
-      if (isRemoved) this.#containerIds.delete(task);
+      if (isRemoved) this.#survey.ids.delete(task);
       else await this.#untilGone(task);
     });
     this.#networks.sweepSoon();
@@ -369,7 +339,7 @@ export class DockerDriver implements Driver {
     { task, isLeftover }: Target,
     use: (container: Docker.Container) => Promise<void>,
   ): Promise<boolean> {
-    const known = (isLeftover ? this.#otherIds : this.#containerIds).get(task);
+    const known = (isLeftover ? this.#survey.otherIds : this.#survey.ids).get(task);
     if (known !== undefined && (await this.#isUsed(known, use))) return true;
     const found = isLeftover ? null : await this.#lookUp(task);
     return found !== null && (await this.#isUsed(found, use));
@@ -410,14 +380,9 @@ export class DockerDriver implements Driver {
       this.#client.listContainers({ all: true, filters, abortSignal }),
     );
     const id = found[0]?.Id ?? null;
-    if (id === null) this.#containerIds.delete(task);
-    else this.#containerIds.set(task, id);
+    if (id === null) this.#survey.ids.delete(task);
+    else this.#survey.ids.set(task, id);
     return id;
-  }
-
-  async #find(task: TaskId): Promise<ContainerStatus | null> {
-    const containerId = await this.#lookUp(task);
-    return containerId === null ? null : this.#inspect(containerId, task);
   }
 
   async #inspect(containerId: string, task: TaskId): Promise<ContainerStatus | null> {
@@ -427,45 +392,13 @@ export class DockerDriver implements Driver {
         container.inspect({ abortSignal }),
       );
       const status = statusFrom(task, State);
-      if (status.health !== null) this.#checks.follow(containerId, () => this.#tellStarted(task));
+      if (status.health !== null)
+        this.#checks.follow(containerId, () => this.#survey.refresh(containerId, task));
       return this.#hooks.explained(status);
     } catch (error) {
       if (statusOf(error) === 404) return null;
       throw error;
     }
-  }
-
-  /** Lists the containers of all nodes that use this engine. */
-  async #list(): Promise<{ statuses: ContainerStatus[]; others: OtherContainer[] }> {
-    const filters = { label: [TASK_LABEL] };
-    const all = await withTimeout(CALL_MS, (abortSignal) =>
-      this.#client.listContainers({ all: true, filters, abortSignal }),
-    );
-    const found = all.filter((container) => isOwn(container, this.#options));
-    this.#containerIds.clear();
-    for (const { Id, Labels } of found) {
-      this.#containerIds.set(taskId(Labels[TASK_LABEL] ?? ""), Id);
-      this.#hooks.note(taskId(Labels[TASK_LABEL] ?? ""), Labels);
-    }
-    this.#otherIds.clear();
-    const others = all
-      .filter((container) => !isOwn(container, this.#options))
-      .map((container) => {
-        const other = otherContainer(container, this.#options);
-        // Other clusters may use the same task ids, and their containers must not be touched.
-        if (other.owner.clusterId === this.#options.clusterId)
-          this.#otherIds.set(other.status.task, container.Id);
-        return other;
-      });
-    const statuses: ContainerStatus[] = [];
-    for (let next = 0; next < found.length; next += PARALLEL_INSPECTIONS) {
-      const part = found.slice(next, next + PARALLEL_INSPECTIONS);
-      const seen = await Promise.all(
-        part.map((one) => this.#inspect(one.Id, taskId(one.Labels[TASK_LABEL] ?? ""))),
-      );
-      statuses.push(...seen.filter((status) => status !== null));
-    }
-    return { statuses, others };
   }
 
   #faultOf(step: EngineStep, error: unknown): Fault {

@@ -19,12 +19,13 @@ export const ANSWER_MS = 5_000;
 /**
  * Follows the machine's Docker engine until `signal` aborts, because an engine may start later,
  * stop, hang or answer nonsense. Calls `tell` after each change. `first`: the presence that the
- * caller knows already.
+ * caller knows already. `problem`: why an engine that answers must count as away, or null.
  */
 export async function followEngine(
   env: Readonly<Record<string, string | undefined>>,
   first: EnginePresence,
   tell: (presence: EnginePresence) => void,
+  problem: () => string | null,
   signal: AbortSignal,
 ): Promise<void> {
   let told = first;
@@ -32,7 +33,9 @@ export async function followEngine(
   while (!signal.aborted) {
     await delay(ASK_MS, undefined, { signal, ref: false }).catch(() => undefined);
     if (signal.aborted) return;
-    const now = await askEngines(known === null ? engineAddresses(env) : [known], ANSWER_MS);
+    const asked = await askEngines(known === null ? engineAddresses(env) : [known], ANSWER_MS);
+    const reason = asked.kind === "there" ? problem() : null;
+    const now: EnginePresence = reason === null ? asked : { kind: "away", reason };
     if (now.kind === told.kind) continue;
     if (now.kind === "there") known = now.address;
     told = now;

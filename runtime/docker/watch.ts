@@ -3,25 +3,15 @@ import { z } from "zod";
 import type Docker from "dockerode";
 import type { TaskId } from "../../state/ids.ts";
 import { taskId } from "../../state/ids.ts";
-import type { ContainerStatus } from "../engine.ts";
 import { exitMessage } from "../exit-message.ts";
-import { withTimeout, CALL_MS, statusOf } from "./client.ts";
+import { withTimeout, CALL_MS } from "./client.ts";
 import type { Owner } from "../owner.ts";
 import { exitCodeOf, ownLabels, TASK_LABEL } from "./spec.ts";
+import { asGone, asStarted, bareStatus } from "./last-statuses.ts";
+import type { Survey } from "./survey.ts";
 
 /** The wait before reconnecting to the event stream. It doubles with each failure. */
 const RECONNECT_MS = { first: 100, most: 5_000 } as const;
-/**
- * How often all containers are listed. The engine drops events if the listener is too slow, and the
- * list then shows what has changed.
- */
-const RELIST_MS = 60_000;
-
-/**
- * How many runs of each container are remembered. Events and lists are never so late that they
- * describe an older run.
- */
-const RUNS_KEPT = 20;
 
 const eventSchema = z.object({
   Action: z.string(),
@@ -57,83 +47,23 @@ export function parseEvent(line: string): ContainerEvent | null {
   };
 }
 
-/** The methods with which the watcher looks up containers. The driver provides them. */
-export interface ContainerLookup {
-  /** Returns null if the container does not exist. */
-  inspect(containerId: string, task: TaskId): Promise<ContainerStatus | null>;
-  find(task: TaskId): Promise<ContainerStatus | null>;
-  all(): Promise<ContainerStatus[]>;
-}
-
-/**
- * Remembers the last status of each task, so that no change is reported twice. For example, an
- * event and a list may both show the same exit. Statuses with the same start time belong to the
- * same run of the container.
- */
-export class LastStatuses {
-  readonly #last = new Map<TaskId, ContainerStatus>();
-  /** The start times of the runs before the last one. */
-  readonly #earlier = new Map<TaskId, (number | null)[]>();
-
-  /** Remembers a status. Returns whether it is newer than the last one. */
-  update(status: ContainerStatus): boolean {
-    const { task, startedAtMs } = status;
-    const last = this.#last.get(task);
-    if (status.state === "gone") {
-      this.#last.delete(task);
-      this.#earlier.delete(task);
-      return last !== undefined;
-    }
-    const earlier = this.#earlier.get(task) ?? [];
-    if (last?.startedAtMs === startedAtMs) {
-      // A run never returns to `starting`, so such a status is late.
-      const isSame =
-        last.state === status.state &&
-        (last.health === status.health || (last.health !== null && status.health === "starting"));
-      if (isSame || last.state === "exited") return false;
-    } else if (last !== undefined) {
-      // The times of two runs are not compared, because the engine's clock may have been set back.
-      if (startedAtMs === null || earlier.includes(startedAtMs)) return false;
-      this.#earlier.set(task, [...earlier, last.startedAtMs].slice(-RUNS_KEPT));
-    }
-    this.#last.set(task, status);
-    return true;
-  }
-
-  get(task: TaskId): ContainerStatus | undefined {
-    return this.#last.get(task);
-  }
-
-  all(): ContainerStatus[] {
-    return [...this.#last.values()];
-  }
-}
-
 /**
  * Reports every start, end and removal of the owner's containers until the signal aborts. After
- * each reconnect, and every RELIST_MS, it lists all containers to find changes that it has missed.
+ * each reconnect, it lists the containers to find changes that it has missed.
  */
 export async function watchContainers(
   client: Docker,
   owner: Owner,
-  lookup: ContainerLookup,
-  lastStatuses: LastStatuses,
-  onStatus: (status: ContainerStatus) => void,
+  survey: Survey,
   signal: AbortSignal,
 ): Promise<void> {
-  const report = (status: ContainerStatus): void => {
-    if (!signal.aborted && lastStatuses.update(status) && status.state !== "created")
-      onStatus(status);
-  };
-  void relistOften(() => relistAll(lookup, lastStatuses, report), signal);
+  void survey.repeat(signal);
   let waitMs: number = RECONNECT_MS.first;
   while (!signal.aborted) {
     try {
-      for await (const line of eventLines(client, owner, signal, () =>
-        relistAll(lookup, lastStatuses, report),
-      )) {
+      for await (const line of eventLines(client, owner, signal, () => survey.look())) {
         waitMs = RECONNECT_MS.first;
-        await handleEvent(line, lookup, lastStatuses, report);
+        await handleEvent(line, survey);
       }
     } catch {
       // The engine does not answer. Try again without reporting it, because users already see it
@@ -172,73 +102,36 @@ async function* eventLines(
   }
 }
 
-/** Lists again only when the last list is complete, because a busy engine may take minutes. */
-async function relistOften(relist: () => Promise<void>, signal: AbortSignal): Promise<void> {
-  while (!signal.aborted) {
-    await delay(RELIST_MS, undefined, { signal, ref: false }).catch(() => undefined);
-    if (!signal.aborted) await relist().catch(() => undefined);
-  }
-}
-
-async function relistAll(
-  lookup: ContainerLookup,
-  lastStatuses: LastStatuses,
-  report: (status: ContainerStatus) => void,
-): Promise<void> {
-  const before = lastStatuses.all();
-  const present = await lookup.all();
-  for (const status of present) report(status);
-  const tasks = new Set(present.map((status) => status.task));
-  for (const status of before) {
-    // Ask again, because the container may have been created after the list was made.
-    if (!tasks.has(status.task) && (await lookup.find(status.task)) === null)
-      report(asGone(status));
-  }
-}
-
-async function handleEvent(
-  line: string,
-  lookup: ContainerLookup,
-  lastStatuses: LastStatuses,
-  report: (status: ContainerStatus) => void,
-): Promise<void> {
+async function handleEvent(line: string, survey: Survey): Promise<void> {
   const event = parseEvent(line);
   if (event === null) return;
   const { action, containerId, task, exitCode, timeMs } = event;
-  const last = lastStatuses.get(task);
+  // The event is late, and the task already has another container.
+  if ((survey.ids.get(task) ?? containerId) !== containerId) return;
+  const last = survey.statuses.get(task);
   if (action === "destroy" || action === "remove") {
-    const nothing = { task, exitCode: null, health: null, startedAtMs: null, finishedAtMs: null };
-    report(last === undefined ? { ...nothing, message: "", state: "gone" } : asGone(last));
-  } else if (action.startsWith("health_status")) {
-    const status = await lookup.inspect(containerId, task);
-    if (status?.state === "running") report(status);
-  } else if (action === "start") {
-    const status = await lookup.inspect(containerId, task);
+    if (last !== undefined) survey.report(asGone(last));
+    return;
+  }
+  if (action.startsWith("health_status")) return survey.refresh(containerId, task);
+  if (!["start", "die", "died"].includes(action)) return;
+  const inspection = await survey.inspect(containerId, task);
+  // Podman answers with an error while it removes the container.
+  const status = inspection === "failed" ? null : inspection;
+  if (action === "start") {
     // Report the start even if the run has already ended. The next event reports the end.
-    if (status !== null)
-      report({ ...status, state: "running", exitCode: null, message: "", finishedAtMs: null });
-  } else if (action === "die" || action === "died") {
-    const status = await lookup.inspect(containerId, task).catch((error: unknown) => {
-      // Podman answers with an error while it removes the container.
-      if (statusOf(error) === null) throw error;
-      return null;
-    });
-    if (status?.state === "exited") return report(status);
-    // The container was restarted or removed after this event, so only the event itself describes
-    // this exit.
-    const startedAtMs = last?.startedAtMs ?? null;
-    report({
-      task,
-      state: "exited",
+    if (status !== null) survey.report(asStarted(status));
+  } else if (status?.state === "exited") {
+    survey.report(status);
+  } else if (last !== undefined && status?.startedAtMs !== last.startedAtMs) {
+    // The container was restarted or removed after the last known run, so only the event itself
+    // describes this exit.
+    survey.report({
+      ...bareStatus(task, "exited"),
       exitCode,
       message: exitMessage(exitCode),
-      health: null,
-      startedAtMs,
+      startedAtMs: last.startedAtMs,
       finishedAtMs: timeMs,
     });
   }
-}
-
-function asGone(status: ContainerStatus): ContainerStatus {
-  return { ...status, state: "gone", exitCode: null, message: "" };
 }

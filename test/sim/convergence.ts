@@ -20,6 +20,8 @@ export function convergence(hosts: ReadonlyMap<NodeId, SimHost>): string | null 
   const all = [...hosts.values()].filter(isMember);
   const down = all.find(({ node }) => node === null);
   if (down !== undefined) return `${down.id} is not up`;
+  const harmed = all.find(({ hasEngine, link }) => !hasEngine || link.lies.length > 0);
+  if (harmed !== undefined) return `the engine of ${harmed.id} is still in trouble`;
   const managers = all.filter(({ node }) => node?.isManager === true);
   const [manager] = managers;
   if (manager?.node === undefined || manager.node === null || managers.length !== 1) {

@@ -44,7 +44,8 @@ export class HealthWatch {
       const container = host.machine.containers.get(effect.step.task);
       if (container?.spec.job !== ORDER) continue;
       const { task, service } = container.spec;
-      if (service === "web" && container.run === 0) checkReleased(hosts, task);
+      // When a start is repeated, the only node that knew of the release may have crashed.
+      if (service === "web" && !this.#starts.has(task)) checkReleased(hosts, task);
       this.#countStart(task, nowMs);
     }
   }

@@ -1,5 +1,4 @@
 import { present } from "../../lib/assert.ts";
-import { fault } from "../../lib/errors.ts";
 import type { Prng } from "../../lib/prng.ts";
 import { MASS_FAILURE_PERCENT, TICK_MS } from "../../node/core/timing.ts";
 import { removedFault } from "../../node/core/shutdown.ts";
@@ -20,6 +19,7 @@ import type { NodeFacts } from "../../state/node-record.ts";
 import { Away } from "./away.ts";
 import { SimClocks } from "./clocks.ts";
 import { SimDisk } from "./disk.ts";
+import { EngineLink, NO_ANSWER } from "./engine.ts";
 import { SnapshotFetch } from "./snapshot-fetch.ts";
 import { SimWatchdog } from "./watchdog.ts";
 import type { HostWorld } from "./host-world.ts";
@@ -28,8 +28,6 @@ import { ownerOf } from "../fixtures/owner.ts";
 
 /** How many more log entries some nodes keep than others. */
 const KEEP_MORE = 200;
-/** How long a node needs to notice that its engine has stopped. */
-const ENGINE_NOTICED_MS = 5_000;
 /** How long a peer needs to find out that an older process runs with the key of a new one. */
 const COPY_FOUND_MS = 1_000;
 
@@ -54,7 +52,7 @@ export class SimHost {
   readonly machine: MemoryMachine;
   /** The name of the machine, which stays the same if the machine joins again as a new node. */
   readonly machineName: string;
-  #hasEngine = true;
+  readonly link: EngineLink;
   readonly #world: HostWorld;
   readonly #prng: Prng;
   readonly clocks: SimClocks;
@@ -106,6 +104,7 @@ export class SimHost {
     this.id = id;
     this.place = place;
     this.facts = facts;
+    this.link = new EngineLink(this, world.queue);
     this.away = new Away(world, this);
     this.clocks = new SimClocks(world.queue, prng, world.options.clockDriftPerMille);
   }
@@ -175,45 +174,14 @@ export class SimHost {
       fate: () => this.#fate(),
     });
     this.#lastEngine = this.engine;
-    if (this.#hasEngine) this.#listen();
+    this.link.connect();
     const leadMs = this.clocks.dateLeadMs;
     if (leadMs !== 0) this.deliver({ kind: "date-set", leadMs });
     this.#tickLater(life);
   }
 
-  #listen(): void {
-    this.engine?.watch((status) => this.deliver({ kind: "container", status }));
-    this.engine?.list((outcome) => {
-      if (outcome.kind === "listed") {
-        this.deliver({ ...outcome, kind: "engine-listed" });
-      }
-    });
-  }
-
-  /** Stops the machine's engine. Its containers go on, or end without anybody noticing. */
-  loseEngine(endsContainers: boolean): void {
-    this.#hasEngine = false;
-    this.machine.listener = null;
-    for (const task of endsContainers ? (this.engine?.running() ?? []) : []) {
-      this.engine?.crash(task, 137);
-    }
-    this.#world.queue.after(ENGINE_NOTICED_MS, () => this.#tellEngine());
-  }
-
   get hasEngine(): boolean {
-    return this.#hasEngine;
-  }
-
-  /** Starts the engine again. */
-  findEngine(): void {
-    this.#hasEngine = true;
-    this.#listen();
-    this.#tellEngine();
-  }
-
-  #tellEngine(): void {
-    this.facts = { ...this.facts, drivers: this.#hasEngine ? ["docker", "process"] : ["process"] };
-    if (this.isUp) this.deliver({ kind: "new-facts", facts: { drivers: this.facts.drivers } });
+    return this.link.state === "answers";
   }
 
   #drawBounds(): SimOptions["logBounds"] {
@@ -226,8 +194,7 @@ export class SimHost {
     const { engineFaultPerMille } = this.#world.options;
     const delayMs = this.#prng.between(1, 50);
     const fails = this.#world.faultsOn && this.#prng.chance(engineFaultPerMille);
-    const reason = fault("engine-unavailable", "The engine does not answer", "Start it.");
-    return { delayMs, fault: fails || !this.#hasEngine ? reason : null };
+    return { delayMs, fault: fails || !this.hasEngine ? NO_ANSWER : null };
   }
 
   #tickLater(life: number): void {
@@ -341,7 +308,7 @@ export class SimHost {
         const { life } = this;
         const { step } = effect;
         const task = step.kind === "create" ? step.spec.task : step.task;
-        this.engine?.perform(step, (outcome) => {
+        this.link.perform(step, (outcome) => {
           if (this.life !== life) return;
           this.#world.queue.after(0, () => {
             if (this.life === life) {

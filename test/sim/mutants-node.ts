@@ -324,6 +324,20 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replace: "if (service.volumes.length >= 0) return NO_MOUNTS;",
   },
   {
+    rule: "decision 0032",
+    name: "a container's end is noticed only by its event",
+    file: "runtime/docker/last-statuses.ts",
+    find: "if (before.state !== listed.state) return true;",
+    replace: "",
+  },
+  {
+    rule: "decision 0032",
+    name: "a container that cannot be inspected keeps its status",
+    file: "runtime/docker/last-statuses.ts",
+    find: 'inspection === "failed" ? listed : inspection;',
+    replace: 'inspection === "failed" ? before : inspection;',
+  },
+  {
     rule: "decision 0034",
     name: "a node leaves the containers of its machine's earlier nodes alone",
     file: "node/core/leftovers.ts",

@@ -49,6 +49,8 @@ export interface SimOptions {
   readonly clockJumpEveryMs: number | null;
   /** How many of 1,000 engine steps fail once. */
   readonly engineFaultPerMille: number;
+  /** How often an engine stops, hangs, lies or loses its containers. */
+  readonly engineEveryMs: number | null;
   readonly requestEveryMs: number;
   /**
    * The longest additional time for reading a fetched snapshot. If it is not 0, some nodes also
@@ -193,8 +195,9 @@ export function drawOptions(seed: number): SimOptions {
     delayMs: { low: isEven ? delayHigh : 1, high: delayHigh },
     syncMs: { low: isEven ? syncHigh : 1, high: syncHigh },
     clockDriftPerMille: rate(400, 50),
-    clockJumpEveryMs: drawClockJumps(new Prng(seed ^ 0xc10c)),
+    clockJumpEveryMs: drawInterval(new Prng(seed ^ 0xc10c)),
     engineFaultPerMille: rate(300, 200),
+    engineEveryMs: drawInterval(new Prng(seed ^ 0xe961)),
     requestEveryMs: prng.pick([15, 60, 250, 1_000]),
     fetchMs: rate(150, 5_000),
     rareEveryMs: maybe(300, 1_000, 5_000),
@@ -226,7 +229,7 @@ function slowDown(prng: Prng, options: SimOptions): SimOptions {
   return prng.pick([options, applying, fetching]);
 }
 
-function drawClockJumps(prng: Prng): number | null {
+function drawInterval(prng: Prng): number | null {
   return prng.chance(300) ? prng.between(300, 5_000) : null;
 }
 
@@ -250,6 +253,7 @@ export function faultsOf(options: SimOptions): string[] {
     ["reordering", options.reorderPerMille > 0],
     ["clock drift", options.clockDriftPerMille > 0],
     ["clock jump", options.clockJumpEveryMs !== null],
+    ["engine in trouble", options.engineEveryMs !== null],
     ["engine fault", options.engineFaultPerMille > 0],
   ];
   return names.filter(([, on]) => on).map(([name]) => name);

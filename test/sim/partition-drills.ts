@@ -81,7 +81,7 @@ export function comeBack(world: SimWorld, prng: Prng): void {
 export function loseEngine(world: SimWorld, prng: Prng): void {
   const victim = withTasks(world, prng, AGAIN, "at-least-one");
   if (victim === null) return;
-  victim.loseEngine(prng.chance(500));
+  victim.link.lose(world.options.seed % 2 === 0 ? "stopped" : "hangs", prng.chance(500));
   const onVictim = (state: ClusterState): readonly Task[] =>
     liveOf(state, AGAIN).filter((task) => task.state === "running" && task.node === victim.id);
   const isKnown = (state: ClusterState): boolean =>
@@ -92,7 +92,7 @@ export function loseEngine(world: SimWorld, prng: Prng): void {
     onVictim(state).length === 0;
   const wasSeen = waitFor(world, null, UNKNOWN_MS, isKnown);
   const wasReplaced = waitFor(world, null, REPLACED_MS, isReplaced);
-  victim.findEngine();
+  victim.link.find();
   if (!wasSeen)
     throw new Violation("running is seen", `the engine of ${victim.id} is gone, but its tasks run`);
   if (!wasReplaced)

@@ -38,6 +38,7 @@ export const CALM = {
   clockDriftPerMille: 0,
   clockJumpEveryMs: null,
   engineFaultPerMille: 0,
+  engineEveryMs: null,
 } as const satisfies Partial<SimOptions>;
 
 /**

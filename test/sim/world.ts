@@ -9,6 +9,7 @@ import type { NodeFacts } from "../../state/node-record.ts";
 import { ClockFaults } from "./clocks.ts";
 import { Checkers } from "./checkers.ts";
 import { Drills } from "./drills.ts";
+import { troubleEngines } from "./engine-faults.ts";
 import { EventQueue } from "./event-queue.ts";
 import type { SimDisk } from "./disk.ts";
 import { Faults } from "./faults.ts";
@@ -57,7 +58,6 @@ export class SimWorld implements HostWorld {
   readonly #registers: Registers;
   readonly #storm: Faults;
   readonly #rare: RareFaults;
-  readonly #clockFaults: ClockFaults;
   readonly #drills: Drills;
   /** A second machine with the id and an old disk of one of the hosts. */
   #clone: SimHost | null = null;
@@ -84,7 +84,6 @@ export class SimWorld implements HostWorld {
     this.#registers = new Registers(this.#prng.fork(), options.repeatPerMille === 0);
     this.#storm = new Faults(this, this.#prng.fork());
     this.#rare = new RareFaults(this, new Prng(options.seed ^ 0x7a7e), this.#storm);
-    this.#clockFaults = new ClockFaults(this, new Prng(options.seed ^ 0xc10c));
     this.#drills = new Drills(this, this.#prng.fork(), this.#registers);
   }
 
@@ -96,7 +95,8 @@ export class SimWorld implements HostWorld {
     this.#founding();
     this.#storm.begin();
     this.#rare.begin();
-    this.#clockFaults.begin();
+    new ClockFaults(this, new Prng(this.options.seed ^ 0xc10c)).begin();
+    troubleEngines(this);
     this.#askLater();
     this.until(START_MS + this.options.safetyMs);
     this.#heal();

@@ -1,0 +1,194 @@
+import { setTimeout as delay } from "node:timers/promises";
+import type Docker from "dockerode";
+import { type TaskId, taskId } from "../../state/ids.ts";
+import type { ContainerStatus } from "../engine.ts";
+import type { OtherContainer, Owner } from "../owner.ts";
+import { textOf, withTimeout } from "./client.ts";
+import { doubtsOf, type Inspection, LastStatuses, SURVEY_MS } from "./last-statuses.ts";
+import { isOwn, otherContainer, statusFrom, TASK_LABEL } from "./spec.ts";
+
+/** An engine that needs longer for its list counts as away. */
+const LIST_MS = 10_000;
+const RETRY_MS = 1_000;
+/** If an inspection takes longer, the list's shorter description of the container is used. */
+const INSPECT_MS = 5_000;
+/** A container whose last inspection has failed gets less time, because it holds up the others. */
+const INSPECT_AGAIN_MS = 1_000;
+const PARALLEL_INSPECTIONS = 8;
+
+interface SurveyParts {
+  readonly client: Docker;
+  readonly owner: Owner;
+  /** Returns null if the container does not exist. */
+  readonly inspect: (containerId: string, task: TaskId) => Promise<ContainerStatus | null>;
+  /** Called at every start, end and removal of a container, and when its health changes. */
+  readonly tell: (status: ContainerStatus) => void;
+}
+
+/**
+ * Keeps the statuses of a node's containers true, even if the engine sends no events. While nothing
+ * changes, this costs one call every SURVEY_MS, however many containers there are.
+ */
+export class Survey {
+  readonly statuses: LastStatuses = new LastStatuses();
+  /** The ids of the containers, as far as they are known. Some may no longer exist. */
+  readonly ids: Map<TaskId, string> = new Map();
+  /** The ids of the containers that other nodes of the cluster created, as last listed. */
+  readonly otherIds: Map<TaskId, string> = new Map();
+  /** Why the last list has failed. Null if it has not. */
+  problem: string | null = null;
+  readonly #parts: SurveyParts;
+  /** The tasks whose last inspection has failed. */
+  readonly #uninspected = new Set<TaskId>();
+  #firstList: "unasked" | "awaited" | "done" = "unasked";
+
+  constructor(parts: SurveyParts) {
+    this.#parts = parts;
+  }
+
+  /** Lists the containers of all nodes that use this engine. Throws the client's errors. */
+  async list(): Promise<{ statuses: ContainerStatus[]; others: OtherContainer[] }> {
+    const { owner } = this.#parts;
+    if (this.#firstList === "unasked") this.#firstList = "awaited";
+    const all = await this.#compare("list");
+    this.#firstList = "done";
+    this.otherIds.clear();
+    const others = all
+      .filter((container) => !isOwn(container, owner))
+      .map((container) => {
+        const other = otherContainer(container, owner);
+        // Other clusters may use the same task ids, and their containers must not be touched.
+        if (other.owner.clusterId === owner.clusterId)
+          this.otherIds.set(other.status.task, container.Id);
+        return other;
+      });
+    return { statuses: [...this.statuses.all().values()], others };
+  }
+
+  /** Reports the changes that no event has reported. If this fails, `problem` says why. */
+  async look(): Promise<void> {
+    await this.#compare("look").catch(() => undefined);
+  }
+
+  /** Calls `look` again and again until `signal` aborts. */
+  async repeat(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      const waitMs = this.problem === null ? SURVEY_MS : RETRY_MS;
+      await delay(waitMs, undefined, { signal, ref: false }).catch(() => undefined);
+      if (!signal.aborted) await this.look();
+    }
+  }
+
+  /** Reports a status, unless it is known or out of date. */
+  report(status: ContainerStatus): void {
+    if (this.statuses.update(status)) this.#tell(status);
+  }
+
+  /**
+   * Reports a container that was just started, because only the engine knows whether the image has
+   * a health check. `before`: its last status from before the start.
+   */
+  async started(
+    containerId: string,
+    task: TaskId,
+    before: ContainerStatus | undefined,
+  ): Promise<void> {
+    const inspection = await this.inspect(containerId, task);
+    const status = this.statuses.started({ task, before }, inspection, Date.now());
+    if (status !== null) this.#tell(status);
+  }
+
+  /** Reports the health of a container, if it runs and its health has changed. */
+  async refresh(containerId: string, task: TaskId): Promise<void> {
+    const status = await this.inspect(containerId, task);
+    if (status !== "failed" && status?.state === "running") this.report(status);
+  }
+
+  /** Asks the engine about one container. Never throws, and takes INSPECT_MS at most. */
+  inspect(containerId: string, task: TaskId): Promise<Inspection> {
+    const limitMs = this.#uninspected.has(task) ? INSPECT_AGAIN_MS : INSPECT_MS;
+    return withTimeout(limitMs, () => this.#parts.inspect(containerId, task)).catch(() => "failed");
+  }
+
+  #tell(status: ContainerStatus): void {
+    if (status.state === "gone") {
+      this.ids.delete(status.task);
+      this.#uninspected.delete(status.task);
+    }
+    if (status.state !== "created") this.#parts.tell(status);
+  }
+
+  /** Brings the statuses up to date. Returns the engine's list. */
+  async #compare(purpose: "list" | "look"): Promise<Docker.ContainerInfo[]> {
+    const known = this.statuses.all();
+    const { all, own } = await this.#ask();
+    const doubts = doubtsOf(
+      known,
+      [...own.values()].map((container) => listedStatus(container)),
+    );
+    // The worker must learn of older containers from its first list. It would count an end that
+    // is reported earlier as a failure.
+    const queue = doubts.filter(
+      ({ before }) => purpose === "list" || this.#firstList !== "awaited" || before !== undefined,
+    );
+    for (const task of purpose === "list" ? this.#uninspected : []) {
+      const before = known.get(task);
+      if (before?.state === "running") queue.push({ task, before, listed: before });
+    }
+    let failures = 0;
+    const work = async (): Promise<void> => {
+      for (let doubt = queue.shift(); doubt !== undefined; doubt = queue.shift()) {
+        const { task } = doubt;
+        const id = own.get(task)?.Id ?? this.ids.get(task);
+        let inspection: Inspection = null;
+        // If all inspections hang, waiting for each of them would take minutes.
+        if (id !== undefined)
+          inspection = failures < PARALLEL_INSPECTIONS ? await this.inspect(id, task) : "failed";
+        if (inspection === "failed") {
+          failures += 1;
+          this.#uninspected.add(task);
+        } else this.#uninspected.delete(task);
+        const status = this.statuses.resolve(doubt, inspection, Date.now());
+        if (
+          status !== null &&
+          (purpose === "look" || this.#firstList === "done" || status.state === "gone")
+        )
+          this.#tell(status);
+        if (id !== undefined && status !== null && status.state !== "gone") this.ids.set(task, id);
+      }
+    };
+    await Promise.all(Array.from({ length: PARALLEL_INSPECTIONS }, work));
+    return all;
+  }
+
+  async #ask(): Promise<{ all: Docker.ContainerInfo[]; own: Map<TaskId, Docker.ContainerInfo> }> {
+    const { client, owner } = this.#parts;
+    const filters = { label: [TASK_LABEL] };
+    try {
+      const all = await withTimeout(LIST_MS, (abortSignal) =>
+        client.listContainers({ all: true, filters, abortSignal }),
+      );
+      if (!Array.isArray(all)) throw new Error("its answer is not a list of containers");
+      const own = all.filter((container) => isOwn(container, owner));
+      this.problem = null;
+      return { all, own: new Map(own.map((container) => [taskOf(container), container])) };
+    } catch (error) {
+      this.problem = `it cannot list its containers: ${textOf(error)}`;
+      throw error;
+    }
+  }
+}
+
+function taskOf({ Labels }: Docker.ContainerInfo): TaskId {
+  return taskId(Labels[TASK_LABEL] ?? "");
+}
+
+/** Reads a row with a text such as "Exited (3) 1 second ago" or "Up 1 hour (healthy)". */
+function listedStatus(container: Docker.ContainerInfo): ContainerStatus {
+  const note = /\((?:health: )?([^)]+)\)/u.exec(container.Status)?.[1];
+  return statusFrom(taskOf(container), {
+    Status: container.State,
+    ExitCode: note,
+    Health: { Status: note ?? "" },
+  });
+}
