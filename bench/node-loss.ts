@@ -40,8 +40,8 @@ const NODES_FIVE_VOTE = 7;
 const TWO = "power loss, two of five voters";
 
 /**
- * The groups of results when two nodes fail. The number says how many of the two were the manager
- * when they failed; null: the group contains all results.
+ * Groups the results by how many of the two nodes were the manager when they failed. The group with
+ * null contains all results.
  */
 const MANAGERS: Readonly<Record<string, number | null>> = {
   all: null,

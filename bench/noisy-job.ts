@@ -20,7 +20,7 @@ import { ScaleWorld } from "./scale/world.ts";
 const LIMIT_MS = 1_800_000;
 const NODES = 5;
 const STARTED_MS = 60_000;
-/** How long the noisy job rages before anything is measured. */
+/** How long the noisy job runs before anything is measured. */
 const RAGE_MS = 10_000;
 const MEASURE_MS = 10_000;
 const SUBMIT_EVERY_MS = 100;
@@ -30,7 +30,7 @@ const QUIET_REPLICAS = 5;
 interface Noise {
   readonly name: string;
   readonly service: Partial<ServiceSpec>;
-  /** Whether somebody submits the job with another environment every SUBMIT_EVERY_MS. */
+  /** Whether the job is resubmitted with a different environment every SUBMIT_EVERY_MS. */
   readonly isSubmittedAgain: boolean;
 }
 

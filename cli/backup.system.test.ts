@@ -145,7 +145,8 @@ test("restore sends the missing items, continues after a refusal, and then fails
   const keys = (): (string | undefined)[] =>
     present(api, "it runs").seen.flatMap(({ method, key }) => (method === "POST" ? [key] : []));
   await orch(restore, { ORCH_HOST: api.host });
-  // The key of a refused write is used again, and then a new one, because the refusal may be old.
+  // A refused write is sent with its old key first. The refusal may be a cached answer, so it is
+  // then retried with a new key.
   const [app, fresh, web, ...again] = keys();
   expect(again).toEqual([app, expect.any(String), web]);
   expect(again).not.toContain(fresh);

@@ -23,9 +23,9 @@ export interface WatchOptions {
 const READ_AGAIN_MS = 5_000;
 
 /**
- * Tells a waiting command when to read again. It follows the event stream from the log index of the
- * newest answer that the client has received, so that a change between that answer and the next
- * read is not missed. If the stream fails, the command still reads every few seconds.
+ * Tells a waiting command when to read again. It follows the event stream, starting at the log
+ * index of the client's newest answer, so it misses no change after that answer. If the stream
+ * fails, the command still reads every few seconds.
  */
 export class ChangeWatch {
   readonly #options: WatchOptions;
@@ -71,9 +71,10 @@ export class ChangeWatch {
   }
 
   /**
-   * Resolves when the command should read again: with true if something has changed since the last
-   * call, or with false after `waitMs`, and after a few seconds at the latest. Throws OrchError
-   * `removed` if the answering node has left the cluster, and the reason if `signal` aborts.
+   * Resolves when the command should read again. Returns true if something has changed since the
+   * last call. Otherwise returns false after `waitMs`, which is capped at a few seconds. Throws
+   * OrchError `removed` if the answering node has left the cluster, and the abort reason if
+   * `signal` aborts.
    */
   async next(waitMs: number = READ_AGAIN_MS): Promise<boolean> {
     const over = new AbortController();

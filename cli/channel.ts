@@ -18,7 +18,7 @@ import { drained } from "./drained.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { ownSocket } from "./own-socket.ts";
 
-/** What can be opened at a task: the last part of the route. */
+/** The kind of channel to a task. It is the last part of the route. */
 type ChannelKind = "exec" | "attach" | "copy-from" | "copy-to" | "connect";
 
 const HANDSHAKE_MS = 15_000;

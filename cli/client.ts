@@ -15,7 +15,7 @@ export interface ClientOptions {
    * `unreachable`.
    */
   readonly endpoints: readonly Endpoint[];
-  /** How long a call is repeated if no manager answers or connections break. */
+  /** How long a call is retried if no manager answers or connections break. */
   readonly timeoutMs: number;
   /** Called once, with the first endpoint that answers. */
   readonly onConnected: (endpoint: Endpoint) => void;
@@ -229,9 +229,8 @@ export class Client {
   }
 
   /**
-   * Tries all endpoints in turn until one answers or the time is up. Stops after the first round if
-   * no endpoint could be reached, and after any round in which the only nodes that could be reached
-   * have left the cluster.
+   * Tries all endpoints in turn until one answers or the time is up. Gives up early if no endpoint
+   * was reachable in the first round, or if all nodes reached in a round have left the cluster.
    */
   async #send(call: Call): Promise<Dispatcher.ResponseData> {
     const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
@@ -340,8 +339,8 @@ export class Client {
 }
 
 /**
- * How long a node may take for its answer, if the client waits for `shareMs`. If the node needs
- * longer, the client repeats the call.
+ * The timeout for the node, given that the client waits for `shareMs`. If the node times out, the
+ * client retries.
  */
 function nodeTimeoutMs(shareMs: number): number {
   const waitMs = shareMs > 2 * NODE_MARGIN_MS ? shareMs - NODE_MARGIN_MS : shareMs;

@@ -21,7 +21,10 @@ export interface CommandContext {
 }
 
 const DEFAULT_TIMEOUT_MS = 30_000;
-/** The longest time that a timer accepts, almost 25 days. With a longer one, it ends at once. */
+/**
+ * The longest delay that a timer accepts, almost 25 days. With a longer delay, the timer fires at
+ * once.
+ */
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
 /** Runs a command with a client, and closes the client afterwards. */

@@ -13,8 +13,8 @@ export type Since = () => string;
 
 /**
  * Parses the value of `--since`: a duration or an ISO 8601 time. Returns null if it is not valid. A
- * duration is not converted to a time here, because the clock of this machine may be wrong. Instead
- * it grows, so that a repeated request begins at the same moment.
+ * duration is not converted to a time here, because this machine's clock may be wrong. Instead the
+ * elapsed time is added to it, so that a retry asks for the same starting point.
  */
 export function parseSince(text: string): Since | null {
   const durationMs = parseFlagDurationMs(text);

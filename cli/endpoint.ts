@@ -37,10 +37,10 @@ export interface EndpointSources {
 }
 
 /**
- * Returns the endpoints to try, in order: those that the user names, or otherwise the sockets that
- * exist. A TCP address is used only if the user names it, because another user's program could
- * listen on a node's port while the node is down. It would then receive the command and the token.
- * Throws OrchError `usage` if an address is not valid.
+ * Returns the endpoints to try, in order: those that the user names, or otherwise the existing
+ * sockets. A TCP address is used only if the user names it. While a node is down, another user's
+ * program could listen on its port and receive the command and the token. Throws OrchError `usage`
+ * if an address is not valid.
  */
 export function chooseEndpoints(sources: EndpointSources): readonly Endpoint[] {
   const { hosts, token, sockets, dev } = sources;

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 
 /**
- * Inserts `--` before the command of `orch exec TARGET COMMAND…`, so that options such as that of
+ * Inserts `--` before the command of `orch exec TARGET COMMAND…`, so that options such as `-t` in
  * `ls -t` belong to the command and not to orch. Returns the words of other commands unchanged.
  */
 export function separateExec(program: Command, words: readonly string[]): readonly string[] {
@@ -15,7 +15,10 @@ export function separateExec(program: Command, words: readonly string[]): readon
     : [...words.slice(0, target + 1), "--", ...words.slice(target + 1)];
 }
 
-/** The place of the first word from `from` on that is neither an option nor the value of one. */
+/**
+ * The index of the first word that is neither an option nor an option's value. The search starts at
+ * `from`.
+ */
 function operandAt(command: Command, words: readonly string[], from: number): number {
   let at = from;
   while (words[at]?.startsWith("-") === true && words[at] !== "--")

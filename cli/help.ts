@@ -32,8 +32,8 @@ function subcommandTerm(command: Command): string {
 }
 
 /**
- * An argument without the dots of a variadic one. Only `orch run` has one, and it takes several
- * words only after `--`.
+ * Formats an argument, without `...` even if it is variadic. Only `orch run` has a variadic
+ * argument, which takes several words only after `--`.
  */
 function argumentTerm(argument: Argument): string {
   return argument.required ? `<${argument.name()}>` : `[${argument.name()}]`;

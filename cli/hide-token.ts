@@ -68,7 +68,7 @@ async function readToken({ kind, value }: NonNullable<Split["source"]>): Promise
 }
 
 /**
- * Whether a process of another user runs on this machine, who could read the arguments of this
+ * Whether another user has a process on this machine, and so could read the arguments of this
  * process. Root does not count, because it can also read the environment of each process.
  */
 function hasOtherUsers(): boolean {

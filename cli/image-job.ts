@@ -31,7 +31,8 @@ export function imageSubmission(job: ImageJob): ComposeSubmission {
   };
   const service = {
     image: job.image,
-    // Without it, the replicas and limits below would decide whether a finished program runs again.
+    // Set this explicitly. Otherwise the replicas and limits below would decide whether a finished
+    // program is restarted.
     restart: "on-failure",
     ...(job.command.length === 0 ? {} : { command: job.command }),
     ...(job.publish.length === 0 ? {} : { ports: job.publish }),

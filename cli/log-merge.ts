@@ -38,10 +38,9 @@ async function nextLine<Source>(
 }
 
 /**
- * Remembers where to continue a stream of lines after its connection broke. The new stream begins
- * at the first line of the last line's time, or of a later time. It therefore repeats some lines,
- * which `accept` skips. If the clock of the task's node was set back, these lines may have later
- * times than the last one.
+ * Remembers where to resume a stream of lines after its connection broke. The new stream begins at
+ * the first line whose time is `since` or later. It therefore repeats some lines, which `accept`
+ * skips. If the clock of the task's node was set back, repeated lines may have times after `since`.
  */
 export class ResumePoint {
   #time: string | null = null;

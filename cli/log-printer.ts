@@ -14,7 +14,7 @@ const COLOURS = [
   "yellowBright",
   "greenBright",
 ] as const;
-/** Lines are written together up to this length, because each write is a system call. */
+/** Lines are batched up to this length, because each write is a system call. */
 const WRITE_CHARACTERS = 64 * 1024;
 
 interface LogFormat {
@@ -41,7 +41,9 @@ export class LogPrinter {
     this.#slotWidth = Math.max(0, ...tasks.map(({ slot }) => slot.length));
   }
 
-  /** Prints lines, and takes them only as fast as stdout does. Several calls may run at once. */
+  /**
+   * Prints lines, reading them only as fast as stdout accepts them. Several calls may run at once.
+   */
   async printAll(lines: AsyncIterable<SourceLine<TaskView>>): Promise<void> {
     try {
       for await (const line of lines) {

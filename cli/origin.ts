@@ -15,15 +15,15 @@ import type { Origin } from "../state/job.ts";
 import { codeOf } from "./boundary.ts";
 
 /**
- * The folders of the files that stand for an open pipe or for stdin, as in `orch run <(generate)`.
- * The next pipe gets the same name, so these files are not places.
+ * Files in these folders stand for an open pipe or for stdin, as in `orch run <(generate)`. The
+ * next pipe reuses the name, so such a file cannot be a job's origin.
  */
 const PIPE_FOLDERS = /^\/(?:dev|dev\/fd|proc\/.+\/fd)$/;
 
 /**
- * Returns where a Compose file is, or null for stdin and other pipes. The name of the job, the
- * file `.env` and relative paths come from the file's folder. So two links to one file are two
- * places, but two links to one folder are the same place.
+ * Returns the origin of a Compose file, or null for stdin and other pipes. The name of the job, the
+ * file `.env` and relative paths come from the file's folder. So two links to one file are
+ * different origins, but two links to one folder are the same origin.
  */
 export function fileOrigin(file: string): Extract<Origin, { kind: "file" }> | null {
   if (file === "-") return null;
@@ -52,8 +52,8 @@ function machineId(): string {
 }
 
 /**
- * Returns the random id in the user's home folder, and creates it first if necessary. If it cannot
- * be stored, every call returns another id. Then a guessed name never updates a job.
+ * Returns the random id in the user's home folder, and creates it first if necessary. If the id
+ * cannot be stored, every call returns a new id, so a guessed name never updates a job.
  */
 function ownId(): string {
   const base = process.env["XDG_STATE_HOME"] ?? "";
@@ -68,7 +68,8 @@ function ownId(): string {
     try {
       writeFileSync(draft, `${id}\n`, { mode: 0o600 });
       if (known === "") renameSync(draft, path);
-      // Another command may do the same now. A link replaces no file, so both use the first id.
+      // Another command may be creating the id at the same time. Linking never overwrites a file,
+      // so both commands use the first id.
       else linkSync(draft, path);
     } finally {
       rmSync(draft, { force: true });

@@ -6,8 +6,8 @@ import { looksLikeTaskId, parseTarget, type Target } from "./target.ts";
 import { bySlot } from "./views.ts";
 
 /**
- * Returns the running tasks that a user names by a task id, a slot or a service, or by a job with
- * only one service. There is at least one. Throws OrchError `conflict` if none of them runs.
+ * Returns the running tasks that `text` names: a task id, a slot, a service, or a job with only one
+ * service. The result is never empty: throws OrchError `conflict` if no such task runs.
  */
 export async function runningTasks(client: Client, text: string): Promise<readonly TaskView[]> {
   const tasks = await tasksOf(client, parseTarget(text));

@@ -85,7 +85,7 @@ test("replicas whose output is missing are named after the output, and the exit 
     "GET /v1/jobs/hello": sendJson(jobView()),
     "GET /v1/tasks": sendJson([
       ...two,
-      // This replica waits for its node, which has its data and its output.
+      // This replica waits for the node that has the replica's data and output.
       taskView({ id: "c-3", ...lost }),
       taskView({ id: "c-4", slot: "hello.web.3", state: "pending", node: null, startedAt: null }),
     ]),

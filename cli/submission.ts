@@ -30,15 +30,15 @@ import { requireName } from "./target.ts";
 
 /** A job with everything that the node needs to parse it. */
 export interface ComposeSubmission {
-  /** What the Compose files say, or the text of a file that needs no others. */
+  /** The document made from the Compose files, or the text of a self-contained file. */
   readonly content: { readonly document: DocumentData } | { readonly compose: string };
   /** The name of the file, for messages. */
   readonly file: string;
   /** The name that the user gave to the job. It replaces the name in the file. */
   readonly name: string | null;
   /**
-   * The name of the folder or image, for a job without any other name. Empty if no name can be made
-   * from it. Then the node refuses a file without a name.
+   * The default name of the job, made from its folder or image. Empty if no name can be made; the
+   * node then refuses a file that does not name the job.
    */
   readonly defaultName: string;
   /** Where the job comes from. A default name only updates a job from the same place. */
@@ -59,12 +59,12 @@ export interface ComposeChoice {
   readonly envFiles: readonly string[];
 }
 
-/** What the Compose files of a job say, before it is submitted. */
+/** A job that was read from its Compose files but is not submitted yet. */
 export interface ReadJob extends Omit<ComposeSubmission, "content"> {
   readonly document: Tree;
 }
 
-/** Reads the Compose files of a job, as `readJob` does, for a node. */
+/** Like `readJob`, but returns the job in the form that is sent to a node. */
 export async function readSubmission(choice: ComposeChoice): Promise<ComposeSubmission> {
   const { document, ...job } = await readJob(choice);
   return { ...job, content: { document: documentData(document) } };
@@ -112,10 +112,11 @@ export async function readComposeFiles(choice: ComposeChoice): Promise<ReadJob> 
   };
 }
 
-/** Returns the paths of the files that the user named, or that are found without a name. */
+/** Returns the paths of the files that the user named, or otherwise of the default files. */
 function chosenFiles(choice: ComposeChoice): readonly string[] {
   if (choice.files.length > 0) return choice.files;
-  // COMPOSE_FILE can be in the file .env of this folder. Its other variables do not count here.
+  // COMPOSE_FILE can be set in the .env file of this folder. The file's other variables do not
+  // matter here.
   const ignored = { problems: new ProblemList(), warnings: new ProblemList() };
   const variables = userVariables(choice.envFiles, process.cwd(), ignored);
   const named = valueOf(variables, "COMPOSE_FILE") ?? "";
@@ -128,7 +129,10 @@ function chosenFiles(choice: ComposeChoice): readonly string[] {
   );
 }
 
-/** The variables of this process, and beneath them those of the env files or of `.env`. */
+/**
+ * The variables of this process and of the env files or `.env`. The process's variables take
+ * precedence.
+ */
 function userVariables(envFiles: readonly string[], folder: string, reading: Reading): Variables {
   const paths =
     envFiles.length > 0 ? envFiles.map((file) => resolve(file)) : [join(folder, ".env")];

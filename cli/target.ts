@@ -3,9 +3,7 @@ import { CONFIG_NAME, CONFIG_NAME_RULE, isServiceName, NAME, NAME_RULE } from ".
 
 /** What a user can name in `orch stop` and `orch logs`. */
 export type Target =
-  /**
-   * The name of a job or the id of a task. Only the cluster knows whether a job or a task has it.
-   */
+  /** The name of a job or the id of a task. Only the cluster knows which of the two it is. */
   | { readonly kind: "job-or-task"; readonly name: string }
   | { readonly kind: "service"; readonly job: string; readonly service: string }
   /** `slot` is the full name, `<job>.<service>.<n>`. */

@@ -1,7 +1,7 @@
 import { spawnSync, type StdioOptions } from "node:child_process";
 import type { TerminalSize } from "../lib/channel.ts";
 
-/** The size of a terminal that does not tell its own, as in `docker exec -t` without a terminal. */
+/** The default size if the terminal reports none, as in `docker exec -t` without a terminal. */
 const DEFAULT_SIZE: TerminalSize = { columns: 80, rows: 24 };
 
 /** Whether the user types into a terminal and sees the output there. */

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { lookAtPath } from "./travelling-paths.ts";
 
-// The mode of a folder may be all that protects a key. An empty folder may be the place of a mount.
+// A folder's mode may be the only protection of a key file. An empty folder may be a mount point.
 test("the folders in a folder travel with their modes, also empty ones", () => {
   const root = mkdtempSync(join(tmpdir(), "orch-travel-"));
   onTestFinished(() => rmSync(root, { recursive: true }));

@@ -3,7 +3,7 @@ import { fault } from "../lib/errors.ts";
 import type { Fault } from "../lib/errors.ts";
 import { suggest } from "../lib/suggest.ts";
 
-/** What other tools call a command that `orch` has under another name. */
+/** Maps the command names of other tools to the matching `orch` commands. */
 const OTHER_TOOLS: Readonly<Record<string, string>> = {
   delete: "stop",
   deploy: "run",
@@ -17,7 +17,7 @@ const OTHER_TOOLS: Readonly<Record<string, string>> = {
   up: "run",
 };
 
-/** What other tools call the commands `ls` and `rm` of a group, as in `docker node ls`. */
+/** The names that other tools use for the subcommands `ls` and `rm`, as in `docker node ls`. */
 const OTHER_NAMES: Readonly<Record<string, string>> = {
   delete: "rm",
   list: "ls",
@@ -88,10 +88,10 @@ function leavesOf(command: Command): readonly Command[] {
 }
 
 /**
- * Returns the commands that the user may have meant by `word`. If `group` has a command with a
- * similar name, or one that other tools call `word`, returns only that one. Otherwise, or if the
- * user named no group, returns the commands that have exactly this name in other groups. In the
- * latter case it also returns the command that does the same as `word` in another tool.
+ * Returns the commands that the user may have meant by `word`. If `word` is a typo or a synonym of
+ * a command in `group`, returns only that command. Otherwise returns the commands named `word` in
+ * other groups. If the user named no group, these exact matches take precedence, and orch's
+ * equivalent of another tool's `word` is added.
  */
 function commandsLike(root: Command, group: Command, word: string): string[] {
   const names = group.commands.map((child) => child.name());
@@ -105,7 +105,7 @@ function commandsLike(root: Command, group: Command, word: string): string[] {
   return [...(elsewhere === null ? [] : [`orch ${elsewhere}`]), ...namesakes.map(pathOf)];
 }
 
-/** A word such as `constructor` is no key of the table, although every object has it. */
+/** Ignores inherited properties such as `constructor`. */
 function lookUp(table: Readonly<Record<string, string>>, word: string): string | null {
   return Object.hasOwn(table, word) ? (table[word] ?? null) : null;
 }

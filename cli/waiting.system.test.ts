@@ -170,7 +170,7 @@ const leaves: Waiting = (events) => {
   };
 };
 
-/** A second task starts. Both tasks end when the command reads its output. */
+/** A second task starts. Both tasks end when the command reads the second task's output. */
 const logs: Waiting = (events) => {
   const ended = { state: "complete", finishedAt: "2026-01-31T12:00:02.000Z" } as const;
   const [first, second] = [{ id: "c-1" }, { id: "c-2", slot: "hello.web.2" }];

@@ -140,8 +140,8 @@ function deferCandidacy(s: RaftState, m: VoteRequest): void {
 
 /**
  * Whether this node has heard from its leader within the last election timeout. If so, it ignores
- * requests for votes and pre-votes. Otherwise a node that can't reach the leader would depose it
- * again and again.
+ * requests for votes and pre-votes. Without this rule, a node that can't reach the leader would
+ * depose it again and again.
  */
 export function hearsLeader(s: RaftState): boolean {
   return s.leader !== NONE && s.electionElapsed < s.settings.electionTicks;

@@ -201,9 +201,9 @@ export class RaftLog {
 
   /**
    * Finds the last entry up to `index` whose term is at most `term`. If another log has an entry of
-   * `term` at `index`, the two logs can't agree after the entry that is returned. So the leader can
-   * skip whole terms, and need not send a message for each entry. If all entries with such a term
-   * were removed, returns an index before the base, with term 0.
+   * `term` at `index`, the two logs can't agree after the returned entry. So the leader can skip
+   * whole terms instead of sending a message for each entry. If all matching entries were
+   * compacted, returns an index before the base, with term 0.
    */
   findConflict(index: number, term: number): { index: number; term: number } {
     for (let at = Math.min(index, this.lastIndex); at >= this.#base.index; at--) {
@@ -261,8 +261,8 @@ export class RaftLog {
 }
 
 /**
- * Each entry counts as this many bytes more than its data, so that a limit in bytes also limits the
- * number of empty entries.
+ * This overhead is added to the size of each entry, so that a limit in bytes also limits the number
+ * of empty entries.
  */
 export const ENTRY_OVERHEAD_BYTES = 24;
 

@@ -30,9 +30,9 @@ const NEXT_ROLES: Readonly<Record<Role, readonly Role[]>> = {
  */
 export const TERM_RISE_MAX = 1_000_000;
 /**
- * A leader steps down for the later term of a learner at most once in this many election timeouts,
- * which is about two minutes. An honest learner needs this only once, to get out of a term in which
- * it is stuck. Without the limit, a hostile learner could end every leader at once.
+ * A learner with a later term can make a leader step down at most once in this many election
+ * timeouts (about two minutes). An honest learner that is stuck in a term needs this only once.
+ * Without the limit, a hostile learner could depose every leader at once.
  */
 const LEARNER_TERM_TIMEOUTS = 120;
 
@@ -174,10 +174,10 @@ export class RaftState {
   }
 
   /**
-   * Returns the term to which a message of a later term moves this node. It is an earlier one if
-   * the message is too far ahead. Then the node must ignore the rest of the message. It still moves
-   * as far as it may, because voters whose terms are further apart than that could otherwise never
-   * elect a leader again.
+   * Returns the term that this node moves to when a message has a later term. The rise is capped at
+   * TERM_RISE_MAX. If the cap applies, the node must ignore the rest of the message. It still moves
+   * up to the cap, because otherwise voters whose terms are too far apart could never elect a
+   * leader again.
    */
   termAfter(term: number): number {
     // A new node accepts any term, because its cluster may have had many elections already.

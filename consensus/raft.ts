@@ -177,9 +177,8 @@ export class Raft {
   }
 
   /**
-   * Finds out how much of the log can be removed if the last entries up to the index `last` must
-   * stay: at most `maxCount` entries, with a total size of at most `maxBytes`. Returns the index of
-   * the last entry that can be removed.
+   * Returns the index of the last entry that can be removed from the log. The newest entries up to
+   * the index `last` are kept: at most `maxCount` entries, with a total size of at most `maxBytes`.
    */
   startOfLast(last: number, maxCount: number, maxBytes: number): number {
     return this.#s.log.startOfLast(last, maxCount, maxBytes);

@@ -115,8 +115,8 @@ function checkCommits({ id, raft }: TestNode, after: number, history: History): 
 }
 
 /**
- * Checks that the node's disk has the entries that the node counts as stable. If the node leads the
- * latest term, also checks that the other disks have the entries that it counts as durable there.
+ * Checks that the node's stable entries are on its disk. If the node leads the latest term, also
+ * checks that each follower's disk has the entries that the leader counts as durable there.
  */
 function checkDurable(cluster: RaftCluster, node: TestNode, history: History): void {
   const { raft, id } = node;

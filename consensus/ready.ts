@@ -11,8 +11,7 @@ export interface Ready {
    */
   readonly compaction: LogCompaction | null;
   /**
-   * The entries to write to the disk. They replace all entries on the disk from the index of the
-   * first one on.
+   * The entries to write to the disk. They replace all stored entries from `entries[0].index` on.
    */
   readonly entries: readonly Entry[];
   /** Pass this to `persisted` once this Ready and all earlier ones are durable. */
@@ -30,8 +29,8 @@ export interface Ready {
    */
   readonly snapshotOffer: { readonly from: RaftId; readonly id: SnapshotId } | null;
   /**
-   * The committed entries to apply, in order. The next Ready has more of them only if `applied` was
-   * called for all of these.
+   * The committed entries to apply, in order. No later Ready has committed entries until `applied`
+   * was called for all of these.
    */
   readonly committed: readonly Entry[];
   /** Confirmed reads. Answer each of them once all entries up to its `index` are applied. */

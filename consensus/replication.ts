@@ -275,8 +275,8 @@ export function abdicate(s: RaftState): void {
 }
 
 /**
- * Sends an append to a follower that has answered a heartbeat but does not have the whole log,
- * because an earlier append may have been lost.
+ * Handles a heartbeat reply. If the follower lacks entries, sends it an append, because an earlier
+ * append may have been lost.
  */
 export function handleHeartbeatReply(s: RaftState, from: RaftId, context: number): void {
   const progress = s.progress.get(from);
@@ -297,8 +297,8 @@ export function handleHeartbeatReply(s: RaftState, from: RaftId, context: number
 }
 
 /**
- * Sends an append without entries to a follower that must answer earlier appends before it gets
- * more entries. The reply shows which of those appends have arrived (etcd#14633).
+ * Sends an empty append to a follower that is paused until it answers earlier appends. The reply
+ * shows which of those appends have arrived (etcd#14633).
  */
 function sendEmptyAppend(s: RaftState, to: RaftId, progress: Progress): void {
   const prevIndex = progress.next - 1;
@@ -335,9 +335,9 @@ export function maybeCommit(s: RaftState): boolean {
   s.uncommittedBytes = Math.max(0, s.uncommittedBytes - done);
   s.log.commitTo(index);
   // Followers learn the new commit index with the next append or heartbeat, which saves two
-  // messages for each write and follower. The commit of a membership change is sent at once,
-  // because a new node waits for it, and a removed node gets no messages after the leader has
-  // applied the change.
+  // messages per write and follower. But the commit of a membership change is sent at once. A new
+  // node waits for it, and a removed node gets no more messages once the leader has applied the
+  // change.
   if (s.pendingChangeIndex > before && s.pendingChangeIndex <= index) s.commitDue = true;
   return true;
 }

@@ -5,14 +5,17 @@ import type { Entry, Message } from "./message.ts";
  * float64, which is exact up to 2^53.
  */
 
-/** How far a node's disk was: the number of its last durable write, and the start that made it. */
+/**
+ * The position of a node's disk: the number of its last durable write, and which start of the node
+ * made that write.
+ */
 export interface DiskPosition {
   /** The random id of one start of the node. */
   readonly start: number;
   readonly write: number;
 }
 
-/** A message, the cluster that it belongs to, and how far the sender's disk was. */
+/** A message with its cluster and the sender's disk position. */
 export interface RaftFrame {
   readonly kind: "raft";
   readonly clusterId: string;

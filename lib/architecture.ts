@@ -1,6 +1,6 @@
 /**
- * The names of processor architectures. Node.js uses the first one, Docker's engine the second, and
- * images and people also the others.
+ * Each row has the names of one processor architecture: first Node's name, then the Docker
+ * engine's, then other names that images and people use.
  */
 const ARCHITECTURES: readonly (readonly [node: string, engine: string, ...others: string[]])[] = [
   ["x64", "x86_64", "amd64", "x86-64"],

@@ -39,7 +39,10 @@ export type ChannelOutput =
       readonly kind: "started";
       /** Whether the other end has a terminal, which combines stdout and stderr. */
       readonly hasTerminal: boolean;
-      /** What the path of a copy is on the other end. Null if there is nothing. */
+      /**
+       * For a copy: whether the path on the other end is a file or a folder. Null if it does not
+       * exist.
+       */
       readonly file: "file" | "folder" | null;
       /** The name that a copy must get, if its path is a link to something with another name. */
       readonly name?: string;

@@ -1,12 +1,12 @@
 /**
- * The longest line that a reader of output keeps in one piece, in characters. A program that writes
- * without any line end must not use unlimited memory, so longer lines are split.
+ * The longest line of output that is kept in one piece, in characters. Longer lines are split, so
+ * that output without line ends cannot use unlimited memory.
  */
 export const MAX_LINE_CHARACTERS: number = 16 * 1024 * 1024;
 
 /**
- * Puts lines together from a text that arrives in pieces. The time grows with the length of the
- * text, however small the pieces are.
+ * Assembles lines from a text that arrives in pieces. Takes linear time, however small the pieces
+ * are.
  */
 export class LineBuffer {
   #parts: string[] = [];

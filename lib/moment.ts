@@ -1,8 +1,9 @@
 import type { Millis } from "./millis.ts";
 
 /**
- * A time as users write it: `ms` milliseconds ago, or at the date `ms`. Only the program whose
- * clock the time belongs to may turn the first kind into a date, because clocks differ.
+ * A time as users write it: relative (`ms` milliseconds ago) or absolute (the date `ms`). Clocks
+ * differ, so a relative time may be converted to a date only by the program whose clock it refers
+ * to.
  */
 export type Moment =
   | { readonly kind: "ago"; readonly ms: number }

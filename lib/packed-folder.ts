@@ -1,8 +1,8 @@
 import { parseJson } from "./json.ts";
 
 /**
- * A small folder as one text, so that it can travel as the content of a config. The folders in it
- * are listed too, because their modes may protect files, and empty ones may be places for mounts.
+ * A small folder as one text, so that it can travel as the content of a config. Subfolders are
+ * listed too, because their modes may protect files, and empty subfolders may be mount points.
  */
 export interface PackedFile {
   /** The path in the folder, such as `conf.d/site.conf`. */

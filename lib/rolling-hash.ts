@@ -36,8 +36,8 @@ export class RollingHash {
   }
 
   /**
-   * Sets the state of the hash from a digest. The hash then continues as if the texts before that
-   * digest had been added to it.
+   * Restores the state of the hash from a digest, so that hashing continues where the digest was
+   * taken.
    */
   restore(digest: string): void {
     this.#a = Number.parseInt(digest.slice(0, 8), 16) | 0;

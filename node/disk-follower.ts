@@ -8,7 +8,7 @@ import type { NodeSettings } from "./settings.ts";
 
 /** How often the disks are measured. */
 const MEASURE_MS = 5_000;
-/** How often the engine is asked for its folder. This is much work for Podman. */
+/** How often the engine is asked for its folder. The query is expensive on Podman. */
 const ASK_MS = 60_000;
 
 interface Parts {
@@ -31,7 +31,8 @@ export function followDisks(settings: NodeSettings, { engines, loop, log }: Part
     const { storage } = engines;
     if (storage !== undefined && performance.now() - askedAtMs >= ASK_MS) {
       askedAtMs = performance.now();
-      // An engine may stop because its disk is full, so its last folder is still measured.
+      // If the engine does not answer, measure its last known folder, because a full disk may be
+      // the cause.
       engineFolder = await storage.folder().catch(() => engineFolder);
     }
     const disks = [

@@ -23,8 +23,8 @@ interface Parts {
 }
 
 /**
- * What a node that has just started tells the cluster about its drivers. If it may have containers
- * on an engine that does not answer, it can't start anything yet, so it offers no driver.
+ * The driver facts that a node reports at startup. If an unresponsive engine may have containers of
+ * this node, the node can't start anything yet, so it offers no driver.
  */
 export async function engineFacts(
   { names, docker, address }: EngineChoice,
@@ -83,9 +83,10 @@ export async function updateEngine(
   }
   if (!engines.has("docker")) engines.add((await dockerDriver(docker.address))(owner));
   watchdog.useDocker({ address: docker.address, ...owner });
-  // First look which containers still run. Otherwise the cluster would take them all for running.
+  // First check which containers still run. Otherwise the cluster would assume that they all do.
   await loop.untilListed();
-  // The engine may have hung while it listed them. It then counts as away already.
+  // The engine may have hung while listing the containers. If so, it already counts as unavailable
+  // again.
   if (!isLatest()) return;
   loop.deliver({ kind: "new-facts", facts: { drivers, engineId: docker.id } });
 }

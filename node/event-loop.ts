@@ -164,8 +164,8 @@ export class NodeLoop {
   }
 
   /**
-   * Call this when a peer has connected. It may have the files for which tasks wait. A new list of
-   * containers ends their waiting time.
+   * Call this when a peer has connected. The peer may have files that tasks are waiting for.
+   * Listing the containers again makes these tasks retry at once.
    */
   peerUp(peer: NodeId): void {
     this.deliver({ kind: "peer-up", peer });
@@ -208,8 +208,7 @@ export class NodeLoop {
   }
 
   /**
-   * Calls `watcher` with all events that this node applies. Returns a function that ends these
-   * calls.
+   * Calls `watcher` with all events that this node applies. Returns a function that unsubscribes.
    */
   watch(watcher: (events: readonly StateEvent[]) => void): () => void {
     this.#watchers.add(watcher);
@@ -398,7 +397,7 @@ export class NodeLoop {
   }
 
   /**
-   * Ends the process and does not repeat the write, because after a failed sync nobody knows what
+   * Ends the process instead of retrying the write, because after a failed sync nobody knows what
    * the disk contains.
    */
   #diskFailed(error: unknown): void {

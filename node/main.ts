@@ -100,8 +100,8 @@ async function run(
     else die(faultOf(error));
   });
   const leaving = Promise.withResolvers<void>();
-  // Import this late, because it takes most of the time that a node needs to start. So a wrong flag
-  // is reported at once, and with --detach only the process in the background does the import.
+  // Import this lazily, because the import takes most of a node's startup time. This way a wrong
+  // flag is reported at once, and with --detach only the background process does the import.
   const { prepareNode } = await import("./start.ts");
   let mode: StartMode = { kind: "start" };
   if (asked.kind === "rejoin") {

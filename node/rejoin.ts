@@ -17,7 +17,7 @@ import type { NodeSettings } from "./settings.ts";
 import { KEY_FILE, lockDataDir, openDataDir, renewLog, requireNode } from "./storage/data-dir.ts";
 import { lastIdentity, openDisk } from "./storage/disk.ts";
 
-/** The key of a copied machine, until the machine has joined with it. */
+/** Holds the new key of a copied machine until the machine has joined with that key. */
 const NEW_KEY_FILE = "identity.new";
 /**
  * How long to wait until the cluster has noticed that this node ended. If the cluster still hears
@@ -35,9 +35,9 @@ export interface RejoinTarget {
 /**
  * Makes the machine a fresh member of its cluster, because the log in its data folder is an old
  * copy or damaged. The node keeps its identity and its tasks, and gets a new log and a new raft id.
- * If the node runs on another machine, this one is a copy and gets an identity of its own. The old
- * log stays in a subfolder, which is returned. Changes nothing before the cluster has admitted the
- * node. Refuses the folder of a healthy node. Throws OrchError.
+ * If the node also runs elsewhere, this machine is a copy and gets its own identity. Returns the
+ * subfolder that keeps the old log. Changes nothing before the cluster has admitted the node.
+ * Refuses the folder of a healthy node. Throws OrchError.
  */
 export async function rejoin(
   settings: NodeSettings,

@@ -16,8 +16,8 @@ export class Repeated {
   }
 
   /**
-   * Starts a run now, or when the current one has ended. All callers that wait share the same run.
-   * Resolves when it has ended.
+   * Starts a run now, or after the current run. All waiting callers share the new run. Resolves
+   * when the new run has ended.
    */
   now(): Promise<void> {
     if (this.#current === null) {

@@ -36,7 +36,7 @@ export interface NodeSettings {
   readonly replaceAfterMs: number;
   /**
    * If more than this share of the nodes goes down at once, the manager waits before it replaces
-   * their tasks. Only the setting of the node that is the manager counts.
+   * their tasks. Only the current manager's setting counts.
    */
   readonly massFailurePercent: number;
   readonly reserveCpuMilli: number;

@@ -234,7 +234,7 @@ function setupOf(
   };
 }
 
-/** What the drivers store with every container of this node. */
+/** The owner, which the drivers store with every container of this node. */
 function ownerOf({ clusterId, node, raftId }: Identity, { path }: DataDir): Owner {
   return { clusterId, nodeId: node, raftId, host: hostname(), folder: path };
 }
@@ -344,7 +344,7 @@ async function enter(
   const clusterId = newClusterId();
   const joinSecret = newSecret();
   const secrets = { clusterId, joinSecret, memberSecret: newSecret() };
-  // The key comes first, so that a cluster that exists always has it.
+  // Create the key first, so that a cluster never exists without it.
   await sealingKey.create();
   const write = bootstrap(secrets, self, facts, epochMs());
   await disk.write(write);

@@ -17,7 +17,9 @@ export async function volumeFacts(
   return names === null ? {} : { volumes: names.slice(0, MAX_NODE_VOLUMES) };
 }
 
-/** Tells the core whenever the engine's volumes change. Returns a function that ends this. */
+/**
+ * Tells the core whenever the engine's volumes change. Returns a function that stops the reporting.
+ */
 export function reportVolumes(
   docker: EnginePresence,
   loop: Pick<NodeLoop, "deliver">,

@@ -22,8 +22,8 @@ export interface ClockSources {
 const NOISE_MS = 250;
 
 /**
- * A machine that has lost the date shows one of long ago, such as 1970, or one of the far future.
- * Dates outside these bounds are ignored until the machine has corrected them.
+ * A machine that has lost the date may show a date far in the past, such as 1970, or far in the
+ * future. Dates outside these bounds are ignored until the machine corrects its clock.
  */
 const EARLIEST_MS = Date.UTC(2020, 0, 1);
 const LATEST_MS = Date.UTC(2070, 0, 1);
@@ -70,7 +70,7 @@ export function machineUptimeMs(): number {
 
 /**
  * The node's own clock in epoch milliseconds. It begins at the machine's date, and never runs
- * backwards or jumps. So it shows how much time has passed, but later it may not show the date.
+ * backwards or jumps. So it measures elapsed time, but may drift away from the date.
  */
 export const epochMs: () => Millis = makeClock({
   monotonicMs: () => performance.now(),

@@ -53,7 +53,7 @@ export type EngineStep =
 
 /** What a driver needs from its node while it pulls the image of a task. */
 export interface PullContext {
-  /** The cluster's login to a registry, or null if it has none. Throws if nobody can say. */
+  /** The cluster's login to a registry, or null if it has none. Throws if the lookup fails. */
   login(host: string): Promise<Login | null>;
   /** Takes a short text that says how far the pull is. */
   progress(text: string): void;
@@ -68,8 +68,8 @@ export interface ImageSource {
   /** The digest of a tag in its registry, for all platforms. Throws OrchError `image-missing`. */
   remote(image: string, login: Login | null): Promise<string>;
   /**
-   * Returns null if the registry accepts the login, or else why it could not be asked. Throws
-   * OrchError `invalid` if the registry refuses the login.
+   * Returns null if the registry accepts the login, or the reason if the registry could not be
+   * asked. Throws OrchError `invalid` if it refuses the login.
    */
   checkLogin(host: string, login: Login): Promise<string | null>;
 }
@@ -87,8 +87,8 @@ export interface ContainerStatus {
   readonly task: TaskId;
   readonly state: "created" | "running" | "exited" | "gone";
   /**
-   * The code of the last exit, or 128 + the number of the signal that killed the container. Null
-   * unless the state is `exited`, and if the engine does not report a valid code.
+   * The code of the last exit, or 128 + the number of the signal that killed the container. Null if
+   * the state is not `exited`, or if the engine reports no valid code.
    */
   readonly exitCode: number | null;
   /**
@@ -171,13 +171,13 @@ export interface Driver extends Engine {
   close(): Promise<void>;
 }
 
-/** What an engine keeps on its own disk. The methods throw if the engine does not answer. */
+/** Manages the data on an engine's own disk. The methods throw if the engine does not answer. */
 export interface EngineStorage {
   /** Returns the folder with the engine's data, or null if it is on another machine. */
   folder(): Promise<string | null>;
   /**
-   * Removes the images that this node has pulled and that no container has used for a while, and
-   * returns their names. Call it often: it does nothing until a look is due. `nowMs` is the date.
+   * Removes images that this node has pulled if no container has used them for a while, and returns
+   * their names. Call it often: it does nothing until the next check is due. `nowMs` is the date.
    */
   removeImages(isUrgent: boolean, nowMs: number): Promise<readonly string[]>;
 }
@@ -187,9 +187,9 @@ export interface LogOptions {
   /** How many of the existing lines to yield, counted from the end. Null means all. */
   readonly tail: number | null;
   /**
-   * Leaves out the lines before the first line of this time, by the clock that gave the lines their
-   * times. Later lines are all there, even if that clock was set back. Null means that no lines are
-   * left out.
+   * Starts at the first line whose timestamp is at or after this time. All following lines are
+   * included, even if the clock of the timestamps was set back. Null means that no lines are
+   * skipped.
    */
   readonly since: Moment | null;
   readonly signal: AbortSignal;
@@ -230,8 +230,8 @@ export type ChannelRequest =
   | { readonly kind: "connect"; readonly port: number };
 
 /**
- * What a task has used since its start. The figures only grow, except those of the memory. Null
- * means that the engine does not count it.
+ * A task's resource usage since its start. All figures except memory are cumulative. Null means
+ * that the engine does not measure the figure.
  */
 export interface TaskUsage {
   readonly task: TaskId;

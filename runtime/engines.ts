@@ -222,7 +222,7 @@ export async function findEngines(
   return { names, summary: about.join("; "), docker, address, open };
 }
 
-/** The drivers of a node whose Docker engine has this presence. */
+/** The drivers that work on a node, given the presence of its Docker engine. */
 export function workingDrivers(
   docker: EnginePresence | null,
   hasProcesses: boolean,

@@ -81,7 +81,8 @@ test("a folder that another user has put there is neither used nor emptied", asy
   const spec = { job: "shop", files: [file({ kind: "secret" })] };
   const [path = ""] = await store.provide(spec);
   const own = dirname(path);
-  // The folder of another user is at least as open as this one, or belongs to somebody else.
+  // Simulate a folder that another user has made. It would have another owner, or a mode at least
+  // this open.
   chmodSync(own, 0o755);
   onTestFinished(() => rmSync(own, { recursive: true }));
   await expect(store.provide(spec)).rejects.toThrow("belongs to another user");

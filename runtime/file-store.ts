@@ -41,7 +41,7 @@ export class FileStore {
   /** The files that are being written, by path. */
   readonly #writing = new Map<string, Promise<void>>();
 
-  /** `runtimeDir`: a folder of the node in which only this object uses the subfolder `configs`. */
+  /** `runtimeDir`: a folder of the node. Nothing else may use its subfolder `configs`. */
   constructor(runtimeDir: string, fetch: FetchContent) {
     this.#configs = join(runtimeDir, "configs");
     this.#secrets = secretFolder(runtimeDir);
@@ -63,8 +63,8 @@ export class FileStore {
   }
 
   /**
-   * Deletes the files that none of these containers has. It does so at once, because a container
-   * that is created later may need one of them again.
+   * Deletes the files that none of these containers uses. This is synchronous, because a later
+   * container may need one of the files again.
    */
   sweep(containers: readonly FilesOf[]): void {
     const used = new Set(
@@ -141,7 +141,7 @@ async function writeFolder(path: string, content: Uint8Array, file: ServiceFile)
     if (data === null) await mkdir(join(path, inner), { recursive: true });
     else await writeOne(join(path, inner), Buffer.from(data, "base64"), file, mode);
   }
-  // Folders get their modes last and from the inside, because a mode may forbid changes.
+  // Set the modes of folders last, innermost first, because a mode may forbid changes.
   const folders = files.filter(({ data }) => data === null).toReversed();
   for (const { path: inner, mode } of [...folders, { path: "", mode: file.mode }]) {
     await give(join(path, inner), file, mode);
@@ -181,8 +181,8 @@ async function writeOne(
 }
 
 /**
- * Gives a file to its owner. Only root may do that. For any other user it is enough if everybody
- * may read the file, or if root owns it in the container, because root may read all files there.
+ * Sets a file's owner, which only root may do. A failure is ignored if everybody may read the file,
+ * or if the owner should be root, who may read all files in the container.
  */
 async function give(
   path: string,

@@ -4,8 +4,8 @@ import type { HealthCheck } from "../state/spec.ts";
 import type { Health } from "./engine.ts";
 
 /**
- * This file has the rules of health checks for engines that have none of their own. They are those
- * of Docker, so that a service behaves in the same way under each driver.
+ * The rules of health checks, for engines that have none built in. The rules match Docker's, so
+ * that a service behaves the same under each driver.
  */
 
 const DEFAULTS = {
@@ -37,7 +37,7 @@ export interface CheckState {
   readonly failures: number;
 }
 
-/** Completes a health check. Returns null if the service has none. */
+/** Fills in the defaults of a health check. Returns null if the service has none. */
 export function completeCheck(health: HealthCheck | null): Check | null {
   const [kind, ...words] = health?.test ?? [];
   if (health === null || kind === undefined || kind === "NONE" || words.length === 0) return null;

@@ -22,7 +22,7 @@ export interface OtherContainer {
   readonly stopGraceMs: number;
   readonly owner: OwnerId;
   /**
-   * Whether its node used the data folder that this node uses now, or at least ran on the same
+   * Whether the container's owner used this node's current data folder, or at least ran on the same
    * host.
    */
   readonly origin: "folder" | "host" | "elsewhere";

@@ -9,9 +9,9 @@ export interface MeasuredUse {
 }
 
 /**
- * What each busy node lacks. A node without free memory gets new tasks only if no other node fits.
- * A node with busy processors still gets its share of a service's replicas, because a slow replica
- * is better than all replicas on one machine.
+ * The resource that each busy node lacks. A node without free memory gets new tasks only if no
+ * other node fits. A node with busy processors still gets its share of a service's replicas,
+ * because a slow replica is better than all replicas on one machine.
  */
 export type BusyNodes = ReadonlyMap<NodeId, "memory" | "cpu">;
 
@@ -21,7 +21,7 @@ const MEMORY_PERCENT = 90;
 const LOAD_PER_CPU = 4;
 
 /**
- * Returns the nodes whose programs use almost everything. Reservations do not show this, because
+ * Returns the nodes that are almost out of memory or CPU. Reservations do not show this, because
  * most services reserve nothing.
  */
 export function busyNodes(

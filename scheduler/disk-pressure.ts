@@ -4,8 +4,8 @@ import { isTerminal, type Task } from "../state/task.ts";
 import { isRemembered, type ServiceDiff } from "./reconcile.ts";
 
 /**
- * How long a node with disk pressure keeps a replaced task. Until then the record limits
- * how fast its slot gets new tasks.
+ * How long a node with disk pressure keeps a replaced task. The task's record is needed this long
+ * to rate-limit new tasks in its slot.
  */
 export const PRESSED_HISTORY_MS = 10_000;
 

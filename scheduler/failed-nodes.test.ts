@@ -45,7 +45,7 @@ class Picky {
           this.cluster.report(task, "running", failure);
         }
       }
-      // A worker needs much longer to find out that a task fails than that it is rejected.
+      // A worker takes much longer to detect a failing task than a rejected task.
       this.cluster.now += this.#answer === "rejected" ? 100 : 10_000;
     }
     return this;

@@ -12,8 +12,8 @@ export const MASS_FAILURE_WINDOW_MS = 60_000;
 /** How long the hold lasts after the last node went down. Most outages are over by then. */
 export const MASS_FAILURE_HOLD_MS = 300_000;
 /**
- * The end of the hold is rounded up to this step. Otherwise every further node that fails would
- * change the end, and with it the reason of every task that the hold keeps pending.
+ * The end of the hold is rounded up to a multiple of this. Otherwise each further node failure
+ * would change the end, and so the reason of every held task.
  */
 const HOLD_STEP_MS = 15_000;
 /**

@@ -56,14 +56,14 @@ export interface ServiceDiff {
   readonly failing: Task[];
   /** The nodes on which tasks of the service could not run lately. */
   readonly failedNodes: FailedNodes;
-  /** When the first replacement that must wait is due. Null if none waits. */
+  /** When the earliest delayed replacement is due. Null if there is none. */
   wakeAtMs: Millis | null;
 }
 
 /**
  * Compares a service that should run with the tasks in its slots. `mayUpdate`: whether tasks of an
- * earlier version may be replaced now. They keep running while a service that the new ones depend
- * on is not ready.
+ * earlier version may be replaced now. They keep running while a dependency of the new version is
+ * not ready.
  */
 export function reconcile(
   job: Job,
@@ -127,7 +127,7 @@ export function reconcile(
 
 interface Stop {
   readonly reason: Reason;
-  /** Whether the tasks must still run, because others that are stopping depend on them. */
+  /** Whether the tasks must keep running until the tasks that depend on them have stopped. */
   readonly isHeld: boolean;
   readonly now: Millis;
 }
@@ -209,7 +209,7 @@ function settleEnded(
   if (wantedMs === null) return newest.state !== "complete";
   const dueMs = Math.max(wantedMs, burstEndsAt(tasks, newest));
   const mustWait = dueMs > desired.now;
-  // A rejected task may go to a node that has not been tried yet without a wait.
+  // A rejected task may be replaced immediately on a node that has not been tried yet.
   const mayTryOthers = newest.state === "rejected" && newest.version >= desired.version;
   if (mustWait && !mayTryOthers) {
     diff.wakeAtMs = Math.min(diff.wakeAtMs ?? dueMs, dueMs);
@@ -241,7 +241,7 @@ function replaceAt(task: Task, { job, service, version }: DesiredService): Milli
     case "failed":
       return task.version < job.version ? 0 : null;
     case "stopped":
-      // A task that was moved before it ever ran is not restarted, but started.
+      // The task was moved before it ever ran, so replacing it does not count as a restart.
       if (task.isFailing && task.startedAtMs === null) return 0;
       return condition === "none" && task.version >= job.version ? null : 0;
     case "rejected":
@@ -290,7 +290,10 @@ const NOT_NEEDED_MS = HISTORY_MS;
 /** For the slots of a job that is being removed. */
 const REMOVED_MS = 0;
 
-/** Whether the record of a task is needed to know that the service could not run on its node. */
+/**
+ * Whether the task's record is needed to remember that the service could not run on the task's
+ * node.
+ */
 export function isRemembered({ failedNodes: failed }: ServiceDiff, task: Task): boolean {
   return task.node !== null && failed.get(task.node) === task;
 }

@@ -9,8 +9,8 @@ import type { ServiceSpec } from "../state/spec.ts";
 import type { Task } from "../state/task.ts";
 
 /**
- * Returns when this process learned that a task was lost or orphaned, by its own clock. If that
- * happened before this process knew the state, returns when it learned the state.
+ * Returns when this process learned that a task was lost or orphaned, by the process's own clock.
+ * For a loss from before the process loaded the state, returns the time of that load.
  */
 export type LostSince = (task: TaskId) => Millis;
 
@@ -40,8 +40,8 @@ export function replacementDelay(
     if (task.spec.partition === "at-most-one") {
       const untilMs = lostSince(task.id) + replacementDelayMs(task.spec.stopGraceMs);
       if (untilMs > now) return { code: "replacement-delay", untilMs, task: task.id, nodeName };
-      // The watchdog ends a container through the same engine. So the container may go on until the
-      // engine is back.
+      // The watchdog also needs the engine to end a container. So the container may keep running
+      // until the engine is back.
       if (mayLackWatchdog(task, node) && tasks.indexOf(task) >= placed)
         return { code: "replacement-delay", untilMs: null, task: task.id, nodeName };
     } else if (node?.liveness === "down") {
@@ -53,8 +53,8 @@ export function replacementDelay(
 }
 
 /**
- * Returns until when the record of an ended task is needed, because it delays the slot's next task.
- * Returns null if it is not needed now.
+ * Returns the time until which an ended task delays its slot's next task. Its record is needed
+ * until then. Returns null if the record is not needed now.
  */
 export function delaysReplacementUntil(
   task: Task,
@@ -78,8 +78,8 @@ export function mayStillRun(state: ClusterState, task: Task): boolean {
 }
 
 /**
- * Whether the lease of a lost task may not have ended it, because the Docker engine of its node had
- * stopped answering.
+ * Whether a lost task may have outlived its lease, because its node's Docker engine had stopped
+ * answering.
  */
 export function mayLackWatchdog(task: Task, node: NodeRecord | undefined): boolean {
   if (node === undefined || node.engineLostAtMs === null) return false;

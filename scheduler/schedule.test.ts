@@ -304,7 +304,7 @@ describe("a job that changes again and again", () => {
       cluster.now += 100;
     }
     const created = cluster.events.filter(({ type, from }) => type === "task" && from === null);
-    // 3 tasks for each of the 20 slots, every 7 of the 70 seconds.
+    // Each of the 20 slots gets 3 tasks per 7 seconds, for 70 seconds.
     expect(new Set(created.map(({ task }) => task)).size).toBeLessThanOrEqual(20 * 3 * 11);
     cluster.now += 10_000;
     cluster.put("j", serviceSpec("s", { image: "good", replicas: 20 }));

@@ -48,8 +48,8 @@ export interface PassOptions {
   readonly massFailurePercent: number;
   readonly lostSince: LostSince;
   /**
-   * Whether the task's node has told this manager that the task runs. After a power failure the
-   * state still says so of tasks whose nodes have not come back yet.
+   * Whether the task's node has told this manager that the task runs. The state is not enough:
+   * after a power failure, it still shows tasks as running on nodes that are not back yet.
    */
   readonly isSeenRunning: IsSeenRunning;
   /**
@@ -84,7 +84,7 @@ export function schedule(
   return pass.finish(lastJob);
 }
 
-/** Returns the jobs in their order, but the one after `last` first. */
+/** Returns the jobs in order, rotated to begin with the job after `last`. */
 function inTurn(jobs: readonly Job[], last: string | null): readonly Job[] {
   const next = jobs.findIndex(({ name }) => name === last) + 1;
   return [...jobs.slice(next), ...jobs.slice(0, next)];
@@ -119,7 +119,8 @@ function* diffsOf(
       }),
     ];
   }
-  // A task that waits holds its room. So a service gets its room before those that wait for it.
+  // A waiting task keeps its reservation. So place each service before the services that wait for
+  // it.
   for (const service of inStartOrder(job.spec.services)) {
     if (!wanted.has(service.name)) continue;
     const wait = service.dependsOn.length === 0 ? null : firstWait(state, job, service);
@@ -136,8 +137,8 @@ function* diffsOf(
 }
 
 /**
- * How long an engine may be silent before its tasks are replaced. An engine that restarts or is
- * updated answers again sooner, and its containers are then still the best ones to keep.
+ * How long an engine may be silent before its tasks are replaced. A restart or update of an engine
+ * takes less time, and in that case it is best to keep its containers.
  */
 export const ENGINE_PATIENCE_MS = 15_000;
 
@@ -240,7 +241,7 @@ class Pass {
     return true;
   }
 
-  /** Lets tasks start that wait for services which are ready now. */
+  /** Releases waiting tasks whose dependencies are now ready. */
   release(job: Job, service: ServiceSpec): void {
     if (service.dependsOn.length === 0 || job.stopped.includes(service.name)) return;
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
@@ -321,7 +322,7 @@ class Pass {
     this.#move(placer, diff);
   }
 
-  /** Moves tasks that fail again and again, if a node has not been tried yet. */
+  /** Moves tasks that keep failing, if an untried node can take them. */
   #move(placer: ServicePlacer, { failing, failedNodes: failed }: ServiceDiff): void {
     for (const task of failing) {
       if (!placer.hasUntried(task.slot, failed, task.node)) continue;
@@ -361,9 +362,9 @@ class Pass {
   }
 
   /**
-   * Whether a task that is recorded as ended has really ended. A lost task may still run on its
-   * node, so its record is kept until the node is back. If its job is being removed, the record is
-   * not kept for that, because the node may be gone for good. The node ends the task if it returns.
+   * Whether a task that is recorded as ended has really ended. A lost task may still run, so its
+   * record is kept until its node is back. A job that is being removed does not wait for this,
+   * because the node may be gone for good. If the node returns, it ends the task.
    */
   #hasEnded(job: Job, task: Task): boolean {
     const untilMs = delaysReplacementUntil(task, this.#lostSince, this.#now);

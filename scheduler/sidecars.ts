@@ -21,8 +21,8 @@ export class Primaries {
   }
 
   /**
-   * Returns the node of each primary of a sidecar. Returns a reason if one has not started, because
-   * the engine needs its container to create that of the sidecar.
+   * Returns the node of each primary of a sidecar. Returns a reason if a primary has not started,
+   * because the engine needs the primary's container to create the sidecar's.
    */
   nodesFor({ options }: ServiceSpec): readonly NodeId[] | Reason {
     const nodes: NodeId[] = [];

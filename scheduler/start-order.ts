@@ -13,9 +13,10 @@ import { isTerminal } from "../state/task.ts";
  */
 
 /**
- * How long a task waits at most for a service to start or to be healthy, if its own service has run
- * before. A service that has worked must not stay down because another one, which it may hardly
- * need, is gone. But it always waits for a service to complete, because that may be a migration.
+ * If a task's service has run before, the task waits at most this long for a dependency to start or
+ * become healthy. A service that has worked must not stay down for a missing dependency that it may
+ * hardly need. There is no timeout for a dependency that must complete, because it may be a
+ * migration.
  */
 const LATE_MS = 60_000;
 
@@ -40,8 +41,8 @@ export function isWaiting(task: Task): boolean {
 }
 
 /**
- * Returns a dependency of the service that is not ready, or null if all are ready. One that must
- * complete comes first, because the service waits for it as long as it takes.
+ * Returns a dependency that is not ready, or null if all are ready. Dependencies that must complete
+ * come first, because the wait for them has no timeout.
  */
 export function firstWait(
   state: ClusterState,
@@ -82,7 +83,8 @@ function waitFor(
     else missing ??= task ?? null;
   }
   if (ready === service.replicas) return null;
-  // A replica for which there is no room does not hold up the others' users.
+  // If all other replicas are ready, a replica that fits on no node does not block dependent
+  // services.
   if (condition !== "completed" && ready > 0 && ready + pending === service.replicas) return null;
   if (job.stopped.includes(name)) return { ...wait, trouble: "it was stopped" };
   // Most services restart without a limit, so their tasks never reach the state `failed`.
@@ -109,7 +111,7 @@ function isReady(
     return false;
   const node = task.node === null ? undefined : state.nodes.get(task.node);
   if (isUnknown(task, node) || !isSeen(task)) return false;
-  // A service that crashes again and again has started, as under Docker Compose.
+  // A service that keeps crashing counts as started, as under Docker Compose.
   if (condition === "started") return task.pause === null || task.pause === "restart";
   return task.pause === null && task.healthy === true;
 }
@@ -129,8 +131,8 @@ function troubleOf(
 }
 
 /**
- * Returns when a waiting task is released although its service still has this `wait`. Null if it
- * must wait until that service is ready. `tasks` are all tasks of its own service.
+ * Returns when `wait` times out and the task is released anyway. Null if the task must wait until
+ * the dependency is ready. `tasks` are all tasks of the waiting service.
  */
 export function releasedAt(
   job: Job,
@@ -138,7 +140,7 @@ export function releasedAt(
   wait: Wait,
   tasks: readonly Task[],
 ): Millis | null {
-  // The worker itself ends the wait after a restart of its machine, because it may be cut off.
+  // After a reboot the worker ends the wait itself, because it may be unable to reach the manager.
   if (task.pause === "order" || wait.condition === "completed") return null;
   const hasRun = tasks.some(({ startedAtMs }) => startedAtMs !== null);
   if (!hasRun) return null;
@@ -151,7 +153,7 @@ export function releasedAt(
 
 /**
  * Returns when tasks of an earlier version may be replaced. Until then they keep running, because
- * the new ones could not start. Null if that depends only on the service that `wait` names.
+ * the new tasks could not start. Null if `wait` has no timeout.
  */
 export function updatedAt(job: Job, wait: Wait | null): Millis | null {
   // If a service waits for room, the update may be what makes room.

@@ -112,7 +112,7 @@ export class ClusterState {
     return this.#tables.cluster.timeMs;
   }
 
-  /** What to add to a time of the cluster clock to get the date that people see. */
+  /** The offset that converts a time of the cluster clock to the date that people see. */
   get dateOffsetMs(): number {
     return this.#tables.cluster.dateOffsetMs;
   }

@@ -20,8 +20,8 @@ export function hasDriver(
 }
 
 /**
- * Whether nobody can tell if the task runs, because the Docker engine that runs its container has
- * stopped answering. `node` is the task's node.
+ * Whether the task's state is unknown because its Docker engine has stopped answering. `node` is
+ * the task's node.
  */
 export function isUnknown(task: Task, node: NodeRecord | undefined): boolean {
   if (node === undefined || node.engineLostAtMs === null || isTerminal(task.state)) return false;

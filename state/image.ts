@@ -19,7 +19,7 @@ export interface ImageName {
   readonly digest: string | null;
 }
 
-/** Splits the name of an image, and adds the parts that Docker assumes. */
+/** Splits the name of an image, and fills in Docker's defaults. */
 export function parseImage(image: string): ImageName {
   const [tagged = "", digest = null] = image.split("@");
   const [, name = tagged, tag = "latest"] = /^(.*):([^/:]+)$/.exec(tagged) ?? [];

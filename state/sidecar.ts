@@ -37,7 +37,7 @@ export function referencesOf(options: Options): readonly Reference[] {
   return found;
 }
 
-/** Returns the options with these references in place of those that `referencesOf` finds. */
+/** Returns the options with their references (see `referencesOf`) replaced by `references`. */
 export function withReferences(options: Options, references: readonly Reference[]): Options {
   const changed = { ...options };
   const volumesFrom: string[] = [];

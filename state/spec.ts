@@ -18,8 +18,8 @@ import type {
 } from "./schemas/service.ts";
 
 /**
- * What a user asks for. The schemas describe each field. Most fields are null if they have no
- * value. Those that few services have are absent, because services are stored and sent often.
+ * A job as the user specifies it. The schemas describe each field. Most unset fields are null.
+ * Rarely used fields are absent instead, because services are stored and sent often.
  */
 export interface JobSpec extends DataOf<typeof jobSpecSchema> {}
 export interface ServiceSpec extends DataOf<typeof serviceSchema> {}

@@ -240,9 +240,7 @@ export class Tables {
     return id === undefined ? undefined : this.nodes.rows.get(id);
   }
 
-  /**
-   * Whether a version of a config or secret may have lost its last user since the previous call.
-   */
+  /** Whether a version of a config or secret may have become unused since the previous call. */
   takeMayHaveUnused(): boolean {
     const is = this.#mayHaveUnused;
     this.#mayHaveUnused = false;

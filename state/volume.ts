@@ -23,7 +23,7 @@ export interface DataMount {
   readonly isExternal: boolean;
 }
 
-/** Returns the name under which the engine knows a named volume of a job. Compose uses the same. */
+/** Returns the engine's name for a named volume of a job. Compose uses the same name. */
 export function engineVolumeName(
   job: string,
   { name, engineName }: Pick<Extract<VolumeSpec, { kind: "named" }>, "name" | "engineName">,
@@ -32,10 +32,10 @@ export function engineVolumeName(
 }
 
 /**
- * Paths that every machine has and that hold nothing of a service's own: the interfaces of the
- * kernel, sockets, and files that describe the machine. Compose files often mount them without
- * `:ro`, for example /var/run/docker.sock and /etc/localtime. Two folders in /run do hold data,
- * because desktop systems mount disks there.
+ * Paths that exist on every machine and hold no service data: kernel interfaces, sockets, and files
+ * that describe the machine. Compose files often mount them without `:ro`, for example
+ * /var/run/docker.sock and /etc/localtime. Two folders in /run do hold data, because desktop
+ * systems mount disks there.
  */
 const PATHS_OF_EVERY_MACHINE =
   /^\/(?:(?:dev|proc|sys|run(?!\/media|\/desktop\/mnt)|var\/run|lib\/modules|usr\/share\/zoneinfo|tmp\/\.X11-unix)(?:\/|$)|etc\/(?:localtime|timezone|hostname|hosts|resolv\.conf|machine-id|passwd|group)$)/;
@@ -70,7 +70,7 @@ export function dataMounts(job: string, service: ServiceSpec): readonly DataMoun
 
 const NO_MOUNTS: readonly DataMount[] = [];
 
-/** Returns the name in the cluster of the data that a job has in a path of a machine. */
+/** Returns the cluster-wide name for a job's data in a host path. */
 export function pathName(job: string, path: string): string {
   return `${job}:${hostPath(path)}`;
 }
@@ -93,8 +93,8 @@ export function holdsVolume({ volumes, ignoredVolumes = [] }: NodeRecord, name: 
 }
 
 /**
- * Returns a text that is equal for nodes that share an engine, as those of `orch dev` do. The id
- * alone is not enough, because machines that were copied from one image have the same.
+ * Returns a key that is equal for nodes that share an engine, as in `orch dev`. The engine id alone
+ * is not enough, because machines cloned from one image have the same id.
  */
 export function engineKey({ engineId, addresses }: NodeRecord): string {
   const hosts = addresses.map((address) => address.split("/")[2] ?? "");
@@ -102,9 +102,10 @@ export function engineKey({ engineId, addresses }: NodeRecord): string {
 }
 
 /**
- * Returns the targets of the mounts whose folder on the machine may be created, because no task has
- * used it yet. Later, a missing folder means that a disk is not mounted. The service would then
- * begin with an empty folder, although its data exists. `find` returns the record with a key.
+ * Returns the targets of the mounts whose host folder may be created, because no task has used it
+ * yet. After the first use, a missing folder means that a disk is not mounted. Creating it would
+ * start the service with an empty folder, although its data exists. `find` looks up a record by
+ * key.
  */
 export function newMounts(
   { job, slot, spec }: { readonly job: string; readonly slot: number; readonly spec: ServiceSpec },
@@ -139,9 +140,9 @@ export function volumeKey(name: string, slot: number): string {
 }
 
 /**
- * Returns the record that says where the data of a mount is, or undefined if the data does not
- * exist yet. A task that only reads a volume, and has none of its own, reads that of the first
- * replica. The same holds for a relative path. `find` returns the record with a key.
+ * Returns the record that says where a mount's data is, or undefined if the data does not exist
+ * yet. If a task only reads a volume and has no data of its own, it reads the first replica's data.
+ * Relative paths also use the first replica's data. `find` looks up a record by key.
  */
 export function recordOf<Found>(
   find: (key: string) => Found | undefined,

@@ -70,8 +70,8 @@ test.each(documents)("%s: all links work", (file) => {
 });
 
 /**
- * The files and folders in code style that do not exist. A document may leave out the folder of a
- * file, or the first part of its path.
+ * The files and folders that the text names in backticks but that do not exist. A document may
+ * leave out the folder of a file, or the first part of its path.
  */
 function missingFiles(text: string): string[] {
   const folders = ["", "node", "node/network/libp2p", "state", "consensus", "runtime", "test"];
@@ -147,8 +147,8 @@ describe("decision records", () => {
 const ENVIRONMENT = /^(ORCH_\w+|NO_COLOR)$/;
 
 /**
- * Names in code style that no longer exist in the sources, such as `becomeLeader` or
- * `RaftLog.append`.
+ * Names in backticks, such as `becomeLeader` or `RaftLog.append`, that no longer exist in the
+ * sources.
  */
 function unknownSymbols(text: string): string[] {
   const names = [...text.matchAll(/`([A-Za-z_]\w*(?:\.\w+)?)`/g)].map(([, name = ""]) => name);

@@ -19,8 +19,8 @@ interface Step {
    */
   readonly isTests?: true;
   /**
-   * Set if the step needs the processor all the time. It runs with a lower priority, so that the
-   * steps beside it do not have to wait.
+   * Set if the step is CPU-bound. It runs at a lower priority, so that it does not delay parallel
+   * steps.
    */
   readonly isPatient?: true;
 }

@@ -93,7 +93,7 @@ const NOT_ZERO_IN_COMPOSE = [
   "health.startIntervalMs",
 ];
 
-/** Whether the value is 0, and a Compose file with this 0 leaves the field out. */
+/** Whether the value is 0 and, in a Compose file, 0 means that this field is unset. */
 function isUnset({ path }: Limit, value: unknown): boolean {
   return value === 0 && NOT_ZERO_IN_COMPOSE.includes(path.join("."));
 }

@@ -48,8 +48,8 @@ const CORE = [
 const PORTS = ["runtime/engine.ts", "node/core/ports/disk.ts", "node/core/ports/network.ts"];
 
 /**
- * What each room may import besides its own files. A room is a folder or a file. If several entries
- * match a path, the longest one is its room. A new folder must be added here.
+ * The allowed imports of each room, besides its own files. A room is a folder or a file. A path
+ * belongs to the room with the longest matching entry. A new folder must be added here.
  */
 const ROOMS: Readonly<Record<string, Room>> = {
   "lib/": { imports: [] },
@@ -213,7 +213,7 @@ const MAX_LINES = 500;
 /** Words for unfinished work. */
 const LEFT_UNDONE = /\b(TODO|FIXME|XXX|placeholder)\b/i;
 
-/** A wait for a fixed time. A timer that ends something after too long is allowed. */
+/** Matches a sleep for a fixed time. Timeouts are allowed. */
 const SLEEP =
   /\bawait (delay|sleep|pause|setTimeout)\(|\bawait new Promise[^;]*?setTimeout\(|useFakeTimers/g;
 const LOOP = /\b(for|while)\s*(await\s*)?\(|\bdo\s*\{/g;
@@ -354,8 +354,8 @@ test("no file says that it is unfinished", () => {
 });
 
 /**
- * The waits for a fixed time outside of loops. Inside a loop, such a wait is allowed, because it is
- * the pause between two checks.
+ * Finds fixed sleeps outside loops. Inside a loop a sleep is allowed, because it is the polling
+ * interval.
  */
 function sleeps(text: string): string[] {
   const code = codeOf(text, "without strings");

@@ -4,8 +4,8 @@ import { encodeFrame, FRAME, takeFrame } from "./frames.ts";
 import { Cutter } from "./turn-writer.ts";
 
 /**
- * A process that answers a request at once, or when the received bytes are durable. It shows the
- * lower limit for a replicated write.
+ * A process that answers each request, either at once or after making its bytes durable. It shows
+ * the minimum latency of a replicated write.
  */
 
 const FILE_BYTES = 16 * 1024 * 1024;

@@ -10,9 +10,9 @@ import { Cutter } from "./turn-writer.ts";
 const ENTRY_BYTES = 300;
 
 /**
- * Measures the lower limits of a write on this machine, with plain processes (echo.ts). It measures
- * a round trip over TCP, and a round trip with an fdatasync. Then it sends the same request to
- * three processes on one disk, and waits for two answers.
+ * Measures the minimum latency of a write on this machine, with plain processes (echo.ts). It
+ * measures a round trip over TCP, and a round trip with an fdatasync. Then it sends the same
+ * request to three processes on one disk, and waits for two answers.
  */
 export async function measureFloor(
   targets: readonly LaneTarget[],

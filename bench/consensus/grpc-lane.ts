@@ -130,7 +130,7 @@ class GrpcLane implements Lane {
         return;
       }
       case TYPE.headers:
-        // The last headers of an answer end its stream. If the call failed, they are the only ones.
+        // The last headers of an answer end its stream. A failed call has no other headers.
         if ((flags & END_STREAM) !== 0) this.#done(stream);
         return;
       case TYPE.reset:

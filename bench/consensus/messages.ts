@@ -74,7 +74,10 @@ export interface FloorResult {
   readonly roundTrip: Times;
   /** A round trip in which the other process makes 300 bytes durable. */
   readonly synced: Times;
-  /** A request to three processes at once, until two of them have made 300 bytes durable. */
+  /**
+   * The time from sending a request to three processes until two of them have made 300 bytes
+   * durable.
+   */
   readonly quorum: Times;
 }
 

@@ -52,7 +52,7 @@ import { Cutter, TurnWriter } from "./turn-writer.ts";
 
 const REQUEST_MS = 10_000;
 /**
- * After how long a lost voter is replaced. This is so long that no voter is replaced during a
+ * The delay before a lost voter is replaced. It is so long that no voter is replaced during a
  * measurement, even if the shared disk slows down all nodes.
  */
 const REPLACE_AFTER_MS = 600_000;

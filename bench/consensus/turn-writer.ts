@@ -14,8 +14,8 @@ export class TurnWriter {
 
   add(bytes: Buffer): void {
     this.#parts.push(bytes);
-    // If a promise callback adds the first bytes, the flush runs after all other callbacks that are
-    // ready, and so also sends their bytes.
+    // If a promise callback adds the first bytes, all other ready callbacks run before the flush.
+    // So their bytes go into the same write.
     if (this.#parts.length === 1) process.nextTick(() => this.#flush());
   }
 

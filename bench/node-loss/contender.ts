@@ -15,7 +15,7 @@ export interface LossMember {
   readonly name: string;
 }
 
-/** The times in milliseconds from the fault to the first report of each step by another node. */
+/** For each step, the milliseconds from the fault until another node first reported the step. */
 export interface LossTimes {
   /** When the cluster has committed that the node is down. */
   readonly downMs: number;
@@ -29,8 +29,8 @@ export interface LossTimes {
 export interface Round {
   readonly manager: LossMember;
   /**
-   * The members other than the manager that have tasks and may fail. Those that failed least often
-   * come first.
+   * The members that have tasks and may be made to fail, except the manager. Sorted by their number
+   * of failures, lowest first.
    */
   readonly others: readonly LossMember[];
   /** Whether this member reports that it is the manager now. Does not throw. */

@@ -11,8 +11,8 @@ export type Victim = (typeof VICTIMS)[number];
  */
 const SECOND_AFTER_MS = 3_000;
 /**
- * How long before the failure of the second node the benchmark asks this node whether it is the
- * manager. If the node does not answer in this time, it does not count as the manager.
+ * This long before the second node fails, the benchmark asks it whether it is the manager. No
+ * answer within this time counts as "no".
  */
 const ASK_MS = 300;
 
@@ -45,7 +45,7 @@ export interface Two {
 
 /**
  * Makes two voters lose power one after the other. In every second round, one of them is the
- * manager, which fails alternately first and second.
+ * manager. These rounds alternate between the manager failing first and failing second.
  */
 export async function loseTwo(contender: LossContender, at: number): Promise<Two> {
   const round = await contender.round();

@@ -74,7 +74,8 @@ export async function replacedIn(
 }
 
 /**
- * The latest time in `seen` of the engine's slots; null if `seen` does not have all of them yet.
+ * The latest time that `seen` has for any slot of the engine; null while a slot is missing from
+ * `seen`.
  */
 function last(seen: ReadonlyMap<number, number>, { slots }: LostEngine): number | null {
   const times = slots.map((slot) => seen.get(slot)).filter((atMs) => atMs !== undefined);

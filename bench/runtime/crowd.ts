@@ -9,7 +9,10 @@ import { composeFile, type Machine, say, talkingTo, timeUntil, WAIT_MS } from ".
 const IDLE_MS = 60_000;
 const WATCH_MS = 20_000;
 
-/** Prints what a node uses without containers, with `scale` of them, and during `orch stats`. */
+/**
+ * Prints the resource usage of a node without containers, with `scale` containers, and during `orch
+ * stats`.
+ */
 export async function measureCrowd(machine: Machine, scale: number): Promise<void> {
   const { node, other, docker, cluster } = machine;
   const watch = async (what: string, forMs: number): Promise<void> => {

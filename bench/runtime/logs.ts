@@ -20,7 +20,7 @@ const OUTPUTS = [
   { lineBytes: 200, bytes: 100e6 },
   { lineBytes: 4000, bytes: 500e6 },
 ];
-/** How long the slow reader takes nothing. No process may collect the output in the meantime. */
+/** How long the slow reader pauses. No process may buffer the output in the meantime. */
 const PAUSE_MS = 10_000;
 const HEADER = ["", "MB/s", "most MiB: task's node", "other node", "command"];
 
@@ -48,7 +48,10 @@ export async function measureLogs(machine: Machine): Promise<void> {
   }
 }
 
-/** Reads the output of a command, and returns its figures. Throws unless it has `bytes` bytes. */
+/**
+ * Reads the output of a command, and returns the measurements. Throws unless the output is `bytes`
+ * bytes long.
+ */
 async function read(
   { node, other }: Machine,
   command: ChildProcess,

@@ -18,7 +18,10 @@ import {
   WAIT_MS,
 } from "./machine.ts";
 
-/** Swarm only uses networks of its own scope. This one is a bridge, like that of the others. */
+/**
+ * Swarm only uses networks with the scope `swarm`. This network is a bridge, as for the other
+ * contenders.
+ */
 const SWARM_NETWORK = "bench-swarm";
 const PARALLELISMS = [2, 4, 16];
 
@@ -31,7 +34,9 @@ interface Contender {
   clear(job: string): Promise<unknown>;
 }
 
-/** Prints how long each contender takes to start and to stop so many containers. */
+/**
+ * Prints how long each contender takes to start and to stop each number of containers in `sizes`.
+ */
 export async function measureStarts(machine: Machine, sizes: readonly number[]): Promise<void> {
   await machine.engine.api.init(machine.engine.host);
   await runDocker(machine, ["network", "create", "--scope=swarm", "-d=bridge", SWARM_NETWORK]);

@@ -177,8 +177,7 @@ async function kill(manager: NodeProcess, victims: readonly NodeProcess[]): Prom
 
 function cpuMs({ pid }: NodeProcess): number {
   const fields = readFileSync(`/proc/${pid}/stat`, "latin1").split(") ")[1]?.split(" ") ?? [];
-  // The user and system time. They are the 14th and 15th fields of the line, of which the first two
-  // were cut off.
+  // The user and system time are fields 14 and 15 of the line. `fields` begins at field 3.
   const ticks = Number(fields[11]) + Number(fields[12]);
   return (ticks * 1000) / TICKS_PER_SECOND;
 }

@@ -34,10 +34,7 @@ const START_MS = 1_700_000_000_000;
  */
 const SLICE_MS = 100;
 const ADMIT_MS = 20_000;
-/**
- * The longest time that a joining node waits before it tries again, if it was refused or got no
- * answer.
- */
+/** The longest retry delay of a joining node that was refused or got no answer. */
 const AGAIN_MS = 2_000;
 /** How long it takes to open a stream. */
 const DIAL_MS = 20;
@@ -178,7 +175,7 @@ export class ScaleWorld implements HostWorld {
     return host;
   }
 
-  /** Adds machines that all ask these members at once to be admitted. Returns them. */
+  /** Adds machines and returns them. They all ask `contacts` for admission at the same time. */
   join(count: number, contacts: readonly SimHost[]): SimHost[] {
     const known = this.hosts.size;
     const joiners = Array.from({ length: count }, (_, i) => this.#host(known + 1 + i));

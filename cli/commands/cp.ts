@@ -48,7 +48,8 @@ async function copyFrom(client: Client, { task, path }: TaskPath, to: string): P
     if (!isFolder && to.endsWith("/")) throw refusal(`There is no folder ${to}`);
     const parent = dirname(resolve(to));
     if (kindOf(parent) !== "folder") throw refusal(`There is no folder ${parent}`);
-    // The copy gets another name. Unpack it beside its place first, so that it appears complete.
+    // The copy must be renamed. Unpack it next to its destination first, so that it appears there
+    // only when it is complete.
     const folder = mkdtempSync(join(parent, ".orch-cp-"));
     try {
       await unpack(channel, folder);
@@ -69,7 +70,7 @@ async function copyFrom(client: Client, { task, path }: TaskPath, to: string): P
  */
 async function unpackInto(channel: Channel, path: string, to: string): Promise<void> {
   const name = basename(path);
-  // The user wants everything that is in the folder, whatever it is called.
+  // The user asked for the whole content of the folder, so accept any file name.
   if (["", ".", ".."].includes(name)) return unpack(channel, to);
   const folder = mkdtempSync(join(to, ".orch-cp-"));
   try {
@@ -78,7 +79,7 @@ async function unpackInto(channel: Channel, path: string, to: string): Promise<v
       throw refusal(`The task's node did not send ${path}`);
     if (lstatSync(join(to, name), { throwIfNoEntry: false }) === undefined)
       return renameSync(join(folder, name), join(to, name));
-    // Something has this name already. Let `tar` merge the two, as it does with folders.
+    // The destination already exists. Let `tar` merge the copy into it, as it does with folders.
     const own = spawn("tar", ["-c", "-C", folder, "--", name], {
       stdio: ["ignore", "pipe", "inherit"],
     });
@@ -94,8 +95,8 @@ async function unpackInto(channel: Channel, path: string, to: string): Promise<v
 }
 
 /**
- * Unpacks what a task sends. The files belong to the user of this command and keep their modes, but
- * never run as another user. `tar` refuses to write outside of the folder.
+ * Unpacks the archive that a task sends. The files belong to the user of this command and keep
+ * their modes, except for setuid and setgid. `tar` refuses to write outside of the folder.
  */
 async function unpack(channel: Channel, folder: string): Promise<void> {
   const options = ["-x", "--no-same-owner", "--no-same-permissions", "-C", folder];

@@ -55,19 +55,19 @@ export async function logs(context: CommandContext, text: string, flags: LogFlag
     return single ? stream : orMissing(stream, task, (reason) => missing.push(reason));
   });
   await printer.printAll(mergeByTime(streams));
-  // Name them at the end, because the output can have many pages.
+  // Report missing output at the end, because the output can be many pages long.
   for (const reason of missing) noteMissing(reason);
 }
 
-/** A task whose output could not be read, or not to its end. */
+/** A task whose output could not be read, or only in part. */
 interface Missing {
   readonly task: TaskView;
   readonly why: string;
 }
 
 /**
- * Yields the lines of a task. If they cannot be read, for example because the node is down, tells
- * `onMissing` the reason and ends. An error would also end the output of the other tasks.
+ * Yields the lines of a task. If they cannot be read, for example because the node is down, passes
+ * the reason to `onMissing` and ends. Throwing would also end the output of the other tasks.
  */
 async function* orMissing(
   stream: AsyncGenerator<TaskLine, void>,
@@ -109,9 +109,9 @@ function readSince(text: string | undefined): Since | null {
 }
 
 /**
- * Returns the tasks of a target that have not ended. If a slot waits for a node, returns the last
- * task that it had, whose output may be on a node that is down. If all tasks have ended, returns
- * the last task of each slot.
+ * Returns the target's tasks that have not ended. For a slot that waits for a node, returns its
+ * previous task; the output of that task may be on a node that is down. If all tasks have ended,
+ * returns the last task of each slot.
  */
 async function tasksOf(client: Client, target: Target): Promise<readonly TaskView[]> {
   if (target.kind === "slot") return [await client.get<TaskView>(pathOf("tasks", target.slot))];
@@ -189,7 +189,8 @@ async function* taskLines(
         const line = parseAnswer<LogLineView | { readonly fault: Fault }>(text);
         if ("fault" in line) throw new OrchError(line.fault);
         failingSinceMs = null;
-        // A repeated line is no progress. The stream may break after it every time.
+        // A repeated line does not count as progress, because the stream may break after that line
+        // on every retry.
         if (!resume.accept(line.time)) continue;
         broken = 0;
         yield { source: task, ...line };

@@ -51,9 +51,9 @@ async function readLocal<View>(client: Client, path: string, reason: OrchError):
 }
 
 /**
- * Prints what the answering node knows itself. Returns an error for the command to throw. Its
- * details contain the same information, for --json. If the node does not answer either, returns
- * `reason`, which is the error of the request to the manager.
+ * Prints what the answering node knows itself. Returns an error for the command to throw, with the
+ * same information in its details for --json. If the node does not answer either, returns `reason`,
+ * the error from the request to the manager.
  */
 export async function noManager(
   { client, json, quiet }: CommandContext,

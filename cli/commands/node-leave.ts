@@ -18,7 +18,7 @@ const WAIT_MS = 300_000;
  */
 const GATHER_MS = 250;
 
-/** What a command says while it waits until a node is no longer a member. */
+/** The messages that a command prints while it waits for a node to leave the cluster. */
 interface Departure {
   /** What happens to the node. */
   readonly doing: string;
@@ -72,8 +72,8 @@ export async function nodeRm(context: CommandContext, name: string, force: boole
 }
 
 /**
- * The names of the volumes whose data is on a node. Ask for them before the node leaves, because it
- * may be the one that answers.
+ * The names of the volumes whose data is on a node. Call this before the node leaves, because the
+ * client may be connected to that node.
  */
 async function dataOf(client: Client, { id }: NodeView): Promise<readonly string[]> {
   const volumes = await client.get<readonly VolumeView[]>("/v1/volumes");

@@ -17,7 +17,7 @@ export interface LoginFlags {
 
 /**
  * `orch registry login HOST`. The password is never an argument, because other users of the machine
- * can read those.
+ * can read arguments.
  */
 export async function registryLogin(
   { client, json, quiet }: CommandContext,

@@ -133,7 +133,7 @@ function itemsOf({ state }: Backup, key: string | null): Item[] {
   return [...configs, ...sharedSecrets, ...jobs];
 }
 
-/** Returns where the job's data was, so that its services do not start without it. */
+/** Returns the job's volume records, so that its services do not start without their data. */
 function dataOf(state: Backup["state"], spec: JobSpec): { volumes?: readonly VolumeRecord[] } {
   const names = dataNames(spec);
   const volumes = [...state.volumes.values()]
@@ -145,7 +145,7 @@ function dataOf(state: Backup["state"], spec: JobSpec): { volumes?: readonly Vol
   return volumes.length === 0 ? {} : { volumes };
 }
 
-/** Returns a function that selects what came with the job. */
+/** Returns a function that selects the configs or secrets that came with the job. */
 function contentIn(
   job: string,
   kind: JobContent["kind"],
@@ -201,7 +201,8 @@ async function restore(client: Client, item: Item, sha256: string): Promise<Outc
   try {
     let written = await client
       .write<WriteView>("POST", path, body, key)
-      // The answer may be that of an earlier attempt, before the user corrected the problem.
+      // The refusal may be cached from an attempt before the user fixed the problem. So retry with
+      // a new key.
       .catch((error: unknown) => {
         if (isLasting(error)) throw error;
         return client.write<WriteView>("POST", path, body);

@@ -10,7 +10,7 @@ import { type ConfigSetFlags, readVersion } from "./config.ts";
 
 /**
  * `orch secret set NAME [FILE|-]`. The content is never an argument, because other users of the
- * machine can read those.
+ * machine can read arguments.
  */
 export async function secretSet(
   { client, json, quiet }: CommandContext,

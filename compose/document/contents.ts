@@ -13,7 +13,7 @@ export interface ContentSources {
 
 /**
  * Replaces the `file` or `environment` of each config and secret with its `content`, or with
- * `content_base64` if it is no text. Leaves out those that no service uses, so that they need not
+ * `content_base64` if it is binary. Skips unused configs and secrets, so their sources need not
  * exist.
  */
 export function withContents(root: Tree, sources: ContentSources): Tree {

@@ -19,7 +19,7 @@ function read(text: string): {
   };
 }
 
-// All pairs are what Docker Compose 2.26 makes of an env_file.
+// The expected values show how Docker Compose 2.26 parses an env_file.
 test.each([
   ["A=1\nB = 2 \nC: 3\nexport D=4\n", { A: "1", B: "2", C: "3", D: "4" }],
   ["# note\n\n  A=1\n\tB=\n", { A: "1", B: "" }],

@@ -31,8 +31,8 @@ export interface EnvFileText {
 }
 
 /**
- * Returns the variables in `outer` and, beneath them, those of env files such as `.env`. Later
- * files win over earlier ones.
+ * Merges `outer` with the variables of env files such as `.env`. `outer` takes precedence, and
+ * later files override earlier ones.
  */
 export function withEnvFiles(
   files: readonly EnvFileText[],

@@ -18,8 +18,8 @@ import { valueOf, type Variables } from "./variables.ts";
 import type { ContentSources } from "./contents.ts";
 
 /**
- * Gives the names without a value in the `environment` of each service and hook their value from
- * the user's variables. Names that are not set there stay without a value.
+ * Fills in missing values in the `environment` of each service and hook from the user's variables.
+ * A name that the user has not set stays without a value.
  */
 export function withOuterValues(root: Tree, variables: Variables, reading: Reading): Tree {
   const filled = (owner: Tree, path: string): Tree =>
@@ -47,13 +47,13 @@ export function withOuterValues(root: Tree, variables: Variables, reading: Readi
 
 const HOOKS = ["pre_start", "post_start", "pre_stop"];
 
-/** The keys that name files with settings, and the keys that get these settings. */
+/** Maps each key that names settings files to the key that receives their settings. */
 const SETTINGS = { env_file: "environment", label_file: "labels" } as const;
 
 /**
- * Returns a service without `key`. Its `environment` or `labels` then have everything: the settings
- * of the files, of which later ones win, and over them those of the service itself. An empty value
- * of a variable means that it is to be absent.
+ * Removes `key` from a service, and merges the files that it names into `environment` or `labels`.
+ * Later files override earlier ones, and the service's own settings override all files. A variable
+ * without a value is meant to be unset.
  */
 export function withSettingsFrom(
   key: keyof typeof SETTINGS,

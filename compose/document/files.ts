@@ -1,9 +1,9 @@
-/** What a loader may read of the machine that has the Compose files. */
+/** The loader's access to the machine that has the Compose files. */
 export interface Files {
   /** The home folder of the user, which `~` stands for. */
   readonly home: string;
   read(path: string, maxBytes: number): FileContent;
-  /** Returns how messages name a file, such as `conf/app.env`. */
+  /** Returns the name of a file for messages, such as `conf/app.env`. */
   nameOf(path: string): string;
 }
 
@@ -29,7 +29,7 @@ export type FileProblem = {
   readonly hint: string;
 };
 
-/** Reads a file, or returns why this is not possible as a problem. */
+/** Reads a file. On failure, returns a problem with the reason. */
 export function readBytes(
   files: Files,
   path: string,
@@ -48,7 +48,7 @@ export function readBytes(
   return { kind: "unreadable", message, hint: "" };
 }
 
-/** Reads a text file, or returns why this is not possible as a problem. */
+/** Reads a text file. On failure, returns a problem with the reason. */
 export function readText(
   files: Files,
   path: string,

@@ -16,7 +16,7 @@ export function withoutReplaced(items: readonly Tree[], identity: Identity): rea
   return found.size === singles.length ? items : [...found.values()];
 }
 
-/** Returns null for an item that is the same as no other, because it is not valid. */
+/** Returns null for an invalid item, which never counts as a duplicate. */
 function idOf(item: Tree, identity: Identity): string | null {
   const text = item.kind === "scalar" ? valueText(item) : null;
   switch (identity) {
@@ -75,12 +75,14 @@ function portId(item: Tree): string | null {
   return `${from}:${target}/${textAt(item, "protocol") ?? "tcp"}`;
 }
 
-/** How many ports of a list are written out. A service cannot publish more anyway. */
+/**
+ * The most ports that the ranges of a list are expanded to. A service cannot publish more anyway.
+ */
 const MAX_WRITTEN_PORTS = 512;
 
 /**
- * Writes out the ranges of ports, so that one port can replace a part of a range. A range of host
- * ports for one container port stays, because it means any of them.
+ * Expands port ranges, so that one port can replace a part of a range. A range of host ports for
+ * one container port is not expanded, because it means any one port of the range.
  */
 function withSeparatePorts(items: readonly Tree[]): readonly Tree[] {
   let left = MAX_WRITTEN_PORTS;

@@ -89,7 +89,7 @@ function withProjectName(options: LoadOptions, trees: readonly Tree[]): Variable
   return { ...variables, COMPOSE_PROJECT_NAME: name === "" ? jobNameFrom(defaultName) : name };
 }
 
-/** Puts the contents of the files and variables that the document names into it. */
+/** Inlines the files and variables that the document refers to. */
 function finished(root: Tree, base: Base | null, sources: ContentSources): Tree {
   const finish = (name: string, service: Tree): Tree => {
     const path = `services.${name}`;
@@ -104,7 +104,7 @@ function finished(root: Tree, base: Base | null, sources: ContentSources): Tree 
   return withContents(services, sources);
 }
 
-/** Removes the keys at the top that only people read, or aliases. */
+/** Removes the top-level keys that serve only as notes for people or as targets of aliases. */
 function withoutNotes(root: Tree): Tree {
   return withEntries(root, (key, value) =>
     key === "version" || (key.startsWith("x-") && key !== "x-orch") ? null : value,

@@ -16,8 +16,8 @@ import { joinPath } from "./tree.ts";
 export type Rule = "replace" | "settings" | "names" | "items" | "hosts" | "logging";
 
 /**
- * Keys without a rule are merged by their kind: maps key by key, lists one after the other, and
- * other values are replaced.
+ * Keys without a rule are merged by their kind: maps are merged key by key, lists are concatenated,
+ * and other values are replaced.
  */
 const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ["services.*.command", "replace"],
@@ -82,10 +82,10 @@ export interface Place {
 
 export const ROOT: Place = { pattern: "", path: "" };
 
-/** The pattern of all keys without a rule for them or for a key below them. */
+/** The pattern that a key gets if neither it nor any key below it has a rule. */
 const ORDINARY = "-";
 
-/** Every pattern that has a rule, and every pattern above one. */
+/** All patterns that have a rule, and their ancestors. */
 const KNOWN: ReadonlySet<string> = new Set(
   [...RULES.keys(), ...IDENTITIES.keys()].flatMap((pattern) => {
     const keys = pattern.split(".");

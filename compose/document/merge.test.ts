@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { loadedWeb } from "../../test/fixtures/document.ts";
 
-/** Merges two services, of which the second is in a later file. */
+/** Merges two services. The second comes from a later file. */
 function merged(first: string, second: string): unknown {
   const folder = {
     "a.yaml": `services: {web: {${first}}}`,

@@ -74,7 +74,7 @@ export class Merger {
         isNew || isReplaced
           ? later.value
           : this.merge(earlier.value, later.value, placeUnder(place, key));
-      // A value after `!reset` still replaces that of files before it.
+      // A value that is set after a `!reset` must still replace the values of earlier files.
       const mark = later.mark ?? (earlier?.mark === undefined ? undefined : "override");
       entries.set(key, { keyAt: later.keyAt, value, ...(mark === undefined ? {} : { mark }) });
     }
@@ -93,13 +93,13 @@ export class Merger {
   }
 }
 
-/** Returns how many steps it takes to copy a value without what is inside its parts. */
+/** Returns the number of steps for a shallow copy of a value. */
 function sizeOf(tree: Tree): number {
   if (tree.kind === "scalar") return 1;
   return 1 + (tree.kind === "list" ? tree.items.length : tree.entries.size);
 }
 
-/** Converts a list of names to a map. A dependency in a list only waits until the other started. */
+/** Converts a list of names to a map. A dependency in list form only needs to have started. */
 function withNames(tree: Tree, place: Place): Tree {
   if (tree.kind !== "list") return tree;
   const entries = new Map<string, MapEntry>();
@@ -136,8 +136,8 @@ function isOtherDriver(base: Tree, over: Tree): boolean {
 }
 
 /**
- * Ends the merging: removes what `!reset` marks, and items that a later one replaces. Settings such
- * as labels become a map of texts. Aliases share their tree also afterwards.
+ * Finishes the merge: removes keys marked `!reset`, and items replaced by later items. Settings
+ * such as labels become a map of texts. Aliases still share their tree in the result.
  */
 export function settled(tree: Tree, reading: Reading): Tree {
   return new Settler(reading).settle(tree, ROOT);

@@ -23,7 +23,7 @@ import {
 import { Interpolator, type Variables } from "./variables.ts";
 import { parseTrees } from "./yaml-tree.ts";
 
-/** What the relative paths and the variables of a file mean. */
+/** The context for resolving the relative paths and variables of a file. */
 export interface Scope {
   /** Null for a file that came without its folder. */
   readonly base: Base | null;
@@ -155,8 +155,8 @@ export class PartReader {
   }
 
   /**
-   * Returns the variables for an included project. Without `env_file`, it has a file `.env`, which
-   * may be missing. The variables of the including file win.
+   * Returns the variables for an included project. `env_file` defaults to the project's `.env`,
+   * which may be missing. The variables of the including file take precedence.
    */
   #includedVariables(
     envFiles: readonly ScalarTree[],

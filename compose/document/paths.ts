@@ -25,9 +25,9 @@ export function absolutePath(path: string, { folder, home }: Base): string {
 }
 
 /**
- * Makes the relative paths of a file absolute. If `base` is null, because the file came without a
- * folder, they become problems. A mount in the short notation gets the long one, because a folder
- * may have a colon in its name.
+ * Makes the relative paths of a file absolute. If the file came without a folder, `base` is null
+ * and relative paths are reported as problems. Converts mounts from the short to the long notation,
+ * because a folder may have a colon in its name.
  */
 export function withAbsolutePaths(tree: Tree, base: Base | null, reading: Reading): Tree {
   const resolver = new Resolver(base, reading);

@@ -126,8 +126,8 @@ function describeProblem(file: string, problem: Problem): string {
 }
 
 /**
- * What was found while a document is read. A function that refuses a value adds a problem here and
- * returns null.
+ * The problems and warnings found while reading a document. A function that refuses a value adds a
+ * problem here and returns null.
  */
 export interface Reading {
   readonly problems: ProblemList;

@@ -11,8 +11,7 @@ import {
 
 /**
  * Leaves out the services whose profiles are all inactive, with a warning that names them. The
- * profile `*` makes all services active. Refuses an active service that needs one that was left
- * out.
+ * profile `*` makes all services active. Refuses an active service that needs an inactive service.
  */
 export function withProfiles(root: Tree, active: readonly string[], reading: Reading): Tree {
   return withEntries(root, (section, services) => {
@@ -76,7 +75,7 @@ interface NamedService {
   readonly tree: Tree;
 }
 
-/** Returns the services that a key of another service cannot do without. */
+/** Returns the services that a service requires through this key. */
 function namedServices(key: string, value: Tree): readonly NamedService[] {
   if (key === "depends_on" && value.kind === "map") return requiredOf(value);
   if (["network_mode", "ipc", "pid"].includes(key) && value.kind === "scalar") {

@@ -7,7 +7,7 @@ function textOf(source: string): string {
   return valueText({ kind: "scalar", value: plainValue(source), source, untyped: false, at });
 }
 
-// All pairs are what Docker Compose 2.26 makes of the value of a variable.
+// The expected values show how Docker Compose 2.26 reads the value of a variable.
 test.each([
   ["812345678901234567", "812345678901234567"],
   ["18446744073709551615", "18446744073709551615"],

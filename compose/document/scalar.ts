@@ -26,9 +26,9 @@ export function plainValue(source: string): string | number | boolean | null {
 }
 
 /**
- * Returns a value as the text that Compose makes of it where a text is needed, for example as the
- * value of a variable: `0x10` becomes `16`, and `1.10` becomes `1.1`. Whole numbers keep all
- * digits. An empty value becomes an empty text.
+ * Converts a value to text as Compose does, for example for the value of a variable: `0x10` becomes
+ * `16`, and `1.10` becomes `1.1`. Whole numbers keep all digits. An empty value becomes an empty
+ * text.
  */
 export function valueText({ value, source }: ScalarTree): string {
   if (value === null) return "";

@@ -7,7 +7,10 @@ import { textTree, type Tree, withEntries } from "./tree.ts";
 
 const PROFILE_FILE = /^seccomp[:=](?!unconfined$|builtin$|\s*\{)(.+)$/s;
 
-/** Replaces the path of a seccomp profile with its content, because the engine takes only that. */
+/**
+ * Replaces the path of a seccomp profile with its content, because the engine does not accept a
+ * path.
+ */
 export function withSeccomp(
   service: Tree,
   path: string,

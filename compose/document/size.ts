@@ -1,8 +1,8 @@
 import type { Tree } from "./tree.ts";
 
 /**
- * Returns how many characters a tree would have if all its aliases were written out. Takes time
- * only for each different part, because aliases share their tree. `known` has the sizes so far.
+ * Returns how many characters a tree would have with all its aliases expanded. Aliases share their
+ * tree, so each distinct subtree is measured only once. `known` caches the sizes.
  */
 export function expandedSize(tree: Tree, known: Map<Tree, number> = new Map()): number {
   const earlier = known.get(tree);

@@ -25,11 +25,14 @@ interface Owned {
   readonly mode: number;
 }
 
-/** What is at a path of the machine that has the Compose files. */
+/** The result of reading a path on the machine that has the Compose files. */
 export type FoundPath =
   | (Owned & { readonly kind: "file"; readonly bytes: Uint8Array })
   | (Owned & { readonly kind: "folder"; readonly files: readonly PackedFile[] })
-  /** It is missing, larger than asked for, or has something else than files and folders. */
+  /**
+   * The path is missing, exceeds the size limit, or contains something other than files and
+   * folders.
+   */
   | { readonly kind: "other" };
 
 /** Reads a file or a whole folder, unless it has more than `maxBytes`. Must not throw. */
@@ -46,10 +49,10 @@ interface Travelling extends Owned {
 }
 
 /**
- * Turns small files and folders that a service mounts read-only into configs, if their path was
- * relative in the Compose file. So the service can run on every node. What not everybody may read
- * here, such as a private key, becomes a secret. All other mounts stay as they are. So does a path
- * to which a service writes, because a copy would never get the changes.
+ * Turns read-only mounts of small files and folders into configs, so that the service can run on
+ * every node. This applies only to paths that were relative in the Compose file. Content that is
+ * not world-readable, such as a private key, becomes a secret. All other mounts stay unchanged. A
+ * path that any service writes to also stays a mount, because a copy would never get the changes.
  */
 export function withTravellingFiles(root: Tree, lookAt: LookAt): Tree {
   const cargo = new Cargo(root, lookAt);
@@ -173,13 +176,13 @@ function writtenPaths(root: Tree): readonly string[] {
   });
 }
 
-/** Whether there is something that only some users of the machine may read. */
+/** Whether any of the files or folders is not world-readable. */
 function isPrivate(found: Exclude<FoundPath, { kind: "other" }>): boolean {
   const modes = found.kind === "folder" ? found.files.map(({ mode }) => mode) : [];
   return [found.mode, ...modes].some((mode) => (mode & 0o004) === 0);
 }
 
-/** The entry under `configs` or `secrets` of a service that replaces a mount. */
+/** The entry that replaces a mount. It goes under the service's `configs` or `secrets`. */
 function grantOf({ name, uid, gid, mode }: Travelling, mount: Tree): Tree {
   const { at } = mount;
   return mapTree(at, {

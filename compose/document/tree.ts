@@ -34,8 +34,8 @@ export interface MapEntry {
   readonly keyAt: Position;
   readonly value: Tree;
   /**
-   * What `!reset` or `!override` asks for when files are merged: to remove the key, or to replace
-   * its value instead of adding to it. A loaded document has no such marks.
+   * The effect of `!reset` or `!override` when files are merged: `reset` removes the key, and
+   * `override` replaces its value instead of adding to it. A loaded document has no such marks.
    */
   readonly mark?: "reset" | "override";
 }
@@ -75,8 +75,8 @@ export function textAt(tree: Tree, key: string): string | null {
 }
 
 /**
- * Returns the map with another value at each key for which `change` returns one. Keys for which it
- * returns null are removed. Anything but a map stays the same.
+ * Returns the map with each value replaced by the result of `change`. A result of null removes the
+ * key. A tree that is not a map is returned unchanged.
  */
 export function withEntries(
   tree: Tree,

@@ -23,14 +23,16 @@ export class Interpolator {
   }
 
   /**
-   * Returns the tree with the values of its variables. Keys keep their `$`. Under a key that begins
-   * with `x-`, a text that is not valid stays as it is: only an alias may use it, or nothing.
+   * Replaces the variables in the tree's values. Keys keep their `$`. Invalid text under an `x-`
+   * key is left unchanged, because it is either unused or used only through an alias.
    */
   replace(tree: Tree, variables: Variables): Tree {
     return new Replacement(variables, this).tree(tree, { path: "", depth: 0, isStrict: true });
   }
 
-  /** Returns null if the text is not valid. Only where it must be, this is a problem. */
+  /**
+   * Returns null if the text is not valid. This is reported as a problem only if `place` is strict.
+   */
   text(tree: ScalarTree, written: string, variables: Variables, place: Place): Tree | null {
     const { problems, warnings } = this.#reading;
     const room = MAX_EXPANDED_CHARACTERS - this.#characters;
@@ -67,7 +69,7 @@ interface Place {
   readonly isStrict: boolean;
 }
 
-/** Replaces the variables of one tree. Aliases share their tree also afterwards. */
+/** Replaces the variables of one tree. Aliases still share their tree in the result. */
 class Replacement {
   readonly #variables: Variables;
   readonly #interpolator: Interpolator;
@@ -110,7 +112,7 @@ class Replacement {
   }
 }
 
-/** Whether the key is one that users choose: `x-…` in the file itself, or in a service. */
+/** Whether the key is user-defined: `x-…` at the top level of the file or in a service. */
 function isFree(key: string, { depth }: Place): boolean {
   return key.startsWith("x-") && key !== "x-orch" && (depth === 0 || depth === 2);
 }

@@ -232,7 +232,7 @@ class TreeBuilder {
     return this.#bounded({ kind: "map", entries, at }, values);
   }
 
-  /** Returns the tree, or an empty value if it is too deep for functions that call themselves. */
+  /** Returns the tree, or an empty value if it is too deep for recursive functions. */
   #bounded(tree: Tree, inner: readonly Tree[]): Tree {
     const depth = inner.reduce((most, each) => Math.max(most, this.#depths.get(each) ?? 0), 0) + 1;
     this.#depths.set(tree, depth);

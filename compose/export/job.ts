@@ -53,14 +53,17 @@ function yamlText(file: Section): string {
     },
   });
   const text = document.toString({ lineWidth: 0, doubleQuotedAsJSON: true });
-  // Terminals act on these characters. They are always in double quotes, where escapes work.
+  // Escape these characters, because terminals act on them. They occur only in double quotes, where
+  // escapes work.
   return text.replaceAll(
     /[\u007f-\u009f\u2028-\u202e\u2066-\u2069\ufeff]/g,
     (character) => `\\u${(character.codePointAt(0) ?? 0).toString(16).padStart(4, "0")}`,
   );
 }
 
-/** Only simple words go without quotes, because readers of YAML differ in what a number is. */
+/**
+ * Only simple words go without quotes, because YAML parsers disagree on what counts as a number.
+ */
 function styleOf(text: string): Scalar.Type {
   if (/^[!-~][ -~]*\n(?:[ -~]*\n)*(?<=[!-~]\n)$/.test(text)) return "BLOCK_LITERAL";
   const isWord = /^[A-Za-z_/][\w./:@=-]*$/.test(text) && !/^(?:y|n|yes|no|on|off)$/i.test(text);

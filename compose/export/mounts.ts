@@ -4,7 +4,7 @@ import { modeText, type Section, section, sizeText, unless } from "./values.ts";
 
 type Named = Extract<VolumeSpec, { kind: "named" }>;
 
-/** Writes a volume for the top of the file. It has what all its `mounts` have in common. */
+/** Writes the top-level declaration of a volume, with the settings that all its `mounts` share. */
 export function topVolume(volume: Named, mounts: readonly Named[]): Section {
   const shared = mounts.every((mount) => mount.shared);
   const labels = Object.entries(volume.labels ?? {}).filter(([key, value]) =>
@@ -66,8 +66,8 @@ export function mountEntry(volume: VolumeSpec): Section | string {
 }
 
 /**
- * Returns the key of a config or secret at the top of the file. `all` are the files of the job. An
- * external one needs another key if one of the job's own has its name.
+ * Returns the top-level key of a config or secret. `all` are the files of the job. An external file
+ * needs a different key if one of the job's own files has the same name.
  */
 export function fileKey(
   { kind, external, name }: ServiceFile,
@@ -83,8 +83,8 @@ export function fileKey(
 }
 
 /**
- * Writes a config or secret for the top of the file. Without `data`, the content in base64url, it
- * refers to the content that the cluster has.
+ * Writes the top-level declaration of a config or secret. `data` is the content in base64url.
+ * Without `data`, the declaration refers to the content in the cluster.
  */
 export function topFile({ external, name, isFolder }: ServiceFile, data: string | null): Section {
   if (external) return { external, name };

@@ -21,7 +21,10 @@ export function topNetwork(network: NetworkSpec): Section {
   });
 }
 
-/** Writes the `networks` of a service. Priorities keep their order if the names do not. */
+/**
+ * Writes the `networks` of a service. If they are not sorted by name, adds priorities to keep their
+ * order.
+ */
 export function networkEntries(networks: readonly NetworkSpec[]): ReadonlyMap<string, Section> {
   const isSorted = networks.every(({ name }, i) => (networks[i - 1]?.name ?? "") < name);
   return new Map(

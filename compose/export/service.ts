@@ -24,7 +24,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
       pull_policy: pull?.kind,
       pull_refresh_after: pull?.kind === "refresh" ? durationText(pull.afterMs) : null,
     }),
-    // An empty list replaces the words of the image, so it must stay.
+    // Keep an empty list, because it overrides the image's own value.
     ...(entrypoint === null ? {} : { entrypoint }),
     ...(command === null ? {} : { command }),
     ...section({

@@ -1,9 +1,7 @@
 /** A part of a Compose file. */
 export type Section = Readonly<Record<string, unknown>>;
 
-/**
- * Returns the section without the keys that say nothing: null, undefined, and empty lists and maps.
- */
+/** Returns the section without the keys whose value is null, undefined, or an empty list or map. */
 export function section(keys: Section): Section {
   return Object.fromEntries(Object.entries(keys).filter(([, value]) => !isEmpty(value)));
 }
@@ -14,7 +12,7 @@ function isEmpty(value: unknown): boolean {
   return typeof value === "object" && Object.keys(value).length === 0;
 }
 
-/** Returns the value, or null if a file without it means the same. */
+/** Returns the value, or null if it is the default. */
 export function unless<T>(usual: T, value: T): T | null {
   return value === usual ? null : value;
 }

@@ -36,7 +36,7 @@ interface Comparison {
   readonly value: string;
 }
 
-/** Reads `deploy.placement.constraints`, in the words of Docker Swarm or those of orch. */
+/** Reads `deploy.placement.constraints`, in the syntax of Docker Swarm or of orch. */
 export function readConstraints(reading: Reading, items: readonly Field[]): readonly Constraint[] {
   const constraints: Constraint[] = [];
   for (const item of items) {

@@ -74,8 +74,8 @@ function readDependency(reading: Reading, service: string, field: Field | null):
 
 /**
  * Checks the dependencies between the services of a file. `fields` are the services in the file, in
- * the same order. Returns the services, in which one that others wait for to complete never runs
- * again after a success.
+ * the same order. Returns the services with one change: if others wait for a service to complete,
+ * it is not restarted after it succeeds.
  */
 export function settleDependencies(
   reading: Reading,

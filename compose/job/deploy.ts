@@ -88,7 +88,7 @@ function written({ tree }: Field): string {
   return tree.kind === "scalar" ? writtenText(tree) : "";
 }
 
-/** Returns the one of two fields with the same meaning that is given. They must not differ. */
+/** Returns whichever of two equivalent fields is set. If both are set, they must be equal. */
 function oneOf(
   reading: Reading,
   inDeploy: Field | undefined,
@@ -246,7 +246,7 @@ function readRestartPolicy(reading: Reading, field: Field): RestartPolicy {
   };
 }
 
-/** The words of Swarm, and those of `restart`, which Compose takes too. */
+/** Swarm's conditions, and the values of `restart`, which Compose also accepts here. */
 const CONDITIONS: Readonly<Record<string, RestartPolicy["condition"]>> = {
   none: "none",
   no: "none",

@@ -24,7 +24,7 @@ import { FILE, TOP_FILE, TOP_FILE_X_ORCH } from "./sections.ts";
 
 type Kind = ServiceFile["kind"];
 
-/** What the top of a Compose file says about a config or secret. */
+/** The top-level declaration of a config or secret in a Compose file. */
 interface TopFile {
   readonly external: boolean;
   /** The name in the cluster. */
@@ -183,7 +183,7 @@ function readFile(
   if (source === null) return null;
   const declared = top.get(source);
   if (declared === undefined) {
-    // If its declaration has a problem, one message is enough.
+    // The declaration may have been refused already. Do not report a second problem for it.
     if (reading.problems.size > 0) return null;
     const hint = `Add it to the top of the file: \`${kind}s: {${source}: {file: PATH}}\`.`;
     return refuse(reading, from, `the ${kind} ${quote(source)} is not declared`, hint);
@@ -213,8 +213,8 @@ function parseOwner(text: string): Parsed<number> {
 }
 
 /**
- * Reads a mode. As in Compose, a text and a number that begins with 0 are octal, and any other
- * number is decimal.
+ * Reads a mode. As in Compose, a text is always octal. A number is octal if it begins with 0, and
+ * otherwise decimal.
  */
 function readMode(reading: Reading, field: Field): number | null {
   const { tree } = field;

@@ -29,7 +29,9 @@ export const NO_CHECK: HealthCheck = {
 const TEST_HINT =
   'Write a line for the shell, such as `curl -f http://localhost`, or a list that begins with "CMD".';
 
-/** Reads `healthcheck`. As in Docker, 0 and what is missing mean the image's own value. */
+/**
+ * Reads `healthcheck`. As in Docker, a setting that is 0 or missing defaults to the image's value.
+ */
 export function readHealth(reading: Reading, field: Field): HealthCheck | null {
   const fields = readSection(reading, field, HEALTHCHECK);
   const at = <T>(key: string, read: (value: Field) => T | null): T | null => {

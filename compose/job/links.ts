@@ -4,9 +4,9 @@ import { quote } from "../document/tree.ts";
 import { asksForNothing, type Field, mapEntries, readWords, refuse } from "./reading.ts";
 
 /**
- * Reads `links`, which give another service of the file a further name. Unlike in Docker Compose,
- * all services on the network see this name. As there, the service starts after the other one.
- * `fields` are the services in the file, in the same order.
+ * Reads `links`, which give another service of the file an alias. Unlike in Docker Compose, all
+ * services on the network see the alias. As in Compose, a service starts after the services that it
+ * links to. `fields` are the services in the file, in the same order.
  */
 export function settleLinks(
   reading: Reading,
@@ -14,7 +14,8 @@ export function settleLinks(
   fields: readonly Field[],
 ): readonly ServiceSpec[] {
   const all = new Set(services.map(({ name }) => name));
-  // The name of a service without networks is free. Files give that of a sidecar to its primary.
+  // The name of a service without networks can be used as an alias. Some files use a sidecar's name
+  // as an alias of its primary.
   const reachable = services.filter(({ options }) => options.networkMode === undefined);
   const names = new Map<string, string>(reachable.map(({ name }) => [name, name]));
   const aliases = new Map<string, string[]>();

@@ -34,7 +34,7 @@ type Pool = NonNullable<Ipam["pools"]>[number];
 export type TopNetworks = ReadonlyMap<string, Draft<NetworkSpec>>;
 
 const DEFAULT_NETWORK = "default";
-/** Drivers that mean the usual one. Files of Docker Swarm ask for `overlay`. */
+/** Names that stand for the default driver. Files of Docker Swarm ask for `overlay`. */
 const USUAL_DRIVERS = ["bridge", "overlay", "default"];
 /** Networks that every engine has. */
 const BUILT_IN = ["host", "none", "bridge"] as const;
@@ -47,7 +47,10 @@ function put<T, Key extends keyof T>(draft: T, key: Key, value: T[Key] | null | 
   draft[key] = value;
 }
 
-/** Returns a function that reads a key of a section, or returns null if it has no value. */
+/**
+ * Returns a function that reads a key of a section. That function returns null if the key has no
+ * value.
+ */
 function readerOf(
   reading: Reading,
   fields: Fields,
@@ -58,7 +61,7 @@ function readerOf(
   };
 }
 
-/** Reads `true`. Returns null for `false`, because it says nothing. */
+/** Reads a boolean. Returns null for `false`, which is the same as not set. */
 function readYes(reading: Reading, field: Field): true | null {
   return readBoolean(reading, field) === true ? true : null;
 }
@@ -139,7 +142,7 @@ function readPool(reading: Reading, field: Field): Pool {
   return pool;
 }
 
-/** The networks of a service, or the mode of its container that says the same. */
+/** The networks of a service, or the equivalent network mode of its container. */
 type Joined = Pick<ServiceSpec, "networks"> & { readonly networkMode?: (typeof BUILT_IN)[number] };
 
 /**

@@ -2,8 +2,8 @@ import { describe, expect, test } from "vitest";
 import { parseText, problemsOf, warningsOf, webFile, webOf } from "../../test/fixtures/compose.ts";
 
 /**
- * Ways of writing that Docker Compose or Swarm accept, and that real files use. Each has the part
- * of the service that it produces.
+ * Notations from real files that Docker Compose or Swarm accept, each with the part of the service
+ * that it produces.
  */
 const NOTATIONS: readonly (readonly [string, object])[] = [
   // Numbers and flags may be in quotes.

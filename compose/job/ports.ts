@@ -84,7 +84,8 @@ function readPort(reading: Reading, item: Field): readonly PortSpec[] | null {
 
 /**
  * Parses the short form of Docker, `[[address:]host:]container[/protocol]`. If both ports are
- * ranges, they have the same length. If only the host port is one, the first free port is used.
+ * ranges, they must have the same length. If only the host port is a range, its first free port is
+ * used.
  */
 function parsePort(text: string): Parsed<readonly PortSpec[]> {
   const [places = "", protocolText = "tcp", ...further] = text.split("/");
@@ -134,7 +135,9 @@ function expand(
   );
 }
 
-/** Parses the address of a port. All addresses are the default, so then the result is empty. */
+/**
+ * Parses the address of a port. The result is empty for a wildcard address, which is the default.
+ */
 function parseAddress(text: string): Parsed<Pick<PortSpec, "address">> {
   if (text === "" || text === "0.0.0.0" || text === "::") return ok({});
   const checked = parseWith(addressSchema, text, "Write an IP address of the node.");
@@ -155,7 +158,7 @@ function readLongPort(reading: Reading, item: Field): readonly PortSpec[] | null
     const value = fields.get(key);
     return value === undefined || isNothing(value) ? null : read(value);
   };
-  // Under Swarm, a port with the mode ingress leads to any task from every node. Docker Compose
+  // Under Swarm, every node routes a port with the mode ingress to any of the tasks. Docker Compose
   // treats both modes alike, and so does this version of orch.
   at("mode", (value) => readChoice(reading, value, ["host", "ingress"]));
   at("name", (value) => readWord(reading, value));

@@ -12,8 +12,9 @@ import { type Field, listItems, readSection, refuse } from "./reading.ts";
 import { PRE_START } from "./sections.ts";
 
 /**
- * Turns each step of `pre_start` into a service that runs once. The next step waits for it, and the
- * service itself for the last step. `fields` are the services in the file, in the same order.
+ * Turns each step of `pre_start` into a service that runs once. Each step waits for the previous
+ * step, and the original service waits for the last. `fields` are the services in the file, in the
+ * same order.
  */
 export function withPreStart(
   reading: Reading,
@@ -61,7 +62,10 @@ function after(service: ServiceSpec, steps: readonly ServiceSpec[]): ServiceSpec
   return { ...service, dependsOn: [...service.dependsOn, wait] };
 }
 
-/** A step is like its service, but has nothing by which others find or call the service. */
+/**
+ * A step inherits the settings of its service, except those that let others find or call the
+ * service.
+ */
 function readStep(reading: Reading, item: Field, service: ServiceSpec): ServiceSpec {
   const fields = readSection(reading, item, PRE_START);
   const { command, environment, workingDir, ...rights } = readHook(reading, fields);
@@ -91,7 +95,8 @@ function readStep(reading: Reading, item: Field, service: ServiceSpec): ServiceS
     options: { ...options, ...rights },
     ports: [],
     replicas: Math.min(service.replicas, 1),
-    // The tasks of the service hold their room while they wait for the step.
+    // A step reserves nothing, because the service's tasks keep their reservations while they wait
+    // for it.
     reservations: { cpuMilli: 0, memoryMib: 0, diskMib: 0 },
     restart: { ...DEFAULT_RESTART, condition: "none" },
     // The image's own check is for the service, and would end a step that takes long.

@@ -21,7 +21,7 @@ const POLICIES: ReadonlyMap<string, Policy> = new Map<string, Policy>([
   ["if_not_present", {}],
   ["always", { pull: { kind: "always" } }],
   ["never", { pull: { kind: "never" } }],
-  // An image of the same name in a registry may belong to a stranger.
+  // Never pull, because an image of the same name in a registry may belong to a stranger.
   ["build", { pull: { kind: "never" } }],
   ["daily", refresh(DAY_MS)],
   ["weekly", refresh(7 * DAY_MS)],

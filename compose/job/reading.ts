@@ -30,7 +30,7 @@ export function bad(
   return { kind: "bad", message, hint };
 }
 
-/** Accepts a text only if the schema of its field does, which all other parts of orch use too. */
+/** Validates a text with the schema of its field. All other parts of orch use the same schema. */
 export function parseWith(schema: SchemaOf<string>, text: string, hint: string): Parsed<string> {
   const problem = problemOf(schema, text);
   return problem === null ? ok(text) : bad(`${quote(text)} ${problem}`, hint);
@@ -50,9 +50,9 @@ export const MAX_ITEMS = 10_000;
 const DOCS_HINT = "Remove it; docs/compose.md lists what is supported.";
 
 /**
- * Reads the supported keys of a map. Other keys become problems, except those that begin with `x-`,
- * and known keys with an empty value, because they ask for nothing. A missing value counts as an
- * empty map.
+ * Reads the supported keys of a map, and reports other keys as problems. Ignores `x-` keys and
+ * known keys with an empty value, because they have no effect. A missing value counts as an empty
+ * map.
  */
 export function readSection(reading: Reading, field: Field, section: SectionKeys): Fields {
   const found = new Map<string, Field>();

@@ -26,8 +26,8 @@ interface Rollout {
 }
 
 /**
- * Reads `update_config` or `rollback_config` completely. Refuses what differs from the only way in
- * which this version of orch updates a service: one task at a time, without a pause.
+ * Reads all keys of `update_config` or `rollback_config`. This version of orch always updates one
+ * task at a time, without a pause, so settings that ask for anything else are refused.
  */
 export function readRollout(reading: Reading, field: Field): Rollout {
   const fields = readSection(reading, field, ROLLOUT);

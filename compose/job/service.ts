@@ -208,8 +208,8 @@ function chooseDriver(
 }
 
 /**
- * Chooses the restart policy as Docker does: a service with `deploy` is one of Swarm, which always
- * runs. Any other is one of Compose, and restarts only if it has failed.
+ * Chooses the restart policy as Docker does. A service with `deploy` counts as a Swarm service, and
+ * always restarts. Any other counts as a Compose service, and restarts only after a failure.
  */
 function chooseRestart(
   reading: Reading,

@@ -36,7 +36,7 @@ export function settleSidecars(
   });
 }
 
-/** A container that is the `container_name` of a service means that service. */
+/** A reference to the `container_name` of a service becomes a reference to that service. */
 function inFile(reference: Reference, services: readonly ServiceSpec[]): Reference {
   if (reference.kind === "service") return reference;
   const owner = services.find(({ options }) => options.containerName === reference.name);

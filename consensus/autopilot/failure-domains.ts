@@ -12,9 +12,8 @@ export interface FailureDomain {
 }
 
 /**
- * How many nodes of a group are in the same datacenter as a given node, and how many of them are
- * also in its zone. To spread a group as well as possible, always add the node with the lowest
- * load.
+ * For a given node: how many nodes of a group share its datacenter, and how many of these also
+ * share its zone. To spread a group as well as possible, always add the node with the lowest load.
  */
 export interface DomainLoad {
   readonly datacenter: number;

@@ -56,10 +56,7 @@ export interface AutopilotInput {
   readonly leaderSinceMs: Millis;
   /** When this leader proposed its last membership change. Null if it has not proposed any. */
   readonly lastChangeMs: Millis | null;
-  /**
-   * The nodes that did not take over when this leader tried to transfer leadership to them, in the
-   * order of these attempts.
-   */
+  /** The nodes to which this leader failed to transfer leadership, in the order of the attempts. */
   readonly failedTransferees: readonly RaftId[];
   readonly settings: AutopilotSettings;
   readonly nowMs: Millis;
@@ -195,8 +192,8 @@ export function voterTarget(nodes: number, maxVoters: number): number {
 
 /**
  * How many voters the cluster should have now. Nodes that are away still count for GONE_AFTER_MS,
- * so that an outage does not reduce the number of voters. After that they no longer count, but they
- * never reduce the number of voters to fewer than three.
+ * so that an outage does not reduce the number of voters. After that, their absence can reduce the
+ * number, but not below three.
  */
 function currentTarget({ candidates, nowMs, settings }: AutopilotInput): number {
   let all = 0;

@@ -36,7 +36,7 @@ export interface Backend {
     input: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): AsyncIterable<Uint8Array>;
-  /** Measures tasks on their nodes. A row without figures says why. */
+  /** Measures tasks on their nodes. If a task cannot be measured, its row gives the reason. */
   measure(tasks: readonly TaskView[]): Promise<readonly TaskStatsView[]>;
   /**
    * Yields the lines of a backup of the current state, without newlines. Throws OrchError
@@ -59,7 +59,7 @@ export interface Backend {
 export interface BackupSecrets {
   /** The key that the client has made from a passphrase: 32 bytes in base64url. */
   readonly key: string;
-  /** What the client needs to make the key again. The backup contains it. */
+  /** The salt that the client needs to derive the key again. It is stored in the backup. */
   readonly salt: string;
 }
 
@@ -71,7 +71,7 @@ export interface TaskLogOptions {
 
 /** Asks engines and registries. `leftMs` is the time that is left for the whole request. */
 export interface Registries {
-  /** Finds out what the tags of a job stand for. Never throws. */
+  /** Resolves the image tags of a job. Never throws. */
   resolve(job: JobSpec, leftMs: number): Promise<Resolution>;
   /** See `ImageSource.checkLogin`. */
   checkLogin(host: string, login: Login, leftMs: number): Promise<string | null>;

@@ -71,7 +71,8 @@ describe("a node that is no longer a member", () => {
       const messages = all.backend.serveChannel(all.worker.id, payload, noInput(), signal);
       return messages[Symbol.asyncIterator]().next();
     };
-    // A member gets further: its simulated task refuses, or there is no way to the task's node.
+    // A member is not forbidden, and fails later: the simulated task refuses, or the task's node is
+    // unreachable.
     const expected = node === null ? "engine-refused" : "unreachable";
     await expect(open()).rejects.toMatchObject({ fault: { code: expected } });
     await remove(all);

@@ -35,7 +35,7 @@ import { imageSchema } from "../../state/schemas/service.ts";
 const CHECK_ROLE_MS = 500;
 /** How long to wait before a broken event stream is opened again. */
 const RETRY_MS = 500;
-/** How long to wait before a backup that could not begin is requested again. */
+/** The delay before retrying a backup that could not begin. */
 const BACKUP_RETRY_MS = 100;
 
 /** The requests to another node that are answered with a bulk stream. */
@@ -87,7 +87,7 @@ const VAULT_KINDS: ReadonlySet<string> = new Set(
 const text = new TextEncoder();
 const utf8 = new TextDecoder();
 
-/** Whether a task has ended without a start. It then never had any output. */
+/** Whether a task ended without ever starting. Such a task has no output. */
 function hasNeverStarted({ state, startedAt }: TaskView): boolean {
   return startedAt === null && (state === "rejected" || state === "stopped");
 }

@@ -7,7 +7,7 @@ const nodesSchema = z.array(z.object({ engineId: z.string().nullable() }));
 
 /**
  * Returns a warning if containers of the job may run on different engines, because they find each
- * other by name only on the same one.
+ * other by name only on the same engine.
  */
 export async function enginesWarning(
   { services }: JobSpec,
@@ -18,8 +18,8 @@ export async function enginesWarning(
       image !== null && replicas > 0 && options.networkMode === undefined,
   );
   if (inNetworks.length < 2) return [];
-  // The job has been submitted already, so a failure of this read must not look like one of the
-  // job.
+  // The job has been submitted already, so a failure of this read must not look like a failed
+  // submission.
   const nodes = await cluster.read({ kind: "nodes" }).then(
     ({ body }) => nodesSchema.safeParse(body).data ?? [],
     () => [],

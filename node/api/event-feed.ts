@@ -4,8 +4,8 @@ import type { StateEvent } from "../../state/outcome.ts";
 export interface EventSource {
   readonly node: { eventsSince(index: number): readonly StateEvent[] };
   /**
-   * Calls `watcher` with each batch of events that the node applies. Returns a function that ends
-   * these calls.
+   * Calls `watcher` with each batch of events that the node applies. Returns a function that
+   * unsubscribes.
    */
   watch(watcher: (events: readonly StateEvent[]) => void): () => void;
 }

@@ -3,7 +3,7 @@ import { assert } from "../../lib/assert.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { isLoopbackHost } from "../../lib/loopback.ts";
 
-/** Throws OrchError `invalid` unless this is an address of this machine only. */
+/** Throws OrchError `invalid` unless `host` is a loopback host. */
 export function refuseForeign(host: string): void {
   if (isLoopbackHost(host)) return;
   throw new OrchError(

@@ -5,7 +5,10 @@ import type { LocalView } from "../core/views/types.ts";
 export interface ApiCounters {
   /** All requests, including those that could not be parsed. */
   requests: number;
-  /** Requests that were answered with a fault, including those that the next two fields count. */
+  /**
+   * Requests that were answered with a fault, including the requests counted in the next two
+   * fields.
+   */
   refused: number;
   /** Requests whose body or header exceeded its limit. */
   tooLarge: number;

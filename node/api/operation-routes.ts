@@ -63,7 +63,8 @@ const clusterRoutes: readonly Route[] = [
     run: async ({ cluster, body }) => {
       const node = body?.node ?? null;
       const { from } = fromSchema.parse((await cluster.transfer(node)).body);
-      // This read is answered only when the cluster has a manager, so the transfer is over by then.
+      // The cluster answers this read only when it has a manager, so an answer means that the
+      // transfer is over.
       const done = await cluster.read({ kind: "cluster" });
       const manager = clusterSchema.parse(done.body).manager ?? from;
       const changed = manager !== from;

@@ -63,7 +63,7 @@ interface WriteDefinition<P extends z.ZodObject, Q extends z.ZodObject, B extend
   /** The headers that this route takes in addition to the timeout and the idempotency key. */
   readonly headers?: readonly HeaderName[];
   readonly body: B;
-  /** The error codes that this route can return in addition to those of every write. */
+  /** This route's error codes, in addition to the codes that every write can return. */
   readonly faults: readonly ErrorCode[];
   readonly command: (
     call: Call<z.infer<P>, z.infer<Q>, z.infer<B>>,

@@ -86,7 +86,7 @@ export const REGISTRY_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** The warnings about the tags of a job whose digests were not found. */
+/** Warnings for a job's image tags that could not be resolved to a digest. */
 export function imageWarnings({ failures }: Resolution): readonly ProblemView[] {
   return failures.map(({ service, image, reason, hint }) => ({
     file: "",

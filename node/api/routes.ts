@@ -395,7 +395,7 @@ const clusterRoutes: readonly Route[] = [
   }),
 ];
 
-/** The properties that are the same for all routes about the answering node itself. */
+/** The properties shared by all routes that describe the answering node. */
 const OWN = {
   method: "GET",
   params: NO_PARAMS,

@@ -7,7 +7,7 @@ import { json, NO_BODY, route } from "./call.ts";
 import { NAME_SCHEMA, NO_PARAMS, readRoute, WRITE_QUERY, writeRoute } from "./plain-routes.ts";
 import { backupKeySchema, openBackup } from "./sealed.ts";
 
-/** The routes for secrets. They are like those for configs, but no answer has a content. */
+/** The routes for secrets. They are like the config routes, but never return a secret's content. */
 
 const secretParams = z.strictObject({ name: NAME_SCHEMA });
 const newParams = z.strictObject({ name: configNameSchema });

@@ -397,8 +397,8 @@ function refuse(counters: ApiCounters, reply: FastifyReply, reason: Fault): void
 }
 
 /**
- * Whether the answer gets a Retry-After header. The fault `unknown` gets none, because a client
- * should repeat such a write at once to learn its outcome.
+ * Whether the answer gets a Retry-After header. The fault `unknown` gets none, because the client
+ * should retry the write at once to learn its outcome.
  */
 function isTransient({ code }: Fault): boolean {
   return code === "no-manager" || code === "overloaded" || code === "unreachable";

@@ -73,8 +73,8 @@ interface SubmittedJob {
   readonly spec: JobSpec;
   readonly origin: Origin | null;
   /**
-   * Whether the name is only a guess of the client. A default name without an origin is not a
-   * guess, because the client has no place to compare.
+   * Whether the client only guessed the name. A default name without an origin does not count as a
+   * guess, because there is no origin to compare.
    */
   readonly isNameGuessed: boolean;
   /** The configs and secrets that come with the job. The contents of secrets are not sealed. */

@@ -13,8 +13,8 @@ import type { HttpChannel } from "./call.ts";
 /** The longest message that a client may send. It must fit into a message between two nodes. */
 const MAX_MESSAGE_BYTES = 512 << 10;
 /**
- * How often to write to a client. While a command does not read its stdin, nothing is read from the
- * client, and only a write shows that the client is gone.
+ * How often to ping a client. While a command does not read its stdin, the server does not read
+ * from the client, so only a write can detect a disconnect.
  */
 const PING_MS = 3_000;
 
@@ -100,7 +100,7 @@ async function serveChannel(
     closing.removeEventListener("abort", end);
     stream.end();
     if (closing.aborted) end();
-    // The client may still send. Read this, so that the closing handshake can finish.
+    // The client may still send data. Drain it, so that the closing handshake can finish.
     stream.resume();
   }
 }

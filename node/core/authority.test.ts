@@ -231,7 +231,7 @@ describe("a member that sends forged messages", () => {
 
   it("cannot put an entry into the log that is too large to be sent", () => {
     const { world, manager, receiver, worker } = cast();
-    // Such a number is four times as long when it is written again.
+    // `1e20` becomes four times as long when it is serialized again.
     const field = `[${Array(600_000).fill("1e20").join()}]`;
     const command = `{"kind":"hold-release","field":${field}}`;
     const request = `{"kind":"write","key":"k","command":${command}}`;

@@ -8,7 +8,7 @@ import type { Replica } from "./replica.ts";
 import type { Requests } from "./requests.ts";
 import type { SessionClient } from "./session-client.ts";
 
-/** The role that a node needs, as far as the receiver knows, to send a message. */
+/** The role that the sender of a message must have, judged by the receiver's knowledge. */
 type Sender =
   /** A member, or a node that was removed a moment ago and may not know it yet. */
   | "anyone"
@@ -19,9 +19,9 @@ type Sender =
   | "voter"
   /** The manager, as far as the receiver knows. */
   | "manager"
-  /** The node that the receiver asked for its current session. */
+  /** The node to which the receiver sent its latest session request. */
   | "asked for the session"
-  /** A node to which the receiver sent the request that this message answers. */
+  /** For replies: a node to which the receiver sent the original request. */
   | "asked by that request";
 
 /** A message, or a request that comes on a separate stream. */
@@ -52,7 +52,7 @@ const SENDERS: Readonly<Record<Kind, Sender>> = {
 
   // The receiver may not know yet that the sender holds the log.
   "disk-at": "member",
-  // A log holder heeds only the answers of nodes that it has asked.
+  // A log holder ignores answers from nodes that it has not asked.
   "disk-seen": "member",
 
   "session-open": "anyone",
@@ -148,8 +148,8 @@ export class Authority {
   }
 
   /**
-   * Whether an entry that this node has not applied yet makes the other node a voter. Other nodes
-   * may have applied it already.
+   * Whether the other node becomes a voter in an entry that is not applied here yet. Other nodes
+   * may have applied the entry already.
    */
   #isMadeVoter(from: NodeId): boolean {
     const { memberList, replica } = this.#context;

@@ -44,7 +44,7 @@ it("a new manager continues the time that the last one told, whatever its own cl
   expect(clock.at(LAST - HOUR + 100)).toBe(LAST + 600);
 });
 
-/** Returns the cluster's date every ten minutes, as distance from the right date. */
+/** Returns the error of the cluster's date, sampled every ten minutes. */
 function errorsOf(beforeMs: number, hours: number): number[] {
   const clock = new ClusterClock();
   clock.manage();

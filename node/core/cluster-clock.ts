@@ -3,8 +3,8 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { Envelope } from "../../state/command.ts";
 
 /**
- * The longest time for which a cluster may have been switched off, as far as its clock believes. If
- * more seems to have passed, the date was wrong before or is wrong now.
+ * The longest cluster downtime that the clock accepts as real. A longer gap means that the date was
+ * wrong before or is wrong now.
  */
 const OFF_MS = 365 * 86_400_000;
 /** Smaller differences between the date and the cluster's date are not corrected. */
@@ -24,9 +24,9 @@ type Stamp = Pick<Envelope, "timeMs" | "dateOffsetMs">;
 export class ClusterClock {
   /** By how much the cluster clock is ahead of this node's own clock. */
   #leadMs = 0;
-  /** Whether a manager has told the time since this process started, or this node is one. */
+  /** Whether this process has received the time from a manager, or is the manager itself. */
   #isSet = false;
-  /** What to add to a time of the cluster clock to get the cluster's date. */
+  /** The offset from the cluster clock to the cluster's date. */
   #dateOffsetMs = 0;
   /**
    * By how much the machine's date is ahead of this node's own clock. Null: the machine does not
@@ -75,8 +75,8 @@ export class ClusterClock {
   }
 
   /**
-   * How long the cluster was switched off after the last command. If no manager has told the time,
-   * only the date can say this.
+   * How long the cluster was switched off after the last command. Until a manager sends the time,
+   * this can only be derived from the date.
    */
   #offMs({ timeMs, dateOffsetMs }: ClockState, now: Millis): number {
     if (this.#dateLeadMs === null) return 0;
@@ -85,8 +85,8 @@ export class ClusterClock {
   }
 
   /**
-   * Returns the times for the manager's next log entry. If the cluster's date is too early, it is
-   * corrected at once. If it is too late, it runs at half speed until it is right, so that it never
+   * Returns the times for the manager's next log entry. If the cluster's date is behind, it is
+   * corrected at once. If it is ahead, it runs at half speed until it is right, so that it never
    * goes back.
    */
   stamp(state: ClockState, now: Millis): Stamp {

@@ -46,7 +46,7 @@ export class DiskGuard {
    * the last change of the log holders was committed.
    */
   readonly #knownHolders: readonly NodeId[];
-  /** What each node has answered since this start: how far it has seen this node's disk. */
+  /** Each node's answer since this start: the last position of this disk that it has seen. */
   readonly #answers: Map<NodeId, DiskPosition | null> = new Map();
   /** When each node was last asked, in ticks. */
   readonly #askedAt: Map<NodeId, number> = new Map();
@@ -71,7 +71,9 @@ export class DiskGuard {
     }
   }
 
-  /** The other log holders, including earlier ones until this node takes part. */
+  /**
+   * The other log holders. Until this node takes part in Raft, earlier log holders are included.
+   */
   #others(): readonly NodeId[] {
     const holders = this.#context.memberList.others("holders");
     return this.#takesPart ? holders : [...new Set([...holders, ...this.#knownHolders])];
@@ -83,8 +85,8 @@ export class DiskGuard {
   }
 
   /**
-   * Whether this node may exchange Raft messages with another one. If the other node has not told
-   * yet what it remembers of this disk, asks for that.
+   * Whether this node may exchange Raft messages with `to`. Asks `to` which position of this disk
+   * it last saw, unless it has answered already.
    */
   mayTalk(to: NodeId): boolean {
     if (!this.#answers.has(to)) this.#askAfter(to, DISK_ASK_TICKS);
@@ -92,8 +94,8 @@ export class DiskGuard {
   }
 
   /**
-   * Whether the sender of a Raft message has shown that its disk remembers everything that this
-   * node has seen of it. If not, tells it what this node remembers.
+   * Whether the sender of a Raft message has shown that its disk still has every write that this
+   * node knows of. If not, sends it the last disk position seen here.
    */
   accepts(from: NodeId, raftId: RaftId, disk: DiskPosition): boolean {
     const { replica, send } = this.#context;
@@ -107,7 +109,7 @@ export class DiskGuard {
     return true;
   }
 
-  /** How far this node's disk is. Every Raft message contains it. */
+  /** This node's disk position. Every Raft message contains it. */
   get position(): DiskPosition {
     return { start: this.#context.start, write: this.#context.replica.durableWrite };
   }
@@ -130,8 +132,8 @@ export class DiskGuard {
   }
 
   /**
-   * Answers how far this node has seen another disk. Accepts the other node's new start if that
-   * knows everything that this node has seen, and takes part in Raft.
+   * Replies with the last position of the sender's disk that this node has seen. Accepts the
+   * sender's new start if the sender takes part in Raft and its disk remembers that position.
    */
   #answer(from: NodeId, m: Extract<DiskMessage, { kind: "disk-at" }>): void {
     const { replica, memberList, send } = this.#context;
@@ -143,7 +145,7 @@ export class DiskGuard {
     send(from, { kind: "disk-seen", start: m.disk.start, seen: replica.seenDisk(m.raftId) });
   }
 
-  /** Compares what another node has seen of this disk with what the disk remembers. */
+  /** Checks this disk's own history against the position that another node last saw. */
   #compare(from: NodeId, { start, seen }: Extract<DiskMessage, { kind: "disk-seen" }>): void {
     if (start !== this.#context.start || !this.#askedAt.has(from) || this.#isOver) return;
     if (seen !== null && !this.#remembers(seen)) {

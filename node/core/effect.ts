@@ -103,8 +103,8 @@ export type Effect =
   | { readonly kind: "engine"; readonly step: EngineStep }
   /**
    * The tasks that run under this node's lease, and when the lease ends. The lease watchdog ends
-   * these tasks if the lease expires while this process does not run. So it has to know each task
-   * before the task starts.
+   * these tasks if the lease expires while this process is not running. So the watchdog must know
+   * each task before the task starts.
    */
   | ({ readonly kind: "lease" } & LeaseGuard)
   /**

@@ -8,7 +8,7 @@ type EngineInput = Extract<
   { kind: "engine-listed" | "container" | "pulling" | "step-done" }
 >;
 
-/** Tells the worker what its engines report. Returns what the worker wants done next. */
+/** Passes an engine's report to the worker. Returns the worker's next actions. */
 export function fromEngine(
   input: EngineInput,
   worker: Worker,

@@ -29,7 +29,7 @@ export class Leftovers {
   #others: readonly OtherContainer[] = [];
   /** The containers that were returned since the last list. */
   readonly #taken: Set<TaskId> = new Set();
-  /** What was noted before. Otherwise every list would repeat it. */
+  /** The notes that were already logged, so that they are not repeated for every list. */
   readonly #noted: Set<string> = new Set();
 
   constructor(context: LeftoversContext) {

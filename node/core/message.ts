@@ -19,7 +19,7 @@ export interface Member {
   readonly votes: boolean;
 }
 
-/** What a member that has proved the member secret tells a node that has lost its cluster. */
+/** The answer to a node that has lost its cluster. The sender has proved the member secret. */
 export interface KnownMembers {
   /** The log holders, the asker and the answering member: enough to find all others. */
   readonly members: readonly Member[];
@@ -43,7 +43,7 @@ export interface Alert {
  * says which node may send which kind.
  */
 export type NodeMessage =
-  /** `disk`: how far the sender's disk was when it sent the message. */
+  /** `disk`: the sender's disk position when it sent the message. */
   | {
       readonly kind: "raft";
       readonly clusterId: string;
@@ -51,9 +51,9 @@ export type NodeMessage =
       readonly message: Message;
     }
   /**
-   * How far the sender's disk is, and what the receiver has seen of it according to its last
-   * answer. `takesPart`: whether the sender takes part in Raft already, or only asks what the
-   * receiver has seen.
+   * The sender's disk position, and the position that the receiver last reported for that disk.
+   * `takesPart`: whether the sender already takes part in Raft, or only asks what the receiver has
+   * seen.
    */
   | {
       readonly kind: "disk-at";
@@ -62,7 +62,10 @@ export type NodeMessage =
       readonly recalled: DiskPosition | null;
       readonly takesPart: boolean;
     }
-  /** How far the sender has seen the receiver's disk. `start`: the start that asked. */
+  /**
+   * The last position of the receiver's disk that the sender has seen. `start`: the id of the start
+   * in which the receiver asked.
+   */
   | { readonly kind: "disk-seen"; readonly start: number; readonly seen: DiskPosition | null }
   /** The hash of a log holder's state at a log index. The manager compares it with its own. */
   | { readonly kind: "state-mark"; readonly index: number; readonly hash: string }
@@ -140,7 +143,7 @@ export type NodeMessage =
       readonly batch: number;
       readonly reports: readonly TaskReport[];
     }
-  /** Acknowledges a batch of reports. Its changes are committed, or it had none. */
+  /** Acknowledges a batch of reports. The batch's changes, if any, are committed. */
   | { readonly kind: "session-reports-ack"; readonly session: number; readonly batch: number }
   /**
    * Forwards a user's request to the manager. `since`: the log index that the sender knew when it
@@ -176,9 +179,9 @@ export interface AssignmentUpdate extends SectionChanges {
   readonly featureLevel: number;
   readonly joinSecret: string;
   /**
-   * The changes of the member list; null if there are none. A full update has all changes since the
-   * list that the worker named when it opened the session. Any other update has the changes since
-   * the last update that had this section.
+   * The changes of the member list; null if there are none. In a full update, they are relative to
+   * the list that the worker had when it opened the session. Otherwise they are relative to the
+   * last update with this section.
    */
   readonly members: MemberDelta | null;
 }

@@ -280,7 +280,7 @@ export class Node {
         this.#memberSync.onKnownMembers(input.by, input.knownMembers, this.#now);
         return;
       case "removed":
-        // While there is a session, only the manager may say this.
+        // While there is a session, only the manager may tell this node that it was removed.
         if (this.#session.manager === null && this.authority.allows(input.by, input))
           this.#stopAsRemoved(false);
         return;
@@ -434,8 +434,8 @@ export class Node {
 
   /** Stops this node's tasks, because it is no longer a member. The process ends afterwards. */
   #stopAsRemoved(hasLeft: boolean): void {
-    // A new manager may not know that this node left on request, but this node's own copy of the
-    // state may still say so.
+    // A new manager may not know that this node left on request, so also check this node's own copy
+    // of the state.
     const left = hasLeft || this.#replica.state.nodes.get(this.#self)?.leaving === true;
     this.#shutdown.removed(left, this.#now);
     this.#workerOutputs.perform(

@@ -39,13 +39,13 @@ function newestOfEach(events: readonly StateEvent[]): StateEvent[] {
     counts.set(job, left - 1);
     return left <= share;
   });
-  // With more jobs than EVENTS_KEPT, even one event of each is too much.
+  // If there are more jobs than EVENTS_KEPT, even one event per job exceeds the limit.
   return kept.slice(-EVENTS_KEPT);
 }
 
 /**
- * The most that each may keep, so that all keep at most `total` together. Those that have less
- * leave the rest to the others.
+ * The highest cap on each count that keeps their sum within `total`. Counts below the cap leave
+ * their unused share to the others.
  */
 function shareOf(counts: readonly number[], total: number): number {
   let left = total;

@@ -166,8 +166,8 @@ export function recoveryWrite(
     memberSecret,
   }: Pick<Identity, "clusterId" | "joinSecret" | "memberSecret">,
 ): DiskWrite {
-  // Elections can't raise the term so far above that of the log, so a malfunctioning node must have
-  // sent it. Ignore this term, because it might leave no higher ones for later elections.
+  // Elections can't raise the term this far above the log's last term, so it must come from a
+  // faulty node. Ignore it, because later elections might run out of higher terms.
   const isForged = survey.term > survey.lastTerm + TERM_RISE_MAX;
   const term = (isForged ? survey.lastTerm : survey.term) + 1;
   const entries: Entry[] = [];

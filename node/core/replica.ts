@@ -55,7 +55,7 @@ export interface AppliedEntry {
   /** Null: the entry has no command. */
   readonly outcome: Outcome | null;
   readonly events: readonly StateEvent[];
-  /** The nodes whose workers still have containers of tasks that the entry removed. */
+  /** The nodes that still have containers of the tasks removed by this entry. */
   readonly forgottenOn: readonly NodeId[];
 }
 
@@ -85,7 +85,7 @@ interface Batch {
   entries: Entry[];
   worker: WorkerCheckpoint | null;
   starts: readonly DiskStart[] | null;
-  /** Whether another node's disk has a new start, which is worth a write of its own. */
+  /** Whether this node has seen a new start of another node's disk. That alone triggers a write. */
   hasSeenStart: boolean;
   /** The messages to send when the batch is durable. */
   messages: Message[];
@@ -165,9 +165,8 @@ export class Replica {
   }
 
   /**
-   * Call this every TICK_MS. A leader whose disk has not finished a write for the time of an
-   * election steps down. Otherwise it would continue to send heartbeats, and no other node could
-   * take over (etcd#13527).
+   * Call this every TICK_MS. A leader steps down if a disk write hangs for an election timeout.
+   * Otherwise it would continue to send heartbeats, and no other node could take over (etcd#13527).
    */
   tick(): void {
     this.raft.tick();
@@ -179,8 +178,8 @@ export class Replica {
   }
 
   /**
-   * Whether this raft id belongs to no node any longer. A removed node that Raft still counts keeps
-   * its raft id, because its removal from Raft may need its own vote.
+   * Whether this raft id is no longer in use. A removed node keeps its raft id while it is in
+   * Raft's membership, because its own vote may be needed to remove it from there.
    */
   hasLost(raftId: number): boolean {
     return !isLogHolder(this.membership, raftId) && this.state.isRetired(raftId);
@@ -237,8 +236,8 @@ export class Replica {
   }
 
   /**
-   * Adds the node's identity or the worker's checkpoint to the next disk write. If that write
-   * already has an earlier one, this replaces it.
+   * Adds the node's identity or the worker's checkpoint to the next disk write, replacing any value
+   * already queued.
    */
   remember(part: {
     readonly identity?: Identity;
@@ -255,14 +254,14 @@ export class Replica {
     return this.#durableWrite;
   }
 
-  /** How far the disk of another log holder was when this node last heard of it. */
+  /** The last known disk position of another log holder. */
   seenDisk(raftId: RaftId): DiskPosition | null {
     return this.#seen.get(raftId) ?? null;
   }
 
   /**
-   * Remembers how far the disk of another log holder is. Every disk write contains this. Only a new
-   * start leads to a write of its own.
+   * Records the disk position of another log holder. It is saved with every disk write. Only a new
+   * start triggers an extra write.
    */
   seeDisk(raftId: RaftId, disk: DiskPosition): void {
     const before = this.#seen.get(raftId);
@@ -289,8 +288,8 @@ export class Replica {
   }
 
   /**
-   * Applies committed entries, and returns everything that Raft wants done now. `messages`:
-   * messages that may be sent already. They are also in the output.
+   * Applies committed entries, and returns Raft's pending work. `messages`: messages that are ready
+   * to send. They are included in the output.
    */
   take(messages: Message[]): ReplicaOutput {
     const applied: AppliedEntry[] = [];
@@ -393,8 +392,8 @@ export class Replica {
   }
 
   /**
-   * Call this when a fetched snapshot is durable. Its state replaces this node's own state, unless
-   * that has become newer meanwhile.
+   * Call this when a fetched snapshot is durable. It replaces this node's state, unless the local
+   * state is newer by now.
    */
   fetched(meta: SnapshotMeta, state: ClusterState, now: Millis): void {
     if (!this.raft.restore(meta)) return;
@@ -427,10 +426,9 @@ export class Replica {
   }
 
   /**
-   * Whether a message that waited for a write must no longer be sent, because the log may have
-   * changed meanwhile. An `append-reply` of an earlier term may acknowledge entries that were
-   * replaced before they were written. A `vote` request of a candidacy that is over may describe
-   * such entries.
+   * Whether a message that waited for a write must be dropped, because the log may have changed
+   * meanwhile. An `append-reply` of an earlier term may acknowledge entries that were replaced
+   * before they were written. A `vote` request from a past campaign may refer to such entries too.
    */
   #isOverdue(message: Message): boolean {
     if (message.kind === "append-reply") return message.term < this.raft.term;

@@ -6,7 +6,7 @@ import type { DataOf } from "../../state/schemas/data.ts";
 export type Request =
   /**
    * A write, which is answered when its command is applied. The idempotency key makes it safe to
-   * repeat: the command is applied once, and every repetition gets the same answer.
+   * retry: the command is applied once, and every retry gets the same answer.
    */
   | { readonly kind: "write"; readonly key: string; readonly command: UserCommand }
   /**

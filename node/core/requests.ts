@@ -21,7 +21,7 @@ interface Waiting {
   retryAtMs: Millis;
   /** Whether an earlier attempt may have done the write. */
   mayHaveApplied: boolean;
-  /** Whether the last attempt has no answer yet, so that it may have done the write too. */
+  /** Whether the last attempt is still unanswered. If so, it too may have applied the write. */
   isUnanswered: boolean;
 }
 
@@ -79,8 +79,7 @@ export class Requests {
   }
 
   /**
-   * Fails the requests whose deadline has passed, and repeats those that have waited too long for
-   * an answer.
+   * Fails requests that are past their deadline, and retries requests whose last attempt timed out.
    */
   tick(now: Millis): void {
     for (const waiting of this.#waiting.values()) {

@@ -42,16 +42,15 @@ export type SentSections = { readonly [N in Name]: Sections[N]["sent"] };
 
 interface Section<N extends Name> {
   /**
-   * Returns the changes that were not sent to the node's worker yet, and adds them to `sent`; null
-   * if there are none. The manager calls this after each event about the node or about the whole
-   * cluster.
+   * Returns the changes not yet sent to the node's worker, or null if there are none, and records
+   * them in `sent`. The manager calls this after each event about the node or the whole cluster.
    */
   readonly changeFor: (
     sent: SentSections[N],
     node: NodeRecord,
     state: ClusterState,
   ) => Change<N> | null;
-  /** What a full update contains for this section if the worker is to have no rows. */
+  /** The value that stands for an empty section in a full update. */
   readonly noRows: Change<N>;
   /**
    * Applies the section to the worker. `full`: the worker drops all rows that are not in `change`.

@@ -28,8 +28,8 @@ export interface SessionClientContext {
 }
 
 /**
- * How many requests for a lease are remembered. There is one request per second, so the forgotten
- * ones are older than a lease can be.
+ * How many lease requests are remembered. There is one request per second, so the lease for any
+ * older request would already have expired.
  */
 const LEASE_REQUESTS_KEPT = 16;
 
@@ -70,7 +70,7 @@ export class SessionClient {
     return this.#state === "open" ? this.#manager : null;
   }
 
-  /** The node that this node asked for its current session; null if it has asked none yet. */
+  /** The node to which the latest session request was sent; null before the first request. */
   get asked(): NodeId | null {
     return this.#manager;
   }
@@ -144,12 +144,11 @@ export class SessionClient {
   }
 
   #open(manager: NodeId, now: Millis): void {
-    // The new session opens with newer reports, so drop those of an earlier opening that was not
-    // acknowledged.
+    // The new session opens with newer reports, so drop the unacknowledged reports of an earlier
+    // opening.
     if (this.#inFlight?.batch === OPENING) this.#inFlight = null;
     this.#restore();
-    // The number must be higher than all earlier ones, including those of earlier processes of this
-    // node.
+    // The number must exceed all earlier session numbers of this node, even across restarts.
     this.#session = Math.max(this.#session + 1, now);
     this.#state = "opening";
     this.#manager = manager;
@@ -171,8 +170,8 @@ export class SessionClient {
   }
 
   /**
-   * Stops waiting for the acknowledgement of the last batch. Its reports will be sent again, except
-   * those for which there are newer ones.
+   * Stops waiting for the acknowledgement of the last batch. Its reports will be resent, unless
+   * newer reports replace them.
    */
   #restore(): void {
     for (const report of this.#inFlight?.reports ?? []) {

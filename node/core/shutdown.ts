@@ -41,7 +41,7 @@ export class Shutdown {
     this.#removed ??= { onRequest, noteAtMs: now + REMOVED_NOTE_MS };
   }
 
-  /** Ends a removed node when its containers are gone, and a node whose disk hangs. */
+  /** Ends the process if the node was removed and its containers are gone, or if its disk hangs. */
   tick(isIdle: boolean, diskHungMs: number, now: Millis): void {
     if (diskHungMs >= DISK_HUNG_MS) this.finish({ kind: "stop", fault: diskHungFault() });
     if (this.#removed === null || this.#isOver) return;
@@ -101,8 +101,8 @@ export function divergedFault(index: number): Fault {
 }
 
 /**
- * A node with a hanging disk has to end. It still sends beats, so it counts as up, and no standby
- * would replace it.
+ * A node whose disk hangs has to end. Otherwise it would keep sending beats and count as up, and no
+ * standby would replace it.
  */
 function diskHungFault(): Fault {
   return fault(

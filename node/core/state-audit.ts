@@ -20,9 +20,9 @@ export interface AuditVerdict {
 const NOBODY: AuditVerdict = { self: false, others: [] };
 
 /**
- * Compares the states of all log holders (etcd calls this the corruption check). They must never
- * differ, but a bug or faulty memory can make them, and snapshots would spread the damage. The
- * majority counts as right.
+ * Compares the states of all log holders (etcd calls this the corruption check). The states must be
+ * identical, but a bug or faulty memory can make them diverge, and snapshots would spread the
+ * damage. The majority counts as right.
  */
 export class StateAudit {
   readonly #marks: Map<number, string>;

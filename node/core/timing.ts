@@ -19,16 +19,17 @@ export const HEARTBEAT_TICKS = 1;
 export const ELECTION_TICKS = 10;
 
 /**
- * How often a log holder asks another one again what that has seen of its disk, until it answers.
+ * The retry interval when a log holder asks another log holder: which position of my disk did you
+ * last see?
  */
 export const DISK_ASK_TICKS = 3;
 
-/** How often a log holder tells the others how far its disk is. */
+/** How often a log holder sends its disk position to the others. */
 export const DISK_TELL_TICKS = 10;
 
 /**
- * How many of its starts a disk remembers. If another node has seen only an older one, nobody can
- * tell whether the disk went back.
+ * How many starts a disk remembers. If another node last saw a start older than these, a rollback
+ * of the disk can't be detected.
  */
 export const STARTS_KEPT = 100;
 
@@ -70,17 +71,15 @@ export const MEMBERS_MS = 100;
 export const MEMBER_CHANGES_KEPT = 1_000;
 
 /**
- * When a manager has sent whole member lists with this many members in total, it handles other
- * inputs before it sends more. Sending this many takes a few milliseconds, but hundreds of workers
- * may need a whole list at once.
+ * How many members a manager sends in whole member lists before it yields to other inputs. This
+ * many take a few milliseconds, but hundreds of workers may need a whole list at once.
  */
 export const MEMBERS_PER_TURN = 8_000;
 
 /**
- * How long a node that went down must have a session before it is ready again. The position in the
- * list is the number of times that the node went down recently, and the last value is for all
- * higher numbers. A flapping node has to wait, because its tasks are started elsewhere each time it
- * goes down.
+ * How long a node that went down must have a session before it is ready again. Indexed by how often
+ * the node went down recently; the last value covers all higher counts. A flapping node has to
+ * wait, because its tasks are started elsewhere each time it goes down.
  */
 export const FLAP_DAMPING_MS: readonly number[] = [0, 0, 0, 5_000, 15_000, 60_000];
 
@@ -91,16 +90,16 @@ export const FLAP_DAMPING_MS: readonly number[] = [0, 0, 0, 5_000, 15_000, 60_00
 export const SESSION_GRACE_MS = 4_000;
 
 /**
- * How long a node that has just started waits for the list of its containers before it opens a
- * session without it. An engine that does not answer must not keep the node out of the cluster.
+ * How long a starting node waits for its container list. After this timeout it opens a session
+ * anyway, because an unresponsive engine must not keep the node out of the cluster.
  */
 export const LIST_PATIENCE_MS = 5_000;
 
 /** Raft's limits for messages in flight, entries that wait, and the work of one call. */
 export const RAFT_BOUNDS: Omit<RaftSettings, "id" | "electionTicks" | "heartbeatTicks"> = {
   /**
-   * The largest size of the entries in one append message. It is far below that of the largest
-   * frame, and enough for one disk write.
+   * The size limit for the entries in one append message. It is far below the frame size limit, and
+   * enough for one disk write.
    */
   maxMessageBytes: 1 << 20,
   maxInflight: 256,
@@ -121,8 +120,8 @@ export const RAFT_BOUNDS: Omit<RaftSettings, "id" | "electionTicks" | "heartbeat
 };
 
 /**
- * The largest size of a log entry. It is far above that of any valid command, and small enough for
- * the largest frame between nodes.
+ * The size limit for a log entry. It is far larger than any valid command, and still fits into a
+ * frame between nodes.
  */
 export const MAX_ENTRY_BYTES: number = 4 << 20;
 
@@ -148,8 +147,8 @@ export const LOG_BOUNDS: {
 export const SNAPSHOT_BYTES: number = 64 << 20;
 
 /**
- * A snapshot waits until the entries that were applied since the last snapshot are this many times
- * as large as that snapshot. This limits the share that snapshots have in all disk writes.
+ * The next snapshot waits until the newly applied entries reach this multiple of the last
+ * snapshot's size. This limits the share of disk writes spent on snapshots.
  */
 export const SNAPSHOT_RATIO = 4;
 
@@ -190,7 +189,7 @@ export const PLAN_ACTIONS = 500;
 export const AUTOPILOT_MS = 500;
 
 /**
- * How long a leaving manager waits before it repeats a failed transfer of leadership. Meanwhile it
+ * How long a leaving manager waits before it retries a failed transfer of leadership. Meanwhile it
  * accepts writes.
  */
 export const TRANSFER_RETRY_MS = 10_000;
@@ -221,8 +220,8 @@ export const MASS_FAILURE_PERCENT = 50;
 export const DEPARTING_MS = 10_000;
 
 /**
- * How often a removed node says that it still waits for its containers to end. The first time comes
- * after the usual grace time.
+ * How often a removed node logs that it is still waiting for its containers to end. The first line
+ * appears after the usual grace time.
  */
 export const REMOVED_NOTE_MS = 15_000;
 
@@ -262,10 +261,10 @@ export const SUCCESSION_MS = 3_000;
  */
 export const LOST_MS = 10_000;
 
-/** How long a worker waits before it repeats reports that are not acknowledged. */
+/** How long a worker waits before it resends unacknowledged reports. */
 export const REPORTS_RETRY_MS = 3_000;
 
-/** How long a node waits before it repeats a forwarded request that has no answer. */
+/** How long a node waits for an answer before it retries a forwarded request. */
 export const FORWARD_RETRY_MS = 2_000;
 
 /** How many requests may wait at one node. More are refused. */
@@ -284,8 +283,8 @@ export const GOSSIP_MIN_MS = 2_000;
 export const GOSSIP_MAX_MS = 300_000;
 
 /**
- * A digest with a lower count than the last one is usually an old one that was delayed. But if it
- * comes this long after the last one, the node must have started to count again, so it is accepted.
+ * A digest with a lower count than the previous digest is usually just delayed. But after a gap
+ * this long, the sender must have reset its count, so the digest is accepted.
  */
 export const DIGEST_LATE_MS = 60_000;
 
@@ -330,7 +329,7 @@ export const ALERT_MS = 1_000;
 export const ALERT_MAX_MS = 30_000;
 
 /**
- * An alert is valid for this many times the interval at which it is repeated, so that it stays
- * valid if a repetition is lost.
+ * How long an alert is valid, in repeat intervals. The margin keeps it valid if a repetition is
+ * lost.
  */
 export const ALERT_VALID = 3;

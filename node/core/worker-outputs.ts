@@ -34,7 +34,10 @@ export class WorkerOutputs {
   readonly #context: WorkerOutputsContext;
   #wakeAtMs: Millis | null = null;
   #lacksLease = false;
-  /** What waits for a checkpoint that is not being written yet. Null if there is none. */
+  /**
+   * The output held back for a checkpoint whose write has not begun. Null if there is no such
+   * checkpoint.
+   */
   #unsaved: Held | null = null;
   /** What waits for the write that is under way. */
   #saving: (Held & { readonly write: number }) | null = null;
@@ -77,7 +80,10 @@ export class WorkerOutputs {
     this.#unsaved = null;
   }
 
-  /** Call this when a disk write is durable. It releases what waited for the write. */
+  /**
+   * Call this when a disk write is durable. It releases the output that was held back for the
+   * write.
+   */
   persisted(write: number, now: Millis): void {
     const saved = this.#saving;
     if (saved?.write !== write) return;

@@ -36,7 +36,7 @@ export interface ResolverParts {
   readonly ask: (peer: NodeId, image: string, signal: AbortSignal) => AsyncIterable<unknown>;
 }
 
-/** Finds out what the tags of a job stand for, before it is submitted. See docs/decisions/0043. */
+/** Resolves a job's image tags before the job is submitted. See docs/decisions/0043. */
 export class ImageResolver implements Registries {
   readonly #parts: ResolverParts;
 
@@ -103,7 +103,7 @@ export class ImageResolver implements Registries {
     return { kind: "found", source: "registry", pin: { digest: answer.digest, id: null } };
   }
 
-  /** Other nodes help if this one has no engine, or may not have the cluster's login. */
+  /** Falls back to other nodes if this node has no engine or might lack the cluster's login. */
   async #askAnywhere(image: string, signal: AbortSignal): Promise<Answer> {
     const {
       local: { node },

@@ -13,8 +13,8 @@ const READY_MS = 60_000;
 const LOOK_MS = 100;
 
 /**
- * The message of a node to the process that started it in the background. It means that the node
- * has locked its data folder and serves its socket.
+ * The message that a background node sends to its parent process, once the node has locked its data
+ * folder and serves its socket.
  */
 const SERVING = "serving";
 

@@ -11,17 +11,20 @@ export interface DiskFigures {
 }
 
 const MIB = 1024 * 1024;
-/** Enough for a large image. A share alone would call a big disk with 100 GB free almost full. */
+/**
+ * Enough for a large image. With only a percentage limit, a big disk with 100 GB free would count
+ * as almost full.
+ */
 const FREE_MIB = 2048;
 const FREE_INODES = 50_000;
 /** A small disk needs only this share free. */
 const FREE_SHARE = 0.1;
-/** Pressure ends only at this multiple of the limit, so that it does not come and go. */
+/** Pressure ends only at this multiple of the limit, to avoid flapping. */
 const RELIEF_FACTOR = 1.5;
 
 /**
- * Returns the pressure of a node with these disks, or null if it has none. `before`: the last
- * result. `minFreeMib`: the node's setting, where null chooses a limit and 0 means no pressure.
+ * Returns the disk pressure for these disks, or null if there is no pressure. `before`: the last
+ * result. `minFreeMib`: the node's setting; null uses the default limit, and 0 disables the check.
  */
 export function diskPressure(
   disks: readonly DiskFigures[],

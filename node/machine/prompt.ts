@@ -17,7 +17,8 @@ export async function answerAt(
   const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
   const shown = echo === "hidden" ? nowhere : output;
   const terminal = createInterface({ input, output: shown, terminal: true, historySize: 0 });
-  // Ask only now, because the terminal itself shows what is typed before `createInterface`.
+  // Print the question only now, because until `createInterface` is called, the terminal echoes the
+  // input.
   if (echo === "hidden") output.write(question);
   const over = new Promise<string | null>((resolve) => {
     terminal.once("SIGINT", () => resolve("interrupted"));

@@ -18,7 +18,7 @@ export function newSecret(): string {
   return randomBytes(32).toString("base64url");
 }
 
-/** What an identity proves to other nodes, with the secrets as bytes. */
+/** The credentials of an identity, with the secrets as bytes. */
 export function secretsOf({
   clusterId,
   raftId,

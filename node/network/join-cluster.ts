@@ -17,8 +17,8 @@ export interface Newcomer {
 }
 
 /**
- * Asks the members at `addresses` one after the other to admit a node, until one of them can be
- * reached. Returns the node's new identity. Throws OrchError.
+ * Asks the first reachable member in `addresses` to admit a node. Returns the node's new identity.
+ * Throws OrchError.
  */
 export async function joinCluster(
   addresses: readonly string[],

@@ -274,7 +274,7 @@ const FREE: ReadonlySet<string> = new Set([
 
 type Path = readonly string[];
 
-/** The paths of all fields of a value, except fields inside those of `FREE`. */
+/** The paths of all fields of a value. Does not descend into the fields in `FREE`. */
 function pathsOf(value: unknown, path: Path = []): Path[] {
   if (typeof value !== "object" || value === null) return [];
   return Object.entries(value).flatMap(([key, inner]): Path[] => {
@@ -302,7 +302,7 @@ function changed(
   return { ...Object(value), [key]: next };
 }
 
-/** Returns a value that has a wrong type for the field in which `value` was found. */
+/** Returns a value of the wrong type for the field that holds `value`. */
 function wrong(value: unknown): unknown {
   return typeof value === "object" && value !== null ? 0.5 : { odd: true };
 }

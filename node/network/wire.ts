@@ -23,8 +23,8 @@ export function encodeMessage(message: NodeMessage): Uint8Array {
 }
 
 /**
- * The JSON of each member list. A manager sends the same list to many workers, and it is most of an
- * update, so it is encoded only once.
+ * Caches the JSON of each member list. A manager sends the same list to many workers, and the list
+ * makes up most of an update.
  */
 const memberBytes = new WeakMap<MemberDelta, Uint8Array>();
 

@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { type Fault, fault, OrchError } from "../../lib/errors.ts";
 
 /**
- * The file that says that a data folder is an old copy of what its node had written, or a copy of a
- * node that runs elsewhere. Other nodes have noticed it (see node/core/disk-guard.ts).
+ * This file marks a data folder as a copy: either an old copy of its node's data, or a copy of a
+ * node that runs elsewhere. Other nodes detect such copies (see node/core/disk-guard.ts).
  */
 const NOTE_FILE = "old-copy";
 
@@ -46,8 +46,8 @@ export function copyNoteOf(dataDir: string): { reason: CopyReason; message: stri
 }
 
 /**
- * Throws OrchError data-damaged if the folder was found to be a copy. It may not start again even
- * if the original is off, because that may only be rebooting, and could then not come back.
+ * Throws OrchError data-damaged if the folder was found to be a copy. A copy must not start even if
+ * the original is off: the original may only be rebooting, and would then be locked out.
  */
 export function refuseCopy(dataDir: string): void {
   const note = copyNoteOf(dataDir);

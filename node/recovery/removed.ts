@@ -13,9 +13,9 @@ interface EndHandlers {
 }
 
 /**
- * Returns handlers that call `handlers`. If the node is no longer a member, they first write a note
- * into its data folder. The next start then reports the removal, instead of dialling nodes that
- * refuse this one.
+ * Wraps `handlers`. If the node is no longer a member, the wrappers first write a note into its
+ * data folder. The next start then reports the removal, instead of dialling nodes that would refuse
+ * the connection.
  */
 export function recordingRemoval(
   dataDir: string,

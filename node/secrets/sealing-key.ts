@@ -26,7 +26,7 @@ export class SealingKey {
     return this.#bytes;
   }
 
-  /** Creates a key. Only the founder of a cluster may do this, and a node that recovers one. */
+  /** Creates a key. Only a node that founds or recovers a cluster may do this. */
   async create(): Promise<void> {
     await this.keep(randomBytes(KEY_BYTES));
   }

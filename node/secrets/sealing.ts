@@ -26,7 +26,7 @@ assert(HEAD_BYTES + TAG_BYTES === SEAL_BYTES, "the state knows the size of a sea
 
 /**
  * Seals a content. `name` is the secret's `configKey`. A sealed content can only be opened under
- * the same name, so nobody can exchange two secrets.
+ * the same name, so nobody can swap two secrets.
  */
 export function seal(key: Uint8Array, name: string, content: Uint8Array): string {
   const nonce = derive(key, "nonce").update(`${name.length} ${name} `).update(content).digest();

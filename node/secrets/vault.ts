@@ -25,7 +25,7 @@ const KEY_RETRY_MS = 250;
 export const VaultRequest = z.discriminatedUnion("kind", [
   /** A log holder asks for the sealing key. */
   z.object({ kind: z.literal("sealing-key") }),
-  /** A node without the log has a secret that a user sets. `content` is base64url. */
+  /** A node without the log needs a user's secret to be sealed. `content` is base64url. */
   z.object({ kind: z.literal("seal"), name: z.string(), content: z.string() }),
   /** A node needs a config or secret of one of its tasks. */
   z.object({ kind: z.literal("content"), job: z.string(), file: fileSchema }),
@@ -62,13 +62,13 @@ export class Vault {
   }
 
   /**
-   * Whether this node may handle a message of Raft from `from`. A node that does not hold the log
-   * yet first needs the sealing key. Otherwise it could become the only one with the secrets, and
-   * without the key. If the key is missing, this asks `from` for it.
+   * Whether this node may handle a Raft message from `from`. A node must get the sealing key before
+   * it gets the log. Otherwise it could end up with the only copy of the secrets and no key for
+   * them. If the key is missing, asks `from` for it.
    */
   mayFollow(from: NodeId, message: NodeMessage): boolean {
     if (this.#key.bytes !== null) return true;
-    // The core refuses this message. Its sender must not choose the key.
+    // The core will refuse this message anyway. Do not ask its sender, who must not choose the key.
     if (this.#around?.node.authority.allows(from, message) === false) return true;
     if (!this.#asksForKey) void this.#askForKey(from);
     return this.#isKeyLost || this.#around?.node.replica.holdsLog === true;
@@ -127,7 +127,7 @@ export class Vault {
     let bytes: Uint8Array;
     if (!node.holdsLog) bytes = await this.#ask(request);
     else if (manager === null || manager === network.self) bytes = this.#readLogin(host);
-    // This node's copy of the state may not have a login yet that was stored a moment ago.
+    // A login that was just stored may still be missing from this node's copy of the state.
     else bytes = await this.#askOne(manager, request).catch(() => this.#readLogin(host));
     return bytes.length === 0 ? null : loginSchema.parse(JSON.parse(Buffer.from(bytes).toString()));
   }

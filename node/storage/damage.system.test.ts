@@ -312,9 +312,8 @@ function* tornStates(before: Files, after: Files, prng: Prng): Generator<[kept: 
 }
 
 /**
- * Opens the folder in each state in which a crash during the last of these writes can leave it.
- * Counts the states in which that write is lost (`before`) and those in which it is complete
- * (`after`).
+ * Simulates crashes during the last of these writes, and opens the folder in each resulting state.
+ * Counts how often that write is lost (`before`) and how often it is complete (`after`).
  */
 async function tear(writes: readonly DiskWrite[]): Promise<{ before: number; after: number }> {
   const path = newFolder();
@@ -335,7 +334,8 @@ async function tear(writes: readonly DiskWrite[]): Promise<{ before: number; aft
   for (const [kept, files] of tornStates(before, after, new Prng(9))) {
     for (const number of segmentsOf(victim)) rmSync(segment(victim, number));
     for (const [number, bytes] of files) writeFileSync(segment(victim, number), bytes);
-    // Opening a folder removes a snapshot that the torn write would have named, so copy it again.
+    // Copy the snapshot again, because opening the folder removes it if the write that names it is
+    // torn.
     for (const name of readdirSync(join(path, "snapshots")))
       copyFileSync(join(path, "snapshots", name), join(victim, "snapshots", name));
     const found = await imageAt(victim);

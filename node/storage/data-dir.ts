@@ -72,12 +72,12 @@ export const LOG_ID_FILE = "log.id";
 const NEW_LOG_FOLDER = "log-new";
 const PROBE_FILE = "probe";
 const TEMPORARY = ".tmp";
-/** The beginning of the names of the subfolders with old logs. */
+/** The name prefix of the subfolders with old logs. */
 const ASIDE = "old-log-";
 const LOG_ID = /^[0-9a-f]{32}$/;
 /**
- * The names that may exist before the folder is used: those that an interrupted creation leaves,
- * and `lost+found`, which a new file system has.
+ * The names that an unused folder may contain: the remains of an interrupted creation, and the
+ * `lost+found` of a new file system.
  */
 const NOTHING_YET: ReadonlySet<string> = new Set([
   LOCK_FILE,

@@ -154,7 +154,7 @@ describe("the data folder", () => {
       for (const answer of answers.filter((other) => other !== "held")) {
         expect(JSON.parse(answer ?? "")).toMatchObject({
           code: "data-in-use",
-          // A process that has lost may have held the lock for a moment.
+          // The pid may not be the winner's, because a loser may have held the lock for a moment.
           details: { dir: path, pid: expect.any(Number) },
         });
       }

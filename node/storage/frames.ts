@@ -61,10 +61,7 @@ export function frameBytes(payloadBytes: number): number {
   return Math.ceil((FRAME_HEAD_BYTES + payloadBytes) / SECTOR_BYTES) * SECTOR_BYTES;
 }
 
-/**
- * The start value for the CRCs of all record heads in a segment. It makes a head invalid in any
- * other segment.
- */
+/** The CRC seed for all record heads in a segment. It makes a head invalid in any other segment. */
 export function placeOf(logId: string, number: number): number {
   const bytes = Buffer.alloc(LOG_ID_BYTES + 8);
   bytes.write(logId, "hex");

@@ -84,9 +84,9 @@ export function recordOf(write: DiskWrite, saved: Marker | null): DiskRecord {
 }
 
 /**
- * Turns a record into the first one of a segment. Such a record repeats the whole state, so that
- * older segments can be removed when the log no longer has their entries. `begin` describes the log
- * before this record, and all other parts describe the state after it.
+ * Turns a record into the first record of a segment. It repeats the whole state, so that older
+ * segments can be removed once their entries have left the log. `begin` describes the log before
+ * this record, and all other parts describe the state after it.
  */
 export function beginningOf(
   record: DiskRecord,
@@ -291,7 +291,7 @@ export function lastOf({ base, terms }: LogState): number {
 }
 
 /**
- * The reason why the compaction of a write is not possible with this saved snapshot; null if it is
+ * Returns why a write's compaction is not possible with this saved snapshot. Null if it is
  * possible, or if the write has no compaction.
  */
 export function compactionProblem(

@@ -259,7 +259,7 @@ export async function openIfThere(path: string, flags: "r" | "r+"): Promise<File
   }
 }
 
-/** Removes the first `bytes` bytes from the data that all parts contain together. */
+/** Treats the parts as one sequence of bytes, and removes the first `bytes` of them. */
 function withoutFirst(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
   const left: Uint8Array[] = [];
   let gone = bytes;

@@ -94,8 +94,7 @@ export class SnapshotFolder {
   }
 
   /**
-   * The snapshot of this entry that became durable last; null if there is none, or if it was
-   * removed.
+   * The most recently saved snapshot of this entry; null if there is none, or if it was removed.
    */
   find({ index, term }: SnapshotId): Marker | null {
     const of = [...this.#saved.values()].filter(

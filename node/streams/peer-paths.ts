@@ -6,14 +6,17 @@ import type { Request } from "../core/request.ts";
 import type { NodeLoop } from "../event-loop.ts";
 
 /**
- * How long to wait when this node asks the manager whether another node is down. If no answer
- * arrives in this time, this node dials the other one anyway.
+ * The timeout for asking the manager whether a node is down. After a timeout, that node is dialed
+ * anyway.
  */
 const GONE_READ_MS = 2_000;
 /** If a relay fails with one of these errors, another relay may succeed. */
 const RELAY_FAULTS: ReadonlySet<string> = new Set(["unreachable", "overloaded"]);
 
-/** Finds a way to the node that runs a task, and decides which nodes may use this one. */
+/**
+ * Finds a route to the node that runs a task, and decides which nodes may send requests to this
+ * node.
+ */
 export class PeerPaths {
   readonly #local: Pick<NodeLoop, "node" | "request">;
   readonly #network: Pick<Network, "self" | "isConnected">;
@@ -59,9 +62,9 @@ export class PeerPaths {
   }
 
   /**
-   * Returns the node to which a request of another node is to be passed on. Throws OrchError
-   * `unreachable` if there is no connection to it. This node never dials it, because the node that
-   * sent the request can do so itself.
+   * Returns the target node of a relayed request. Throws OrchError `unreachable` if there is no
+   * connection to the target. This node never dials the target, because the sender can do that
+   * itself.
    */
   relayTo(node: string): NodeId {
     const to = nodeId(node);

@@ -13,7 +13,10 @@ import type { PeerPaths } from "./peer-paths.ts";
 /** The request of a node that opens a channel on another one. */
 const peerRequestSchema = z.object({
   task: z.string(),
-  /** The node to which the receiver must pass on the channel; null if it runs the task itself. */
+  /**
+   * The node to which the receiver must relay the channel; null if the receiver runs the task
+   * itself.
+   */
   node: z.string().nullable(),
   request: channelRequestSchema,
 });
@@ -80,7 +83,7 @@ export class TaskChannels {
     }
   }
 
-  /** Answers another node that opens a channel, if it is a member. */
+  /** Answers another node's request for a channel. That node must be a member. */
   async *serve(
     from: NodeId,
     payload: Uint8Array,

@@ -6,7 +6,7 @@ import { nodeId, taskId } from "../../state/ids.ts";
 import type { TaskStatsView, TaskView } from "../core/views/types.ts";
 import type { PeerPaths } from "./peer-paths.ts";
 
-/** How long a node may take to measure its tasks, and how much longer for each of them. */
+/** The timeout for a node to measure its tasks, and the extra time per task. */
 const MEASURE_MS = 5_000;
 const TASK_MS = 20;
 

@@ -30,8 +30,8 @@ export async function connectPort(
 }
 
 /**
- * Connects a channel with a socket. Each direction ends by itself, as it does without the channel.
- * Throws OrchError `unreachable` if the socket fails.
+ * Connects a channel with a socket. The two directions close independently, as in a direct
+ * connection. Throws OrchError `unreachable` if the socket fails.
  */
 export async function* joinSocket(
   socket: Socket,

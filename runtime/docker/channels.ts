@@ -13,7 +13,7 @@ import { CALL_MS, statusOf, textOf, withTimeout } from "./client.ts";
 import { signalCommand } from "./exec-signal.ts";
 import { connectInner } from "./inner-port.ts";
 
-/** How often to ask whether a command whose output has ended has ended as well. */
+/** How often to poll for a command's exit after its output has ended. */
 const EXIT_MS = 20;
 const HEADER_BYTES = 8;
 const STDERR = 2;
@@ -132,7 +132,7 @@ async function* attach(container: Docker.Container, input: Input, signal: AbortS
 
 /** The exit code of a container whose output has ended; 0 if only the client has detached. */
 async function endOf(container: Docker.Container): Promise<number> {
-  // The engine may close the output a little earlier than it notices the end.
+  // The engine may close the output shortly before it notices that the container has exited.
   for (let tries = 0; tries < 20; tries += 1) {
     const { State } = await withTimeout(CALL_MS, () => container.inspect());
     if (!State.Running) return State.ExitCode;
@@ -141,7 +141,7 @@ async function endOf(container: Docker.Container): Promise<number> {
   return 0;
 }
 
-/** Makes a call after which the connection belongs to the caller. */
+/** Makes a call that hands its connection over to the caller. */
 export async function hijacked(call: () => Promise<unknown>): Promise<Duplex> {
   const socket = await withTimeout(CALL_MS, call);
   if (socket instanceof Duplex) return socket;
@@ -222,7 +222,7 @@ async function* stdinOf(input: Input): AsyncGenerator<Uint8Array, void, undefine
 
 const pathStat = z.object({ mode: z.number(), linkTarget: z.string() });
 
-/** What a path in a container is. Null if there is nothing. */
+/** Describes the file or folder at a path in a container. Null if the path does not exist. */
 async function lookAt(
   container: Docker.Container,
   path: string,
@@ -272,8 +272,8 @@ function addressOf(
 ): { host: string; port: number } {
   const [published] = NetworkSettings.Ports[`${port}/tcp`] ?? [];
   if (published !== undefined) {
-    // The addresses of containers cannot be reached if the engine is rootless or in a machine of
-    // its own.
+    // A container's own address is unreachable if the engine is rootless or runs on a separate
+    // machine.
     const host = /^(0\.0\.0\.0|::|)$/u.test(published.HostIp) ? "127.0.0.1" : published.HostIp;
     return { host, port: Number(published.HostPort) };
   }

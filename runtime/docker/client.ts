@@ -41,7 +41,7 @@ export async function isPodman(client: Docker, limitMs: number = CALL_MS): Promi
   const known = podmans.get(client);
   if (known !== undefined) return known;
   const found = await withTimeout(limitMs, (abortSignal) => {
-    // Only Podman has this path. Unlike its version, it costs nothing.
+    // Only Podman has this path. Requesting it is cheap, unlike asking for the version.
     const request = {
       path: "/libpod/_ping",
       method: "GET",

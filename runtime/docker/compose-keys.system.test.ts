@@ -18,8 +18,8 @@ import { DockerDriver } from "./driver.ts";
 import { isOlder } from "./needs.ts";
 
 /**
- * Every key of a Compose file that goes to the engine: the container is created by a real engine,
- * which is then asked what it has understood.
+ * Tests every Compose key that is passed to the engine. A real engine creates the container, and
+ * the test then inspects its settings.
  */
 
 const IMAGE = "orch-test/busybox:1";
@@ -133,9 +133,9 @@ const SAME: readonly (readonly [keys: object, expected: Part])[] = [
 ];
 
 /**
- * Keys for which Docker Compose 2.26 sets something else. It has no `gpus`, and takes only texts as
- * users. It writes some values in another way, which means the same. It sets no limit for the
- * output, and allows swap.
+ * Keys for which Docker Compose 2.26 sets something else. Compose has no `gpus`, accepts only
+ * strings as users, and writes some values in a different but equivalent form. It also does not
+ * limit the output, and allows swap.
  */
 const DIFFERENT: typeof SAME = [
   [{ user: 1000 }, config({ User: "1000" })],
@@ -180,7 +180,8 @@ const DIFFERENT: typeof SAME = [
 const KEYS = [...SAME, ...DIFFERENT];
 
 /**
- * Keys that this machine's kernel may not support. So the engine may refuse them, by their name.
+ * Keys that this machine's kernel may not support. The engine may then refuse them with an error
+ * that names the feature.
  */
 const KERNEL: readonly (readonly [keys: object, expected: Part, refusal: RegExp])[] = [
   [

@@ -107,7 +107,8 @@ async function ofHelper(
         return reject(new Error(`${program} is not in the PATH of orch`));
       if (error.killed === true)
         return reject(new Error(`${program} did not answer within ${HELPER_MS / 1000} s`));
-      // Helpers complain on stdout, but JSON there may contain the password.
+      // Helpers print errors to stdout. Do not quote it if it is JSON, which may contain the
+      // password.
       const complaint = stderr.trim() || (stdout.includes("{") ? "" : stdout.trim());
       reject(
         new Error(

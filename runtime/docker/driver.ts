@@ -291,7 +291,8 @@ export class DockerDriver implements Driver {
       await this.#survey.started(container.id, task, before);
     });
     if (!isThere) {
-      // It also cannot start if one of its networks was removed. The next container gets a new one.
+      // The container may still exist, with one of its networks removed. Remove it, so that the
+      // next container gets a new network.
       await this.#remove({ task });
       throw new OrchError(notCreated(task));
     }

@@ -19,7 +19,8 @@ export async function signalCommand(
     // If the engine runs in a virtual machine, another process may have this pid here.
     if (!Running || !hasProcess({ id: container.id, pid })) return;
     if (tryKill(pid, signal)) return;
-    // Only root may do this. Let the engine run `kill` in the container instead.
+    // Only root may signal the process directly. Let the engine run `kill` in the container
+    // instead.
     const inner = /^NSpid:.*\s(\d+)$/mu.exec(readFileSync(`/proc/${pid}/status`, "latin1"))?.[1];
     if (inner === undefined) return;
     const kill = await container.exec({ Cmd: ["kill", `-${signal.slice(3)}`, inner], User: "0" });

@@ -93,7 +93,7 @@ function hooksIn(label: string | undefined): readonly Hook[] {
   }
 }
 
-/** Runs hooks until one fails, and returns why it has failed. Null if none is known to have. */
+/** Runs hooks until one fails, and returns the reason. Null if no hook is known to have failed. */
 async function runAll(
   container: Docker.Container,
   hooks: readonly Hook[],

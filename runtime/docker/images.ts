@@ -27,7 +27,7 @@ const ALONE: PullContext = {
   isWanted: () => true,
 };
 
-/** Finds out what tags stand for, and gets the images of tasks. See docs/decisions/0043. */
+/** Resolves tags, and gets the images of tasks. See docs/decisions/0043. */
 export class Images implements ImageSource {
   readonly #client: Docker;
   readonly #pulls: Pulls;
@@ -130,7 +130,8 @@ export class Images implements ImageSource {
     const outcome = early ?? (await this.#pulls.pull(name, spec, context));
     if (outcome.kind === "pulled") return create(name);
     if (name !== image && /cannot overwrite digest/iu.test(outcome.reason)) {
-      // The engine has the digest for another platform, and can store a second one only by its tag.
+      // The engine already has this digest for another platform. It can store the image for a
+      // second platform only by tag.
       const byTag = await this.#pulls.pull(image, spec, context);
       if (byTag.kind === "pulled" && byTag.digest === digest) return create(image);
     }

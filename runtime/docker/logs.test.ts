@@ -6,14 +6,15 @@ const HOUR = 3_600_000;
 const BEGIN = Date.UTC(2026, 0, 2, 3);
 
 /**
- * A container whose output is kept like the engine does: in the order in which it was written, each
- * line with the engine's time. The engine's clock may be set at any time.
+ * A container that stores its output as the engine does: in the order of writing, with the engine's
+ * time on each line. The engine's clock may be changed at any time.
  */
 class Container {
   now = BEGIN;
   startedAtMs: number | null = BEGIN;
   /**
-   * What happens after a reader has read everything. Without another step the container is gone.
+   * The steps that run after a reader has read everything. When none is left, the container is
+   * gone.
    */
   readonly #steps: (() => void)[];
   #lines: { readonly timeMs: number; readonly text: string }[] = [];

@@ -8,14 +8,13 @@ import { momentMs } from "../../lib/moment.ts";
 import type { LogLine, LogOptions } from "../engine.ts";
 import { withTimeout, CALL_MS } from "./client.ts";
 
-/**
- * How long a reader with `follow` waits after the container has ended, before it checks whether the
- * container runs again.
- */
+/** With `follow`, the delay before checking whether an ended container has restarted. */
 const FOLLOW_RETRY_MS = 500;
 const HEADER_BYTES = 8;
 const STDERR = 2;
-/** Matches the time with which the engine begins a line, such as 2026-01-02T03:04:05.123456789Z. */
+/**
+ * Matches the engine's timestamp at the start of a line, such as 2026-01-02T03:04:05.123456789Z.
+ */
 const STAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z|[+-]\d\d:\d\d)(?: |$)/;
 const STAMP_MAX = 40;
 /** The engine splits lines into parts of 16 KiB, so no real part is this long. */
@@ -39,7 +38,7 @@ export interface OutputRequest {
   readonly abortSignal: AbortSignal;
 }
 
-/** What the reader of a container's output asks the engine. */
+/** The engine calls that are needed to read a container's output. */
 export interface LogSource {
   /** Returns the output in the engine's format, which `demultiplex` describes. */
   readonly output: (request: OutputRequest) => Promise<OutputChunks>;
@@ -93,7 +92,7 @@ function frameOf(content: Buffer): Buffer {
   return Buffer.concat([header, content]);
 }
 
-/** The client's own `logs` would keep the whole output in memory, unless it follows it. */
+/** Without `follow`, the client's own `logs` would buffer the whole output in memory. */
 function chunksOf(
   { id, modem }: Docker.Container,
   { abortSignal, ...request }: OutputRequest,
@@ -171,8 +170,8 @@ export class LogPlace {
   accept(stamp: string): boolean {
     if (this.#isSeeking) {
       if (stamp === this.#last) this.#isSeeking = false;
-      // The lines up to the last one were yielded before. If the engine has deleted the last one,
-      // a line with a later time than any before is new.
+      // Skip the lines that were already yielded. The engine may have deleted the last of them, so
+      // also stop skipping at a line that is newer than all lines seen so far.
       if (stamp <= this.#newest) return false;
       this.#isSeeking = false;
     }
@@ -213,7 +212,7 @@ async function* read(
   }
 }
 
-/** One of the two streams of a container while its lines are put together. */
+/** Assembles the lines of one of a container's two streams. */
 class StreamText {
   readonly #stream: LogLine["stream"];
   readonly #lines = new LineBuffer();

@@ -48,9 +48,9 @@ function anonymousVolumeName({ slot, jobCreatedAtMs = 0 }: ContainerSpec, target
 type Labelled = Extract<VolumeSpec, { kind: "named" | "bind" }>;
 
 /**
- * Only the older field `Binds` can set the labels of SELinux. It also makes the engine create a
- * missing folder at every start, so it is used for nothing else. It cannot mount a folder of a
- * volume, and would mount the whole volume instead.
+ * Only the older field `Binds` can set SELinux labels. It is used for nothing else, because it
+ * makes the engine create a missing folder at every start. `Binds` cannot mount a subfolder of a
+ * volume: it would mount the whole volume.
  */
 function isBind(volume: VolumeSpec): volume is Labelled {
   if (volume.kind === "named" && volume.subpath !== undefined) return false;

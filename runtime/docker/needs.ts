@@ -11,7 +11,7 @@ import { CALL_MS, statusOf, withTimeout } from "./client.ts";
 
 type ApiVersion = readonly [major: number, minor: number];
 
-/** Options that older engines ignore, with the version of the API that brought them. */
+/** Options that older engines ignore, with the API version that introduced them. */
 const NEWER: readonly {
   readonly what: string;
   readonly api: ApiVersion;
@@ -64,8 +64,8 @@ export function isOlder(version: string, than: ApiVersion): boolean {
 }
 
 /**
- * Throws OrchError `engine-refused` if the engine is too old for an option, which it would ignore,
- * or if it does not have an external volume or one with data, which it would create.
+ * Throws OrchError `engine-refused` if the engine is too old for an option, or lacks a volume that
+ * is external or should have data. The engine itself would ignore the option or create the volume.
  */
 export async function requireNeeds(client: Docker, spec: ContainerSpec): Promise<void> {
   const newest = NEWER.find(({ isUsed }) => isUsed(spec));
@@ -88,8 +88,8 @@ export async function requireNeeds(client: Docker, spec: ContainerSpec): Promise
 }
 
 /**
- * Creates the folders of mounts that are new. If this is not possible, the engine refuses the
- * container and names the folder. The machine of an engine in the network has other folders.
+ * Creates the folders of new mounts. If that fails, the engine refuses the container and names the
+ * folder. Does nothing for a remote engine, whose folders are on another machine.
  */
 export async function createFolders(address: EngineAddress, spec: ContainerSpec): Promise<void> {
   if (address.kind !== "socket") return;
@@ -100,8 +100,9 @@ export async function createFolders(address: EngineAddress, spec: ContainerSpec)
 }
 
 /**
- * Creates the volumes with labels of SELinux. Their mounts cannot say which driver a volume has, so
- * the engine would create an ordinary volume, for example instead of one on a network file system.
+ * Creates the volumes that have SELinux labels. Their mounts cannot name a volume driver, so the
+ * engine would create an ordinary volume instead of, for example, a volume on a network file
+ * system.
  */
 export async function createLabelled(client: Docker, spec: ContainerSpec): Promise<void> {
   for (const volume of spec.volumes) {

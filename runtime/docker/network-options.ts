@@ -7,7 +7,10 @@ import type { ContainerSpec } from "../engine.ts";
 
 const BRIDGE_OPTION = "com.docker.network.bridge.name";
 
-/** A network as a container joins it: its name on the engine, and the container's end of it. */
+/**
+ * A container's connection to a network: the network's name on the engine, and the endpoint
+ * settings.
+ */
 export interface Endpoint {
   readonly network: string;
   readonly settings: EndpointSettings;
@@ -54,7 +57,7 @@ export function networkOptions(
   };
 }
 
-/** Returns a container's end of a network, with all names under which others find it there. */
+/** Returns a container's endpoint settings for a network, including all its aliases there. */
 export function endpointSettings(spec: ContainerSpec, network: NetworkSpec): EndpointSettings {
   const { job, service, options } = spec;
   const { containerName, externalLinks } = options;

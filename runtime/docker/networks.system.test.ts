@@ -67,7 +67,10 @@ async function networks(): Promise<readonly string[]> {
   return names.filter((name) => !["bridge", "host", "none", "podman"].includes(name)).toSorted();
 }
 
-/** Asks a name from inside a container. Returns the answer, or "" if there is none. */
+/**
+ * Sends a request to a host name from inside a container. Returns the answer, or "" if there is
+ * none.
+ */
 function ask(bench: EngineBench, from: ContainerSpec, name: string): Promise<string> {
   return lastLine(bench, from, `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 5 ${name} 80`);
 }

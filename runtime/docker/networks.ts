@@ -32,7 +32,7 @@ const USUAL: readonly NetworkSpec[] = [{ name: "default" }];
 const MANY_NETWORKS_API = [1, 44] as const;
 /** The wait before unused networks are removed. Many containers may be removed at the same time. */
 const SWEEP_MS = 500;
-/** The wait until this is tried again if the engine does not answer. */
+/** The retry delay if the engine does not answer. */
 const RETRY_MS = 30_000;
 /** How long a call to the engine may take while the node ends. */
 const CLOSE_MS = 2_000;
@@ -115,7 +115,7 @@ export class Networks {
     return !found.includes(false);
   }
 
-  /** Whether the engine can create a container in only one network. */
+  /** Whether the engine accepts only one network when it creates a container. */
   async #takesOne(): Promise<boolean> {
     const { ApiVersion: version } = await withTimeout(CALL_MS, () => this.#client.version());
     return isOlder(version, MANY_NETWORKS_API);
@@ -131,7 +131,7 @@ export class Networks {
     this.#timer.unref();
   }
 
-  /** Ends the waiting, and removes unused networks now if the engine answers quickly. */
+  /** Cancels the timer, and removes unused networks now if the engine answers quickly. */
   async close(): Promise<void> {
     await this.#sweeping;
     if (this.#timer === null) return;
@@ -174,7 +174,9 @@ export class Networks {
     return (await this.#create(spec, network, own)) ? own : this.#find(spec, network, name);
   }
 
-  /** Whether this node has containers in a network. They stay when a cluster is recovered. */
+  /**
+   * Whether this node has containers in a network. Containers survive the recovery of a cluster.
+   */
   async #isUsed(name: string): Promise<boolean> {
     const filters = { network: [name], label: ownLabels(this.#owner, null) };
     const found = await withTimeout(CALL_MS, (abortSignal) =>
@@ -212,7 +214,7 @@ export class Networks {
     }
   }
 
-  /** The folder with the engine's data. No other engine of the machine has the same. */
+  /** The engine's data folder. It is unique among the engines of a machine. */
   async #folder(): Promise<string> {
     // Podman may need many seconds to answer this.
     if (await isPodman(this.#client)) return "podman";

@@ -4,8 +4,8 @@ import { CDI_DEVICE } from "../../state/schemas/options.ts";
 
 const MIB = 1024 * 1024;
 /**
- * How much output the engine keeps for a container whose service does not say it. Without a limit,
- * a container could fill the disk of its node.
+ * The default limit for the output that the engine keeps per container. Without a limit, a
+ * container could fill the disk of its node.
  */
 const LOG_BOUND = { "max-size": "10m", "max-file": "3" };
 /** The log driver that is used if a service names none. */
@@ -26,7 +26,7 @@ const FIELDS: { readonly [Name in keyof OptionValues]: (value: OptionValues[Name
   groupAdd: (ids) => host({ GroupAdd: [...ids] }),
   hostname: (Hostname) => ({ Hostname }),
   domainname: (Domainname) => ({ Domainname }),
-  // The engine's name of a container must be unique while a task is replaced.
+  // Not passed on, because container names on the engine must stay unique while a task is replaced.
   containerName: () => ({}),
   labels: (Labels) => ({ Labels }),
   annotations: (Annotations) => host({ Annotations }),

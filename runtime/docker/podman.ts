@@ -61,8 +61,8 @@ export class PodmanChecks {
   }
 
   /**
-   * Starts each check of a running container that Podman has not started in time, because Podman
-   * leaves this to systemd, which a machine may not have. Calls `checked` after each check.
+   * Runs the overdue health checks of a running container. Podman relies on systemd to run them,
+   * and a machine may not have systemd. Calls `checked` after each check.
    */
   follow(id: string, checked: () => Promise<void>): void {
     if (this.#followed.has(id)) return;

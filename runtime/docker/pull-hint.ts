@@ -1,6 +1,6 @@
 import type { Credentials } from "./credentials.ts";
 
-/** Whether the engine's message says that the registry wants a login, or another one. */
+/** Whether the engine's message says that the login to the registry is missing or was refused. */
 export function isDenied(text: string): boolean {
   return /unauthorized|(?<!permission )denied|forbidden|no basic auth|authentication required|incorrect username|invalid username/iu.test(
     text,

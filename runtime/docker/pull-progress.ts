@@ -20,8 +20,8 @@ export class PullProgress {
   readonly #layers = new Map<string, { bytes: number; totalBytes: number; isDone: boolean }>();
 
   /**
-   * Takes one line. Throws if it reports a failure. The engine cannot say this with the status of
-   * its answer, because it has sent the status already.
+   * Takes one line, and throws if it reports a failure. The HTTP status cannot show such a failure,
+   * because the engine has already sent it.
    */
   add(line: string): void {
     if (line.trim() === "") return;

@@ -46,7 +46,8 @@ export class Pulls {
 
   /**
    * Pulls an image for a task. Throws if the failure says nothing about the image: the engine or
-   * the cluster does not answer, or the task was stopped. The pull ends with its last task.
+   * the cluster does not answer, or the task was stopped. The pull ends when no task waits for it
+   * any longer.
    */
   async pull(image: string, spec: ContainerSpec, context: PullContext): Promise<PullOutcome> {
     const { repository, tag, digest } = parseImage(image);

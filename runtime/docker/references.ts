@@ -40,7 +40,10 @@ export async function withContainerIds(
   return found.length === 0 ? spec : { ...spec, options: withReferences(spec.options, found) };
 }
 
-/** Earlier tasks keep their containers, so this takes one that runs, or else the newest. */
+/**
+ * Earlier tasks keep their containers, so several may match. Prefers a running container, then the
+ * newest.
+ */
 async function labelled(client: Docker, label: string[]): Promise<string | null> {
   const newestFirst = await withTimeout(CALL_MS, (abortSignal) =>
     client.listContainers({ all: true, filters: { label }, abortSignal }),
@@ -53,7 +56,7 @@ async function named(client: Docker, name: string): Promise<string | null> {
     const found = await withTimeout(CALL_MS, (abortSignal) =>
       client.getContainer(name).inspect({ abortSignal }),
     );
-    // The engine also takes a name such as `db` for the beginning of an id.
+    // The engine also matches a name such as `db` as a prefix of an id.
     return found.Name === `/${name}` || name.length >= SHORT_ID_LENGTH ? found.Id : null;
   } catch (error) {
     if (statusOf(error) === 404) return null;

@@ -91,7 +91,8 @@ export function createOptions(
       [SLOT_LABEL]: spec.slot,
       "orch.job": spec.job,
       "orch.service": spec.service,
-      // Labels that are not set come from the image, which must not give itself privileged hooks.
+      // Always set these labels. Otherwise they are inherited from the image, which could then give
+      // itself privileged hooks.
       [HOOK_LABELS.postStart]: JSON.stringify(spec.options.postStart ?? []),
       [HOOK_LABELS.preStop]: JSON.stringify(spec.options.preStop ?? []),
       [NAME_LABEL]: spec.options.containerName ?? "",

@@ -135,7 +135,8 @@ export class DockerStorage implements EngineStorage {
       writeFileSync(`${this.#path}.new`, text, { mode: 0o600 });
       renameSync(`${this.#path}.new`, this.#path);
     } catch {
-      // The disk may be full. The list in memory still works, and is saved again after each look.
+      // The disk may be full. The list in memory still works, and is saved again after each check
+      // for unused images.
     }
   }
 }

@@ -13,7 +13,7 @@ import { CLUSTER_LABEL, isOwn } from "./spec.ts";
 
 /** How long the engine may take to list its volumes. A volume plugin can make it hang. */
 const LIST_MS = 5_000;
-/** The shortest time between two lists, because each change becomes an entry of the log. */
+/** The minimum interval between two listings, because each change becomes a log entry. */
 const PAUSE_MS = 250;
 /** How often the volumes are listed without an event, because events can get lost. */
 const RELIST_MS = 10_000;
@@ -72,9 +72,9 @@ export async function followVolumes(
 const imageSchema = z.object({ Config: z.object({ Volumes: z.record(z.string(), z.unknown()) }) });
 
 /**
- * Adds an anonymous volume for each VOLUME of the image on which nothing else is mounted. The
- * engine would give every container an empty one, but Compose keeps the content over an update.
- * Throws the client's error 404 if the engine does not have the image.
+ * Adds an anonymous volume for each VOLUME of the image that has no other mount. The engine would
+ * give every container an empty volume, but Compose keeps the content across updates. Throws the
+ * client's error 404 if the engine does not have the image.
  */
 export async function withImageVolumes<Spec extends ContainerSpec & { readonly image: string }>(
   client: Docker,

@@ -33,10 +33,10 @@ export interface WatchdogOptions {
 }
 
 /**
- * Starts the node's watchdog if leased tasks run. Tells the watchdog through a file which tasks
- * these are and when the lease expires. The watchdog is a separate process (main.ts), so that it
- * can end the tasks even if the node's own process is killed or suspended. If a watchdog that an
- * earlier process started still runs, it is used again.
+ * Starts the node's watchdog if leased tasks run. A file tells the watchdog which tasks these are
+ * and when the lease expires. The watchdog is a separate process (main.ts), so that it can end the
+ * tasks even if the node's own process is killed or suspended. A running watchdog from an earlier
+ * process is reused.
  */
 export class WatchdogClient {
   readonly #options: WatchdogOptions;
@@ -57,8 +57,8 @@ export class WatchdogClient {
   }
 
   /**
-   * Returns the expiry time of the lease that an earlier process of this node had, by this
-   * process's clock. Returns 0 if there was no lease.
+   * Returns when the lease of this node's earlier process expires, by the current process's clock.
+   * Returns 0 if there was no lease.
    */
   leaseUntilMs(): Millis {
     const note = readLease(this.#options.folder);

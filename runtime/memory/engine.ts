@@ -52,8 +52,8 @@ export interface MemoryContainer {
   readonly owner: Owner;
   status: ContainerStatus;
   /**
-   * How often the container was started. With this number, a timer of an earlier run recognises
-   * that it must not end the current run.
+   * How many times the container was started. This keeps a timer of an earlier run from ending the
+   * current run.
    */
   run: number;
   /** The last OUTPUT_LINES lines of output, oldest first. */
@@ -81,7 +81,7 @@ export interface MemoryEngineOptions {
   /** The node that uses the engine. */
   readonly owner: Owner;
   readonly now: () => Millis;
-  /** Calls `run` once after `delayMs`, but never before `after` has returned. */
+  /** Calls `run` once after `delayMs`, never synchronously. */
   readonly after: (delayMs: number, run: () => void) => void;
   readonly fate: (step: EngineStep) => StepFate;
 }
@@ -195,7 +195,7 @@ export class MemoryEngine implements Engine {
     }
   }
 
-  /** Whether a step may affect the container of its task, because of the container's owner. */
+  /** Whether the task's container has the right owner for this step. */
   #isFor(step: EngineStep): boolean {
     if (step.kind === "create" || step.kind === "start") return true;
     const container = this.#machine.containers.get(step.task);

@@ -8,7 +8,8 @@ import { ownerOf } from "../../test/fixtures/owner.ts";
 import type { ChannelRequest } from "../engine.ts";
 import { PROCESS_LOG_BOUND, ProcessDriver } from "./driver.ts";
 
-// Clients that are slow or go away. An unhandled rejection, which would end a node, fails the run.
+// Tests with clients that are slow or disconnect. An unhandled rejection fails the test run,
+// because it would crash a node.
 
 const TASK = taskId("1-0");
 const dataDir = mkdtempSync(join(tmpdir(), "orch-channels-"));

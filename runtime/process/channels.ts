@@ -119,7 +119,7 @@ async function* printed(kind: "stdout" | "stderr", stream: Readable): Output {
   for await (const chunk of stream) if (Buffer.isBuffer(chunk)) yield { kind, data: chunk };
 }
 
-/** Yields what the sources yield, as it comes. Reads ahead one item of each. */
+/** Yields the items of all sources as they arrive. Reads ahead one item per source. */
 async function* merged(sources: readonly Output[]): Output {
   const ask = async (
     source: Output,
@@ -175,7 +175,9 @@ async function* copyTo(task: OpenTask, path: string, input: Input, signal: Abort
   yield { kind: "exit", code: 0 };
 }
 
-/** Runs as the user of the task, who could otherwise lead root to any file with a link. */
+/**
+ * Runs `tar` as the task's user. If it ran as root, that user could reach any file through a link.
+ */
 function startTar(
   { spec }: OpenTask,
   words: readonly string[],

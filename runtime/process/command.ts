@@ -21,8 +21,8 @@ shift
 exec "$@"
 `;
 /**
- * Gives the terminal its size ($1, $2), tells orch the own pid and the terminal's name, and becomes
- * the command.
+ * Sets the terminal's size ($1, $2), sends the shell's pid and the terminal's name to orch, and
+ * execs the command.
  */
 const SIZE = `stty cols "$1" rows "$2"; echo "$$ $(tty)" >&3; exec 3>&-; shift 2; exec "$@"`;
 
@@ -96,8 +96,8 @@ export async function startCommand(
 }
 
 /**
- * Keeps the output of a process until it is read. When a process ends, Node.js drops the output for
- * which nobody listens yet.
+ * Buffers the output of a process until it is read. When a process ends, Node.js drops any output
+ * that has no listener yet.
  */
 export function kept(output: Readable): Readable {
   return output.on("readable", () => undefined);

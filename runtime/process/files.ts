@@ -59,8 +59,8 @@ export function writeTask(folder: string, task: StoredTask): void {
 }
 
 /**
- * Creates links to a task's configs and secrets, and returns the folder with the links. A link has
- * the path there that the file would have in a container.
+ * Creates links to a task's configs and secrets, and returns their folder. Within that folder, each
+ * link has the path that its file would have in a container.
  */
 function linkFiles(
   folder: string,
@@ -130,7 +130,7 @@ export function readTask(folder: string): StoredTask | null {
   }
 }
 
-/** Returns what the health checks of this run have shown before the node's process has ended. */
+/** Returns the health of this run, as recorded before the node's last process ended. */
 export function readHealth(folder: string, run: number): Health {
   const [number, health] = (readFileText(join(folder, "health")) ?? "").split(" ");
   if (number !== String(run)) return "starting";

@@ -66,7 +66,7 @@ async function checkOnce(
         stdio: ["ignore", "pipe", "pipe"],
       });
     } catch (error) {
-      // Some errors are thrown, for example if the working directory is a file now.
+      // Some errors are thrown synchronously, for example if the working directory is now a file.
       resolve(messageOf(error));
       return;
     }
@@ -74,7 +74,8 @@ async function checkOnce(
     const keep = (text: Buffer): void => {
       output = (output + text.toString()).slice(-OUTPUT_BYTES);
     };
-    // Both are missing if this process has too many open files. The event `error` follows then.
+    // stdout and stderr are missing if this process has too many open files. An `error` event then
+    // follows.
     child.stdout?.on("data", keep);
     child.stderr?.on("data", keep);
     const stop = (): void => killAll(child);

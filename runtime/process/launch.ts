@@ -122,7 +122,7 @@ export function asUser(
   return { argv: [...setpriv, "--", ...shell, ...argv], environment: outer };
 }
 
-/** The task's own PATH does not count, because this program runs as root. */
+/** Ignores the task's own PATH, because `setpriv` runs as root. */
 function findSetpriv(): string | null {
   return findProgram("setpriv", "/", DEFAULT_PATH);
 }

@@ -161,7 +161,7 @@ function killGroup(pid: number, signal: NodeJS.Signals): void {
   }
 }
 
-/** Returns what other processes need to identify this one. */
+/** Returns the values by which other processes identify this process. */
 export function ownGroupLeader(): GroupLeader {
   return {
     pid: process.pid,

@@ -17,14 +17,16 @@ import { secretFolder } from "../file-store.ts";
 
 /** This file lets a task run as another user than the node. See docs/decisions/0045. */
 
-/** The list of users may be on a server, and the node waits while it is asked. */
+/** The timeout for looking up a user. The lookup may go to a server, and it blocks the node. */
 const LOOKUP_MS = 2_000;
 
 export const accountSchema = z.object({
   uid: z.int(),
   gid: z.int(),
   home: z.string(),
-  /** Whether the user gets its other groups too. As in Docker, not if a group was named. */
+  /**
+   * Whether the user also gets its supplementary groups. As in Docker, false if a group was named.
+   */
   hasGroups: z.boolean(),
 });
 export type Account = z.infer<typeof accountSchema>;
@@ -95,7 +97,9 @@ export function copyFiles(taskFolder: string, account: Account): void {
   copy(links, copiesFolder(taskFolder), account);
 }
 
-/** The folders stay with root, so that the user cannot put links where root writes or deletes. */
+/**
+ * The folders remain owned by root, so that the user cannot put links where root writes or deletes.
+ */
 function copy(from: string, to: string, account: Account): void {
   const stat = statSync(from);
   if (stat.isDirectory()) {

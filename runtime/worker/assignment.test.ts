@@ -208,7 +208,7 @@ describe("the templates of Docker Swarm", () => {
   it.each([
     ["{{.Task.Slot}}", ["v-1"]],
     ["{{ .Node.Hostname }}", ["v-a"]],
-    // Each task has another volume, so the next one must not look for the data of the last one.
+    // Each task has its own volume, so a new task must not look for the previous task's data.
     ["{{.Task.ID}}", []],
     ["{{ .Task.Name }}", []],
   ])("are replaced in the names of volumes that must exist: %s", (template, expected) => {

@@ -74,9 +74,9 @@ type ContainerPart = Pick<ServiceSpec, (typeof CONTAINER_KEYS)[number]>;
 type Incomplete = { -readonly [Key in keyof ContainerPart]?: ContainerPart[Key] };
 
 /**
- * Returns only the fields of a service from which its containers are created. The schema could do
- * this too, but would check them all again, for every task of the cluster after each change of the
- * manager.
+ * Returns only the fields of a service that are needed to create its containers. The schema could
+ * do this too, but it would validate them again for every task in the cluster whenever the manager
+ * changes.
  */
 function containerPartOf(spec: ServiceSpec): ContainerPart {
   const part: Incomplete = {};

@@ -11,7 +11,7 @@ import { updateReport, endBackOff, backOff } from "./task.ts";
 
 /**
  * Called when the container runs. Counts this as a new attempt unless the report already includes
- * it. `seen`: what the engine reports about the running container. Null if it did not say it.
+ * it. `seen`: the engine's status of the running container, or null if it reported none.
  */
 export function recordStart(
   task: WorkerTask,
@@ -42,9 +42,9 @@ export function recordStart(
 }
 
 /**
- * How long a task that ran before waits for the services that it depends on, after its machine has
- * restarted. Then it starts anyway: a wait for the right order must not keep a service down that
- * could run, or whose node cannot reach the manager.
+ * After a reboot, how long a task that ran before waits for its dependencies. Then it starts
+ * anyway, because the start order must not keep a service down if it could run, or if its node
+ * cannot reach the manager.
  */
 export const ORDER_WAIT_MS = 60_000;
 

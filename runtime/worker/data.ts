@@ -2,8 +2,8 @@ import { engineVolumeName, writtenData } from "../../state/volume.ts";
 import type { ContainerSpec } from "../engine.ts";
 
 /**
- * Returns the container for a task that has run before, so that its data must exist. The manager
- * says this only of the data of earlier tasks.
+ * Returns the container of a task that has run before, changed so that its data must already exist.
+ * The manager requires this only for the data of earlier tasks.
  */
 export function requiringData(container: ContainerSpec): ContainerSpec {
   const usedVolumes = container.volumes.flatMap((volume) =>

@@ -67,10 +67,10 @@ function fail(task: WorkerTask, { message }: ContainerStatus, now: Millis): stri
 }
 
 /**
- * Changes the end of an attempt whose container was stopped because it was unhealthy. It counts as
- * a failure, whatever its exit code is. Only the time in which it was healthy counts as work.
- * Otherwise a task that never becomes healthy would restart for ever without a growing delay,
- * because its checks take longer than the restart policy's window.
+ * Adjusts the end of an attempt whose container was stopped as unhealthy. The attempt counts as a
+ * failure with any exit code, and only its healthy time counts as work. Otherwise a task that never
+ * becomes healthy would restart forever without backoff, because its checks take longer than the
+ * restart policy's window.
  */
 export function withHealth(task: WorkerTask, end: EndedAttempt, now: Millis): EndedAttempt {
   const { unhealthy, healthySinceMs, report } = task;

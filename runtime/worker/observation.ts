@@ -130,8 +130,8 @@ function startOf({ startBeganAtMs }: WorkerTask, { startedAtMs }: Run, now: Mill
 }
 
 /**
- * Returns how long the run lasted. That is the difference of two times of the engine's clock. If it
- * is impossible, that clock was set in between, and this node's clock says how long the run lasted.
+ * Returns how long the run lasted, by the engine's clock. If the result is impossible, that clock
+ * was changed during the run, and this node's clock is used instead.
  */
 function durationOf(
   { startBeganAtMs, foundAtMs }: WorkerTask,
@@ -213,7 +213,7 @@ function sameRun(a: Run, b: Run): boolean {
   return a.startedAtMs === b.startedAtMs && a.finishedAtMs === b.finishedAtMs;
 }
 
-/** Whether `run` is the same run, whose end is known only from the answer to a stop. */
+/** Whether both are the same run, and its end is known only from the answer to a stop. */
 function wasStopped(run: Run, { startedAtMs }: Run): boolean {
   return run.finishedAtMs === null && run.startedAtMs !== null && run.startedAtMs === startedAtMs;
 }

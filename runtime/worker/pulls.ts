@@ -8,7 +8,10 @@ import { updateReport, type WorkerTask } from "./task.ts";
  */
 const GAP_MS = { min: 2_000, max: 30_000 } as const;
 
-/** Makes the progress of a pull the reason why the task is `preparing`, unless it is too soon. */
+/**
+ * Reports a pull's progress as the reason why the task is `preparing`, unless the last report is
+ * too recent.
+ */
 export function onPullProgress(task: WorkerTask, text: string, now: Millis): void {
   if (task.step !== "create" || task.report.state !== "preparing" || task.assignment === null)
     return;

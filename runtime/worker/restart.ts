@@ -73,8 +73,8 @@ function restartDelayMs(firstMs: number, before: number): number {
 }
 
 /**
- * Returns the wait before the next repetition. It is `firstMs` at first, and doubles with each of
- * the `times` earlier repetitions, up to `longestMs`.
+ * Returns the delay before the next retry: `firstMs`, doubled for each of the `times` earlier
+ * retries, up to `longestMs`.
  */
 export function backOffMs(firstMs: number, times: number, longestMs: number): number {
   let delayMs = firstMs;

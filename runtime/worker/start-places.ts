@@ -13,9 +13,9 @@ export const MAX_STARTING = 12;
 export const MAX_CREATING = 8;
 
 /**
- * The limited places for creating and starting containers, which the node's jobs share. A job gets
- * another place only while more places are free than it has itself. So one job gets half of them at
- * most, and a job that pulls images for many minutes does not hold up the others.
+ * The limited places for creating and starting containers, shared by the node's jobs. A job gets
+ * another place only if it holds fewer places than are free. So one job gets at most half of them,
+ * and a job that pulls images for many minutes does not block the others.
  */
 export class StartPlaces {
   readonly #all: Places = new Places(MAX_STARTING);

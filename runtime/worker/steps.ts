@@ -15,14 +15,14 @@ import { endPull } from "./pulls.ts";
  */
 
 /**
- * The wait before repeating a step that the engine did not answer. It doubles each time, up to
+ * The delay before retrying a step that the engine did not answer. It doubles each time, up to
  * MAX_RETRY_MS.
  */
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 30_000;
 
 /**
- * The wait before repeating the stop of a leased task. It is short, because the task must end
+ * The delay before retrying the stop of a leased task. It is short, because the task must end
  * before its replacement starts on another node.
  */
 const LEASED_RETRY_MS = 250;
@@ -131,8 +131,8 @@ export function endStep(task: WorkerTask, kind: StepKind, outcome: StepOutcome, 
 
 function completeStart(task: WorkerTask, now: Millis): void {
   if (task.isStartObserved) return;
-  // An event may have reported that a container was removed. That may have been an earlier
-  // container, so the container that was just started may be running.
+  // An event may have reported a removal. But it may have been about an earlier container, so the
+  // container that was just started may be running.
   const gone = task.container === "absent";
   recordStart(task, now, now);
   if (gone) task.container = "unknown";

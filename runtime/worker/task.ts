@@ -141,7 +141,7 @@ export interface WorkerTask {
    * attempt.
    */
   isStoppedByLease: boolean;
-  /** Since when the health checks of the current run pass. Null if they don't. */
+  /** When the health checks of the current run began to pass. Null if they are not passing. */
   healthySinceMs: Millis | null;
   /**
    * Why the container is being stopped although the task should run: its health check has failed.
@@ -164,8 +164,8 @@ export interface WorkerTask {
   /** The value of `newestStartMs` when the last start began. */
   startBeforeMs: Millis | null;
   /**
-   * Whether the container may have been running already when the last start began, because the
-   * engine had not answered the start before.
+   * Whether the container may already have been running when the last start began, because the
+   * previous start got no answer.
    */
   mayHaveRunBefore: boolean;
   /**
@@ -288,9 +288,9 @@ export function advance(task: WorkerTask, state: TaskState): void {
 }
 
 /**
- * Changes the report. The message may quote an engine or a program, so it is reduced to one line of
- * plain text with a limited length. Otherwise the reports of one task could make the message to the
- * manager too long to send, and those of all other tasks with it.
+ * Changes the report. Its message may quote an engine or a program, so it is cut to one line of
+ * plain text of limited length. Otherwise one task could make the message to the manager too long
+ * to send, which would block the reports of all other tasks.
  */
 export function updateReport(task: WorkerTask, fields: Partial<TaskReport>): void {
   const message = plain(fields.message ?? task.report.message).slice(0, MAX_MESSAGE_CHARACTERS);

@@ -22,7 +22,7 @@ const VALUES: Readonly<Record<string, (task: Owner, node: Place) => string>> = {
   "Task.Slot": ({ slot }) => String(slot),
   "Task.Name": ({ job, service, slot, id }) => `${job}_${service}.${slot}.${id}`,
 };
-/** Each task has values of its own here, so its volume is always new. */
+/** These templates differ for each task, so a volume with one in its name is always new. */
 const OF_ONE_TASK = /\{\{\s*\.Task\.(?:ID|Name)\s*\}\}/;
 const TEMPLATE = /\{\{\s*\.([A-Za-z.]+)\s*\}\}/g;
 

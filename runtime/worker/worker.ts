@@ -420,13 +420,14 @@ function isWaiting(task: WorkerTask, now: Millis): boolean {
 }
 
 /**
- * Whether a container that is no longer wanted must end before another one is created, because the
+ * Whether an unwanted container must end before another is created. Normally it must, because the
  * manager already counts its port and memory as free. If the engine cannot end it, only its own job
- * waits for it, which may use the same data. Otherwise one such container would keep all jobs from
- * starting on this node.
+ * waits, because that job may use the same data. Otherwise one stuck container would keep all jobs
+ * from starting on this node.
  */
 function mustEndFirst(ending: WorkerTask, next: WorkerTask): boolean {
-  // The manager still counts a task that is only stopping. But a renamed service has the same data.
+  // The manager still counts the resources of a stopping task. So wait only if both tasks write the
+  // same data, as after a service is renamed.
   if (ending.assignment !== null && next.assignment !== null)
     return writeSameData(ending.assignment.container, next.assignment.container);
   return ending.retries === 0 || ending.job === "" || ending.job === next.job;

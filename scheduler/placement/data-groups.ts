@@ -13,7 +13,9 @@ export interface DataGroup {
   readonly services: readonly ServiceSpec[];
   /** The mounts of all services in the group. */
   readonly mounts: readonly DataMount[];
-  /** How many slots have data of their own: the most replicas of a service that writes. */
+  /**
+   * How many slots have their own data: the highest replica count among the services that write.
+   */
   readonly slots: number;
 }
 
@@ -42,7 +44,7 @@ export function dataGroups(job: JobSpec): ReadonlyMap<string, DataGroup> {
   return groups;
 }
 
-/** For each service that uses data, keys that it has in common with the services that share it. */
+/** Returns keys for each service that uses data. Services that share data have a key in common. */
 function sharedKeys({ name: job, services }: JobSpec): ReadonlyMap<ServiceSpec, readonly string[]> {
   const written = new Set(services.flatMap((service) => service.volumes.flatMap(writtenPath)));
   const keysOf = (volume: VolumeSpec): readonly string[] => {

@@ -121,15 +121,15 @@ export class ServiceData {
     this.group = group;
   }
 
-  /** Returns where the data is that the service itself mounts in this slot. */
+  /** Returns the places of the data that the service itself mounts in this slot. */
   ownPlacesOf(slot: number): readonly DataPlace[] {
     return this.#mounts.flatMap((mount) => this.#places.find(mount, slot) ?? []);
   }
 
   /**
-   * Returns where the data of a slot is. The first place is the node on which the slot's task must
-   * run. A second place is returned only if it is on another node, so that no node has everything.
-   * Returns an empty list if the slot has no data yet.
+   * Returns the places of a slot's data. The slot's task must run on the node of the first place. A
+   * second place is returned only if it is on another node, which means that no node has all the
+   * data. Returns an empty list if the slot has no data yet.
    */
   placesOf(slot: number): readonly DataPlace[] {
     const own = this.ownPlacesOf(slot);
@@ -138,7 +138,7 @@ export class ServiceData {
       const other = own.find(({ node }) => node !== first.node);
       return other === undefined ? [first] : [first, other];
     }
-    // This slot has no data of its own yet. Begin where the services are that share the data.
+    // This slot has no data of its own yet. Use the place of the services that share the data.
     for (const mount of this.group.mounts) {
       const place = this.#places.find(mount, slot);
       if (place !== undefined) return [place];
@@ -147,8 +147,8 @@ export class ServiceData {
   }
 
   /**
-   * Returns the volumes that the slot has no record of, but that exist on some nodes. If the slot
-   * has no place yet, those of the services that share its data count too.
+   * Returns the slot's volumes that exist on some nodes but have no record. If the slot has no
+   * place yet, includes the volumes of services that share its data.
    */
   foundFor(slot: number): readonly FoundVolume[] {
     const mounts = this.placesOf(slot).length > 0 ? this.#mounts : this.group.mounts;
@@ -170,8 +170,8 @@ export class ServiceData {
   }
 
   /**
-   * Whether the slot's task may leave its node, because it has never started there. If other
-   * services share the data, it stays with them.
+   * Whether the slot's task may leave its node. It may if it has never started there and no other
+   * service shares the data.
    */
   mayLeave(slot: number): boolean {
     return this.group.services.length === 1 && this.placesOf(slot).every(({ isUsed }) => !isUsed);

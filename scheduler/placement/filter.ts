@@ -40,8 +40,8 @@ export function isEligible(node: NodeRecord, service: ServiceSpec): boolean {
 }
 
 /**
- * Returns why this node cannot take a task whose slot belongs there, or null if it can. Disk
- * pressure is no reason, because the slot would otherwise run nowhere.
+ * Returns why this node cannot take a task whose slot is tied to it, or null if it can. Disk
+ * pressure is ignored, because the slot would otherwise run nowhere.
  */
 export function exclusionOf(draft: NodeDraft, service: ServiceSpec): Exclusion | null {
   const failed = firstHardFailure(draft, service);

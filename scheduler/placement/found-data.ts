@@ -39,7 +39,9 @@ export function chooseFound(
   return { code: "data-ambiguous", volume, nodeNames };
 }
 
-/** Returns the reason for a task whose data is in one place, but with a found volume elsewhere. */
+/**
+ * Returns the reason why a task must wait if its data and a found volume are on different nodes.
+ */
 export function apart(
   { volume, nodeName }: { readonly volume: string; readonly nodeName: string },
   other: FoundVolume,

@@ -46,8 +46,8 @@ export class NodeDraft {
   /**
    * Returns the host ports that the service's next task would get here, in the order of the spec.
    * Returns null if a host port in the spec is taken, or if the node's port range has too few free
-   * ports. Ports from the range are used in turn, so that each is reused as late as possible.
-   * Connections to the last task that had the port may still be open.
+   * ports. The range is used round-robin to delay reuse, because connections to a port's previous
+   * task may still be open.
    */
   choosePorts(service: ServiceSpec): readonly TaskPort[] | null {
     const taken = new Set<string>();

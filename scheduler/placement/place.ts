@@ -28,9 +28,9 @@ export interface Placement {
 export class Placer {
   readonly #drafts: readonly NodeDraft[];
   /**
-   * Remembers why a service fits on no node. The key describes what the service needs, so that
-   * other services with the same needs get the same answer. The answer stays valid for the whole
-   * pass, because free resources only shrink during a pass.
+   * Caches why a service fits on no node. The key describes the service's needs, so services with
+   * the same needs share an entry. Entries stay valid for the whole pass, because free resources
+   * only shrink during a pass.
    */
   readonly #failures = new Map<string, Reason>();
   readonly #data: DataPlaces;
@@ -68,8 +68,8 @@ interface Candidate {
 }
 
 /**
- * How suitable a node that fits is. The lowest rating wins. A node on which the service has failed
- * has the time of that failure as its rating. Null means that the task must not be placed there.
+ * The rating of a node that fits. The lowest wins. If the service has failed on the node, the
+ * rating is the time of that failure. Null means that the task must not be placed there.
  */
 type Rating = number | null;
 const BEST = -2;
@@ -87,7 +87,7 @@ export class ServicePlacer {
   /** The data that the tasks use. Null if they can run on any node. */
   readonly #data: ServiceData | null;
   readonly #service: ServiceSpec;
-  /** Everything about the service that decides on which nodes it fits, as JSON. */
+  /** All properties of the service that decide where it fits, as JSON. */
   readonly #needs: string;
   readonly #slots: Iterable<readonly Task[]>;
   /** How many tasks of the service each node has. Null until it is needed. */
@@ -167,8 +167,8 @@ export class ServicePlacer {
   }
 
   /**
-   * Returns a node with disk pressure on which the slot has been, if the slot has no better choice.
-   * Otherwise an update would stop a task that nothing replaces.
+   * Falls back to an earlier node of the slot despite its disk pressure, if there is no better
+   * choice. Otherwise an update would stop a task and be unable to replace it.
    */
   #pressedHome(slot: number, failed: FailedNodes, earlier: readonly Task[]): NodeDraft | undefined {
     this.#pressed ??= this.#drafts.filter(({ record }) => record.diskPressure !== null);
@@ -273,7 +273,9 @@ export class ServicePlacer {
     return this.#take(draft);
   }
 
-  /** Places the first task of a slot where its volumes exist already. Null if none does. */
+  /**
+   * Places the first task of a slot where its volumes already exist. Null if none of them exists.
+   */
   #placeAtFound(
     data: ServiceData,
     slot: number,
@@ -312,8 +314,8 @@ export class ServicePlacer {
   }
 
   /**
-   * Places the first task of a slot, whose node keeps the data from then on. Replicas share a node
-   * and its data only if the service can run on one node alone, as under Compose.
+   * Places the first task of a slot. The chosen node keeps the data from then on. Replicas share a
+   * node and its data, as under Compose, only if no other node can run the service.
    */
   #placeFirst(data: ServiceData, failed: FailedNodes): Placement | Reason {
     const mayShare =

@@ -2,9 +2,9 @@ import { describe, expect, it, test } from "vitest";
 import type { Constraint, PortSpec } from "../../state/spec.ts";
 import { serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 
-/** What the words of a Compose file mean for the choice of nodes and ports. */
+/** Tests how the settings in a Compose file affect the choice of nodes and ports. */
 
-/** The nodes of the service's tasks, which are null for tasks that find none. */
+/** The node of each task of the service, or null for a task that was not placed. */
 function nodesFor(constraint: Constraint): (string | null)[] {
   const cluster = new TestCluster();
   cluster.admitWith("a", {

@@ -65,8 +65,8 @@ export function applyConfigRemove(
 }
 
 /**
- * Creates a config or secret with the version that it had in the backup. If a removed one of this
- * cluster may have had the same name and version, the new one gets a later version.
+ * Creates a config or secret with its version from the backup. It gets a later version if this
+ * cluster may have used the same name and version for one that was removed.
  */
 export function applyConfigRestore(
   tables: Tables,
@@ -87,8 +87,8 @@ export function applyConfigRestore(
 }
 
 /**
- * Adds a version, and an event with this message. `keepsOld`: the version before it stays among the
- * older ones until `dropUnused` removes it, because a job or a task may use it.
+ * Adds a version, and an event with this message. `keepsOld`: keep the previous version until
+ * `dropUnused` removes it, because a job or a task may use it.
  */
 export function putVersion(
   tables: Tables,
@@ -169,7 +169,9 @@ export function checkSpace(
   return fault("too-large", message, hint, { ...details, limitBytes: MAX_CONFIGS_BYTES });
 }
 
-/** The size of the newest version if no job uses it, because a new version then replaces it. */
+/**
+ * The bytes that a new version would free: the size of the newest version, or 0 if a job uses it.
+ */
 function unusedBytes(tables: Tables, kind: ConfigKind, name: string): number {
   const data = tables.configsOf(kind).rows.get(name)?.data;
   return data === undefined || userOf(tables, kind, name) !== null ? 0 : configBytes(data);

@@ -3,9 +3,9 @@ import { plain } from "../../lib/plain.ts";
 import type { Job, Origin } from "../job.ts";
 
 /**
- * Returns a fault if a submission whose name was only guessed may not update this job. It may
- * update a job that came from the same file. Images have no such place, so a job from an image may
- * only replace another one that was stopped.
+ * Returns a fault if a submission with a guessed name may not update this job. The update is
+ * allowed if both came from the same file. Images have no such location, so a job from an image may
+ * only replace a stopped job that also came from an image.
  */
 export function checkGuessedName(job: Job, origin: Origin | null): Fault | null {
   const { name } = job;

@@ -4,9 +4,9 @@ import type { Job } from "../job.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
 
 /**
- * Chooses the pin of each service of a submitted job: the one that it has in `old`, or the one that
- * was resolved now. Pins in the submitted spec are ignored, because they may belong to another
- * image. Changes nothing.
+ * Chooses the pin of each service of a submitted job: either its pin in `old` or the newly resolved
+ * pin. Pins in the submitted spec are ignored, because they may belong to another image. Changes
+ * nothing.
  */
 export function pinImages(
   old: Job | undefined,
@@ -36,13 +36,13 @@ export function presentPin(job: Job | undefined, service: ServiceSpec): ImagePin
   const old = job?.spec.services.find(({ name }) => name === service.name);
   if (old?.image !== service.image || old.options.platform !== service.options.platform)
     return undefined;
-  // With `never` a node uses the image that it has, so it must not be held to a digest.
+  // With `never`, a node uses its local image, so the service must not be pinned to a digest.
   return (old.pull?.kind === "never") === (service.pull?.kind === "never")
     ? old.imagePin
     : undefined;
 }
 
-/** Whether a tag that has moved in the registry updates the service when its job is run again. */
+/** Whether running the job again updates the service if its tag has moved in the registry. */
 export function followsRegistry({ image, pull }: ServiceSpec): boolean {
   if (pull !== undefined) return pull.kind !== "never";
   return image !== null && parseImage(image).tag === "latest";

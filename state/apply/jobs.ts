@@ -162,10 +162,10 @@ function checkRestored(old: Job | undefined, command: CommandOf<"job-restore">):
 }
 
 /**
- * Returns, for each service, the version of the job in which the service last changed. A new number
- * of replicas does not count as a change, and neither do other labels, because the containers do
- * not have them. A service that was stopped always counts as changed. So does one that depends on a
- * changed service, if its dependency says `restart: true`.
+ * Returns, for each service, the job version in which it last changed. Changes to the replica count
+ * are ignored. So are changes to the labels, because the containers do not have them. A service
+ * always counts as changed if it was stopped, or if it depends on a changed service with `restart:
+ * true`.
  */
 function serviceVersions(
   old: Job | undefined,
@@ -263,8 +263,8 @@ function start(
 }
 
 /**
- * Stops a job or one of its services. Its tasks are told to stop and are not replaced. The
- * scheduler stops those later that others of these services depend on.
+ * Stops a job or one of its services. Its tasks are told to stop and are not replaced. If other
+ * stopping services depend on a service, the scheduler stops its tasks later.
  */
 export function applyJobStop(
   tables: Tables,

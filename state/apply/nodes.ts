@@ -105,7 +105,8 @@ export function applyFacts(
   const { id, raftId, liveness, livenessAtMs, livenessIndex, downs } = old;
   const { leaving, removing, joinedAtMs, admittedIndex, modifiedIndex } = old;
   const name = uniqueName(tables, command.facts.name, id);
-  // A node whose engine does not answer now cannot know the engine's id, but it has not changed.
+  // While its engine does not answer, a node cannot report the engine's id. Keep the old id, which
+  // is still valid.
   const engineId = command.facts.engineId ?? old.engineId;
   const facts: NodeFacts = { ...command.facts, name, engineId };
   const lives = { liveness, livenessAtMs, livenessIndex, downs };

@@ -19,7 +19,7 @@ export interface NewVersion extends JobContent {
 export interface PinnedJob {
   /** The spec with the number of a version for each file. */
   readonly spec: JobSpec;
-  /** What to put into the state before the job. Contents that have not changed are not here. */
+  /** The new versions to store before the job. Unchanged contents are left out. */
   readonly added: readonly NewVersion[];
 }
 
@@ -30,9 +30,9 @@ export function keyOfFile(job: string, { external, name }: ServiceFile): string 
 
 /**
  * Chooses the version of each file of a job. Content that came with the job gets a new version only
- * if it has changed. Of the others, a file gets the version that it names, or the newest one if it
- * names none. `restored`: the job comes from a backup, so if a version does not exist, the file
- * gets the newest one. Changes nothing. Returns a fault if a config or secret does not exist.
+ * if it has changed. Any other file gets the version that it names, by default the newest.
+ * `restored`: the job comes from a backup, so a missing version falls back to the newest. Changes
+ * nothing. Returns a fault if a config or secret does not exist.
  */
 export function pinFiles(
   tables: Tables,
@@ -142,8 +142,8 @@ export function userOf(tables: Tables, kind: ConfigKind, name: string): string |
 }
 
 /**
- * All services with files, as jobs and tasks have them. Tasks that have ended do not count, except
- * lost ones, which may still run. Thousands of tasks share one service.
+ * Yields the service specs of jobs and tasks, if they have files. Skips ended tasks, except lost
+ * tasks, which may still run. Thousands of tasks share one spec.
  */
 function* specsOf(tables: Tables): Generator<{ readonly job: string; readonly spec: ServiceSpec }> {
   const seen = new Set<ServiceSpec>();

@@ -20,7 +20,7 @@ interface SettledJob {
   readonly records: readonly VolumeRecord[];
 }
 
-/** Where a relative path led in the job's present version. */
+/** The location of a relative path in the job's current version. */
 interface Earlier {
   readonly source: string;
   readonly record: VolumeRecord;
@@ -61,7 +61,8 @@ export function settlePaths(
     const other = mounts.map(find).find((record) => record !== undefined);
     const node = other === undefined ? caller : nearCaller(other);
     for (const { name } of mounts.filter((each) => each.isRelative && find(each) === undefined)) {
-      // The user has forgotten the place of this path, so the scheduler may choose one.
+      // The user has told the cluster to forget where this path is, so the scheduler may choose a
+      // node.
       if (node === undefined && old !== undefined && dataNames(old).has(name)) continue;
       if (node === undefined) return unreachablePath(job, service, name, other);
       // If the project is in another folder now, its data must have moved with it.
@@ -84,7 +85,9 @@ function isRelative(volume: VolumeSpec): volume is Bind & { readonly relative: s
   return volume.kind === "bind" && volume.relative !== undefined && !volume.shared;
 }
 
-/** Returns where the relative paths of `next` led before, by the new names of their data. */
+/**
+ * Returns the earlier location of each relative path of `next`, keyed by the new name of its data.
+ */
 function earlierPaths(
   tables: Tables,
   old: JobSpec | undefined,
@@ -94,8 +97,8 @@ function earlierPaths(
   const known = new Map(
     old?.services.map((service) => [service.name, service.volumes.filter(isRelative)]),
   );
-  // A service may have been renamed. Other services do not count, because included files can have
-  // the same relative path for different folders.
+  // A service may have been renamed, so also try the paths of services that are gone. Ignore the
+  // other services, because included files can use the same relative path for different folders.
   const left = [...known].flatMap(([name, paths]) => (names.has(name) ? [] : paths));
   const found = new Map<string, Earlier>();
   for (const service of next.services) {

@@ -96,7 +96,7 @@ function isEqual(a: Task, b: Task): boolean {
 function eventMessage(before: Task, after: Task): TaskMessage | null {
   if (before.state !== after.state) return after.message;
   if (before.attempts === after.attempts && before.healthy === after.healthy) {
-    // A pull has one event, because its progress would push all other events out.
+    // A pull gets only one event, because progress events would push out all others.
     if (isPulling(before) && (isPulling(after) || after.message === "")) return null;
     return before.message === after.message ? null : after.message;
   }

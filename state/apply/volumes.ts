@@ -53,7 +53,7 @@ export function usedVolumes(
     .map(({ name }) => name);
 }
 
-/** Records where the data of a task is that was just placed. Existing records stay as they are. */
+/** Records where a newly placed task has its data. Existing records stay as they are. */
 export function recordData(tables: Tables, task: Task, change: Change): void {
   if (task.node === null) return;
   const node = tables.nodes.rows.get(task.node);
@@ -80,8 +80,8 @@ export function newRecord(
 }
 
 /**
- * Takes over a job's records from a backup. The machines are new nodes now, so the ids of their
- * engines say which has the data. If a machine has not joined yet, its tasks wait for it.
+ * Restores a job's records from a backup. The machines are new nodes now, so the node with the data
+ * is found by its engine id. If a machine has not joined yet, its tasks wait for it.
  */
 export function restoreData(
   tables: Tables,
@@ -140,7 +140,7 @@ export function applyVolumeForget(
   const named = all.filter(({ name }) => name === volume);
   const records = named.filter((record) => slot === null || record.slot === slot);
   if (records.length === 0) {
-    // A task also waits for a volume that was only found so far.
+    // A task also waits for a found volume that has no record yet.
     const holders = [...tables.nodes.rows.values()].filter(
       (node) => holdsVolume(node, volume) && !named.some((record) => record.node === node.id),
     );
@@ -177,8 +177,8 @@ function userOf(tables: Tables, record: VolumeRecord): Task | undefined {
 }
 
 /**
- * Lets the records of removed nodes follow their machine, which joined again as this node. The
- * engine's id shows that it is the same machine.
+ * Moves the records of removed nodes to this node if it is the same machine and has joined again.
+ * The engine id identifies the machine.
  */
 export function adoptData(tables: Tables, node: NodeRecord, change: Change): void {
   if (node.engineId === null) return;

@@ -32,11 +32,11 @@ export const clusterRecordSchema = z.object({
   holdReleasedIndex: countSchema,
   /** The time of the last command, by the cluster clock. */
   timeMs: countSchema,
-  /** What to add to a time of the cluster clock to get the date that people see. */
+  /** The offset that converts a time of the cluster clock to the date that people see. */
   dateOffsetMs: z.int(),
 });
 
-/** The content in base64url without padding. That of a secret is sealed. */
+/** The content in base64url without padding. A secret's content is sealed. */
 const data = z
   .string()
   .max(MAX_CONFIG_CHARACTERS)
@@ -92,7 +92,9 @@ export const backupHeadSchema = z.object({
   /** When the backup was made, in ISO 8601 format and UTC. */
   time: z.string(),
   orchVersion: z.string(),
-  /** What the key of the secrets is made from, besides the passphrase. Null: it has no secrets. */
+  /**
+   * The salt for deriving the secrets' key from the passphrase. Null if the backup has no secrets.
+   */
   secretsSalt: z.string().nullable(),
 });
 

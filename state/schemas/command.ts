@@ -91,8 +91,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   /** Lets a stopped job (`service` null) or one of its stopped services run again, as it was. */
   z.object({ kind: z.literal("job-start"), job: text, service: text.nullable() }),
   /**
-   * Removes a job with its tasks and their containers. With `force`, a job that was not stopped is
-   * stopped first. Otherwise it is refused.
+   * Removes a job with its tasks and their containers. If the job was not stopped, the command is
+   * refused unless `force` is set, which stops the job first.
    */
   z.object({ kind: z.literal("job-remove"), job: text, force: z.boolean() }),
   /**
@@ -129,8 +129,9 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
    */
   z.object({ kind: z.literal("join-secret-put"), joinSecret: text }),
   /**
-   * Admits a node that joins, or that joins again because it lost its log. In both cases it gets a
-   * new raft id. `joinSecret` is the secret that the node proved. It may have been replaced since.
+   * Admits a node that joins, or rejoins after losing its log. In both cases it gets a new raft id.
+   * `joinSecret` is the secret that the node proved it knows. The cluster may have replaced that
+   * secret since.
    */
   z.object({
     kind: z.literal("node-admit"),
@@ -149,8 +150,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
    */
   z.object({ kind: z.literal("node-remove"), node: text.brand<"node">(), force: z.boolean() }),
   /**
-   * Ends the mass-failure hold, so that all tasks that it kept pending are placed. Nodes that are
-   * down now can no longer cause a hold.
+   * Ends the mass-failure hold, so that all held tasks are placed. Nodes that are down now can no
+   * longer cause a hold.
    */
   z.object({ kind: z.literal("hold-release") }),
 ]);

@@ -4,7 +4,7 @@ import { countSchema } from "./ids.ts";
 
 export const imageDigestSchema = z.string().regex(/^sha(?:256|384|512):[0-9a-f]{64,128}$/);
 
-/** When the registry is asked. A service without a policy asks it only for a missing image. */
+/** When to contact the registry. Without a policy, it is contacted only if the image is missing. */
 export const pullPolicySchema = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("always") }),
   z.strictObject({ kind: z.literal("never") }),
@@ -19,7 +19,10 @@ export const imagePinSchema = z.strictObject({
   id: imageDigestSchema.nullable(),
 });
 
-/** What a tag stands for now, and who says so. `job` is the present version of the job. */
+/**
+ * The image that a tag currently resolves to, and the source of this answer. The source `job` means
+ * the current version of the job.
+ */
 export const resolvedImageSchema = z.object({
   service: z.string(),
   source: z.enum(["engine", "registry", "job"]),
@@ -30,7 +33,7 @@ export const registryHostSchema = z
   .string()
   .regex(REGISTRY_HOST, "must be the host of a registry, such as ghcr.io or registry:5000");
 
-/** The name has no slash, because it must not choose any other program of a node. */
+/** The name must not contain a slash, so that it cannot point to another program on the node. */
 export const helperNameSchema = z
   .string()
   .regex(/^[A-Za-z0-9][\w.-]{0,62}$/, "must be the name of a credential helper, such as ecr-login");

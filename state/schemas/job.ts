@@ -44,8 +44,8 @@ export interface DependencyProblem {
 }
 
 /**
- * Returns what is wrong with the dependencies between services: those on missing services, and one
- * circle of services that wait for each other.
+ * Returns the problems with dependencies between services: each dependency on a missing service,
+ * and at most one cycle.
  */
 export function dependencyProblems(
   services: readonly DependingService[],
@@ -72,8 +72,8 @@ function circleOf(services: readonly DependingService[]): readonly string[] {
   const left = new Map(services.map((service) => [service.name, service.dependsOn]));
   const next = (name: string): string | undefined =>
     left.get(name)?.find(({ service }) => left.has(service))?.service;
-  // A service that waits for none of those left is in no circle. Each one that is removed may free
-  // those that wait for it, so look at these again.
+  // A service that waits for no remaining service is not in a cycle, so remove it. Then check the
+  // services that waited for it again.
   const waiting = new Map<string, string[]>();
   const free = services.map(({ name }) => name);
   for (const name of free) {
@@ -101,9 +101,9 @@ function hostPorts({ ports }: Service): readonly string[] {
 export const originSchema = z.discriminatedUnion("kind", [
   z.strictObject({
     kind: z.literal("file"),
-    /** An id of the machine with the file. No other machine has the same. */
+    /** A unique id of the machine that has the file. */
     machine: z.string().min(1).max(100),
-    /** The name of the machine, which others may have too. It is only shown to users. */
+    /** The name of the machine, which need not be unique. It is only shown to users. */
     host: z.string().max(255),
     /** The absolute path of the file, with the real path of its folder. */
     path: z.string().min(1).max(4_096),

@@ -23,15 +23,15 @@ const poolSchema = z.strictObject({
 });
 
 /**
- * A network that the containers of a service join, and how they join it. What the user has not set
- * is absent.
+ * A network that the containers of a service join, and how they join it. Fields that the user has
+ * not set are absent.
  */
 export const networkSchema = z.strictObject({
   /** The name in the file. The engine calls the network `<job>_<name>`. */
   name: engineName.max(128),
   /** The name on the engine, if it is not `<job>_<name>`. */
   engineName: engineName.optional(),
-  /** Whether orch never creates the network. A task needs a node that has it. */
+  /** If set, orch never creates the network, so tasks need a node that already has it. */
   isExternal: yes,
   /** Whether the network has no way out. */
   isInternal: yes,
@@ -58,7 +58,7 @@ export const networkSchema = z.strictObject({
   ipv6Address: address.optional(),
   linkLocalAddresses: z.array(address).optional(),
   macAddress: address.optional(),
-  /** The container's way out is the network with the highest number. */
+  /** The network with the highest priority provides the container's default gateway. */
   gatewayPriority: z.int().min(-1_000_000).max(1_000_000).optional(),
   /** Options of the driver for the container's own end. */
   endpointOptions: record.optional(),

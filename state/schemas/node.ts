@@ -114,11 +114,14 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
    * if the node never had one.
    */
   engineLostAtMs: countSchema.nullable(),
-  /** The log index of the entry that said so. Zero if the node never lost its engine. */
+  /**
+   * The index of the log entry that recorded the loss of the engine. Zero if the node never lost
+   * its engine.
+   */
   engineLostIndex: countSchema,
   /**
-   * The volumes of the engine that attract no task, because a user has forgotten them, or because
-   * they were made for a task that never started.
+   * The engine's volumes that are ignored when tasks are placed, because a user told orch to forget
+   * them, or because they were created for a task that never started.
    */
   ignoredVolumes: z.array(z.object({ name: z.string(), sinceMs: countSchema })).optional(),
   joinedAtMs: countSchema,

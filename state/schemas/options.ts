@@ -1,8 +1,8 @@
 import { z } from "zod";
 
 /*
- * The options of a container that the engine understands by itself, and that orch only passes on.
- * Their names are those of the Compose Specification, with the unit if there is one.
+ * Container options that orch passes to the engine unchanged. They are named as in the Compose
+ * Specification, with the unit added if there is one.
  */
 
 export const textSchema = z.string().regex(/^[^\0]*$/, "must not contain NUL");
@@ -10,8 +10,8 @@ export const textSchema = z.string().regex(/^[^\0]*$/, "must not contain NUL");
 export const MAX_SIZE_MIB: number = 1024 * 1024 * 1024;
 
 /**
- * A key of a map with any keys. It is not a single quote, backslash or blank, because `JSON.parse`
- * of Node.js 24.21 takes one such key for another.
+ * A key of a free-form map. It must not consist of just one quote, backslash or blank, because
+ * `JSON.parse` in Node.js 24.21 confuses such keys with each other.
  */
 export const keySchema = z
   .string()
@@ -25,9 +25,7 @@ const limit = z.int().min(-1).max(Number.MAX_SAFE_INTEGER);
 const microseconds = z.int().min(-1).max(1_000_000_000);
 const deviceRates = z.array(z.strictObject({ path: word, rate: count }));
 
-/**
- * The labels that belong to orch and to Docker Compose. Their tools find their containers by them.
- */
+/** The labels that orch and Docker Compose reserve for finding their own containers. */
 const OWN_LABEL = /^(?:orch\.|com\.docker\.compose)/;
 
 /** The name of a device in the Container Device Interface, such as `nvidia.com/gpu=all`. */
@@ -59,7 +57,10 @@ const otherContainer = z
   .string()
   .regex(/^(?:service|container):[A-Za-z0-9][\w.-]*$/, "must name a service or a container");
 
-/** Commands that run in a container, one after the other. What is absent is as in the container. */
+/**
+ * Commands that run in a container, one after the other. Absent fields default to the container's
+ * values.
+ */
 export const hooksSchema = z.array(
   z.strictObject({
     command: z.array(textSchema).min(1),
@@ -71,8 +72,8 @@ export const hooksSchema = z.array(
 );
 
 /**
- * Only the options that the user has set. An absent option has no null, because a service is
- * written to the log and sent to workers many times.
+ * Only the options that the user has set. The others are absent rather than null, to save space: a
+ * service is written to the log and sent to workers many times.
  */
 export const optionsSchema = z
   .strictObject({
@@ -81,7 +82,10 @@ export const optionsSchema = z
     groupAdd: texts,
     hostname: word,
     domainname: word,
-    /** Another name under which the container can be found. A service with it has one replica. */
+    /**
+     * Another name under which the container can be found. A service that sets this has only one
+     * replica.
+     */
     containerName: z.string().regex(/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/, "must be a valid name"),
     labels: record.refine(
       (labels) => !Object.keys(labels).some((name) => OWN_LABEL.test(name)),

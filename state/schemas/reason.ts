@@ -34,7 +34,7 @@ export const exclusionSchema = z.discriminatedUnion("filter", [
     port: countSchema,
     protocol: protocolSchema,
   }),
-  /** The node has the data of another replica of the service, and this one needs its own. */
+  /** The node has the data of another replica of the service, and replicas must not share data. */
   z.object({ filter: z.literal("other-replica"), nodes }),
   /** The task is a sidecar, and the node does not have all its primaries. */
   z.object({ filter: z.literal("primary"), nodes }),
@@ -84,8 +84,8 @@ export const reasonSchema = z.discriminatedUnion("code", [
     exclusion: exclusionSchema.nullable(),
   }),
   /**
-   * The task is pending because several nodes have a volume of this name, and nobody knows which
-   * has the right data. `nodeNames` are the first of them.
+   * The task is pending because several nodes have a volume of this name, and it is unknown which
+   * has the right data. `nodeNames` lists the first few of these nodes.
    */
   z.object({
     code: z.literal("data-ambiguous"),
@@ -101,8 +101,8 @@ export const reasonSchema = z.discriminatedUnion("code", [
     otherNodeName: z.string(),
   }),
   /**
-   * The task was placed, but does not start yet, because it waits for another service of its job.
-   * `trouble` says why that will not happen by itself, and is empty if it may.
+   * The task was placed, but waits for another service of its job before it starts. If the wait
+   * cannot end by itself, `trouble` says why. Otherwise it is empty.
    */
   z.object({
     code: z.literal("waits-for"),

@@ -74,7 +74,7 @@ export const serviceNameSchema = z
   .regex(SERVICE_NAME, SERVICE_NAME_RULE)
   .refine(isServiceName, SERVICE_NAME_RULE);
 export const configNameSchema = z.string().regex(CONFIG_NAME, CONFIG_NAME_RULE);
-/** The name of a config or secret in the state, which may also be a login. */
+/** The name of a config, secret or login in the state. */
 export const storedNameSchema = z
   .string()
   .refine((name) => CONFIG_NAME.test(name) || isLoginName(name), CONFIG_NAME_RULE);
@@ -144,7 +144,7 @@ export const volumeSchema = z.discriminatedUnion("kind", [
     target: mountTargetSchema,
     readOnly: z.boolean(),
     /**
-     * How the engine creates the volume if it does not exist. Null means the engine's own way, a
+     * How the engine creates the volume if it does not exist. Null means the engine's default: a
      * folder on the machine.
      */
     driver: z
@@ -154,7 +154,7 @@ export const volumeSchema = z.discriminatedUnion("kind", [
       })
       .nullable(),
     labels: z.record(keySchema, text).optional(),
-    /** Whether orch never creates the volume. A task needs a node that has it. */
+    /** If set, orch never creates the volume, so tasks need a node that already has it. */
     isExternal: z.literal(true).optional(),
     /** Whether a new volume stays empty. Otherwise it gets the image's files from the target. */
     noCopy: z.literal(true).optional(),
@@ -287,7 +287,7 @@ export const dependencySchema = z.strictObject({
   condition: z.enum(["started", "healthy", "completed"]),
   /** If false, a service that is missing, was stopped or has failed is not waited for. */
   isRequired: z.boolean(),
-  /** Whether an update of that service also restarts the one that depends on it. */
+  /** Whether an update of the dependency also restarts the dependent service. */
   restarts: z.boolean(),
 });
 
@@ -348,8 +348,8 @@ const fields = z.strictObject({
   constraints: z.array(constraintSchema).max(MAX_CONSTRAINTS),
   partition: partitionSchema,
   /**
-   * What other programs want to know about the service, such as a proxy. The containers have labels
-   * of their own, in `options`. Absent if there are none.
+   * Metadata about the service for other programs, such as a proxy. Absent if there are no labels.
+   * Container labels are separate, in `options`.
    */
   labels: z.record(keySchema, text).optional(),
   /** The services that must have started, or ended, before this one starts. */

@@ -38,8 +38,8 @@ const desiredSchema = z.enum(["running", "stopped"]);
 const pauseSchema = z.enum(["restart", "order", "unseen"]).nullable();
 
 /**
- * How many starts the task had when the manager last allowed it to start, because the services that
- * it depends on were ready. Null if the manager has not allowed it yet.
+ * The task's number of starts when the manager last released it, that is, allowed it to start
+ * because its dependencies were ready. Null before the first release.
  */
 const releasedSchema = countSchema.nullable();
 
@@ -64,16 +64,16 @@ export const taskSchema = z.object({
   node: nodeIdSchema.nullable(),
   ports: z.array(taskPortSchema),
   /**
-   * The engine's names of the volumes that had data when the task was placed. If one of them no
-   * longer exists on the node, the task must not start on an empty one.
+   * The engine's names of the volumes that had data when the task was placed. If such a volume is
+   * now missing on the node, the task must not start with an empty replacement.
    */
   usedVolumes: z.array(z.string()),
   state: taskStateSchema,
   /** Whether the task should run. Only the manager changes this. */
   desired: desiredSchema,
   /**
-   * Whether the last health check of the task has passed. False until the first one has, and while
-   * the container does not run. Null if the container runs and has no health check.
+   * Whether the task's last health check passed. False until a check has passed, and while the
+   * container is not running. Null if the container runs and has no health check.
    */
   healthy: z.boolean().nullable(),
   pause: pauseSchema,
@@ -154,7 +154,7 @@ export const containerSchema = containerPartSchema.extend({
   service: z.string(),
   /** The volumes that must exist already, by the engine's names. */
   usedVolumes: z.array(z.string()),
-  /** Tells the job from an earlier one of the same name. Absent if the job is gone. */
+  /** Distinguishes the job from an earlier job with the same name. Absent if the job is gone. */
   jobCreatedAtMs: countSchema.optional(),
   /** The targets of the mounts whose folder on the machine is created if it is missing. */
   newMounts: z.array(mountTargetSchema),

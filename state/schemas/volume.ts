@@ -13,11 +13,12 @@ export const volumeRecordSchema = z.object({
   /** The job whose task was placed first. */
   job: z.string(),
   node: nodeIdSchema,
-  /** The name that the node had last, because the node may no longer be a member. */
+  /** The node's last known name. It is stored here because the node may no longer be a member. */
   nodeName: z.string(),
   /**
    * The id of the engine that has the volume. If the node was removed and its machine joins as a
-   * new node, the record follows it. Null if the id is not known, or if another node has the same.
+   * new node, the record moves to the new node. Null if the id is unknown, or if another node has
+   * the same engine id.
    */
   engineId: z.string().nullable(),
   /**

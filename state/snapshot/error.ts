@@ -2,8 +2,8 @@ import { problemOf, type SchemaOf } from "../schemas/data.ts";
 
 /**
  * Thrown if a snapshot or backup cannot be read. The code is `data-newer` if a newer version of
- * orch wrote it. Otherwise the code is `data-damaged`, even if the data is something else entirely.
- * The message says what is wrong, and in which chunk.
+ * orch wrote it. Otherwise the code is `data-damaged`, even if the data is not a snapshot or backup
+ * at all. The message says what is wrong, and in which chunk.
  */
 export class SnapshotError extends Error {
   override name = "SnapshotError";

@@ -140,8 +140,7 @@ describe("a snapshot", () => {
         expect(facesOf(restored)).toEqual(facesOf(state));
         expect(write(restored)).toEqual(write(state));
         expect([...snapshotChunks(frozen)], "the frozen state does not change").toEqual(chunks);
-        // This state contains the very objects of the commands, because the commands were never
-        // encoded.
+        // This state shares its objects with the commands, because the commands were never encoded.
         expect(write(cluster.state)).toEqual(write(state));
       }),
       { numRuns: 60 },

@@ -30,15 +30,15 @@ export const SLOT_PATIENCE_MS: number =
   SESSION_ALONE_MS +
   ENGINE_SEEN_MS +
   ENGINE_PATIENCE_MS +
-  // While a node lacks the image, the wait before the next attempt grows as long as that lasts.
+  // The retry delay keeps growing for as long as a node lacks the image.
   IMAGE_AWAY_MS.most +
   WORK_MS;
 /** How long a container that has ended may be shown as running. */
 const SHOWN_PATIENCE_MS = ENGINE_SEEN_MS + REPORTS_RETRY_MS + 5_000;
 
 /**
- * Looks every second at which containers really run, by their processes. So it also sees the
- * containers of an engine that hangs or was killed.
+ * Checks every second which containers really run. It looks at their processes, so it works even if
+ * an engine hangs or was killed.
  */
 export class CrateWatch {
   readonly #ground: Ground;
@@ -66,7 +66,7 @@ export class CrateWatch {
     await this.#work;
   }
 
-  /** Describes what the looks have found so far, for the report. */
+  /** Summarizes the results of the checks so far, for the report. */
   get summary(): string {
     const { looks, down, shown } = this.#counts;
     return `${looks} looks found ${down} times a slot down, for at most ${this.#down.longest} looks while it had to run, and ${shown} times a task wrongly shown as running, for at most ${this.#shown.longest} looks`;
@@ -124,7 +124,10 @@ export class CrateWatch {
     return !this.#ground.isHeld(node) && !this.#ground.isHeld(engine);
   }
 
-  /** A node that a fault is using cannot report that a container has ended. */
+  /**
+   * Skips nodes that are affected by a fault, because they cannot report that a container has
+   * ended.
+   */
   #judgeShown(running: ReadonlySet<string>, tasks: readonly TaskView[]): void {
     const { cluster } = this.#ground;
     const wrong = tasks.filter(({ id, image, node: on, state, healthy }) => {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 const PRELOAD = new URL("../fixtures/shifted-date.ts", import.meta.url).href;
 
-/** Sets the dates of nodes, each as the distance from the machine's date. */
+/** Sets the date of each node as an offset from the machine's date. */
 export class Dates {
   readonly #folder = mkdtempSync(join(tmpdir(), "orch-dates-"));
 

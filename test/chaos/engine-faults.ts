@@ -9,7 +9,10 @@ import type { EngineFault } from "./plan.ts";
 /** How long a healthy engine may take to answer on a busy machine. */
 const ANSWER_MS = 60_000;
 
-/** Harms an engine, one of its containers, or its image. Undoes it after a while. */
+/**
+ * Injects a fault into an engine, one of its containers, or its image. Undoes the fault after a
+ * while.
+ */
 export async function harmEngine(ground: Ground, fault: EngineFault): Promise<void> {
   const engines = ground.crates?.engines ?? [];
   const free = engines.filter((engine) => !ground.isHeld(engine));

@@ -15,7 +15,7 @@ const READY_PER_MILLE = 700;
 const START_MS = 15_000;
 const LOOK_MS = 100;
 
-/** What a fault uses, so that no other fault uses it at the same time. */
+/** A node or engine that a fault locks, so that no other fault uses it at the same time. */
 type Held = NodeProcess | PrivateEngine;
 
 /** A fault, with its start and end. */
@@ -86,7 +86,7 @@ export class Ground {
     return this.#held.has(each);
   }
 
-  /** For how long no fault has used a node or an engine. 0 if a fault is using it now. */
+  /** The time since a fault last used the node or engine. 0 if a fault is using it now. */
   calmMs(each: Held): number {
     return this.#held.has(each) ? 0 : performance.now() - (this.#freedMs.get(each) ?? 0);
   }

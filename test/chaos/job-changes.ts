@@ -100,8 +100,8 @@ export class JobChanges {
   }
 
   /**
-   * Repeats a change until it is acknowledged. Returns false if it failed, and then the client
-   * stops.
+   * Retries a change until it is acknowledged. Returns false if the change failed, which stops the
+   * client.
    */
   async #change(prng: Prng, job: string, key: string, write: Write): Promise<boolean> {
     const { method, path, body, after } = write;

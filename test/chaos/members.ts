@@ -92,7 +92,8 @@ export class Members {
     // Another fault may be using the node by now, and would start it again.
     if (taken === null || view === null || this.#ground.isHeld(taken.node)) return null;
     const { node, who } = taken;
-    // The diary stays where its data is, so it would never run again.
+    // The diary job is tied to the machine with its data, so it could never run again without that
+    // machine.
     const engine = this.#ground.crates?.engines.find(({ host }) => host === node.plan.docker);
     if (engine !== undefined && hasDiary(engine)) return null;
     if (how === "leave") {
@@ -121,7 +122,7 @@ export class Members {
     await this.#within(`${node.name} has left, but its process has not ended`, () =>
       node.state === "down" && !this.#ground.isHeld(node) ? true : null,
     );
-    // Its engine did not answer, so the node has asked the operator to do this.
+    // The node's engine did not answer, so the node asked the operator to remove its containers.
     if (endOf(node).includes("may still run")) await this.#clear(node);
     const left = taskProcesses(new Set([node.id])).map(({ task, pid }) => `${task} (pid ${pid})`);
     if (left.length > 0) {
@@ -152,8 +153,8 @@ export class Members {
   }
 
   /**
-   * Repeats a request with the same key until it succeeds. After a refusal, for example because the
-   * node is not down yet, it uses a new key.
+   * Retries a request with the same key until it succeeds. After a refusal, for example because the
+   * node is not down yet, the retry uses a new key.
    */
   async #done(node: NodeProcess, method: "POST" | "DELETE", path: string): Promise<void> {
     let key = this.#key();

@@ -1,22 +1,22 @@
 /**
- * Finds things that last too long. Time is counted in looks, so on a busy machine, where the looks
- * are late, the patience is longer.
+ * Finds problems that last too long. Time is counted in calls of `look`, so the limit grows on a
+ * busy machine, where these calls are late.
  */
 export class Patience {
   readonly #looks: number;
   readonly #seen: Map<string, number> = new Map();
 
-  /** In how many looks in a row the same thing was wrong at most. */
+  /** The highest number of consecutive checks that found the same problem. */
   longest = 0;
 
-  /** `looks`: how many looks in a row something may be seen. */
+  /** `looks`: for how many consecutive checks a problem is tolerated. */
   constructor(looks: number) {
     this.#looks = looks;
   }
 
   /**
-   * Takes everything that is wrong now. Returns what has now been wrong in more looks in a row than
-   * allowed. Each of them is returned only once, until it was right again.
+   * Takes all current problems, and returns those that have just exceeded the limit. A problem is
+   * returned again only if it goes away and comes back.
    */
   look(wrong: Iterable<string>): string[] {
     const now = new Set(wrong);

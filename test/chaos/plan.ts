@@ -50,7 +50,7 @@ export interface MemberFault {
   readonly target: FaultTarget;
 }
 
-/** The index of an engine, or the one with the most running containers. */
+/** An engine by its index, or the engine with the most running containers. */
 export type EngineTarget = number | "busiest";
 
 /** Faults of Docker engines and of what is in them. */
@@ -84,8 +84,8 @@ export interface PlanItem {
 }
 
 /**
- * How long a few of the faults last. In this time the cluster declares the node down, waits for its
- * leases to end, and replaces its tasks.
+ * The duration of the occasional very long fault. In this time the cluster declares the node down,
+ * waits for its leases to end, and replaces its tasks.
  */
 const VERY_LONG = { leastMs: 15_000, mostMs: 35_000 } as const;
 
@@ -97,13 +97,13 @@ const ENGINE_AWAY_MS = { least: 3_000, most: 40_000 } as const;
 /** How long an engine lacks the image. */
 export const IMAGE_AWAY_MS = { least: 3_000, most: 20_000 } as const;
 /**
- * With engines, this many faults are followed by a long rest, in which only one engine is away. All
- * slots must run before it ends.
+ * In runs with engines, a long rest follows after this many faults. During the rest only one engine
+ * is unavailable, and all slots must be running before the rest ends.
  */
 const FAULTS_BEFORE_REST = 60;
 const LONG_REST_MS = 130_000;
 
-/** Which faults a run can have besides those of processes. */
+/** Which kinds of faults a run can have besides process faults. */
 export interface FaultScope {
   /** Whether each node has a network namespace. */
   readonly network: boolean;

@@ -42,7 +42,7 @@ export interface EngineSetup {
    * fault.
    */
   readonly missing: { readonly change: Partial<ContainerSpec>; readonly code: string };
-  /** Whether the engine itself publishes ports, so that two tasks can't publish the same port. */
+  /** Whether the engine itself publishes ports. If so, two tasks can't publish the same port. */
   readonly publishes: boolean;
 }
 

@@ -18,7 +18,7 @@ export interface NetworkRecorder extends NetworkHandlers {
   readonly copies: { readonly by: NodeId; readonly address: string }[];
   readonly dialable: { readonly peer: NodeId; readonly dialable: boolean }[];
   readonly gossip: { readonly from: NodeId; readonly text: string }[];
-  /** The member lists that this network received from members that it did not know. */
+  /** The member lists that this network received from unknown members. */
   readonly memberLists: { readonly by: NodeId; readonly list: string }[];
   /** The members that told this node that it was removed. */
   readonly removedBy: NodeId[];
@@ -223,8 +223,8 @@ export function networkCompliance(name: string, maker: NetworkMaker): void {
       );
       nonMember.network.send(a.network.self, Buffer.from("let me in"));
       nonMember.network.gossip(Buffer.from("let me in"));
-      // Member `b` gossips after the non-member. So when the gossip of `b` arrives, that of the
-      // non-member has already arrived or been refused.
+      // Member `b` gossips after the non-member. So by the time the gossip of `b` arrives, the
+      // non-member's gossip has already arrived or been refused.
       await vi.waitFor(() => {
         b.network.gossip(Buffer.from("member"));
         expect(a.log.gossip.length).toBeGreaterThan(0);
@@ -364,7 +364,7 @@ export function networkCompliance(name: string, maker: NetworkMaker): void {
       await answers.next();
       await answers.next();
       let before = -1;
-      // Each end may hold a few MiB. Nothing else may be taken from the sender.
+      // Each end may buffer a few MiB. After that, back pressure must stop the sender.
       await vi.waitFor(
         () => {
           const [last, now] = [before, sent];

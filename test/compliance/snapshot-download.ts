@@ -19,7 +19,8 @@ async function receiveRest(inbox: SnapshotDownload, chunks: readonly Uint8Array[
 }
 
 /**
- * The tests for snapshots from other nodes that every implementation of the Disk port must pass.
+ * Tests for receiving snapshots from other nodes. Every implementation of the Disk port must pass
+ * them.
  */
 export function inboxCompliance(start: Start): void {
   const meta = metaAt(40, 2);

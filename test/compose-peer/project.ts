@@ -7,7 +7,7 @@ export interface Project extends Omit<ReadOptions, "folder"> {
   readonly files: Readonly<Record<string, string>>;
 }
 
-/** YAML as data, so that fast-check can make it smaller. A `Plain` is written without quotes. */
+/** YAML as data, so that fast-check can shrink it. A `Plain` is written without quotes. */
 type Yaml = string | number | boolean | null | Plain | readonly Yaml[] | { [key: string]: Yaml };
 class Plain {
   readonly text: string;
@@ -179,7 +179,9 @@ const serviceKeys = {
   "x-note": one<Yaml[]>("a", { b: "c" }),
 } satisfies Readonly<Record<string, fc.Arbitrary<Yaml>>>;
 
-/** Up to five of the keys. With all of them, most pairs of files would differ in everything. */
+/**
+ * A service with up to five keys. With all keys, most pairs of files would differ in everything.
+ */
 const service: fc.Arbitrary<{ [key: string]: Yaml }> = fc
   .uniqueArray(one(...Object.entries(serviceKeys)), { maxLength: 5, selector: ([key]) => key })
   .chain((chosen) => {
@@ -312,8 +314,8 @@ export const projects: fc.Arbitrary<Project> = fc
   });
 
 /**
- * Leaves out variables without a value. Docker Compose takes them from the `.env` of an included
- * project only if they are in a list, and orch always.
+ * Leaves out variables without a value. orch always looks them up in the `.env` of an included
+ * project, but Docker Compose does so only if they are written as a list.
  */
 function withoutNames(keys: { [key: string]: Yaml }): { [key: string]: Yaml } {
   const { environment } = keys;

@@ -55,7 +55,7 @@ export class Readers {
     return { kind: "read", project: comparable(JSON.parse(done.stdout)) };
   }
 
-  /** Docker Compose also reads the document that orch made, so that it has the same notation. */
+  /** Passes orch's document through Docker Compose, so that both results have the same notation. */
   async readWithOrch(options: ReadOptions): Promise<Result> {
     const { folder, named, profiles, shell } = options;
     process.chdir(folder);
@@ -78,9 +78,9 @@ export class Readers {
 }
 
 /**
- * Leaves out what orch does on purpose in another way: it reads configs and secrets at once, has no
- * use for profiles and notes afterwards, lists the same port only once, and drops dependencies on
- * services that do not run.
+ * Removes the intended differences: orch reads configs and secrets at once, discards profiles and
+ * `x-` sections after loading, removes duplicate ports, and drops dependencies on services that do
+ * not run.
  */
 function comparable(project: unknown): unknown {
   const entries = Object.entries(isObject(project) ? project : {}).filter(
@@ -108,7 +108,9 @@ function comparableService(service: unknown): unknown {
   return { ...rest, depends_on: Object.fromEntries(needed), ports: [...texts] };
 }
 
-/** Returns the document as a Compose file. Docker Compose knows no secrets with `content`. */
+/**
+ * Returns the document as a Compose file. Docker Compose does not support secrets with `content`.
+ */
 function composeFile(document: Tree): unknown {
   const file = withEntries(document, (section, value) => (section === "secrets" ? null : value));
   const secrets = valueAt(document, "secrets");

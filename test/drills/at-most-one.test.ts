@@ -119,8 +119,8 @@ describe.runIf(lacking === null)("a task that must never run twice", () => {
       await node.ready(READY_MS);
       const awayMs = performance.now() - killedAtMs;
       if ((await placed(null)).pid === before.pid) return before;
-      // If the restart took too long because the machine is busy, it is correct that the task
-      // ended, so try again.
+      // On a busy machine the restart may take too long. The task is then supposed to end, so
+      // retry.
       if (awayMs < LEASE_MS / 2 || attempt === ATTEMPTS)
         throw new Error(`it ended though its node was away for only ${awayMs} ms`);
     }
@@ -128,7 +128,7 @@ describe.runIf(lacking === null)("a task that must never run twice", () => {
 
   test("keeps running when its node's process is killed and starts again", async () => {
     const before = await outlivesItsNode();
-    // Watch the task for longer than the lease of the killed process was valid.
+    // Keep watching the task until after the killed process's lease has expired.
     const untilMs = performance.now() + LEASE_MS + 3_000;
     await until(
       () => "time passes",

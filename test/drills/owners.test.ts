@@ -57,7 +57,7 @@ interface Container {
   readonly node: string;
 }
 
-/** The running containers of this test's nodes, by the labels that say whose they are. */
+/** The running containers of this test's nodes, found by their owner labels. */
 async function containers(): Promise<Container[]> {
   const listed = await docker().listContainers();
   return listed
@@ -91,7 +91,7 @@ async function settled(nodes: readonly RealNode[]): Promise<void> {
   }, SLOW);
 }
 
-/** Waits until a removed node says that it does not end before its containers. */
+/** Waits until a removed node logs that it is waiting for its containers to end. */
 async function saysThatItWaits(node: RealNode): Promise<void> {
   await vi.waitFor(() => {
     expect(node.isRunning).toBe(true);

@@ -88,7 +88,7 @@ test("recover: one survivor continues as a new cluster and keeps its tasks, and 
   expect(await survivor.get<ClusterView>("/v1/cluster")).toMatchObject({ id: view.id, nodes: 1 });
   expect(await old.get<ClusterView>("/v1/cluster")).toMatchObject({ id: before.clusterId });
 
-  // A new machine can join with the new token, and not with that of the old cluster.
+  // A new machine can join with the new token, but not with the old cluster's token.
   const spare = made.node(4);
   const { token: oldToken } = await old.get<{ token: string }>("/v1/nodes/token");
   spare.spawn("join", survivor.listen, "--token", oldToken);

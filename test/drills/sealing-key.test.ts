@@ -64,7 +64,7 @@ test("every log holder has the key, so one survivor keeps the secrets; if all ha
   await standby.ready();
   await vi.waitFor(() => expect(keyOf(standby)).toBe(keyOf(node)), patient);
 
-  // A log holder that has lost its key gets it from the other one.
+  // A log holder that has lost its key gets it from the other log holder.
   await standby.end("SIGKILL");
   rmSync(join(standby.dataDir, "sealing.key"));
   await standby.restart();

@@ -5,7 +5,7 @@ import { dockerSetup } from "../compliance/engine-setups.ts";
 import { EngineBench, specOf } from "../compliance/engine.ts";
 import { webOf } from "../fixtures/compose.ts";
 
-/** Podman describes these keys in other words than Docker, so their effect is tested instead. */
+/** Podman reports these keys differently from Docker, so the tests check their effect instead. */
 const KEYS: readonly (readonly [keys: object, script: string, output: RegExp])[] = [
   [{ cap_add: ["NET_ADMIN"], cap_drop: ["ALL"] }, "cat /proc/1/status", /CapEff: 0+1000 /u],
   [{ security_opt: ["no-new-privileges:true"] }, "cat /proc/1/status", /NoNewPrivs: 1/u],

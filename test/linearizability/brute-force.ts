@@ -20,8 +20,8 @@ export function linearizableByBruteForce(operations: readonly Operation[]): bool
 }
 
 /**
- * Whether the operations have an order in which a register with this state would give exactly their
- * answers.
+ * Whether the operations can be ordered so that a register, starting in this state, gives exactly
+ * the recorded answers.
  */
 function canFollow(rest: readonly Operation[], register: Register): boolean {
   if (rest.length === 0) return true;

@@ -12,7 +12,7 @@ export type CheckResult =
       readonly explanation: string;
       readonly steps: number;
     }
-  /** The limit was reached at this key, and no other key is violated. */
+  /** The search reached its step limit for this key, and no other key has a violation. */
   | { readonly kind: "undecided"; readonly key: string; readonly steps: number };
 
 /**
@@ -45,8 +45,8 @@ export function checkLinearizable(
 }
 
 /**
- * The limit for the work of finding a short explanation: the steps of all its searches, plus the
- * number of operations in each search.
+ * The budget for finding a short explanation. Each search costs its number of steps plus its number
+ * of operations.
  */
 const MAX_WORK = 2_000_000;
 const MAX_LINES = 40;

@@ -88,7 +88,7 @@ export function valueWritten({ input }: Operation): string | null {
   return input.kind === "get" || input.kind === "remove" ? null : input.value;
 }
 
-/** The version in an answer: the one that the client wrote or read. */
+/** The version that the client wrote or read, according to the answer. */
 export function versionTold({ output }: Operation): number | null {
   return output?.kind === "written" || output?.kind === "found" ? output.version : null;
 }

@@ -69,8 +69,8 @@ function valueAt(operation: Operation): string | null {
 }
 
 /**
- * Finds a version that went back. When a client has received a version, all later calls of any
- * client must return that version or a later one, and later writes must make a later one.
+ * Finds a version that decreased. Once a client has received a version, all later calls by any
+ * client must return at least that version, and later writes must create a higher version.
  */
 function backwards(operations: readonly Operation[]): string | null {
   const returned = operations

@@ -20,8 +20,8 @@ const SMALL: RegisterWorkload = {
 };
 
 /**
- * The faults of a register. The number says how many of 1,500 small histories must at least show
- * the fault. It is 0 for a write that is made twice, because that is rarely visible.
+ * The faults of a register, each with the minimum number of small histories, out of 1,500, that
+ * must reveal it. The minimum is 0 for a duplicated write, which is rarely visible.
  */
 const FAULTS = [
   ["stale read", 10],

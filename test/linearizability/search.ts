@@ -24,8 +24,8 @@ export interface Found {
 }
 
 /**
- * The state of the search before one operation is chosen, and the operations that are possible
- * then. `next` is the position in `choices` of the first one that was not tried yet.
+ * The state of the search before it chooses an operation, with the possible `choices`. `next` is
+ * the index of the first untried choice.
  */
 interface Frame {
   readonly length: number;
@@ -37,8 +37,8 @@ interface Frame {
 }
 
 /**
- * The next operation in the order. It is a known operation with its number, or the next one in a
- * class of unknown operations.
+ * The next operation in the order: either a known operation, given by its number, or the next
+ * unknown operation of a class.
  */
 type Choice =
   | { readonly step: Step; readonly known: number }
@@ -69,7 +69,7 @@ class Search {
    */
   #highest = -1;
   readonly #order: Choice[] = [];
-  /** How many of each class of unknown operations are in the order. */
+  /** For each class of unknown operations, how many are already in the order. */
   readonly #used: Uint32Array;
   /**
    * How many remaining operations need each value (`seekers`), can write it (`writers`), or need
@@ -142,8 +142,8 @@ class Search {
   }
 
   /**
-   * The possible next operations: a known one that was called before every remaining return, or an
-   * unknown one.
+   * The operations that can come next: known operations whose call precedes every remaining return,
+   * and unknown operations.
    */
   #choices(): Choice[] {
     const choices: Choice[] = [];
@@ -243,8 +243,8 @@ class Search {
   }
 
   /**
-   * Remembers this configuration, and returns whether it is new. The known operations in the order
-   * are identified by the highest one and by those before it that are still missing.
+   * Remembers this configuration, and returns whether it is new. The set of known operations in the
+   * order is encoded as its highest number plus the lower numbers that are still missing.
    */
   #isNew(): boolean {
     let name = `${this.#value} ${this.#version} ${this.#highest}`;

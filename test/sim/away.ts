@@ -7,8 +7,8 @@ import type { HostWorld } from "./host-world.ts";
 import type { SimHost } from "./host.ts";
 
 /**
- * What nodes that were away for long learn when they connect again: who the members are now, or
- * that they were removed themselves. Real nodes prove their secrets and their identity first.
+ * Simulates how a node that reconnects after a long absence learns the current members, or learns
+ * that it was removed. Real nodes prove their secrets and their identity first.
  */
 export class Away {
   readonly #world: HostWorld;
@@ -31,8 +31,8 @@ export class Away {
   }
 
   /**
-   * Connects to nodes that have lost their cluster and do not know this node, so that they can ask
-   * it for the member list.
+   * Connects to nodes that have lost their cluster and do not know this node. They can then ask
+   * this node for the member list.
    */
   #dialSeekers(): void {
     const { id: self, connect } = this.#host;
@@ -87,8 +87,8 @@ export class Away {
   }
 
   /**
-   * Calls `run` when a message from one node to the other would arrive. Ignores repetitions,
-   * because a stream does not repeat messages.
+   * Calls `run` when a message from `from` to `to` would arrive. Ignores duplicates, because a
+   * stream never duplicates messages.
    */
   #onArrival(from: NodeId, to: NodeId, run: () => void): void {
     const { queue, network } = this.#world;
@@ -100,7 +100,7 @@ export class Away {
   }
 }
 
-/** The member list that a node sends to another one; null if it does not answer. */
+/** The member list that a node sends to `asker`; null if the node does not answer. */
 function memberListOf({ id, node, isPaused, disk }: SimHost, asker: SimHost): Uint8Array | null {
   if (node === null || isPaused) return null;
   const [one, other] = [disk, asker.disk].map(({ durable }) => durable.identity);

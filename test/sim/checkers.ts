@@ -315,7 +315,8 @@ export class Checkers {
       );
       const term = raft.termAt(progress.match);
       if (follower === undefined || term === undefined || progress.match === 0) continue;
-      // What the follower has lost is known. Other checks notice it if the loss does harm.
+      // A follower with an old disk is expected to have lost entries. Other checks detect any harm
+      // from this.
       if (follower.hasOldDisk) continue;
       // The follower may have discarded the entry since, because it knows a later leader.
       if (follower.disk.durable.hardState.term > raft.term) continue;

@@ -5,9 +5,7 @@ import type { EventQueue } from "./event-queue.ts";
 import type { SimWorld } from "./world.ts";
 
 const HOUR_MS = 3_600_000;
-/**
- * How far a node's own clock is behind if the machine did not know the date when the process began.
- */
+/** How far a node's clock is behind if the machine's date was unknown when the process started. */
 const NO_DATE_MS = -3 * 365 * 24 * HOUR_MS;
 
 /** The clocks of a simulated machine. Only its steady clock never jumps. */
@@ -56,7 +54,7 @@ export class SimClocks {
     };
   }
 
-  /** Converts a time of the steady clock to the process's clock. 0 means that there is none. */
+  /** Converts a time from the steady clock to the process's clock. 0 means "no time". */
   toProcess(steadyMs: number): number {
     return steadyMs === 0 ? 0 : steadyMs + this.#processMs;
   }

@@ -52,7 +52,7 @@ export class DataCheck {
 
   #checkHome(slotName: string, isReader: boolean, host: string): void {
     const slot = slotName.split(".").at(-1) ?? "";
-    // A reader that has no data of its own reads that of the first replica.
+    // A reader without data of its own reads the first replica's data.
     if (isReader && this.#homes.get("1") === host) return;
     const home = this.#homes.get(slot) ?? host;
     this.#homes.set(slot, home);

@@ -9,8 +9,8 @@ const JOB = "roomy";
 const WAIT_MS = 60_000;
 
 /**
- * Updates a job while one node or all nodes have disk pressure. The update must complete, and must
- * use such a node only if there is no other.
+ * Updates a job while one node or all nodes have disk pressure. The update must complete, and may
+ * use a node with disk pressure only if there is no alternative.
  */
 export function fillDisks(world: SimWorld, prng: Prng): void {
   if (!runs(world, 1)) return;

@@ -73,7 +73,7 @@ export class SimDisk {
     this.#part = { key: keyOf(id), held: pieces };
   }
 
-  /** Simulates a power loss. Of the unsynced writes, a random number of the oldest ones survive. */
+  /** Simulates a power loss. A random prefix of the unsynced writes survives. */
   crash(prng: Prng): void {
     const kept = this.#pending.length === 0 ? 0 : prng.below(this.#pending.length + 1);
     for (const write of this.#pending.slice(0, kept)) this.#commit(write);

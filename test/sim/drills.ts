@@ -24,8 +24,8 @@ const FAILOVER_MS = 12_000;
 const CALM_MS = 8_000;
 const ASK_EVERY_MS = 250;
 /**
- * How long the manager and a node can't reach each other while all other nodes reach both. After a
- * longer time the manager would declare the node down.
+ * How long the link between the manager and one node stays cut, while all other nodes reach both.
+ * Any longer, and the manager would declare the node down.
  */
 const APART_MS = 6_000;
 
@@ -90,8 +90,8 @@ export class Drills {
           this.#ask(others);
           world.until(world.queue.nowMs + ASK_EVERY_MS);
         }
-        // The old manager continues and does not know the new one yet. It handles requests of its
-        // users before messages from other nodes.
+        // The old manager resumes, still unaware of the new manager. It handles its users' requests
+        // before messages from other nodes.
         for (let i = 0; i < 10; i++) this.#ask([manager]);
         manager.resume(true);
         world.until(world.queue.nowMs + ASK_EVERY_MS);
@@ -205,8 +205,8 @@ export class Drills {
     const term = manager.node?.replica.raft.term;
     const endMs = world.queue.nowMs + CALM_MS;
     while (world.queue.nowMs < endMs) {
-      // Write only in the second half. Until then, the log of the voter that does not hear the
-      // manager is still up to date, and only Raft's rules prevent this voter from leading.
+      // Write only in the second half. During the first half, the voter that can't hear the manager
+      // still has an up-to-date log, so only Raft's rules keep it from becoming leader.
       if (endMs - world.queue.nowMs < CALM_MS / 2) this.#ask([manager]);
       world.until(world.queue.nowMs + ASK_EVERY_MS);
       const isLeading = manager.node?.isManager === true;
@@ -215,7 +215,7 @@ export class Drills {
     }
   }
 
-  /** Lets a write succeed through the node. Returns false if none succeeds in time. */
+  /** Tries to write through the node. Returns false if no write succeeds in time. */
   #write(asked: SimHost): boolean {
     const world = this.#world;
     const before = this.#registers.acknowledged;

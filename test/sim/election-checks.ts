@@ -10,8 +10,8 @@ import { Violation } from "./violation.ts";
 type Of<Kind extends Message["kind"]> = Extract<Message, { kind: Kind }>;
 
 /**
- * To find where two logs match, a leader needs about one probe for each term in them. It may send
- * this many more, because some probes are overtaken by others.
+ * To find where two logs match, a leader needs about one probe per term in the logs. This many
+ * extra probes are allowed, because probes can be reordered.
  */
 const PROBES_SPARE = 10;
 
@@ -210,8 +210,8 @@ export class ElectionChecks {
 type Request = Of<"vote" | "pre-vote">;
 
 /**
- * Returns the vote request that a node has just handled, if it was the turn's only input. With
- * several inputs, another one may have caused the effects.
+ * Returns the vote request that a node has just handled, if it was the turn's only input. Otherwise
+ * the turn's effects could come from a different input.
  */
 function requestsIn(inputs: readonly NodeInput[]): Request[] {
   const [input] = inputs;
@@ -226,8 +226,8 @@ function isUpToDate({ lastTerm, lastIndex }: Request, raft: Raft): boolean {
 }
 
 /**
- * Checks that a node votes only for a candidate whose log is up to date. A node that enters a new
- * term because of such a candidate must vote for it, even as a learner.
+ * Checks that a node votes only for a candidate whose log is up to date. If such a candidate makes
+ * a node enter a new term, the node must grant its vote, even if it is a learner.
  */
 function checkVote(host: SimHost, raft: Raft, m: Request, before: Before): void {
   if (m.kind !== "vote" || m.term !== raft.term || before.role === "none") return;

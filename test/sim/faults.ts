@@ -46,8 +46,8 @@ export class Faults {
     const raft = host.node?.replica.raft;
     if (raft?.role !== "leader" || this.#world.options.leaderEveryMs === null) return;
     if (this.#isNews(`${raft.term}`) && this.#prng.chance(300)) {
-      // Nodes that were cut off return with entries that only they have, just when the leader that
-      // would replace these entries has a fault.
+      // Reconnect the cut-off nodes, which have entries that no other node has. At the same moment,
+      // inject a fault into the leader that would overwrite these entries.
       this.#soon(300, () => {
         this.#world.network.mend();
         this.#trouble(host);
@@ -209,9 +209,9 @@ export class Faults {
   }
 
   /**
-   * Whether the cluster's only voter may be waiting for a reply from this node, in order to make it
-   * a voter. If the disk were lost after that reply, no rule could save the cluster. A paused voter
-   * is safe, because it asks again when it continues.
+   * Whether the cluster's only voter may be waiting for this node's reply before promoting the node
+   * to voter. If the node lost its disk after replying, no rule could save the cluster. A paused
+   * voter is safe, because it asks again when it resumes.
    */
   #isAnswering({ disk }: SimHost): boolean {
     const raftId = disk.durable.identity?.raftId ?? 0;

@@ -10,17 +10,17 @@ import { ORDER } from "./workload.ts";
  */
 const UNHEALTHY_MS = 45_000;
 /**
- * How often a container may start within STORM_MS. A restart takes half a second at least, except
- * the first one after a restart of the node.
+ * How often a container may start within STORM_MS. Each restart takes at least half a second,
+ * except the first after the node itself restarts.
  */
 const STORM_STARTS = 15;
 const STORM_MS = 5_000;
 /** How often the health of all containers is looked at. */
 const LOOK_MS = 500;
 
-/** Checks what workers do with containers that have health checks, and that wait for others. */
+/** Checks how workers handle containers with health checks and dependencies. */
 export class HealthWatch {
-  /** Since when each run of a container is unhealthy while its node works. */
+  /** For each run of a container, the time since which it has been unhealthy on a working node. */
   readonly #unhealthy: Map<string, number> = new Map();
   /** The times of the last starts of each container. */
   readonly #starts: Map<string, readonly number[]> = new Map();
@@ -78,7 +78,7 @@ export class HealthWatch {
   }
 }
 
-/** A node may know less than the others, so it is enough if one of them has released the task. */
+/** Some nodes may lag behind, so it is enough if the task is released in any node's state. */
 function checkReleased(hosts: ReadonlyMap<NodeId, SimHost>, task: string): void {
   const known = [...hosts.values()].flatMap(({ node }) =>
     [...(node?.replica.state.tasksOfJob(ORDER) ?? [])].filter(({ id }) => id === task),

@@ -17,8 +17,8 @@ export interface HostWorld {
   peerOf(from: SimHost, id: NodeId): SimHost | undefined;
   count(name: string): void;
   /**
-   * Called before a message is sent, to check that the votes and entries that it confirms are on
-   * disk.
+   * Called before a message is sent. Checks that the votes and entries confirmed by the message are
+   * on disk.
    */
   sending(from: SimHost, effect: Extract<Effect, { kind: "send" }>): void;
   /** Called when a node has ended by itself. */

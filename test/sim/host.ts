@@ -28,7 +28,10 @@ import { ownerOf } from "../fixtures/owner.ts";
 
 /** How many more log entries some nodes keep than others. */
 const KEEP_MORE = 200;
-/** How long a peer needs to find out that an older process runs with the key of a new one. */
+/**
+ * How long a peer needs to detect that a new process has the same key as an older process that is
+ * still running.
+ */
 const COPY_FOUND_MS = 1_000;
 
 interface HostHistory {
@@ -43,7 +46,10 @@ interface HostHistory {
  */
 export class SimHost {
   readonly id: NodeId;
-  /** Where the machine is in the network. A clone has the id of its original, and its own place. */
+  /**
+   * Where the machine is in the network. A clone has the same id as its original, but a different
+   * place.
+   */
   readonly place: string;
   facts: NodeFacts;
   disk: SimDisk = new SimDisk();
@@ -82,8 +88,8 @@ export class SimHost {
   connect: ReadonlySet<NodeId> = new Set();
   #fetch: SnapshotFetch | null = null;
   /**
-   * Whether the node has lost its cluster. It then asks for the member list whenever a node that it
-   * does not know connects to it.
+   * Whether the node has lost its cluster. If so, it asks for the member list whenever an unknown
+   * node connects.
    */
   isSeeking = false;
   readonly away: Away;
@@ -114,7 +120,7 @@ export class SimHost {
     return this.clocks.process();
   }
 
-  /** Sets the machine's date. `aheadMs`: null if the machine no longer knows it. */
+  /** Sets the machine's date. If `aheadMs` is null, the date becomes unknown. */
   setDate(aheadMs: number | null): void {
     this.clocks.setDate(aheadMs);
     this.deliver({ kind: "date-set", leadMs: this.clocks.dateLeadMs });
@@ -125,8 +131,8 @@ export class SimHost {
   }
 
   /**
-   * Whether this node receives messages from the other one: a stream connects them, and this node
-   * knows the other as a member.
+   * Whether this node receives messages from `from`: a stream connects them, and this node knows
+   * that `from` is a member.
    */
   hears(from: SimHost): boolean {
     const linked = this.connect.has(from.id) || from.connect.has(this.id);

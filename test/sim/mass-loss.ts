@@ -91,8 +91,8 @@ function watch(world: SimWorld, manager: SimHost, mostMs: number): void {
 }
 
 /**
- * All nodes that a quorum does not need. The quorum is the manager and as many other voters as it
- * needs for a majority.
+ * All nodes outside a minimal quorum, which is the manager and just enough other voters for a
+ * majority.
  */
 function besideQuorum(world: SimWorld, prng: Prng, manager: SimHost): readonly SimHost[] {
   const membership = manager.node?.replica.membership;

@@ -14,7 +14,7 @@ import type { SimWorld } from "./world.ts";
  * simulated clocks drift.
  */
 const FALLEN_MS = 3_000;
-/** How soon the cluster must declare a node down that is cut off. */
+/** How soon the cluster must declare a cut-off node down. */
 const SILENT_MS = 5_500;
 /**
  * The limit for the manager's own node. The cluster has to elect a new manager first, and two nodes

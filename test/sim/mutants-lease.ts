@@ -1,8 +1,8 @@
 import type { Mutant } from "./mutant.ts";
 
 /**
- * Planted bugs in the handling of lost nodes and their tasks, which break decision 0026, and in the
- * handling of tasks that are unhealthy or wait for others, which break decision 0040.
+ * Planted bugs in the handling of lost nodes and their tasks (decision 0026), and of tasks that are
+ * unhealthy or wait for others (decision 0040).
  */
 export const LEASE_MUTANTS: readonly Mutant[] = [
   {

@@ -27,10 +27,7 @@ const START_DISTANCE = 100_000;
  * How many seeds to try for a bug that is marked as `unfound`. Most other bugs need fewer seeds.
  */
 const UNFOUND_SEEDS = 60;
-/**
- * How long one search may take. It is ended after this time, because its bug may cause an endless
- * loop.
- */
+/** The timeout for one search, because a planted bug may cause an endless loop. */
 const HUNT_MAX_MS = 1_800_000;
 
 interface Found extends Catch {

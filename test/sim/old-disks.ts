@@ -19,10 +19,10 @@ interface Cast {
 }
 
 /**
- * Acknowledges writes that only a bare quorum has, and puts an older copy onto the disk of a voter
- * of that quorum. Then the power fails. After that, the voters without these writes reach only that
- * voter. With its vote they could elect a manager, and the writes would be lost. The other voters
- * of the quorum can only tell the voter what it has forgotten.
+ * Commits writes on a bare quorum only, and rolls back the disk of one voter in that quorum to an
+ * older copy. Then the power fails. Afterwards, the voters that lack the writes can reach only the
+ * rolled-back voter. With its vote they could elect a manager, and the writes would be lost. The
+ * rest of the quorum can only tell that voter what it has forgotten.
  */
 export function goBack(
   world: SimWorld,
@@ -54,9 +54,9 @@ export function goBack(
 }
 
 /**
- * Starts a clone of a voter from a copy of its disk. If `isAlone`, nobody can reach the original,
- * and only its later writes show that the clone is not the original. The clone must end, and the
- * original and the manager must go on.
+ * Starts a clone of a voter from a copy of its disk. If `isAlone`, the original is unreachable, so
+ * the clone can be detected only because it lacks the original's later writes. The clone must end,
+ * and the original and the manager must keep running.
  */
 export function clone(
   world: SimWorld,

@@ -21,8 +21,8 @@ export interface SimOptions {
   readonly churnEveryMs: number | null;
   readonly transferEveryMs: number | null;
   /**
-   * The mean interval between faults of the current leader, which cause many elections and logs
-   * that differ; null if they are switched off.
+   * The mean interval between faults of the current leader; null if they are switched off. These
+   * faults cause many elections and diverging logs.
    */
   readonly leaderEveryMs: number | null;
   /** Whether some nodes have an older feature level and are upgraded when they restart. */
@@ -62,7 +62,10 @@ export interface SimOptions {
   readonly hasOnce: boolean;
   /** Whether users also submit a job with data. */
   readonly hasData: boolean;
-  /** Whether the first machine has the volume of that job before the cluster exists. */
+  /**
+   * Whether the first machine already has the volume of the job with data before the cluster
+   * exists.
+   */
   readonly hasOldData: boolean;
   /** Whether users also submit a job with configs. */
   readonly hasFiles: boolean;
@@ -73,8 +76,8 @@ export interface SimOptions {
   /** Whether users also remove jobs. */
   readonly removesJobs: boolean;
   /**
-   * Whether, at the end, a machine loses its data folder and joins again as a new node, while the
-   * containers of the old one go on.
+   * Whether, at the end, a machine loses its data folder and rejoins as a new node, while the old
+   * node's containers keep running.
    */
   readonly losesFolder: boolean;
   /**
@@ -120,8 +123,8 @@ export const DRILLS = [
 export const FAR_MS = 100;
 
 /**
- * The drill with a noisy job needs good links and disks to measure times. So no seed draws it, and
- * it is among the regressions.
+ * The drill with a noisy job measures times, so it needs good links and disks. It therefore runs
+ * with the regressions and is never chosen by a seed.
  */
 export type Drill = (typeof DRILLS)[number] | "a job rages";
 
@@ -165,8 +168,8 @@ export function drawOptions(seed: number): SimOptions {
   };
   const delayHigh = prng.pick([2, 10, 50, 150]);
   const syncHigh = prng.pick([1, 5, 30, 200]);
-  // In some runs, all messages and syncs take the same time. Then nodes that act at the same moment
-  // continue to do so.
+  // In some runs, all messages and syncs take the same time, so nodes that act at the same moment
+  // stay in lockstep.
   const isEven = prng.chance(250);
   const options: SimOptions = {
     seed,

@@ -9,8 +9,8 @@ import type { Ask } from "./workload.ts";
 const NAMES = ["reg-1", "reg-2", "reg-3"] as const;
 
 /**
- * A write whose result the client does not know. The client repeats it with the same key, which
- * makes it the same operation.
+ * A write whose result the client does not know. The client retries it with the same key, so all
+ * attempts count as one operation.
  */
 interface Unsettled {
   readonly handle: number;
@@ -87,8 +87,8 @@ export class Registers {
     } else if (response.fault.code === "version-mismatch") {
       this.#recorder.returned(write.handle, { kind: "refused" });
     } else {
-      // Only a first attempt counts as failed. If a repeated write certainly had no effect this
-      // time, an earlier attempt may still have had one.
+      // Only a first attempt can count as failed. Even if a retry certainly had no effect, an
+      // earlier attempt may have succeeded.
       this.unknown += 1;
       if (response.fault.code === "no-manager" && write.isFirst && this.#isExact) {
         this.#failed.add(write.request.key);

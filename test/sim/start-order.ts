@@ -4,9 +4,9 @@ import { Violation } from "./violation.ts";
 import { ORDER } from "./workload.ts";
 
 /**
- * Checks, while the log is replayed, that a task is released only after the services that it
- * depends on were ready in the replicated state. Those of `ORDER` are `db`, which must be healthy
- * before `web` starts for the first time, and `setup`, which must always have completed.
+ * Checks, while the log is replayed, that a task is released only after its dependencies were ready
+ * in the replicated state. In the job `ORDER`, `db` must be healthy before `web` first starts, and
+ * `setup` must have completed before any task of `web` starts.
  */
 export class StartOrder {
   /** The last entries after which `db` was healthy, and after which `setup` had completed. */

@@ -46,7 +46,7 @@ export class Workload {
   readonly #writes: Written[] = [];
   /** The highest version of each job that any user has received. */
   readonly #floor: Map<string, number> = new Map();
-  /** Writes whose result a user does not know. The user repeats them with the same key. */
+  /** Writes with an unknown result. The user retries them with the same key. */
   readonly #unsettled: { readonly request: Request; readonly written: Written }[] = [];
   #keys = 0;
   acknowledged = 0;
@@ -169,7 +169,7 @@ export class Workload {
     });
   }
 
-  /** The versions of a job continue even if it is removed, so all other checks stay valid. */
+  /** Removing a job does not reset its version number, so all other checks stay valid. */
   #remove(job: string): Ask {
     this.#keys += 1;
     this.#removed.add(job);
@@ -350,7 +350,7 @@ function withData(prng: Prng): JobSpec {
   return { name: DATA, services: prng.chance(500) ? [...web, ...readers] : web };
 }
 
-/** A job whose tasks have configs: one that comes with it, and sometimes the shared one. */
+/** A job whose tasks use the job's own config, and sometimes also the shared config. */
 function withFiles(prng: Prng): JobSpec {
   const { services } = jobSpec(prng, "other");
   const file = { kind: "config", version: 0, isFolder: false, uid: 0, gid: 0, mode: 292 } as const;

@@ -261,7 +261,7 @@ export class SimWorld implements HostWorld {
     this.queue.after(this.#prng.between(50, 3_000), () => this.#join(host, 0));
   }
 
-  /** Puts an older copy back onto the disk of a host that is down. */
+  /** Rolls a host's disk back to an older copy while the host is down. */
   goBack(host: SimHost, copy: SimDisk): void {
     this.say(`${host.id}'s disk goes back`);
     this.#lost.push(host.disk.goBack(copy));
@@ -281,8 +281,8 @@ export class SimWorld implements HostWorld {
   }
 
   /**
-   * A node's peers use the stream with its older process. So a clone has a stream only with those
-   * that can't reach the original.
+   * If two processes run as the same node, peers use the stream to the older process. So a clone
+   * has streams only to peers that can't reach the original.
    */
   peerOf(from: SimHost, id: NodeId): SimHost | undefined {
     const host = this.hosts.get(id);
@@ -324,7 +324,7 @@ export class SimWorld implements HostWorld {
     return true;
   }
 
-  /** Removes a node from the cluster, as an operator does. Repeats this until it is done. */
+  /** Removes a node from the cluster, as an operator does. Retries until the removal succeeds. */
   #remove(node: NodeId): void {
     const manager = this.running().find((host) => host.node?.isManager === true);
     if (manager?.node?.replica.state.nodes.has(node) === false) return;
@@ -423,7 +423,7 @@ export class SimWorld implements HostWorld {
   ask(asked: SimHost | null): void {
     const source = this.#prng.chance(500) ? this.#workload : this.#registers;
     const { request, done } = source.next();
-    // Some users wait only briefly, so they more often get no result.
+    // Some users have a short timeout, so more of their requests end without a result.
     const mostMs = this.#prng.chance(300) ? 1_500 : 10_000;
     const host = asked ?? this.#prng.pick(this.running());
     host.request(request, this.#prng.between(300, mostMs), done);

@@ -169,7 +169,7 @@ describe.each(["job.box", "job.plain"])("%s", (target) => {
   });
 
   test("a terminal has the size of the user's terminal, also after a change", async () => {
-    // `script` is the user's terminal. The shell in it tells the terminal's name.
+    // `script` acts as the user's terminal. The shell inside it prints the terminal's name.
     const size = target === "job.box" ? "busybox stty size" : "stty size";
     const remote = `trap '${size}' WINCH; echo ready; while true; do sleep 0.1; done`;
     const words = ["exec", target, "sh", "-c", remote].map(
@@ -241,7 +241,7 @@ test("stats shows the figures of every task", async () => {
 });
 
 test("a forwarded port serves 20 connections at once, and each direction ends by itself", async () => {
-  // The program answers only after the client has ended its direction.
+  // The program answers only after the client has closed its sending side of the connection.
   const server = start(
     "exec",
     "job.box",

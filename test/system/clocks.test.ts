@@ -7,8 +7,8 @@ import { spawnOrch } from "../fixtures/orch-process.ts";
 import { patient, RealCluster, type RealNode } from "../fixtures/real-cluster.ts";
 
 /**
- * Real nodes whose dates differ and jump. Their tasks are processes, whose times come from the
- * machine's real clock, so each node's date also differs from that of its engine.
+ * Real nodes whose dates differ and jump. Their tasks are processes and use the machine's real
+ * clock, so each node's date also differs from its engine's date.
  */
 
 const HOUR = 3_600_000;
@@ -17,7 +17,7 @@ const PRELOAD = new URL("../fixtures/shifted-date.ts", import.meta.url).href;
 let folder = "";
 let cluster: RealCluster;
 
-/** Sets the date of a node, as the distance from the machine's date. */
+/** Sets the date of a node as an offset from the machine's date. */
 function setDate(name: string, aheadMs: number): void {
   // The rename is atomic, so the node never reads half a number.
   writeFileSync(join(folder, "next"), String(aheadMs));

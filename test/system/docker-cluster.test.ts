@@ -109,8 +109,8 @@ function ids(of: readonly { readonly id: string }[]): string[] {
 }
 
 /**
- * Restarts a node, which must keep its containers. If a busy machine needs too long for the
- * restart, it is correct that they are replaced. Then this function tries again.
+ * Restarts a node, which must keep its containers. On a busy machine the restart may take too long.
+ * The containers are then supposed to be replaced, so this function retries.
  */
 async function keepsItsContainers(busy: RealCluster, node: RealNode): Promise<void> {
   for (let tries = 0; tries < 5; tries++) {

@@ -124,8 +124,8 @@ test("a node that is killed and restarted at once keeps its running tasks", asyn
     }, patient);
     const now = places(busy, await busy.settled("shop", 6));
     if (isDeepStrictEqual(now, placed)) break;
-    // If the restart took too long because the machine is busy, it is correct that the tasks moved,
-    // so try again.
+    // On a busy machine the restart may take too long. The tasks are then supposed to move, so
+    // retry.
     if (awayMs < AT_ONCE_MS || attempt === ATTEMPTS)
       throw new Error(`away for ${awayMs} ms: ${inspect(placed)}, then ${inspect(now)}`);
   }

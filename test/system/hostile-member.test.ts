@@ -20,15 +20,15 @@ import { recorder } from "../compliance/network.ts";
 import { nodeFacts, taskReport, USAGE } from "../fixtures/cluster.ts";
 import { patient, RealCluster } from "../fixtures/real-cluster.ts";
 
-// A machine with the join token attacks an operator's terminal through its description and the
-// messages of its tasks.
+// A machine with the join token attacks an operator's terminal through the node description and
+// task messages that it sends.
 
 /**
  * A text that sets the terminal's title, reverses the direction of text, and clears the screen,
  * with 7-bit and also with 8-bit control characters.
  */
 const HOSTILE = "evil\u001b[2J\u001b]0;owned\u0007\u009b2J\nroot ready\u202E";
-/** Characters that a terminal obeys instead of showing them, except line ends. */
+/** Control characters that a terminal interprets instead of displaying, except line ends. */
 const OBEYED = /[^\P{Cc}\n]|[\u200E\u200F\u2028-\u202E\u2066-\u2069]/u;
 
 const COMPOSE = [

@@ -126,7 +126,7 @@ describe("the arguments of processes", () => {
   });
 });
 
-/** Runs `orch` at a terminal, and types a line when it asks. Returns what the terminal shows. */
+/** Runs `orch` in a terminal, and types a line at the prompt. Returns the terminal's output. */
 async function atTerminal(words: readonly string[], line: string): Promise<string> {
   const command = ["bin/orch", ...words].map((word) => `'${word}'`).join(" ");
   const child = spawn(SCRIPT, ["-qec", command, "/dev/null"], {

@@ -8,7 +8,7 @@ import { patient, RealCluster } from "../fixtures/real-cluster.ts";
 
 const IMAGE = "orch-test/httpd:1";
 
-/** Each job has its own service `db`, which `web` looks for. It ends when it has found it. */
+/** Each job has its own service `db`. `web` exits as soon as it reaches `db` by name. */
 const SHOP = `
 services:
   db:

@@ -117,8 +117,7 @@ test("invalid data on every port changes only counters", async () => {
   const manager = await cluster.manager();
   const metrics = await manager.metrics();
 
-  // Attack the port for other nodes, with random bytes, half a handshake, silence, and broken
-  // connections.
+  // Attack the peer port with random bytes, half a handshake, silence, and broken connections.
   const peers = abuserOf(manager.listen);
   peers.say(60, () => randomBytes(64 * 1024));
   peers.say(40, () => "\u0013/multistream/1.0.0\n");

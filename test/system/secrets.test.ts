@@ -88,7 +88,7 @@ function served(asked: RealNode, config: string): Promise<readonly TaskView[]> {
   }, patient);
 }
 
-/** The files below a folder that contain a text, also in the encodings that orch uses. */
+/** The files under `folder` that contain `text`, either plain or in an encoding that orch uses. */
 function leaks(folder: string, text: string): string {
   const bytes = Buffer.from(text.trim());
   const encodings = ["base64", "base64url", "hex"] as const;
@@ -154,7 +154,7 @@ test("secrets set on one node are files on all others, survive the manager, and 
   const tasks = await served(worker, "one");
   expect(new Set(tasks.map(({ node }) => node)).size).toBeGreaterThan(1);
 
-  // The same file changes nothing. Another content is an ordinary update.
+  // Submitting the same file changes nothing. Changed content causes an ordinary update.
   expect(JSON.parse((await made.put(worker, "site", site("one"))).text)).toMatchObject({
     changed: false,
   });
@@ -162,7 +162,7 @@ test("secrets set on one node are files on all others, survive the manager, and 
   const updated = await served(worker, PUBLIC);
   expect(updated.map(({ id }) => id)).not.toEqual(tasks.map(({ id }) => id));
 
-  // The export changes nothing either, although it has no secret.
+  // Submitting the exported job changes nothing either, although the export omits the secret.
   const exported = (await worker.orch("job", "export", "site")).stdout;
   expect(JSON.parse((await made.put(worker, "site", exported)).text)).toMatchObject({
     changed: false,
@@ -180,13 +180,13 @@ test("secrets set on one node are files on all others, survive the manager, and 
   for (const id of await containers())
     shown.push(JSON.stringify(await docker().getContainer(id).inspect()));
   const { address } = present(engine, "an engine runs");
-  // A config is on the disk, so the search does find what is there.
+  // A config is stored on disk, so finding it proves that the search works.
   expect(leaks(made.folder, PUBLIC)).toContain("/runtime/configs/");
   expect(leaks(made.folder, PUBLIC)).toContain("/log/");
   for (const secret of [SECRET.trim(), OWN]) {
     expect(shown.join("\n")).not.toContain(secret);
     expect(leaks(made.folder, secret)).toBe("");
-    // Nobody may search the files of the machine's own engine.
+    // Search only the files of a private engine, never those of the machine's own engine.
     const isPrivate = engine?.isPrivate === true && address.kind === "socket";
     expect(isPrivate ? leaks(dirname(address.path), secret) : "").toBe("");
   }
@@ -206,7 +206,7 @@ test("secrets set on one node are files on all others, survive the manager, and 
     expect(await fileOf(present(own, "a task"), "/run/secrets/db")).toBe(SECRET);
   }, patient);
 
-  // After a reboot, its secrets are gone. The task waits until a log holder is back.
+  // After a reboot, the worker's secrets are gone. The task waits until a log holder is back.
   await made.node(3).end("SIGKILL");
   await worker.end("SIGKILL");
   await docker().getContainer(id).kill();

@@ -65,7 +65,7 @@ class Bench {
   }
 
   /**
-   * Returns the number of a node's observers, as `tallyOf` counts them, and those that have alerts.
+   * Returns how many observers a node has according to `tallyOf`, and which of them have alerts.
    */
   of(node: NodeId, isThere: (observer: NodeId) => boolean = EVERYONE): [number, NodeId[]] {
     const { observers, alerts } = this.watch.tallyOf(node, isThere, this.now);

@@ -60,8 +60,8 @@ export class FailureDetector {
   }
 
   /**
-   * Whether other nodes can't connect to a member, as far as this node can tell. For this node
-   * itself, the answer is yes if at least half of the other log holders report it.
+   * Whether a member is undialable, as far as this node can tell. This node considers itself
+   * undialable if at least half of the other log holders say so.
    */
   isUndialable(node: NodeId): boolean {
     if (node !== this.#self) return this.#undialable.has(node);
@@ -122,8 +122,8 @@ export class FailureDetector {
       return;
     }
     // Accept only alerts about the sender's own subjects, because a faulty node might report
-    // everybody. Most messages contain no alerts. For them, do not look up the subjects, because
-    // that may build the rings, which is slow while thousands of nodes join.
+    // everybody. Most messages have no alerts and skip the lookup, because it may rebuild the
+    // rings, which is slow while thousands of nodes join.
     const subjects = m.alerts.length === 0 ? [] : this.#neighbours(from).subjects;
     const alerts = m.alerts.filter(({ subject }) => subjects.includes(subject));
     this.#alerts.heard(from, { ...m, alerts }, now);

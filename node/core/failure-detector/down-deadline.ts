@@ -20,8 +20,8 @@ export interface Evidence {
   /** When the node was admitted, if it has not started since; otherwise null. */
   readonly expectedAtMs: Millis | null;
   /**
-   * When the stream between the node and this one broke, possibly before this node became the
-   * manager; null if it works.
+   * When this node's stream to that node broke, possibly before this node became the manager; null
+   * if the stream works.
    */
   readonly lostAtMs: Millis | null;
   /**
@@ -86,7 +86,7 @@ export function soonestDownAtMs({
   if (session !== null) return session.lastHeardMs + SESSION_MISSED_MS;
   if (expectedAtMs !== null) return expectedAtMs + SESSION_GRACE_MS;
   // The node has OPENED_MS to open a session. If the manager raised its own alert about the node
-  // before it was elected, this time began with the alert.
+  // before being elected, the timeout counts from that alert.
   return Math.max(
     managesSinceMs,
     Math.min(managesSinceMs, sureSinceMs ?? managesSinceMs) + OPENED_MS,

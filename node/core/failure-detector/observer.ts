@@ -72,7 +72,7 @@ export interface ObserverContext {
   readonly holders: () => readonly NodeId[];
 }
 
-/** The weight of a new round trip time in the smoothed one is 1/8, as in TCP. */
+/** Each new sample has a weight of 1/8 in the smoothed round trip time, as in TCP. */
 const SMOOTHING = 8;
 
 /**
@@ -89,7 +89,7 @@ export class Observer {
   /** The peers whose stream is broken, and since when. */
   readonly #lost: Map<NodeId, Millis> = new Map();
   readonly #relayed: Map<number, RelayedProbe> = new Map();
-  /** How many relayed probes are under way for each node that asked for them. */
+  /** The number of relayed probes in flight, by requesting node. */
   readonly #relayedBy: Map<NodeId, number> = new Map();
   #count = 0;
   #lastTickMs: Millis;
@@ -274,15 +274,15 @@ export class Observer {
     this.#unreliableUntilMs = now + PROBE_SILENT_MS;
     this.#heardAtMs = Math.min(this.#heardAtMs + gapMs, now);
     for (const subject of this.#subjects.values()) {
-      // Messages that waited in the sockets may have been read before this tick. Then the time is
-      // already recent, and must not be moved beyond now.
+      // Buffered messages may have been read before this tick, so `heardAtMs` may already be
+      // recent. Do not move it into the future.
       subject.heardAtMs = Math.min(subject.heardAtMs + gapMs, now);
     }
   }
 
   /**
-   * Withdraws the alert and forgets the last indirect probes. If this node was cut off, it received
-   * no replies to them, which says nothing about the subject.
+   * Withdraws the alert and forgets the last indirect probes. If this node was cut off, the missing
+   * replies say nothing about the subject.
    */
   #clearSuspicion(subject: Subject): void {
     if (subject.alert !== null) this.#changed = true;
@@ -431,8 +431,8 @@ function isSilent({ heardAtMs }: Subject, now: Millis): boolean {
 }
 
 /**
- * How long to wait before an alert or a request is repeated: a second at first, and longer the
- * older the problem is.
+ * The backoff before an alert or a request is repeated: a second at first, then growing with the
+ * age of the problem.
  */
 function paceMs(ageMs: number): number {
   return Math.min(Math.max(ALERT_MS, Math.floor(ageMs / 4)), ALERT_MAX_MS);

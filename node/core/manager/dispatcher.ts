@@ -42,13 +42,13 @@ export class Dispatcher implements ManagerPart {
    */
   readonly #left: Set<NodeId> = new Set();
   /**
-   * How many changes of each node's facts are proposed but not applied yet. While there are any,
-   * the node's record is out of date, so its new facts can't be compared with the record.
+   * For each node, the number of changes to its facts that are proposed but not applied yet. Until
+   * they are applied, the node's record is stale, so new facts can't be compared with it.
    */
   readonly #factsInFlight: Map<NodeId, number> = new Map();
   /**
-   * The lease requests since the last tick. One read confirms for all of them that this node still
-   * leads.
+   * The lease requests since the last tick. They share one read, which confirms that this node
+   * still leads.
    */
   #leases: LeaseRequest[] = [];
 

@@ -3,9 +3,9 @@ import { type ForwardedRequest, type NodeMessage, tryAgain } from "../message.ts
 import { REQUESTS_MAX } from "../timing.ts";
 
 /**
- * Holds requests that reach a new leader before it manages. It begins to manage as soon as its
- * first entry is committed. If it refused the requests until then, their senders would repeat them
- * a tick later, which would delay every write during a failover.
+ * Queues requests that reach a new leader before it becomes the manager, which happens when its
+ * first entry is committed. Refusing them would make the senders retry a tick later, and so delay
+ * every write during a failover.
  */
 export class EarlyRequests {
   readonly #send: (to: NodeId, message: NodeMessage) => void;

@@ -14,8 +14,8 @@ export function sameFacts(record: NodeFacts, facts: NodeFacts): boolean {
 }
 
 /**
- * Whether a node that asked for the name `wanted` can have got the name `given`. The cluster may
- * have added a number to make the name unique.
+ * Whether `given` is a possible result of asking for the name `wanted`. The cluster may have added
+ * a number to make the name unique.
  */
 function sameName(given: string, wanted: string): boolean {
   return (

@@ -58,8 +58,8 @@ export class LeadershipTransfers implements ManagerPart {
    */
   tick(): void {
     if (this.#waiting.length === 0 || this.#context.replica.raft.transferee !== NONE) return;
-    // Clients do not repeat a request by themselves after a `conflict`. That is intended, because
-    // every attempt delays writes.
+    // Clients do not retry automatically after a `conflict`. That is intended, because every
+    // attempt delays writes.
     const reason = fault(
       "conflict",
       "The other voter did not take over in time, so this node remains the manager",

@@ -22,11 +22,10 @@ export interface SentMembers {
 }
 
 /**
- * The `members` section of the updates for workers. In a full update, the other sections contain
- * everything. This section contains only the changes since the list that the worker named when it
- * opened the session, or the whole list if the manager does not know these changes. Between full
- * updates, a worker gets changes at most every MEMBERS_MS. Both rules keep the cost low in a
- * cluster of thousands of nodes.
+ * The `members` section of the updates for workers. Unlike other sections, it is a delta even in a
+ * full update, based on the list that the worker had when it opened the session. If the manager
+ * can't compute that delta, it sends the whole list. Between full updates, a worker gets changes at
+ * most every MEMBERS_MS. Deltas and this rate limit keep the cost low with thousands of nodes.
  */
 export class MemberSection {
   #current: CurrentMembers | null = null;

@@ -21,8 +21,8 @@ const NO_KEY: RequestKey = { key: null, since: null };
 export class Proposals implements ManagerPart {
   readonly #context: Pick<ManagerContext, "replica" | "settings" | "clock">;
   /**
-   * The proposed commands, by log index. An entry that is applied at that index with another term
-   * is not the proposed one.
+   * The proposed commands, by log index. If the entry applied at that index has another term, it is
+   * a different entry.
    */
   readonly #waiting: Map<number, { readonly term: number; readonly settled: Settled }> = new Map();
 

@@ -23,8 +23,8 @@ export class Scheduling implements ManagerPart {
   #stateChanged = true;
   #lastPassMs: Millis = 0;
   /**
-   * When the next pass is due even if the state does not change, by the cluster clock; null if none
-   * is.
+   * When the next pass is due even without a state change, by the cluster clock; null if no pass is
+   * scheduled.
    */
   #wakeAtMs: Millis | null = null;
   #lastJob: string | null = null;

@@ -98,7 +98,7 @@ export class UserRequests implements ManagerPart {
    * copy and must not take its place.
    */
   #hears(node: NodeId, now: Millis): boolean {
-    // A node that is being removed is refused for that reason.
+    // If the node is being removed, its join is refused because of the removal, not as a copy.
     if (this.#context.replica.state.nodes.get(node)?.removing === true) return false;
     const { session } = this.#parts.sessions.evidence(node);
     if (session === null || session.brokenAtMs !== null) return false;
@@ -125,8 +125,8 @@ export class UserRequests implements ManagerPart {
   ): void {
     const settled = (outcome: Outcome | null, events: readonly unknown[]): void => {
       this.#removals.delete(command);
-      // Expect the node to start now, unless the write only repeated an earlier one. Such a write
-      // has no events, and the node may have started long ago.
+      // Expect the node to start now, unless the write was a duplicate. A duplicate has no events,
+      // and the node may have started long ago.
       if (asked.kind === "node-admit" && events.length > 0) {
         this.#parts.sessions.expect(asked.node, now);
       }

@@ -14,7 +14,7 @@ import { IDENTITY_SECRETS } from "../../../test/fixtures/secrets.ts";
 const STEP_MS = 10;
 
 /**
- * A cluster whose only voter has a disk that takes no time. Two other nodes take `lagMs` for each
+ * A cluster with one voter, whose disk writes are instant. Two other nodes take `lagMs` for each
  * answer.
  */
 class Growing {

@@ -73,8 +73,8 @@ export class VoterManager implements ManagerPart {
     const sinceMs = now - this.#lastMs;
     if (sinceMs < AUTOPILOT_MS && this.#quorumCheck === null) return;
     this.#lastMs = now;
-    // If this process has stalled, begin a new check, because the answers that waited during the
-    // stall may be too old.
+    // If this process has stalled, begin a new check, because answers that were buffered during the
+    // stall may be stale.
     const asked = sinceMs > TICK_MS + STALL_MS ? null : this.#quorumCheck;
     this.#quorumCheck = null;
     const candidates = this.#candidates(now);

@@ -163,8 +163,8 @@ class Bench {
   now = START;
   revision = 1;
   /**
-   * The changes of the member list since any revision that is not in `changes`; null if the manager
-   * no longer knows them.
+   * The default member list delta, for revisions that are not in `changes`; null if the manager no
+   * longer knows the delta.
    */
   change: MemberDelta | null = null;
   /** The changes of the member list since each of these revisions. */

@@ -20,9 +20,9 @@ interface WorkerSession {
   brokenAtMs: Millis | null;
   usage: { readonly usage: Usage; readonly atMs: Millis } | null;
   /**
-   * Updates are full until the worker has acknowledged this number or a higher one. The first value
-   * is the current time, so that it is above the numbers of earlier sessions, and late
-   * acknowledgements of their updates don't count.
+   * The worker gets full updates until it acknowledges at least this sequence number. It starts at
+   * the current time, which is above the numbers of earlier sessions, so late acknowledgements from
+   * those sessions don't count.
    */
   firstSeq: number;
   /** The number of the last update that was sent. */
@@ -34,9 +34,7 @@ interface WorkerSession {
   /** Whether rows for this node may have changed since the last update. */
   dirty: boolean;
   readonly members: SentMembers;
-  /**
-   * The tasks whose containers run, as the worker reports, and that it was not told to remove.
-   */
+  /** The tasks that the worker reports as running, except tasks that it was told to remove. */
   readonly running: Map<TaskId, Pick<TaskReport, "healthy">>;
   /**
    * The first update that was sent after the node was last declared down or ready. `livenessIndex`:
@@ -120,8 +118,8 @@ export class SessionTable {
   }
 
   /**
-   * Returns the tasks that count as lost although the node's worker reports that they still run.
-   * Leaves out a task that is not healthy if its slot has one that is.
+   * Returns the lost tasks that the node's worker still reports as running. Skips an unhealthy task
+   * if its slot has a healthy task.
    */
   stillRunning(node: NodeId, state: ClusterState): readonly TaskId[] {
     const isBeaten = ({ id, job, service, slot }: Task): boolean =>
@@ -155,7 +153,7 @@ export class SessionTable {
   }
 
   /**
-   * Whether a message belongs to an earlier session of the node and came late. `session`: its
+   * Whether a message arrived late from an earlier session of the node. `session`: the message's
    * session number. After the stream broke, a lower number is valid too, because the node may have
    * restarted with its clock set back.
    */
@@ -307,9 +305,8 @@ export class SessionTable {
     // ready again. Until that is decided, the worker must not be told to end them.
     if (record.liveness === "down" && !session.isDamped) return null;
     const full = session.ackedSeq < session.firstSeq;
-    // After a full update, changes of the member list alone cause no further update until the
-    // worker has acknowledged the full one. So if many nodes join at once, the worker learns of
-    // them together.
+    // While a full update is unacknowledged, changes of the member list alone trigger no new
+    // update. So if many nodes join at once, the worker learns of them in one batch.
     const isUnderWay = full && session.seq >= session.firstSeq;
     const newMembers = !isUnderWay && this.#members.isDue(session.members, now);
     const newLiveness = session.livenessUpdate?.livenessIndex !== record.livenessIndex;

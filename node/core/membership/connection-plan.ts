@@ -21,9 +21,9 @@ export function membersOf(state: ClusterState, membership: Membership): Member[]
 }
 
 /**
- * The members that a node stays connected with. In a small cluster these are all other members. In
- * a large one they are the log holders, one of which is the manager, and the nodes that it observes
- * or that observe it. Gossip travels over the same connections.
+ * The members that a node stays connected with. In a small cluster: all other members. In a large
+ * cluster: the log holders (including the manager), the node's subjects and its observers. Gossip
+ * uses the same connections.
  */
 export function connectList(self: NodeId, members: readonly Member[]): Member[] {
   const others = members.filter(({ id }) => id !== self);

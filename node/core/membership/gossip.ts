@@ -51,7 +51,7 @@ export class Digests {
     this.#publishedAtMs = now;
     const there = new Set([...members.map(({ id }) => id), this.#self]);
     for (const id of this.#known.keys()) if (!there.has(id)) this.#known.delete(id);
-    // The count must also be higher than those of an earlier process of this node.
+    // The count must also exceed the counts that this node used before a restart.
     this.#count = Math.max(this.#count + 1, now);
     return { ...own.digest, count: this.#count };
   }

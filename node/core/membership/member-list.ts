@@ -8,8 +8,8 @@ import { connectList } from "./connection-plan.ts";
 import { MemberHash } from "./member-hash.ts";
 
 /**
- * How a list that was passed to `learn` compares with the known one: it is older, the same, or new.
- * Only a new list replaces the known one.
+ * How a list passed to `learn` compares with the current list: older, the same, or new. Only a new
+ * list replaces the current list.
  */
 type Learned = "old" | "same" | "new";
 
@@ -40,7 +40,7 @@ export class MemberList {
     /** The hash of the whole list at that revision. */
     readonly hash: string;
   }[] = [];
-  /** For each hash of a list, the newest revision that has it. */
+  /** Maps a list's hash to the newest revision with that hash. */
   readonly #revisions: Map<string, number> = new Map();
   /** A cache of the changes from earlier revisions to the current one. */
   readonly #deltas: Map<number, MemberDelta> = new Map();
@@ -148,8 +148,8 @@ export class MemberList {
   }
 
   /**
-   * Whether the node may send Raft messages under that raft id. It must not use the raft id of
-   * another node, nor one that it had before its last admission.
+   * Whether the node may send Raft messages under that raft id. It must not use another node's raft
+   * id, or its own id from an earlier admission.
    */
   maySpeakAs(id: NodeId, raftId: number): boolean {
     const owner = this.#byRaftId.get(raftId);

@@ -40,7 +40,7 @@ function lostAndRestarted(): { world: NodeWorld; a: Machine; b: Machine } {
   return { world, a, b };
 }
 
-/** What b hears from a cluster in which all nodes that b knew were replaced. Its manager is c. */
+/** The member list that b gets after all nodes known to b were replaced. The manager is now c. */
 function knownMembers(b: Machine, index: number): KnownMembers {
   const self = b.node.memberList.members.find(({ id }) => id === b.id);
   return {

@@ -54,8 +54,8 @@ export class MemberSync {
   }
 
   /**
-   * Which of the known members may be voters by now, and so may lead and manage. The longer this
-   * node has no session, the more members this includes, because what it knows gets older.
+   * Which known members may be voters by now, and so may lead and manage. The set grows while this
+   * node has no session, because its member list gets more and more stale.
    */
   get possibleVoters(): Circle {
     return this.#possibleVoters;
@@ -126,18 +126,19 @@ export class MemberSync {
   }
 
   /**
-   * What the manager last said about the node with this raft id. Null if this node does not know,
-   * because it had no session yet or because the other one may have joined a moment ago.
+   * The manager's latest information about the node with this raft id. Null if unknown: this node
+   * has had no session yet, or the other node may have just joined.
    */
   standingOf(id: NodeId, raftId: number, isHere: boolean): Member | "removed" | null {
     const { memberList, replica } = this.#context;
     const member = this.#session.get(id);
     if (member !== undefined) return member;
     if (this.#session.size === 0) return null;
-    // A node that was removed a moment ago ends its containers itself. But if it ran on this
-    // machine, its tasks may follow at once, and must not meet the old ones.
+    // A node that was just removed ends its containers itself. But if it ran on this machine,
+    // replacement tasks may start here at once, and must not collide with the old containers.
     if (memberList.knows(id) && !isHere) return null;
-    // Raft ids only rise. So if the manager's list has a later member, it would have this one too.
+    // Raft ids only increase. So if the manager's list has a higher raft id, this one is missing
+    // because it was removed, not because it is new.
     const isOld = [...this.#session.values()].some((later) => later.raftId > raftId);
     return isOld || replica.state.isRetired(raftId) ? "removed" : null;
   }
@@ -159,10 +160,9 @@ export class MemberSync {
   }
 
   /**
-   * Merges the list of an unknown node that has proved the member secret. The members that this
-   * node knows stay in the list, because the other node may be out of date too. The list is ignored
-   * unless this node has lost its cluster, both nodes are in the list, and the list is newer than
-   * what this node knows from its log.
+   * Merges the list of an unknown node that has proved the member secret. Known members are kept,
+   * because the sender may be out of date too. The list is used only if this node has lost its
+   * cluster, both nodes are in the list, and the list is newer than this node's log.
    */
   onKnownMembers(by: NodeId, { members, index }: KnownMembers, now: Millis): void {
     const { identity, memberList, replica } = this.#context;

@@ -57,8 +57,8 @@ export interface DiskStart {
 }
 
 /**
- * The number of a write, and how far the disks of the other log holders were at that time. Every
- * write contains it, so that it costs no write of its own.
+ * The number of a write, and the disk positions of the other log holders at that time. The tally is
+ * part of every write, so it needs no extra write.
  */
 export interface DiskTally {
   readonly write: number;
@@ -80,8 +80,8 @@ export interface DiskImage {
    */
   readonly snapshot: SnapshotMeta | null;
   /**
-   * Where the log begins: the index and term of the entry before its first one. This index is never
-   * above the snapshot's.
+   * Where the log begins: the index and term just before its first entry. This index is never above
+   * the snapshot's.
    */
   readonly base: LogBase;
   /** The log from `base.index + 1` on, without gaps. */

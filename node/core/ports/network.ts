@@ -35,9 +35,9 @@ export interface NetworkHandlers {
     signal: AbortSignal,
   ) => AsyncIterable<Uint8Array>;
   /**
-   * A peer opens a channel, on which both ends send messages. `input` yields those of the peer, and
-   * throws when the channel breaks. The handler answers with its own messages until it has no more
-   * or `signal` aborts.
+   * A peer opens a channel, on which both ends send messages. `input` yields the peer's messages,
+   * and throws when the channel breaks. The handler answers with its own messages until it has no
+   * more or `signal` aborts.
    */
   readonly onChannel: (
     from: NodeId,
@@ -83,8 +83,8 @@ export interface Network {
    */
   send(to: NodeId, frame: Uint8Array): void;
   /**
-   * Names the peers to stay connected with. They are dialled forever, with increasing and random
-   * pauses. The network may close connections to other nodes.
+   * Sets the peers to stay connected with. Dials are retried forever, with backoff and jitter. The
+   * network may close connections to other nodes.
    */
   connect(peers: readonly PeerAddress[]): void;
   /**
@@ -108,9 +108,9 @@ export interface Network {
   /** Opens a bulk stream to a member that is connected or that `connect` has named. */
   bulk(to: NodeId, request: Uint8Array, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /**
-   * Opens a channel to such a member. Sends the messages of `input`, and yields those of the peer.
-   * Reads `input` only after the first message of the peer, so that the caller can ask another node
-   * if this one refuses. A message must fit into a bulk chunk.
+   * Opens a channel to a member, under the same conditions as `bulk`. Sends the messages of
+   * `input`, and yields the peer's messages. Reads `input` only after the peer's first message, so
+   * that the caller can try another node if the peer refuses. A message must fit into a bulk chunk.
    */
   channel(
     to: NodeId,
@@ -131,8 +131,8 @@ export interface ClusterSecrets {
   /** A joining node must prove it. It is replaced whenever a node is removed. */
   readonly joinSecret: Uint8Array;
   /**
-   * Known only to members and never replaced. If all members that a node knows were replaced while
-   * it was away, it recognises the new ones by this secret.
+   * Known only to members and never replaced. A returning node uses this secret to recognise new
+   * members if all the old ones were replaced while it was away.
    */
   readonly memberSecret: Uint8Array;
 }

@@ -1,7 +1,7 @@
 import type { Millis } from "../../../lib/millis.ts";
 import { isoTime } from "../../../lib/time.ts";
 
-/** What turns a time of the cluster clock into a date: the replicated state, for example. */
+/** Any object with the offset from the cluster clock to the date, such as the replicated state. */
 export interface ClusterDate {
   readonly dateOffsetMs: number;
 }

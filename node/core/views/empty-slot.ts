@@ -3,9 +3,8 @@ import type { Task } from "../../../state/task.ts";
 import { isTerminal } from "../../../state/task.ts";
 
 /**
- * Whether this task says why its slot is empty. It is then the newest task of a slot that should
- * run, and the slot has no other task that has not ended. A task that has completed leaves no gap,
- * unless its service must always run.
+ * Whether this task explains why its slot is empty: the slot should run, all its tasks have ended,
+ * and this task is the newest. A completed task counts only if its service must always run.
  */
 export function explainsEmptySlot(state: ClusterState, task: Task): boolean {
   if (!isTerminal(task.state)) return false;

@@ -4,10 +4,13 @@ import type { Job } from "../../../state/job.ts";
 import { jobView } from "./job.ts";
 import type { JobSpecView } from "./types.ts";
 
-/** How much content one view has, so that the exported Compose file is small enough to be read. */
+/**
+ * The limit on config content in one view. It keeps the exported Compose file small enough to be
+ * read.
+ */
 const MAX_CONTENT_CHARACTERS = 100_000;
 
-/** Returns a job with all that was asked for. It never has the content of a secret. */
+/** Returns a job with everything that was submitted, except the contents of secrets. */
 export function jobSpecView(state: ClusterState, job: Job): JobSpecView {
   const { spec, stopped } = job;
   const own = spec.services

@@ -132,7 +132,7 @@ function tallyOf(
   return tally;
 }
 
-/** Whether the task waits for a service that will not be ready by itself. */
+/** Whether the task waits for a service that will not become ready without intervention. */
 function isBlocked(state: ClusterState, task: Task | undefined): boolean {
   const message = task === undefined ? "" : taskMessage(state, task);
   return typeof message !== "string" && message.code === "waits-for" && message.trouble !== "";

@@ -221,8 +221,8 @@ function statusOf(
 }
 
 /**
- * The address at which users reach the published ports of a node: the one on which they listen, or
- * the node's own address if they listen on all.
+ * The address at which users reach a node's published ports: the publish address, or the node's own
+ * address if the ports listen on all addresses.
  */
 function publishedAt({ publishAddress, addresses }: NodeRecord): string {
   if (publishAddress !== "0.0.0.0" && publishAddress !== "::") return publishAddress;

@@ -65,9 +65,9 @@ export function staleAnswer(query: Query, sources: StaleSources): Response {
 }
 
 /**
- * The alerts about a node. If this node has no manager, it may be cut off, and then it raises no
- * alerts itself. Its users should still see which nodes it can't reach, so its own broken
- * connections are added here.
+ * The alerts about a node, plus this node's own broken connections. Without a manager, this node
+ * may be cut off, and then it raises no alerts. Its users should still see which nodes it can't
+ * reach.
  */
 function suspectedBy(
   node: NodeId,

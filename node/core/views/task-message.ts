@@ -4,8 +4,8 @@ import type { TaskMessage } from "../../../state/reason.ts";
 import type { Task } from "../../../state/task.ts";
 
 /**
- * Returns why a task is in its state. The record of a task says this only if its worker or the
- * scheduler had a reason to write it. The rest follows from the state of other tasks.
+ * Returns why a task is in its state. The task's record has a message only if its worker or the
+ * scheduler wrote one. Otherwise the reason is derived from the state of other tasks.
  */
 export function taskMessage(state: ClusterState, task: Task): TaskMessage {
   const isTold = typeof task.message === "string" && task.message !== "";

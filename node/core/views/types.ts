@@ -69,8 +69,8 @@ export interface NodeView {
   readonly allocated: ResourcesView | null;
   readonly usage: UsageView | null;
   /**
-   * The smoothed round trip time from the answering node; null if that node does not observe this
-   * one.
+   * The smoothed round trip time from the answering node to this node; null if the answering node
+   * is not one of its observers.
    */
   readonly rttMs: number | null;
   /** The observers that can't reach this node, neither directly nor through others. */
@@ -100,7 +100,7 @@ export interface ServiceView {
   readonly replicas: number;
   /** How many tasks run, without those that wait for their next attempt. */
   readonly running: number;
-  /** How many of these have passed their last health check, or have none. */
+  /** How many running tasks passed their last health check or have no health check. */
   readonly healthy: number;
   /** How many tasks have done their work and need not run again. */
   readonly complete: number;
@@ -252,7 +252,7 @@ export interface VolumeView {
 /** A config or secret without its content. */
 export interface ConfigView {
   readonly name: string;
-  /** The job that it came with and belongs to; null if a user manages it. */
+  /** The job that it was submitted with, and that owns it; null if a user manages it. */
   readonly job: string | null;
   /**
    * Increases with each write. A name never has the same version twice, even if the config was
@@ -274,7 +274,7 @@ export interface ConfigContentView extends ConfigView {
 /** One line of the replicated task log. */
 export interface EventView {
   readonly index: number;
-  /** The number of the event among those of its log entry. The first one is 1. */
+  /** The position of the event within its log entry, counted from 1. */
   readonly nth: number;
   readonly time: string;
   /** What the line is about. Later versions may add types. */
@@ -388,8 +388,8 @@ export interface TaskStatsView {
 }
 
 /**
- * Figures since the start of the task, except those of the memory. Null means that its engine does
- * not count this.
+ * Totals since the task started, except for the memory figures. A field is null if the engine does
+ * not measure it.
  */
 export interface TaskUsageView {
   /** When the task was measured, to compare two answers. It is not a date. */

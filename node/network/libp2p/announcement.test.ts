@@ -15,8 +15,8 @@ const addresses = ["/ip4/10.0.0.1/tcp/7400", "/ip6/2001:db8::1/tcp/7401"];
 const said = { atMs: 1_767_225_600_000, addresses };
 
 /**
- * Announces the given addresses and returns those that other nodes read; null if they refuse the
- * announcement.
+ * Announces the addresses, and returns them as other nodes read them; null if the announcement is
+ * refused.
  */
 async function read(...said_: readonly string[]): Promise<readonly string[] | null> {
   const texts = await writeAnnouncement(key, "c1", { atMs: 1, addresses: said_ });

@@ -96,8 +96,8 @@ export function timeOf([time = ""]: readonly string[]): number {
 }
 
 /**
- * Whether the address consists of the IP address of one machine and a port, so that other machines
- * may be able to dial it.
+ * Whether the address is a unicast IP address with a port, which other machines may be able to
+ * dial.
  */
 function isDialable(address: string): boolean {
   const match = /^\/ip([46])\/([0-9a-f.:]+)\/tcp\/([1-9]\d{0,4})$/.exec(address);

@@ -173,7 +173,7 @@ async function sendAll(
       await frames.write(BULK_FRAME.input, message);
     }
   } catch (error) {
-    // If the client is gone, the command that it runs must learn it.
+    // If the client is gone, its remote command must be told.
     frames.abort(error instanceof Error ? error : new StreamLostError(String(error)));
   }
 }

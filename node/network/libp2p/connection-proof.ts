@@ -4,7 +4,7 @@ import { peerIdFromString } from "@libp2p/peer-id";
 import type { NodeId } from "../../../state/ids.ts";
 import type { ClusterSecrets } from "../../core/ports/network.ts";
 
-/** What the two ends of a new TCP connection show each other before any byte reaches libp2p. */
+/** The proofs that the two ends of a new TCP connection exchange before any byte reaches libp2p. */
 
 /**
  * The secrets of a node. A member has both and a raft id; a joining node has only the join secret,

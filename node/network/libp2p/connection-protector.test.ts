@@ -92,7 +92,7 @@ function isListener(node: NodeId): boolean {
 describe("a node that was removed while it was away", () => {
   const renewed = { ...CLUSTER_SECRETS, joinSecret: randomBytes(32) };
 
-  /** Lets a node with an old join secret dial a member. Returns who told it that it was removed. */
+  /** Lets a node with an old join secret dial a member. Returns who reported the node's removal. */
   async function dialledBy(
     away: Credentials,
     knows: (node: NodeId) => boolean,

@@ -70,8 +70,8 @@ const DialerProof = z.object({
 });
 const ListenerProof = z.object(proof);
 /**
- * Tells a former member that it was removed while it was away. The node then ends its tasks, so it
- * believes this only from a member that proves its identity.
+ * Tells a former member that it was removed while it was away. Because this makes the node end its
+ * tasks, the sender must be a member and prove its identity.
  */
 const RemovalProof = z.object({ refusal: z.literal("removed"), ...proof });
 /**

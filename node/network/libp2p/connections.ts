@@ -55,8 +55,8 @@ interface Hint {
 }
 
 /**
- * One dial has time for this many addresses that do not answer (see `addressDialTimeout` in
- * host.ts). The next dial of the same hint begins with the address after them.
+ * How many unresponsive addresses one dial has time to try (see `addressDialTimeout` in host.ts).
+ * The next dial of the same hint continues with the next address.
  */
 const ADDRESSES_IN_A_DIAL = 3;
 
@@ -68,7 +68,7 @@ export class Connections {
   readonly #init: ConnectionsInit;
   readonly #peers = new Map<NodeId, Peer>();
   readonly #peerStreams = new Set<PeerStream>();
-  /** The last hint for each member. Other nodes have no hints. */
+  /** The last hint for each member. Non-members have no hints. */
   readonly #hints = new Map<NodeId, Hint>();
   readonly #incarnation = randomBytes(12).toString("hex");
   readonly #ticker: NodeJS.Timeout;
@@ -286,8 +286,8 @@ export class Connections {
   #delayMs(peer: Peer): number {
     const { backoffFirstMs, backoffLastMs, inboundWaitMs } = this.#init.limits;
     const jitter = 0.5 + Math.random() / 2;
-    // Let the node with the smaller id dial first. If the two nodes were never connected, that node
-    // may not know this node's address, so wait only a short time.
+    // Let the node with the smaller id dial first. If the peer was never connected, it may not know
+    // this node's address, so wait only briefly.
     if (peer.failures === 0 && this.#init.self > peer.id)
       return inboundWaitMs * jitter * (peer.everUp ? 2 : 0.3);
     return Math.min(backoffLastMs, backoffFirstMs * 2 ** Math.min(peer.failures, 16)) * jitter;
@@ -321,8 +321,8 @@ export class Connections {
   }
 
   /**
-   * Chooses the addresses for one attempt. An attempt has time for only a few addresses that do not
-   * answer, so each attempt begins with different ones. Hinted addresses get attempts of their own.
+   * Chooses the addresses for one attempt. The order rotates, because an attempt has time for only
+   * a few unresponsive addresses. Hinted addresses are tried in separate attempts.
    */
   #addressesToTry(peer: Peer): readonly string[] {
     const hint = this.#hints.get(peer.id);

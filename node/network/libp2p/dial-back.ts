@@ -40,7 +40,7 @@ export class DialBack {
     this.#ticker = setInterval(() => this.#tick(), init.limits.tickMs);
   }
 
-  /** Sets the peers for which this node finds out whether they can be dialled. */
+  /** Sets the peers to test by dialling them back. */
   ask(peers: readonly NodeId[]): void {
     this.#asked = new Set(peers);
   }

@@ -149,7 +149,7 @@ test("a non-member that repeats a member's old announcement does not keep the me
   await silent.network.close();
   await vi.waitFor(() => expect(a.log.lost).toHaveLength(1), patient);
   // The member now announces itself. The node uses this announcement, because it is newer than the
-  // repeated one.
+  // replayed one.
   const b = await open(clusterId, other);
   b.network.admit(new Set([a.network.self, member]), CLUSTER_SECRETS);
   await vi.waitFor(() => expect(a.log.up).toHaveLength(2), patient);

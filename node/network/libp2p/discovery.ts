@@ -210,9 +210,9 @@ export class Discovery {
     const sinceMs = nowMs - (last?.heardAtMs ?? -Infinity);
     const saidAtMs = timeOf(texts);
     if (saidAtMs === last?.atMs && sinceMs < limits.repeatMs) return false;
-    // The member has sent a newer announcement since, so another machine probably repeats this old
-    // one. After `forgetMs`, older announcements are accepted again, because the member's clock may
-    // have been set back.
+    // The member has sent a newer announcement since, so this is probably a replay by another
+    // machine. After `forgetMs`, older announcements are accepted again, because the member's clock
+    // may have been set back.
     if (last !== undefined && saidAtMs < last.atMs && sinceMs < limits.forgetMs) return false;
     if (nowMs - this.#checks.sinceMs >= 1_000) this.#checks = { sinceMs: nowMs, count: 0 };
     this.#checks.count += 1;

@@ -3,9 +3,8 @@ import { Uint8ArrayList } from "uint8arraylist";
 import { rareWindowUpdates } from "./coalesced-noise.ts";
 
 /**
- * How many bytes may wait in a stream. If more than HIGH_BYTES wait to be sent, the writer must
- * wait. If more than HIGH_BYTES wait to be handled, the other end must wait. Each of them may
- * continue when fewer than LOW_BYTES wait.
+ * The high and low water marks of a stream. Above HIGH_BYTES of unsent data, the writer must wait.
+ * Above HIGH_BYTES of unhandled data, the other end must wait. Each resumes below LOW_BYTES.
  */
 const HIGH_BYTES = 1 << 20;
 const LOW_BYTES = 256 << 10;
@@ -62,8 +61,8 @@ export class FrameStream {
     this.#stream = stream;
     this.#handlers = handlers;
     this.#maxFrameBytes = maxFrameBytes;
-    // If the remote process dies, the `close` event has no error. Neither end ever closes only one
-    // direction, so every close means that the stream is lost.
+    // If the remote process dies, the `close` event has no error. Neither end ever half-closes, so
+    // every close means that the stream is lost.
     stream.addEventListener("close", (event) =>
       this.#end(event.error ?? new StreamLostError("stream closed")),
     );
@@ -71,8 +70,8 @@ export class FrameStream {
       this.abort(new StreamLostError("half closed")),
     );
     stream.addEventListener("message", (event) => this.#read(event.data));
-    // The stream may have ended before these listeners were added. Report that later, because the
-    // caller still waits for this constructor to return.
+    // The stream may have ended before these listeners were added. Report that asynchronously, so
+    // that the constructor returns first.
     if (stream.status !== "open")
       queueMicrotask(() => this.#end(new StreamLostError(`stream is ${stream.status}`)));
   }
@@ -82,8 +81,8 @@ export class FrameStream {
   }
 
   /**
-   * Queues a frame, unless more than `maxQueueBytes` would then wait. An empty queue accepts every
-   * frame that is not too long for the stream. Returns false if the frame was dropped.
+   * Queues a frame, unless the queue would exceed `maxQueueBytes`. An empty queue accepts any frame
+   * within the stream's size limit. Returns false if the frame was dropped.
    */
   offer(type: number, payload: Uint8Array, maxQueueBytes: number): boolean {
     if (this.#dead !== undefined || payload.byteLength + 1 > this.#maxFrameBytes) return false;

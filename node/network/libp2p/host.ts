@@ -162,8 +162,8 @@ function common(
     connectionMonitor: { enabled: false },
     connectionManager: {
       maxConnections: limits.maxConnections,
-      // Turn off libp2p's limit, which refuses new connections and keeps old ones that send
-      // nothing. The connection protector limits them instead.
+      // Turn off libp2p's limit, which refuses new connections and keeps old, silent ones. The
+      // connection protector limits pending connections instead.
       maxIncomingPendingConnections: Number.POSITIVE_INFINITY,
       inboundConnectionThreshold: limits.inboundPerSecond,
       maxParallelDials: limits.parallelDials,

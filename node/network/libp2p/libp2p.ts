@@ -44,8 +44,8 @@ export interface NetworkOptions {
   /** Writes a line to the operator's log. */
   readonly log: (line: string) => void;
   /**
-   * The id of the cluster whose members this node looks for on the local network, by multicast DNS.
-   * Null if it does not look for any.
+   * The id of the cluster to discover on the local network, by multicast DNS. Null disables
+   * discovery.
    */
   readonly discover: string | null;
 }
@@ -67,8 +67,8 @@ export async function createNetwork(
     verifier: () => network.verifier(),
     removal: events,
     onRefused: (by, refusal) => {
-      // Log a refusal only if it comes with the id of a member. The id is not proved, so another
-      // machine could send a new one with each refusal and fill the log.
+      // Log a refusal only if it carries a member's id. Ids are not verified here, so another
+      // machine could otherwise fill the log by using a new id each time.
       if (nonMembers.isMember(by)) refusals.add(by, refusal, performance.now());
     },
   });
@@ -251,8 +251,8 @@ class Libp2pNetwork implements Network {
     this.#nonMembers.admit(members, secrets);
     this.#discovery?.admit(members);
     this.#dialBack.membersChanged((peer) => members.has(peer));
-    // Do this later. It may end streams, which calls handlers, and no handler may be called before
-    // `admit` returns.
+    // Defer this work. It may end streams, which calls handlers, and `admit` must never call a
+    // handler synchronously.
     setImmediate(() => {
       if (this.#closed !== null) return;
       this.#connections.membersChanged();
@@ -410,8 +410,7 @@ class Libp2pNetwork implements Network {
     );
     this.#nonMembers.close();
     const connections = this.#host.getConnections();
-    // Limit the time, because a peer that has stopped answering could delay an orderly close
-    // forever.
+    // Use a timeout, because an unresponsive peer could delay a graceful close forever.
     const timer = Promise.withResolvers<void>();
     const deadline = setTimeout(timer.resolve, (this.#limits.closeMs / 5) * 3);
     const polite = Promise.all(
@@ -434,8 +433,8 @@ function peerOf(connection: Connection): NodeId {
 }
 
 /**
- * Adds the peer's id to its addresses, so that the node that answers must prove that it is this
- * peer. Leaves out addresses that name another peer.
+ * Adds the peer's id to its addresses, so that whoever answers must prove that identity. Skips
+ * addresses that name another peer.
  */
 function dialable(peer: NodeId, addresses: readonly string[]): Multiaddr[] {
   return addresses

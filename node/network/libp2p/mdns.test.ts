@@ -23,8 +23,8 @@ const END = Buffer.from([0]);
 const TXT_IN = Buffer.from([0, 16, 0, 1]);
 
 /**
- * A packet with two records. The name of the second one leads to the name of the first one through
- * a chain of pointers. The others of these pointers are in the data of the first record.
+ * A packet with two records. A chain of pointers leads from the second record's name to the first
+ * record's name. The intermediate pointers are in the first record's data.
  */
 function chained(pointers: number): Buffer {
   const first = Buffer.concat([name(LABEL, SERVICE, "_udp", "local"), END]);

@@ -8,7 +8,7 @@ import { LIMITS } from "./network-limits.ts";
 import { CLUSTER_SECRETS } from "../../../test/fixtures/secrets.ts";
 
 const patient = { timeout: 60_000, interval: 100 };
-/** The limits of a real node, except that connections that neither end wants are closed sooner. */
+/** The limits of a real node, but a connection is closed sooner if neither end wants it. */
 const QUICK = { ...LIMITS, idleCloseMs: 500 };
 const NODES = 20;
 

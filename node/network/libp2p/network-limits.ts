@@ -5,7 +5,7 @@
 export interface Limits {
   /**
    * The longest frame on a peer stream or a bulk stream. The largest Raft messages and answers must
-   * fit into it. It is not larger, because each frame is in memory as a whole.
+   * fit. The limit is no higher than that, because each frame is held in memory whole.
    */
   readonly maxFrameBytes: number;
   /**
@@ -60,8 +60,8 @@ export interface Limits {
    */
   readonly helloMs: number;
   /**
-   * If a second process connects with a peer's key, the first one has this long to give a sign of
-   * life. It must be shorter than `helloMs`, in which the second one waits.
+   * If a second process connects with a peer's key, the first process has this long to respond.
+   * Must be shorter than `helloMs`, after which the second process times out.
    */
   readonly rivalMs: number;
   /**
@@ -107,14 +107,14 @@ export interface Limits {
    */
   readonly maxConnections: number;
   /**
-   * How many inbound connections may wait for the other end to prove itself. When a manager starts,
-   * all nodes connect at once, perhaps from one address behind NAT. Each such connection costs a
-   * socket and a few hundred bytes.
+   * How many inbound connections may be unproven at once. When a manager starts, all nodes connect
+   * at the same time, perhaps from one address behind NAT. Each such connection costs a socket and
+   * a few hundred bytes.
    */
   readonly maxUnproven: number;
   /**
-   * The longest message of the connection protector. Real messages need half of it for two ids, a
-   * nonce, two HMACs and a signature.
+   * The size limit for a message of the connection protector. Real messages are half this size: two
+   * ids, a nonce, two HMACs and a signature.
    */
   readonly proofBytes: number;
   /**
@@ -154,8 +154,8 @@ export interface Limits {
   /** The longest answer to a join. It names the log holders with all their addresses. */
   readonly joinAnswerBytes: number;
   /**
-   * A lost node asks the same unknown node for the member list at most once in this time, however
-   * often that node connects.
+   * The shortest time between a lost node's member queries to the same unknown node, however often
+   * that node connects.
    */
   readonly memberQueryEveryMs: number;
   /** The longest request for the member list that is accepted. Real requests are empty. */
@@ -202,10 +202,10 @@ export interface Limits {
   /** After this many attempts that did not reach the member, its hinted addresses are forgotten. */
   readonly hintTries: number;
   /**
-   * If a peer has dialled this node, this node dials it back. After `dialBackTries` failures, with
-   * a wait of `dialBackFirstMs` between them, the peer counts as undialable. This takes longer than
-   * `silenceMs`. So if the link is broken, the peer's own stream ends first, and the peer does not
-   * count as undialable.
+   * If a peer has dialled this node, this node dials it back. After `dialBackTries` failures,
+   * `dialBackFirstMs` apart, the peer counts as undialable. The attempts together take longer than
+   * `silenceMs`, so on a broken link the peer's stream times out first, and the peer is not marked
+   * undialable.
    */
   readonly dialBackTries: number;
   readonly dialBackFirstMs: number;

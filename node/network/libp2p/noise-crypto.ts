@@ -43,8 +43,8 @@ export const NOISE_CRYPTO: ICryptoInterface = {
 };
 
 /**
- * The KeyObject for the bytes of each key. A connection has two keys, and noise passes the same two
- * arrays with every call.
+ * Caches the KeyObject for each key's bytes. A connection has two keys, and noise passes the same
+ * two arrays with every call.
  */
 const keys = new WeakMap<Uint8Array, KeyObject>();
 

@@ -145,9 +145,8 @@ export class NonMembers {
   }
 
   /**
-   * Ends those of the given connections whose peers are no longer members. Leaves out connections
-   * that began before the peer was a member, and those on which it joins, because they have their
-   * own time limits.
+   * Ends each given connection whose peer is no longer a member. Skips join connections and
+   * connections opened before the peer was a member, because they have their own timeouts.
    */
   cutOffFormer(connections: readonly Connection[]): void {
     for (const connection of connections) {

@@ -30,8 +30,8 @@ export interface PeerStreamInit {
   readonly connection: Connection;
   readonly dialledByUs: boolean;
   /**
-   * Identifies this process. From this, a peer that gets a second stream can tell whether this node
-   * has restarted.
+   * Identifies this process. When a peer gets a second stream, it uses this value to tell whether
+   * this node has restarted.
    */
   readonly incarnation: string;
   /** For how long this process has run. */

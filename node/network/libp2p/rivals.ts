@@ -22,9 +22,9 @@ export class Rivals {
   }
 
   /**
-   * Asks the peer's `current` process for a sign of life, because `newcomer` is the stream of
-   * another process. If the current process is gone, has not answered in time, or is the younger
-   * one, calls `use`. Otherwise tells the newcomer that it is a copy of the node at `address`.
+   * Checks whether the peer's `current` process is alive, because `newcomer` is a stream from
+   * another process. Calls `use` if the current process is gone, times out, or is the younger of
+   * the two. Otherwise tells the newcomer that it is a copy of the node at `address`.
    */
   compare(current: PeerStream, newcomer: PeerStream, address: string, use: () => void): void {
     const { peer } = newcomer;

@@ -40,8 +40,8 @@ export async function serveJoin(
     void frames.write(type, payload).catch(() => {});
   try {
     const hello = await inbox.next(AbortSignal.timeout(limits.joinHelloMs));
-    // A node that has not proved the current join secret could connect only because it has proved
-    // that it is a member. A member need not join.
+    // If the node has not proved the current join secret, it must have connected as a member, and a
+    // member need not join.
     const joinSecret = proven?.joinSecret ?? null;
     if (hello.type !== JOIN_FRAME.hello || proven === undefined || joinSecret === null)
       throw new BadFrameError("not a join");

@@ -15,10 +15,9 @@ export class UnprovenConnections<Connection> {
   }
 
   /**
-   * Adds a connection. If there are now too many, removes one and returns it, so that the caller
-   * can end it. Otherwise returns null. It removes the oldest connection from the source that has
-   * the most. An honest node proves itself within two round trips, so an old unproven connection is
-   * probably not from one.
+   * Adds a connection. If there are now too many, evicts the oldest connection of the source that
+   * has the most, and returns it for the caller to end. Otherwise returns null. An honest node
+   * proves itself within two round trips, so an old unproven connection is probably not honest.
    */
   add(source: string, connection: Connection): Connection | null {
     const same = this.#bySource.get(source) ?? new Set();
