@@ -394,7 +394,7 @@ function nobodyFault(failures: Readonly<Record<string, string>>): OrchError {
     fault(
       "unreachable",
       `No node can be reached: ${where}`,
-      "Start a node with `orch node init`, or a cluster for tests with `orch dev`. To use a node that runs elsewhere, name it with --host.",
+      "Start this machine's node with `orch node start`. If it has none, run `orch node init`, or `orch dev` for a test. To use a node that runs elsewhere, name it with --host.",
       { failures },
     ),
   );

@@ -52,10 +52,11 @@ function event(index: number, over: object = {}): string {
 
 const two = [taskView(), taskView({ id: "c-2", slot: "hello.web.2" })];
 
-test("the output of several tasks is sorted by time", async () => {
+test("the output of running and completed tasks is sorted by time", async () => {
+  const completed = { ...two[1], state: "complete", finishedAt: "2026-01-31T12:00:02.000Z" };
   const api = await serve({
     "GET /v1/jobs/hello": sendJson(jobView()),
-    "GET /v1/tasks": sendJson(two),
+    "GET /v1/tasks": sendJson([two[0], completed]),
     "GET /v1/tasks/c-1/logs": (_seen, response) => {
       sendLines(response, logLine(1, "a"), logLine(5, "c"));
       response.end();

@@ -91,7 +91,7 @@ export function printJobs(jobs: readonly JobView[], nowMs: number): void {
       job.name,
       job.status,
       String(job.version),
-      `${total(job, "healthy")}/${total(job, "desired")}`,
+      `${total(job, "healthy")}/${total(job, "desired") - total(job, "complete")}`,
       formatAge(nowMs - Date.parse(job.updatedAt)),
       job.services.map((service) => service.name).join(", "),
     ]),
@@ -99,7 +99,7 @@ export function printJobs(jobs: readonly JobView[], nowMs: number): void {
   );
 }
 
-function total(job: JobView, count: "healthy" | "desired"): number {
+function total(job: JobView, count: "healthy" | "desired" | "complete"): number {
   return job.services.reduce((sum, service) => sum + service[count], 0);
 }
 
@@ -120,7 +120,9 @@ export function printServices(job: JobView): void {
     ]),
     (row) => {
       const service = job.services[row];
-      return service !== undefined && service.healthy < service.desired ? "yellow" : null;
+      return service !== undefined && service.healthy + service.complete < service.desired
+        ? "yellow"
+        : null;
     },
   );
 }

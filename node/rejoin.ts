@@ -129,7 +129,7 @@ async function whereTo(
     peer === null ? others.flatMap((other) => other.addresses) : await peerAddresses(peer);
   if (addresses.length === 0 || (text === "" && known === null)) {
     const message = `The data folder ${path} no longer says how to reach the cluster`;
-    const hint = `Name a member, and the token that \`orch node token\` prints there: \`orch node rejoin ADDRESS --token TOKEN --data-dir ${path}\`.`;
+    const hint = `Run \`orch node token\` on a member. Then use its address and that token here: \`orch node rejoin ADDRESS --token TOKEN --data-dir ${path}\`.`;
     throw new OrchError(fault("usage", message, hint, { dir: path }));
   }
   const token = text === "" && known !== null ? tokenOf(known) : parseToken(text);

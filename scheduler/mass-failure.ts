@@ -84,8 +84,8 @@ export function massFailureHold(
 }
 
 /**
- * Whether the replacement of a task must wait for the mass-failure hold. `version` is the job's
- * version that last changed the service's spec.
+ * Whether the replacement of a task must wait for the mass-failure hold. `version` is the job
+ * version in which the service last changed.
  */
 export function holdsReplacement(
   hold: MassFailureHold | null,

@@ -96,7 +96,10 @@ export function holdsVolume({ volumes, ignoredVolumes = [] }: NodeRecord, name: 
  * Returns a key that is equal for nodes that share an engine, as in `orch dev`. The engine id alone
  * is not enough, because machines cloned from one image have the same id.
  */
-export function engineKey({ engineId, addresses }: NodeRecord): string {
+export function engineKey({
+  engineId,
+  addresses,
+}: Pick<NodeRecord, "engineId" | "addresses">): string {
   const hosts = addresses.map((address) => address.split("/")[2] ?? "");
   return [engineId, ...hosts.filter((host) => !/^(?:127\.|::1$)/.test(host))].join(" ");
 }

@@ -109,9 +109,9 @@ function readSince(text: string | undefined): Since | null {
 }
 
 /**
- * Returns the target's tasks that have not ended. For a slot that waits for a node, returns its
- * previous task; the output of that task may be on a node that is down. If all tasks have ended,
- * returns the last task of each slot.
+ * Returns the target's active tasks, and those that have completed or failed. For a slot that waits
+ * for a node, returns its previous task; the output of that task may be on a node that is down. If
+ * all tasks have ended, returns the last task of each slot.
  */
 async function tasksOf(client: Client, target: Target): Promise<readonly TaskView[]> {
   if (target.kind === "slot") return [await client.get<TaskView>(pathOf("tasks", target.slot))];
@@ -147,7 +147,14 @@ async function tasksOf(client: Client, target: Target): Promise<readonly TaskVie
   const last = newestOfSlots(
     all.filter(({ slot, startedAt }) => waiting.has(slot) && startedAt !== null),
   );
-  const tasks = (live.length > 0 ? [...live, ...last] : newestOfSlots(all)).toSorted(bySlot);
+  // The output of a migration that has completed or failed belongs to its job, too.
+  const wanted = new Set(view.services.map(({ name }) => name));
+  const finished = newestOfSlots(all).filter(
+    ({ service, state }) => wanted.has(service) && (state === "complete" || state === "failed"),
+  );
+  const tasks = (live.length > 0 ? [...live, ...last, ...finished] : newestOfSlots(all)).toSorted(
+    bySlot,
+  );
   if (tasks.length <= MAX_TASKS) return tasks;
   throw new OrchError(
     fault(

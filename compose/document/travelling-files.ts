@@ -41,7 +41,7 @@ export type LookAt = (path: string, maxBytes: number) => FoundPath;
 type Section = "configs" | "secrets";
 const SECTIONS: readonly Section[] = ["configs", "secrets"];
 
-/** A small file or folder that is now a config or secret at the top of the document. */
+/** A small file or folder that was converted into a top-level config or secret. */
 interface Travelling extends Owned {
   readonly section: Section;
   readonly name: string;

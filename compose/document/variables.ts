@@ -23,8 +23,8 @@ export class Interpolator {
   }
 
   /**
-   * Replaces the variables in the tree's values. Keys keep their `$`. Invalid text under an `x-`
-   * key is left unchanged, because it is either unused or used only through an alias.
+   * Replaces the variables in the tree's values. Keys are not interpolated. Invalid text under an
+   * `x-` key is left unchanged, because it is either unused or used only through an alias.
    */
   replace(tree: Tree, variables: Variables): Tree {
     return new Replacement(variables, this).tree(tree, { path: "", depth: 0, isStrict: true });

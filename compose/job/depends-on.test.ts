@@ -65,7 +65,7 @@ test("a service that others wait for to complete never runs again after a succes
   const file = `services: {web: {image: a, depends_on: ${text}}, db: {image: m, restart: always}}`;
   expect(warningsOf(file)).toEqual([
     expect.stringContaining(
-      "services.db.restart: the service runs only until it succeeds, because web",
+      "services.db.restart: the service is not restarted after it succeeds, because web",
     ),
   ]);
 });

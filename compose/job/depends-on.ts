@@ -102,7 +102,7 @@ export function settleDependencies(
     if (by === undefined || restart.condition !== "any") return service;
     const written = keyOf(reading, fields[i], "restart");
     if (written !== undefined) {
-      const message = `the service runs only until it succeeds, because ${by} waits for that`;
+      const message = `the service is not restarted after it succeeds, because ${by} waits for it to complete`;
       warn(reading, written, message, "Write `restart: on-failure`.");
     }
     return { ...service, restart: { ...restart, condition: "on-failure" } };

@@ -7,6 +7,8 @@ import type { HistogramView } from "../../lib/histogram.ts";
 import type { ChannelRequest, LogLine } from "../../runtime/engine.ts";
 import type { Engines } from "../../runtime/engines.ts";
 import { type NodeId, nodeId, taskId } from "../../state/ids.ts";
+import { jobSpecSchema } from "../../state/schemas/job.ts";
+import type { JobSpec } from "../../state/spec.ts";
 import type { Disk } from "../core/ports/disk.ts";
 import type { Network } from "../core/ports/network.ts";
 import type { Request, Response } from "../core/request.ts";
@@ -130,6 +132,7 @@ export class ClusterBackend implements Backend {
     this.#snapshots = snapshots;
     this.#vault = vault;
     this.registries = new ImageResolver({
+      job: (name, timeoutMs) => readJob(local, name, timeoutMs),
       local,
       network,
       engines: output,
@@ -395,6 +398,19 @@ export class ClusterBackend implements Backend {
     const bytes = text.encode(JSON.stringify({ ...request, node: null }));
     return this.#network.bulk(this.#paths.relayTo(node), bytes, signal);
   }
+}
+
+async function readJob(
+  local: LocalNode,
+  job: string,
+  timeoutMs: number,
+): Promise<{ readonly spec: JobSpec } | undefined> {
+  if (local.node.holdsLog) return local.node.replica.state.jobs.get(job);
+  const read = { kind: "read", query: { kind: "job-spec", job }, stale: false } as const;
+  const response = await local.request(read, timeoutMs);
+  return response.kind === "ok"
+    ? z.object({ spec: jobSpecSchema }).parse(response.body)
+    : undefined;
 }
 
 function isForVault(request: BulkRequest): request is VaultRequest {

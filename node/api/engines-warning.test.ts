@@ -16,9 +16,22 @@ test.each([
 ] as const)(
   "engines %j with these services give a warning or none",
   async (ids, services, count) => {
-    const body = ids.map((engineId) => nodeView({ engineId }));
+    const body = ids.map((engineId) =>
+      nodeView({ engineId, driver: engineId === null ? "process" : "docker" }),
+    );
     const read = () => Promise.resolve({ body, headers: {} });
     expect(await enginesWarning(jobSpec("shop", ...services), { read })).toHaveLength(count);
+  },
+);
+
+test.each(["cloned", null])(
+  "two machines have two engines, also with the id %s",
+  async (engineId) => {
+    const body = [1, 2].map((n) =>
+      nodeView({ engineId, driver: "docker", addresses: [`/ip4/10.0.0.${n}/tcp/7400`] }),
+    );
+    const read = () => Promise.resolve({ body, headers: {} });
+    expect(await enginesWarning(jobSpec("shop", web, db), { read })).toHaveLength(1);
   },
 );
 

@@ -1,9 +1,16 @@
 import { z } from "zod";
 import type { JobSpec } from "../../state/spec.ts";
+import { engineKey } from "../../state/volume.ts";
 import type { ProblemView } from "../core/views/types.ts";
 import type { Cluster } from "./call.ts";
 
-const nodesSchema = z.array(z.object({ engineId: z.string().nullable() }));
+const nodesSchema = z.array(
+  z.object({
+    engineId: z.string().nullable(),
+    addresses: z.array(z.string()),
+    driver: z.string(),
+  }),
+);
 
 /**
  * Returns a warning if containers of the job may run on different engines, because they find each
@@ -24,7 +31,7 @@ export async function enginesWarning(
     ({ body }) => nodesSchema.safeParse(body).data ?? [],
     () => [],
   );
-  const engines = new Set(nodes.map(({ engineId }) => engineId).filter((id) => id !== null));
+  const engines = new Set(nodes.filter(({ driver }) => driver.includes("docker")).map(engineKey));
   if (engines.size < 2) return [];
   const message = `the services find each other by name only on the same engine, but the nodes have ${engines.size} engines`;
   const hint =

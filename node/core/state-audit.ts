@@ -28,7 +28,7 @@ export class StateAudit {
   readonly #marks: Map<number, string>;
   #sentMs: Millis = 0;
   #sentIndex = 0;
-  /** For each node, whether its newest mark was the same as this manager's own. */
+  /** For each node, whether the last state hash that it reported matched this manager's. */
   readonly #agrees: Map<NodeId, boolean> = new Map();
 
   /** `marks`: the hashes of this node's own state, by log index. */

@@ -95,7 +95,7 @@ export const SESSION_GRACE_MS = 4_000;
  */
 export const LIST_PATIENCE_MS = 5_000;
 
-/** Raft's limits for messages in flight, entries that wait, and the work of one call. */
+/** Raft's limits on messages in flight, pending entries, and the work done per call. */
 export const RAFT_BOUNDS: Omit<RaftSettings, "id" | "electionTicks" | "heartbeatTicks"> = {
   /**
    * The size limit for the entries in one append message. It is far below the frame size limit, and

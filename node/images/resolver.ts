@@ -3,7 +3,7 @@ import { messageOf, OrchError } from "../../lib/errors.ts";
 import type { Engines } from "../../runtime/engines.ts";
 import { followsRegistry, presentPin } from "../../state/apply/images.ts";
 import type { NodeId } from "../../state/ids.ts";
-import { type Login, parseImage, type ResolvedImage } from "../../state/image.ts";
+import { type ImagePin, type Login, parseImage, type ResolvedImage } from "../../state/image.ts";
 import { imageDigestSchema } from "../../state/schemas/image.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
 import type { Registries, Resolution } from "../api/backend.ts";
@@ -28,7 +28,12 @@ type Outcome =
   | ({ readonly kind: "found" } & Omit<ResolvedImage, "service">);
 
 export interface ResolverParts {
-  readonly local: { readonly node: Pick<Node, "holdsLog" | "memberList" | "replica"> };
+  readonly local: { readonly node: Pick<Node, "holdsLog" | "memberList"> };
+  /** Reads a job as the cluster has it now. Undefined if there is none, or nobody answers. */
+  readonly job: (
+    name: string,
+    timeoutMs: number,
+  ) => Promise<{ readonly spec: JobSpec } | undefined>;
   readonly network: Pick<Network, "isConnected">;
   readonly engines: Partial<Pick<Engines, "images">>;
   readonly vault: Pick<Vault, "login">;
@@ -45,7 +50,7 @@ export class ImageResolver implements Registries {
   }
 
   async resolve(job: JobSpec, leftMs: number): Promise<Resolution> {
-    const signal = limitOf(leftMs);
+    const signal = AbortSignal.timeout(limitMsOf(leftMs));
     const late = whenAborted(signal, {
       kind: "failed",
       reason: "the engine or the registry did not answer in time",
@@ -58,6 +63,7 @@ export class ImageResolver implements Registries {
       answers.set(image, answer);
       return answer;
     };
+    const old = await this.#parts.job(job.name, limitMsOf(leftMs));
     const images: ResolvedImage[] = [];
     const failures: Resolution["failures"][number][] = [];
     const queue = job.services.values();
@@ -67,7 +73,7 @@ export class ImageResolver implements Registries {
         if (image === null || parseImage(image).digest !== null) continue;
         const outcome = await (signal.aborted
           ? late
-          : Promise.race([this.#one(job.name, { ...service, image }, ask), late]));
+          : Promise.race([this.#one({ ...service, image }, presentPin(old, service), ask), late]));
         if (outcome?.kind === "found")
           images.push({ service: name, source: outcome.source, pin: outcome.pin });
         if (outcome?.kind === "failed") failures.push({ ...outcome, service: name, image });
@@ -77,29 +83,27 @@ export class ImageResolver implements Registries {
     return { images, failures };
   }
 
+  /** `present` is the pin that the service has now, if any. */
   async #one(
-    job: string,
     service: ServiceSpec & { readonly image: string },
+    present: ImagePin | undefined,
     ask: (image: string) => Promise<Answer>,
   ): Promise<Outcome | null> {
-    const { engines, local } = this.#parts;
     const { image, pull, options } = service;
-    if (pull === undefined || pull.kind === "never") {
-      const pin = await engines.images?.local(image, options.platform ?? null).catch(() => null);
-      if (pin !== null && pin !== undefined)
-        return {
-          kind: "found",
-          source: "engine",
-          pin: pull === undefined ? pin : { ...pin, digest: null },
-        };
-      if (pull !== undefined) return null;
-    }
-    const { node } = local;
-    const pin = node.holdsLog ? presentPin(node.replica.state.jobs.get(job), service) : undefined;
-    if (pin !== undefined && !followsRegistry(service))
-      return { kind: "found", source: "job", pin };
+    const { images } = this.#parts.engines;
+    const usesLocal = pull === undefined || pull.kind === "never";
+    const local = usesLocal
+      ? await images?.local(image, options.platform ?? null).catch(() => null)
+      : null;
+    if (pull?.kind === "never")
+      return local ? { kind: "found", source: "engine", pin: { ...local, digest: null } } : null;
+    if (local && !mayBeStale(local, present))
+      return { kind: "found", source: "engine", pin: local };
+    if (!local && present !== undefined && !followsRegistry(service))
+      return { kind: "found", source: "job", pin: present };
     const answer = await ask(image);
     if (answer.kind !== "digest") return answer;
+    if (answer.digest === local?.digest) return { kind: "found", source: "engine", pin: local };
     return { kind: "found", source: "registry", pin: { digest: answer.digest, id: null } };
   }
 
@@ -142,14 +146,26 @@ export class ImageResolver implements Registries {
   async checkLogin(host: string, login: Login, leftMs: number): Promise<string | null> {
     const { images } = this.#parts.engines;
     if (images === undefined) return "this node has no Docker engine";
-    const late = whenAborted(limitOf(leftMs), `${host} did not answer in time`);
+    const late = whenAborted(
+      AbortSignal.timeout(limitMsOf(leftMs)),
+      `${host} did not answer in time`,
+    );
     return Promise.race([images.checkLogin(host, login), late]);
   }
 }
 
+/**
+ * Whether the node may have pulled its image before the tag moved on. Such an image would take the
+ * service back to an older version, so it counts only if the registry confirms it.
+ */
+function mayBeStale(local: ImagePin, present: ImagePin | undefined): boolean {
+  if (present === undefined || local.digest === null) return false;
+  return local.digest !== present.digest && local.id !== present.id;
+}
+
 /** Half of the request's time is left for its write. */
-function limitOf(leftMs: number): AbortSignal {
-  return AbortSignal.timeout(Math.min(LIMIT_MS, Math.ceil(leftMs / 2)));
+function limitMsOf(leftMs: number): number {
+  return Math.min(LIMIT_MS, Math.ceil(leftMs / 2));
 }
 
 function whenAborted<T>(signal: AbortSignal, value: T): Promise<T> {

@@ -22,13 +22,21 @@ export interface FoundDocker {
 /**
  * Asks an engine for its containers and its id. Throws the client's error if it does not answer
  * each question within `limitMs`. An engine that hangs may still answer a simple ping.
+ *
+ * If the engine is `known`, it is not asked for its id again. That answer is expensive, and it
+ * takes many seconds while a pull waits for a name server.
  */
-export async function askEngine(address: EngineAddress, limitMs: number): Promise<FoundDocker> {
+export async function askEngine(
+  address: EngineAddress,
+  limitMs: number,
+  known?: FoundDocker,
+): Promise<FoundDocker> {
   const client = connect(address);
   const containers: unknown = await withTimeout(limitMs, (abortSignal) =>
     client.listContainers({ limit: 1, abortSignal }),
   );
   if (!Array.isArray(containers)) throw new Error("its answer is not a list of containers");
+  if (known !== undefined) return known;
   // Podman invents a new id for each answer, and starts several programs to describe itself.
   if (await isPodman(client, limitMs)) return { address, id: null };
   return { address, id: idIn(await withTimeout(limitMs, () => client.info())) };

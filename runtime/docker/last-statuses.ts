@@ -138,7 +138,8 @@ export class LastStatuses {
     if (seen === undefined) return this.#take(bareStatus(task, "gone"));
     // A container never returns to `created`, so the known one was replaced.
     if (seen.state === "created") return this.#take(before === undefined ? seen : asGone(before));
-    // The start time tells runs apart, so a new run needs one even if the engine does not tell it.
+    // Runs are identified by their start time, so a new run needs one even if the engine reports
+    // none.
     const startedAtMs = before?.state === "running" ? before.startedAtMs : now;
     return this.#take({ ...seen, startedAtMs });
   }

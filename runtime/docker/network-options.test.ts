@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { taskId } from "../../state/ids.ts";
 import { specOf } from "../../test/compliance/engine.ts";
-import { networkRefused, withEndpoints } from "./network-options.ts";
+import { endpointSettings, networkRefused, withEndpoints } from "./network-options.ts";
 
 const spec = specOf({ image: "a", commands: { forever: [] } }, taskId("1-0"));
 
@@ -12,6 +12,11 @@ test.each([
   const { message, hint } = networkRefused("shop_default", text, spec);
   expect(message).toContain("has no addresses left for the network shop_default");
   expect(hint).toContain("default-address-pools");
+});
+
+test("a container has the names that Docker Compose and Swarm give it", () => {
+  const db = { ...spec, job: "shop", service: "db", slot: "shop.db.2" };
+  expect(endpointSettings(db, { name: "default" }).Aliases).toEqual(["db", "shop_db", "shop-db-2"]);
 });
 
 test("any other refusal has the engine's own words", () => {

@@ -61,7 +61,9 @@ export function networkOptions(
 export function endpointSettings(spec: ContainerSpec, network: NetworkSpec): EndpointSettings {
   const { job, service, options } = spec;
   const { containerName, externalLinks } = options;
-  const names = [service, `${job}_${service}`, ...(network.aliases ?? [])];
+  // Docker Compose gives its containers this name, and some files use it.
+  const replica = `${job}-${service}-${spec.slot.split(".").at(-1)}`;
+  const names = [service, `${job}_${service}`, replica, ...(network.aliases ?? [])];
   const { ipv4Address, ipv6Address, linkLocalAddresses, macAddress } = network;
   const { gatewayPriority, endpointOptions } = network;
   const settings: EndpointSettings & NewEndpointFields = {

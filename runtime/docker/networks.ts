@@ -175,7 +175,7 @@ export class Networks {
   }
 
   /**
-   * Whether this node has containers in a network. Containers survive the recovery of a cluster.
+   * Whether this node has containers in a network, including those from before a cluster recovery.
    */
   async #isUsed(name: string): Promise<boolean> {
     const filters = { network: [name], label: ownLabels(this.#owner, null) };

@@ -33,7 +33,11 @@ export async function followEngine(
   while (!signal.aborted) {
     await delay(ASK_MS, undefined, { signal, ref: false }).catch(() => undefined);
     if (signal.aborted) return;
-    const asked = await askEngines(known === null ? engineAddresses(env) : [known], ANSWER_MS);
+    const asked = await askEngines(
+      known === null ? engineAddresses(env) : [known],
+      ANSWER_MS,
+      told,
+    );
     const reason = asked.kind === "there" ? problem() : null;
     const now: EnginePresence = reason === null ? asked : { kind: "away", reason };
     if (now.kind === told.kind) continue;
@@ -43,11 +47,16 @@ export async function followEngine(
   }
 }
 
-/** Returns the first of these engines that answers every question within `limitMs`. */
+/**
+ * Returns the first of these engines that answers every question within `limitMs`. `last` is the
+ * previous result, if the same engine is asked again.
+ */
 export async function askEngines(
   addresses: readonly EngineAddress[],
   limitMs: number,
+  last?: EnginePresence,
 ): Promise<EnginePresence> {
+  const known = last?.kind === "there" ? last : undefined;
   let reason = "its socket does not exist";
   for (const address of addresses) {
     if (address.kind === "socket" && !existsSync(address.path)) continue;
@@ -55,7 +64,7 @@ export async function askEngines(
       // The Docker client is large, so it is loaded only if there may be an engine.
       const { askEngine, textOf } = await import("./client.ts");
       try {
-        return { kind: "there", ...(await askEngine(address, limitMs)) };
+        return { kind: "there", ...(await askEngine(address, limitMs, known)) };
       } catch (error) {
         reason = textOf(error);
       }

@@ -451,8 +451,8 @@ function exitOf(folder: string, run: number): Partial<ContainerStatus> {
 }
 
 /**
- * Records that a run was killed. If this fails, a later process of the node comes to the same
- * conclusion.
+ * Records that a run was killed. A failed write is harmless, because the node infers the kill again
+ * after a restart.
  */
 function tryWriteExit(folder: string, run: number): void {
   try {

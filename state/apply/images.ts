@@ -32,7 +32,10 @@ export function pinImages(
 }
 
 /** The pin that the service has in the job, unless its image or its platform has changed. */
-export function presentPin(job: Job | undefined, service: ServiceSpec): ImagePin | undefined {
+export function presentPin(
+  job: Pick<Job, "spec"> | undefined,
+  service: ServiceSpec,
+): ImagePin | undefined {
   const old = job?.spec.services.find(({ name }) => name === service.name);
   if (old?.image !== service.image || old.options.platform !== service.options.platform)
     return undefined;

@@ -13,7 +13,7 @@ import {
 } from "../volume.ts";
 import { newRecord } from "./volumes.ts";
 
-/** A job whose relative paths all have a node. */
+/** A job in which each relative path is tied to the node that has its files. */
 interface SettledJob {
   readonly spec: JobSpec;
   /** The records for the paths that are new. */

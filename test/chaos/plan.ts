@@ -15,7 +15,7 @@ export type ProcessFault =
   | { readonly kind: "restart"; readonly target: FaultTarget; readonly downMs: number }
   /** Several nodes killed at once, as when a rack loses power. */
   | { readonly kind: "kill-many"; readonly count: number; readonly downMs: number }
-  /** The date of a node jumps, and later back again. */
+  /** The date of a node jumps, and later jumps back. */
   | {
       readonly kind: "date";
       readonly target: FaultTarget;

@@ -67,7 +67,8 @@ function contradiction(operations: readonly Operation[], steps: number): Readonl
   const early = earlyPart(operations, isImpossible);
   let claims = early;
   const claimed = new Set(early.filter(({ output }) => output !== null));
-  // Remove reads first, because writes with a known result keep the search short.
+  // Remove reads first, because the search is faster while the history still has its answered
+  // writes.
   const passes = [early.filter((each) => !isWrite(each)), early.filter(isWrite)];
   for (const pass of passes) {
     for (const chunk of chunks(pass)) {

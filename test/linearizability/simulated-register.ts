@@ -13,7 +13,7 @@ export type RegisterFault =
   | "stale read"
   /** A write is acknowledged but not made. */
   | "lost write"
-  /** A write without an answer is made twice. */
+  /** A write that got no answer is applied twice. */
   | "write made twice";
 
 export interface RegisterWorkload {

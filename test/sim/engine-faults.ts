@@ -9,7 +9,7 @@ import type { SimWorld } from "./world.ts";
 
 /** This is longer than the scheduler's patience with an engine, so that some tasks move. */
 const LONGEST_MS = 25_000;
-/** This outlasts the time for which a task may be shown wrongly. */
+/** Longer than the shown state of a task may be out of date. */
 const LONG_MS = 17_500;
 const FAULTS = [
   "stops",

@@ -58,10 +58,7 @@ function abuserOf(address: string): Abuser {
   return abuser;
 }
 
-/**
- * The state of the nodes that invalid data must not change: their processes, terms, managers and
- * voters.
- */
+/** Returns each node's process, term, manager and voters. Invalid data must not change them. */
 async function standing(): Promise<readonly string[]> {
   const { running } = cluster;
   const views = await Promise.all(running.map((node) => node.get<LocalView>("/debug/raft")));

@@ -57,8 +57,8 @@ export class Digests {
   }
 
   /**
-   * Each node has its own time within the interval, so that nodes started together don't publish
-   * together.
+   * Each node publishes at its own offset in the interval, so that nodes started together don't
+   * publish together.
    */
   #isTurn(everyMs: number, now: Millis): boolean {
     if (this.#publishedAtMs === 0) return true;

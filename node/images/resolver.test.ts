@@ -1,0 +1,38 @@
+import { expect, test } from "vitest";
+import type { ImagePin } from "../../state/image.ts";
+import { jobPut, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { NodeWorld } from "../../test/fixtures/node-world.ts";
+import { ImageResolver } from "./resolver.ts";
+
+const hash = (digit: string): string => `sha256:${digit.repeat(64)}`;
+const OLD = { digest: hash("1"), id: hash("a") };
+const RUNNING = { digest: hash("2"), id: hash("b") };
+const NEW = { digest: hash("3"), id: hash("c") };
+const BUILT = { digest: null, id: hash("d") };
+
+test.each<[string, ImagePin, string | null, ImagePin]>([
+  ["an old copy", OLD, RUNNING.digest, RUNNING],
+  ["an old copy of a tag that has moved again", OLD, NEW.digest, RUNNING],
+  ["an old copy and no registry", OLD, null, RUNNING],
+  ["a new pull", NEW, NEW.digest, NEW],
+  ["a new build", BUILT, null, BUILT],
+])("the same file, sent to a node with %s", async (_, local, remote, expected) => {
+  const cluster = new TestCluster();
+  const put = jobPut("j", serviceSpec("s", { image: "app:1" }));
+  cluster.apply({ ...put, images: [{ service: "s", source: "engine", pin: RUNNING }] });
+  const images = {
+    local: () => Promise.resolve(local),
+    remote: () => (remote === null ? Promise.reject(new Error("away")) : Promise.resolve(remote)),
+    checkLogin: () => Promise.resolve(null),
+  };
+  const resolver = new ImageResolver({
+    local: NodeWorld.founded().a,
+    job: (name) => Promise.resolve(cluster.state.jobs.get(name)),
+    network: { isConnected: () => false },
+    engines: { images },
+    vault: { login: () => Promise.resolve(null) },
+    ask: () => expect.unreachable(),
+  });
+  cluster.apply({ ...put, images: (await resolver.resolve(put.spec, 10_000)).images });
+  expect(cluster.state.jobs.get("j")?.spec.services[0]?.imagePin).toEqual(expected);
+});
