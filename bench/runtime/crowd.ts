@@ -31,6 +31,8 @@ export async function measureCrowd(machine: Machine, scale: number): Promise<voi
   const measured = rows.filter(({ usage }) => usage !== null).length;
   const answerMs = (performance.now() - beginMs).toFixed(0);
   say(`Statistics through another node: ${measured} of ${rows.length} tasks in ${answerMs} ms`);
+  const missing = rows.find(({ usage }) => usage === null);
+  if (missing !== undefined) say(`${missing.slot}: ${missing.message}`);
   const stats = spawnOrch(["stats"], talkingTo(node), "pipe");
   stats.stdout?.resume();
   stats.stderr?.resume();

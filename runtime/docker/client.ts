@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { Agent } from "node:http";
 import { Agent as TlsAgent } from "node:https";
 import { join } from "node:path";
+import { inspect } from "node:util";
 import Docker from "dockerode";
 import type { Fault } from "../../lib/errors.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
@@ -84,13 +85,13 @@ export function connect(address: EngineAddress): Docker {
       socketPath: address.path,
       host: undefined,
       protocol: "http" as const,
-      agent: new Agent(),
+      agent: opaque(new Agent()),
     };
     return new Docker(options);
   }
   const { host, port, certFolder } = address;
   if (certFolder === null) {
-    const options = { host, port, protocol: "http" as const, agent: new Agent() };
+    const options = { host, port, protocol: "http" as const, agent: opaque(new Agent()) };
     return new Docker(options);
   }
   try {
@@ -104,7 +105,7 @@ export function connect(address: EngineAddress): Docker {
       ca,
       cert,
       key,
-      agent: new TlsAgent(),
+      agent: opaque(new TlsAgent()),
     };
     return new Docker(options);
   } catch (error) {
@@ -117,6 +118,15 @@ export function connect(address: EngineAddress): Docker {
       error,
     );
   }
+}
+
+/**
+ * Hides an agent's content from `inspect`. For every call, the client formats its agent with all
+ * open sockets for a debug message, even if debugging is off. With hundreds of open calls, this
+ * would block the node for seconds.
+ */
+function opaque(agent: Agent): Agent {
+  return Object.assign(agent, { [inspect.custom]: () => "Agent" });
 }
 
 /** Makes one call to the engine. The call fails if there is no answer within `limitMs`. */
