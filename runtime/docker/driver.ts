@@ -389,9 +389,10 @@ export class DockerDriver implements Driver {
   async #inspect(containerId: string, task: TaskId): Promise<ContainerStatus | null> {
     try {
       const container = this.#client.getContainer(containerId);
-      const { State } = await withTimeout(CALL_MS, (abortSignal) =>
+      const { State, Config } = await withTimeout(CALL_MS, (abortSignal) =>
         container.inspect({ abortSignal }),
       );
+      this.#hooks.note(task, Config.Labels);
       const status = statusFrom(task, State);
       if (status.health !== null)
         this.#checks.follow(containerId, () => this.#survey.refresh(containerId, task));
