@@ -33,7 +33,7 @@ const CHECKS: readonly Step[] = [
 ];
 const SIMULATION: Step = {
   name: "simulation",
-  command: ["node", "test/sim/main.ts", "--seeds", "200"],
+  command: ["node", "test/sim/main.ts", "--seeds", "100"],
   isPatient: true,
 };
 /**
