@@ -18,7 +18,7 @@ import type { HostWorld } from "../../test/sim/host-world.ts";
 import { SimHost } from "../../test/sim/host.ts";
 import { SimNetwork } from "../../test/sim/network.ts";
 import type { SimOptions } from "../../test/sim/options.ts";
-import { CALM } from "../../test/sim/regressions.ts";
+import { CALM } from "../../test/sim/calm.ts";
 import { Meter } from "./meter.ts";
 
 const CLUSTER = "scalecluster";

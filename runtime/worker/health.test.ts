@@ -172,3 +172,14 @@ describe("a task that depends on other services", () => {
     expect(bench.after(1).steps).toEqual(["start"]);
   });
 });
+
+test.each([
+  ["unhealthy", ALWAYS, ["stop"]],
+  ["unhealthy", NEVER, []],
+  ["healthy", ALWAYS, []],
+] as const)("a container that is %s before its assignment arrives: %#", (last, restart, steps) => {
+  const bench = new WorkerBench().list();
+  bench.seen("running", { startedAtMs: T0, health: "unhealthy" });
+  expect(bench.seen("running", { startedAtMs: T0, health: last }).steps).toEqual([]);
+  expect(bench.assign(assignment(checked(restart))).steps).toEqual(steps);
+});

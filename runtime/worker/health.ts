@@ -38,6 +38,8 @@ export function healthOf(
     case "starting":
       return { healthy: false, message: NOT_YET };
     case "healthy":
+      // Without an assignment, no stop has begun yet.
+      if (task.assignment === null) task.unhealthy = null;
       task.healthySinceMs ??= now;
       return { healthy: true, message: "" };
     case "unhealthy":
@@ -56,8 +58,8 @@ function fail(task: WorkerTask, { message }: ContainerStatus, now: Millis): stri
   const { assignment, healthySinceMs } = task;
   task.healthySinceMs = null;
   // A task that is never restarted keeps running, because it may still do a part of its work.
-  if (assignment === null || assignment.restart.condition === "none") return reason;
-  const health = assignment.container.health;
+  if (assignment?.restart.condition === "none") return reason;
+  const health = assignment?.container.health;
   const retries = health?.retries ?? 0;
   const intervalMs = health?.intervalMs ?? 0;
   const failedForMs = (retries || USUAL.retries) * (intervalMs || USUAL.intervalMs);

@@ -36,6 +36,8 @@ export function applyAssignment(task: WorkerTask, assignment: Assignment, now: M
   task.pendingRemoval = false;
   task.graceMs = assignment.container.stopGraceMs;
   task.leased = assignment.leased;
+  // The health check may have failed before the restart policy was known.
+  if (assignment.restart.condition === "none") task.unhealthy = null;
   const { released } = assignment;
   const isReleased = task.report.pause === "order" && (released ?? 0) >= task.report.attempts;
   if (before !== goalOf(task) || isReleased) endBackOff(task);
