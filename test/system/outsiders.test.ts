@@ -170,6 +170,12 @@ test("invalid data on every port changes only counters", async () => {
   expect(manager.logEnd()).not.toContain("    at ");
 });
 
+test("only a connection with a proof gets as far as the encrypted handshake", async () => {
+  const { listen } = cluster.node(1);
+  expect(await breakHandshakes(listen, null, 1)).toBe(0);
+  expect(await breakHandshakes(listen, await tokenOf(cluster), 1)).toBe(1);
+});
+
 test("a node survives connections that break off after the encrypted handshake", async () => {
   const token = await tokenOf(cluster);
   const pids = cluster.nodes.slice(0, 3).map(({ pid }) => pid);
