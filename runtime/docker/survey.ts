@@ -62,7 +62,10 @@ export class Survey {
           this.otherIds.set(other.status.task, container.Id);
         return other;
       });
-    return { statuses: [...this.statuses.all().values()], others };
+    // A container that this node has just removed keeps its status until its events have arrived.
+    const listed = new Set(all.filter((container) => isOwn(container, owner)).map(taskOf));
+    const known = [...this.statuses.all().values()];
+    return { statuses: known.filter(({ task }) => listed.has(task) || this.ids.has(task)), others };
   }
 
   /** Reports the changes that no event has reported. If this fails, `problem` says why. */
@@ -128,8 +131,10 @@ export class Survey {
     );
     // The worker must learn of older containers from its first list. It would count an end that
     // is reported earlier as a failure.
-    const queue = doubts.filter(
-      ({ before }) => purpose === "list" || this.#firstList !== "awaited" || before !== undefined,
+    const queue = doubts.filter(({ task, before }) =>
+      purpose === "list"
+        ? own.has(task) || this.ids.has(task)
+        : this.#firstList !== "awaited" || before !== undefined,
     );
     for (const task of purpose === "list" ? this.#uninspected : []) {
       const before = known.get(task);

@@ -116,6 +116,8 @@ async function handleEvent(line: string, survey: Survey): Promise<void> {
   if (action.startsWith("health_status")) return survey.refresh(containerId, task);
   if (!["start", "die", "died"].includes(action)) return;
   const inspection = await survey.inspect(containerId, task);
+  // The container was reported as gone in the meantime, and this event must not bring it back.
+  if (last !== undefined && survey.statuses.get(task) === undefined) return;
   // Podman answers with an error while it removes the container.
   const status = inspection === "failed" ? null : inspection;
   if (action === "start") {

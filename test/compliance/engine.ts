@@ -370,7 +370,9 @@ export function engineSuite(setup: EngineSetup): void {
       await bench.runs(specOf(setup, task, { command: commands.print("grüße, world") }));
       const line = await bench.firstLine(task);
       expect(line).toMatchObject({ stream: "stdout", text: "grüße, world" });
-      expect(line.timeMs).toBeGreaterThan(before - 50);
+      // Podman 4 gives times in whole seconds.
+      const earliestMs = before - (line.timeMs % 1_000 === 0 ? 1_000 : 50);
+      expect(line.timeMs).toBeGreaterThan(earliestMs);
       expect(line.timeMs).toBeLessThanOrEqual(Date.now());
       const { signal } = new AbortController();
       const read = async (tail: number | null, since: Moment | null): Promise<string[]> => {
@@ -381,7 +383,7 @@ export function engineSuite(setup: EngineSetup): void {
       };
       expect(await read(null, null)).toEqual(["grüße, world"]);
       expect(await read(0, null)).toEqual([]);
-      expect(await read(5, { kind: "at", ms: before - 50 })).toEqual(["grüße, world"]);
+      expect(await read(5, { kind: "at", ms: earliestMs })).toEqual(["grüße, world"]);
       expect(await read(null, { kind: "at", ms: Date.now() + 60_000 })).toEqual([]);
       expect(await read(null, { kind: "ago", ms: 60_000 })).toEqual(["grüße, world"]);
     });
