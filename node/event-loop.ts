@@ -316,6 +316,8 @@ export class NodeLoop {
       case "events":
         for (const watcher of this.#watchers) watcher(effect.events);
         return;
+      case "overlay":
+        return;
       case "gossip":
         this.#network?.gossip(encodeDigest(effect.digest));
         return;

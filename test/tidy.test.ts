@@ -112,6 +112,10 @@ const ROOMS: Readonly<Record<string, Room>> = {
     imports: ["lib/", "state/", "node/api/"],
     types: ["node/core/", "node/event-loop.ts", "runtime/"],
   },
+  "node/overlay/": {
+    imports: ["lib/", "state/", "node/storage/files.ts", "node/repeated.ts"],
+    types: ["node/core/", "runtime/"],
+  },
   "node/images/": {
     imports: ["lib/", "state/"],
     types: ["node/api/backend.ts", "node/core/", "node/secrets/", "runtime/"],

@@ -6,6 +6,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
 import type { LeaseGuard } from "../../runtime/worker/lease.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
+import type { OverlayChange } from "../../state/overlay/rows.ts";
 import type { StateEvent } from "../../state/outcome.ts";
 import type { DiskWrite } from "./ports/disk.ts";
 import type { Digest, KnownMembers, Member, NodeMessage } from "./message.ts";
@@ -13,7 +14,7 @@ import type { Request, Response } from "./request.ts";
 
 /** The facts about a machine that can change while its node runs. */
 export type ChangingFacts = Partial<
-  Pick<NodeFacts, "addresses" | "drivers" | "engineId" | "volumes" | "diskPressure">
+  Pick<NodeFacts, "addresses" | "drivers" | "engineId" | "volumes" | "diskPressure" | "overlay">
 >;
 
 /** Everything that can happen to a node. */
@@ -89,6 +90,8 @@ export type NodeInput =
   | { readonly kind: "known-members"; readonly by: NodeId; readonly knownMembers: KnownMembers }
   /** A member has proved its identity and says that this node was removed from the cluster. */
   | { readonly kind: "removed"; readonly by: NodeId }
+  /** The kernel and the name server have all `overlay` effects up to this revision. */
+  | { readonly kind: "overlay-applied"; readonly revision: number }
   /** Continue the work that a `yield` effect interrupted. */
   | { readonly kind: "resume" };
 
@@ -122,6 +125,16 @@ export type Effect =
    * beforehand, because it closes the connection of an unknown node before the core could answer.
    */
   | { readonly kind: "find-cluster"; readonly on: boolean }
+  /**
+   * Rows of the overlay have changed. `full`: all other rows are gone. The effect comes before the
+   * engine steps that need its rows. `revision` grows while the process runs.
+   */
+  | {
+      readonly kind: "overlay";
+      readonly revision: number;
+      readonly full: boolean;
+      readonly change: OverlayChange;
+    }
   /** New lines of the task log, for clients that watch it. */
   | { readonly kind: "events"; readonly events: readonly StateEvent[] }
   | { readonly kind: "gossip"; readonly digest: Digest }

@@ -284,6 +284,7 @@ export class Node {
         if (this.#session.manager === null && this.authority.allows(input.by, input))
           this.#stopAsRemoved(false);
         return;
+      case "overlay-applied":
       case "resume":
         return;
     }

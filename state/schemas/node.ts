@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { isLine, LABEL_KEY, NODE_NAME, UNIQUE_NODE_NAME } from "../names.ts";
 import { countSchema, nodeIdSchema, raftIdSchema } from "./ids.ts";
+import { overlayFactsSchema, subnetSchema } from "./overlay.ts";
 import { driverSchema } from "./service.ts";
 
 /*
@@ -65,6 +66,8 @@ export const nodeFactsSchema = z.object({
   volumes: z.array(line.max(255)).max(MAX_NODE_VOLUMES).optional(),
   /** Null if the node's disks have enough room. */
   diskPressure: diskPressureSchema.nullable(),
+  /** Absent if the node has not said anything about the overlay. */
+  overlay: overlayFactsSchema.optional(),
   /** Where users reach the node's published ports: an IP address or host name. */
   publishAddress: line,
   /**
@@ -124,6 +127,8 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
    * them, or because they were created for a task that never started.
    */
   ignoredVolumes: z.array(z.object({ name: z.string(), sinceMs: countSchema })).optional(),
+  /** The node's part of the overlay. Absent if it has never carried the overlay. */
+  subnet: subnetSchema.optional(),
   joinedAtMs: countSchema,
   /** The log index at which the node was given its raft id. */
   admittedIndex: countSchema,

@@ -112,6 +112,8 @@ export const portSchema = z.strictObject({
   protocol: protocolSchema,
   /** The address on which the port listens. Absent means the node's publish address. */
   address: addressSchema.optional(),
+  /** If set, only the node of the task answers the port. */
+  mode: z.literal("host").optional(),
 });
 
 /**
@@ -340,6 +342,8 @@ const fields = z.strictObject({
    */
   driver: driverSchema.nullable(),
   ports: z.array(portSchema).max(MAX_PORTS),
+  /** If set, the names of the service lead to its tasks instead of one service address. */
+  endpointMode: z.literal("dnsrr").optional(),
   replicas: z.int().min(0).max(MAX_REPLICAS),
   /** The resources that the scheduler subtracts from a node's capacity for each task. */
   reservations: resourcesSchema,

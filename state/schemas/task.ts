@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
+import { ipv4Schema } from "./overlay.ts";
 import { messageSchema } from "./reason.ts";
 import {
   addressSchema,
@@ -158,8 +159,18 @@ export const containerSchema = containerPartSchema.extend({
   jobCreatedAtMs: countSchema.optional(),
   /** The targets of the mounts whose folder on the machine is created if it is missing. */
   newMounts: z.array(mountTargetSchema),
-  /** `address` is the address on which a port listens, if it is not `publishAddress`. */
-  ports: z.array(taskPortSchema.extend({ address: addressSchema.optional() })),
+  /** The container's address in the overlay. Absent if it has none. */
+  address: ipv4Schema.optional(),
+  /**
+   * `address` is the address on which a port listens, if it is not `publishAddress`. `isIngress`:
+   * the overlay publishes the port, so the engine must not.
+   */
+  ports: z.array(
+    taskPortSchema.extend({
+      address: addressSchema.optional(),
+      isIngress: z.literal(true).optional(),
+    }),
+  ),
   /** The address on which published ports listen. */
   publishAddress: z.string(),
 });

@@ -347,6 +347,7 @@ export class SimHost {
         return;
       case "events":
       case "note":
+      case "overlay":
       case "gossip":
         return;
       case "left":

@@ -1,0 +1,33 @@
+import type { NetworkSpec, PortSpec, ServiceSpec } from "../spec.ts";
+
+const USUAL: readonly NetworkSpec[] = [{ name: "default" }];
+
+type Joining = Pick<ServiceSpec, "image" | "networks" | "options">;
+
+/** The networks that a service joins. A process or a container with a network mode joins none. */
+export function networksOf({ image, networks, options }: Joining): readonly NetworkSpec[] {
+  return image === null || options.networkMode !== undefined ? [] : (networks ?? USUAL);
+}
+
+/**
+ * Identifies a network in the cluster. As in Compose, another job can join the network `back` of
+ * the job `shop` as the external network `shop_back`.
+ */
+export function networkKey(job: string, { name, engineName }: NetworkSpec): string {
+  return engineName ?? `${job}_${name}`;
+}
+
+/**
+ * Whether the file asks for something that only a network of the engine has, such as a fixed
+ * address or the driver macvlan. A container joins such a network in addition to the overlay.
+ */
+export function needsEngine(network: NetworkSpec): boolean {
+  const { driver, ipam, ipv4Address, ipv6Address, linkLocalAddresses, macAddress } = network;
+  const asked = [driver, ipam, ipv4Address, ipv6Address, linkLocalAddresses, macAddress];
+  return network.hasIpv6 === true || asked.some((value) => value !== undefined);
+}
+
+/** Whether every node answers this port, if its task has an address in the overlay. */
+export function isIngress({ mode, address }: PortSpec): boolean {
+  return mode !== "host" && address === undefined;
+}

@@ -1,0 +1,21 @@
+import type { DataOf } from "../schemas/data.ts";
+import type {
+  endpointRowSchema,
+  ingressPortSchema,
+  overlayChangeSchema,
+  overlayFactsSchema,
+  peerRowSchema,
+  serviceRowSchema,
+} from "../schemas/overlay.ts";
+
+export type OverlayFacts = DataOf<typeof overlayFactsSchema>;
+export interface PeerRow extends DataOf<typeof peerRowSchema> {}
+export interface ServiceRow extends DataOf<typeof serviceRowSchema> {}
+export interface EndpointRow extends DataOf<typeof endpointRowSchema> {}
+export interface IngressPort extends DataOf<typeof ingressPortSchema> {}
+export interface OverlayChange extends DataOf<typeof overlayChangeSchema> {}
+
+/** Identifies a published port, such as `80/tcp`. */
+export function portKey({ host, protocol }: Pick<IngressPort, "host" | "protocol">): string {
+  return `${host}/${protocol}`;
+}
