@@ -1,4 +1,5 @@
 import type { ClusterState } from "../state/cluster.ts";
+import { isUnknown } from "../state/engine.ts";
 import { type NodeId, slotName } from "../state/ids.ts";
 import type { Job } from "../state/job.ts";
 import type { Reason } from "../state/reason.ts";
@@ -62,6 +63,20 @@ export class Primaries {
       const node =
         this.#planned.get(slotName(this.#job.name, name, slot)) ?? (stays ? task.node : null);
       if (node !== null) return node;
+    }
+    return null;
+  }
+
+  /** Returns a node on which one of these services runs or is planned. Null if there is none. */
+  nodeOfAny(services: readonly ServiceSpec[]): NodeId | null {
+    for (const { name } of services) {
+      const planned = this.#planned.get(slotName(this.#job.name, name, PRIMARY_SLOT));
+      if (planned !== undefined) return planned;
+      for (const tasks of this.#state.slotsOfJob(this.#job.name).get(name)?.values() ?? []) {
+        const task = tasks.at(-1);
+        if (task?.desired !== "running" || task.node === null || isTerminal(task.state)) continue;
+        if (!isUnknown(task, this.#state.nodes.get(task.node))) return task.node;
+      }
     }
     return null;
   }

@@ -1,3 +1,4 @@
+import { ingressHost } from "./overlay/membership.ts";
 import type { PortSpec, Resources } from "./spec.ts";
 import type { Task } from "./task.ts";
 
@@ -12,6 +13,8 @@ export interface Allocation {
    * its order differs between nodes.
    */
   readonly hostPorts: Pick<ReadonlySet<string>, "has" | "size">;
+  /** The addresses of the overlay that are taken. */
+  readonly addresses: Pick<ReadonlySet<string>, "has" | "size">;
   readonly tasks: number;
   /** How many of the tasks reserve no CPU, and how many reserve no memory. */
   readonly unreserved: { readonly cpu: number; readonly memory: number };
@@ -31,9 +34,15 @@ export function isFromNodeRange({ host, hostRange }: PortSpec): boolean {
   return host === null && hostRange === undefined;
 }
 
+/** The ports of a task that only its own node answers. No other task there can have them. */
+export function nodePorts({ spec, ports }: Pick<Task, "spec" | "ports">): Task["ports"] {
+  return spec.overlay === undefined ? ports : ports.filter((_, i) => ingressHost(spec, i) === null);
+}
+
 /** An allocation that is updated whenever a task is placed or ends. */
 export class NodeAllocation implements Allocation {
   readonly hostPorts: Set<string> = new Set();
+  readonly addresses: Set<string> = new Set();
   resources: Resources = { cpuMilli: 0, memoryMib: 0, diskMib: 0 };
   unreserved: { readonly cpu: number; readonly memory: number } = { cpu: 0, memory: 0 };
   tasks = 0;
@@ -41,12 +50,14 @@ export class NodeAllocation implements Allocation {
 
   take(task: Task): void {
     this.#count(task, 1);
-    for (const port of task.ports) this.hostPorts.add(portKey(port));
+    for (const port of nodePorts(task)) this.hostPorts.add(portKey(port));
+    if (task.address !== null) this.addresses.add(task.address);
   }
 
   release(task: Task): void {
     this.#count(task, -1);
-    for (const port of task.ports) this.hostPorts.delete(portKey(port));
+    for (const port of nodePorts(task)) this.hostPorts.delete(portKey(port));
+    if (task.address !== null) this.addresses.delete(task.address);
   }
 
   #count(task: Task, sign: 1 | -1): void {

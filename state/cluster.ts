@@ -80,6 +80,10 @@ export class ClusterState {
     return this.#tables.cluster.clusterId;
   }
 
+  get overlayRange(): string {
+    return this.#tables.cluster.overlayRange;
+  }
+
   get joinSecret(): string {
     return this.#tables.cluster.joinSecret;
   }

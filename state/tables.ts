@@ -6,12 +6,14 @@ import { slotName } from "./ids.ts";
 import type { Job } from "./job.ts";
 import type { NodeRecord } from "./node-record.ts";
 import type { CachedOutcome, StateEvent } from "./outcome.ts";
+import { USUAL_RANGE } from "./overlay/addresses.ts";
 import type { TaskMessage } from "./reason.ts";
 import { cachedOutcomeSchema, type clusterRecordSchema, configSchema } from "./schemas/cluster.ts";
 import type { DataOf } from "./schemas/data.ts";
 import { raftIdSchema } from "./schemas/ids.ts";
 import { jobRowSchema } from "./schemas/job.ts";
 import { nodeRecordSchema } from "./schemas/node.ts";
+import { addressCursorSchema } from "./schemas/overlay.ts";
 import { volumeRecordSchema } from "./schemas/volume.ts";
 import { accept } from "./snapshot/error.ts";
 import {
@@ -110,6 +112,15 @@ const VOLUMES: TableDescriptor<string, VolumeRecord> = {
   hashedText: JSON.stringify,
 };
 
+type AddressCursor = DataOf<typeof addressCursorSchema>;
+
+const ADDRESS_CURSORS: TableDescriptor<string, AddressCursor> = {
+  name: "addressCursors",
+  keyOf: ({ pool }) => pool,
+  format: plainRows<AddressCursor>(addressCursorSchema),
+  hashedText: JSON.stringify,
+};
+
 /** The outcomes of the latest commands with an idempotency key, the oldest first. */
 const CACHED_OUTCOMES: TableDescriptor<string, CachedOutcome> = {
   name: "cachedOutcomes",
@@ -129,6 +140,7 @@ export class Tables {
   readonly cluster: Changeable<ClusterRecord> = {
     clusterId: "",
     joinSecret: "",
+    overlayRange: USUAL_RANGE,
     lastIndex: 0,
     membersIndex: 0,
     lastRaftId: 0,
@@ -148,6 +160,7 @@ export class Tables {
   readonly jobs: Table<string, Job> = this.#table(JOBS);
   readonly tasks: TaskTable = this.#taskTable();
   readonly volumes: Table<string, VolumeRecord> = this.#table(VOLUMES);
+  readonly addressCursors: Table<string, AddressCursor> = this.#table(ADDRESS_CURSORS);
   readonly configs: Table<string, Config> = this.#table(CONFIGS);
   readonly secrets: Table<string, Config> = this.#table(SECRETS);
   readonly cachedOutcomes: Table<string, CachedOutcome> = this.#table(CACHED_OUTCOMES);

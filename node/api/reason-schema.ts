@@ -6,7 +6,16 @@ const nodes = count.describe("How many nodes are excluded by this filter");
 
 const exclusionSchema = z.discriminatedUnion("filter", [
   z.object({
-    filter: z.enum(["down", "leaving", "takes-no-tasks", "port-range", "disk-pressure"]),
+    filter: z.enum([
+      "down",
+      "leaving",
+      "takes-no-tasks",
+      "port-range",
+      "disk-pressure",
+      "overlay",
+      "addresses",
+      "network",
+    ]),
     nodes,
   }),
   z.object({ filter: z.literal("driver"), nodes, driver: z.string() }),

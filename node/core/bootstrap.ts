@@ -17,7 +17,10 @@ export function bootstrap(
     clusterId,
     joinSecret,
     memberSecret,
-  }: Pick<Identity, "clusterId" | "joinSecret" | "memberSecret">,
+    overlayRange,
+  }: Pick<Identity, "clusterId" | "joinSecret" | "memberSecret"> & {
+    readonly overlayRange?: string;
+  },
   node: NodeId,
   facts: NodeFacts,
   now: Millis,
@@ -41,6 +44,7 @@ export function bootstrap(
       clusterId,
       joinSecret,
       featureLevel: facts.featureLevel,
+      overlayRange,
     }),
     command(3, { kind: "node-admit", node, facts, joinSecret }),
   ];

@@ -3,6 +3,7 @@ import type { DiskPosition } from "../../consensus/wire.ts";
 import type { Usage } from "../../runtime/engine.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
+import type { OverlayUpdate } from "../../state/overlay/rows.ts";
 import type { TaskReport } from "../../state/task.ts";
 import type { Request, Response } from "./request.ts";
 import type { SectionChanges } from "./sections.ts";
@@ -118,6 +119,8 @@ export type NodeMessage =
       readonly usage: Usage | null;
       /** The number of the last update that the worker has applied. */
       readonly seq: number;
+      /** The number of the last update whose overlay rows are in the kernel. */
+      readonly overlaySeq?: number | undefined;
       /** The number of the worker's request for a lease; null if it needs none. */
       readonly lease: number | null;
     }
@@ -173,6 +176,7 @@ export interface AssignmentUpdate extends SectionChanges {
   readonly session: number;
   readonly seq: number;
   readonly full: boolean;
+  readonly overlay?: OverlayUpdate | undefined;
   /** The log index that the manager has applied. */
   readonly index: number;
   /** The cluster's feature level. A node without the log learns it only from here. */

@@ -221,8 +221,7 @@ export class Node {
   #dispatch(input: Exclude<NodeInput, { kind: "persisted" }>): void {
     switch (input.kind) {
       case "tick":
-        this.#tick();
-        return;
+        return this.#tick();
       case "message":
         this.#detector.heard(input.from, this.#now);
         if (this.authority.allows(input.from, input.message))
@@ -233,8 +232,7 @@ export class Node {
         this.diskGuard.peerUp(input.peer);
         return;
       case "peer-lost":
-        this.#peerLost(input.peer);
-        return;
+        return this.#peerLost(input.peer);
       case "copy":
         this.diskGuard.isCopy(input.by, input.address);
         return;
@@ -242,8 +240,7 @@ export class Node {
         this.#detector.dialable(input.peer, input.dialable);
         return;
       case "request":
-        this.#request(input.id, input.request, input.timeoutMs);
-        return;
+        return this.#request(input.id, input.request, input.timeoutMs);
       case "engine-listed":
       case "container":
       case "pulling":
@@ -285,6 +282,7 @@ export class Node {
           this.#stopAsRemoved(false);
         return;
       case "overlay-applied":
+        return this.#session.overlayApplied(input.revision);
       case "resume":
         return;
     }
@@ -396,6 +394,7 @@ export class Node {
         if (this.#shutdown.checkFeatureLevel(update.featureLevel, this.#setup.facts)) return;
         this.#memberSync.onUpdate(update, this.#now);
         this.#inherit();
+        this.#effects.push(...this.#session.overlayEffects(update));
         for (const output of applySections(this.#worker, update, this.#now)) {
           this.#workerOutputs.perform(output);
         }

@@ -40,16 +40,15 @@ export type SectionChanges = { readonly [N in Name]?: Change<N> | undefined };
 /** What the manager has sent in one session since its last full update began. */
 export type SentSections = { readonly [N in Name]: Sections[N]["sent"] };
 
+/** The parts of the replicated state from which the sections are made. */
+export type Source = Pick<ClusterState, "tasksOfNode" | "volumes" | "jobs">;
+
 interface Section<N extends Name> {
   /**
    * Returns the changes not yet sent to the node's worker, or null if there are none, and records
    * them in `sent`. The manager calls this after each event about the node or the whole cluster.
    */
-  readonly changeFor: (
-    sent: SentSections[N],
-    node: NodeRecord,
-    state: ClusterState,
-  ) => Change<N> | null;
+  readonly changeFor: (sent: SentSections[N], node: NodeRecord, state: Source) => Change<N> | null;
   /** The value that stands for an empty section in a full update. */
   readonly noRows: Change<N>;
   /**
@@ -80,7 +79,7 @@ export function nothingSent(): SentSections {
 export function sectionsFor(
   sent: SentSections,
   node: NodeRecord,
-  state: ClusterState,
+  state: Source,
   full: boolean,
 ): SectionChanges | null {
   const next = <N extends Name>(

@@ -6,6 +6,7 @@ import { same } from "../../state/equal.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
 import type { TaskReport } from "../../state/task.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
+import type { Effect } from "./effect.ts";
 import type { NodeMessage, AssignmentUpdate } from "./message.ts";
 import { REPORTS_RETRY_MS, SESSION_BEAT_MS, SESSION_OPEN_MS, SESSION_SILENT_MS } from "./timing.ts";
 
@@ -59,6 +60,12 @@ export class SessionClient {
   /** The last requests for a lease in this session, by number, and when they were sent. */
   readonly #leases: Map<number, Millis> = new Map();
   #leaseCount = 0;
+  /** The revision of an `overlay` effect is this number plus the number of its update. */
+  #revisionBase = 0;
+  /** The last revision of the sessions before this one. */
+  #earlierRevision = 0;
+  /** The revision of the newest `overlay` effect, and of the newest one that is in the kernel. */
+  readonly #revisions = { given: 0, applied: 0 };
 
   constructor(context: SessionClientContext) {
     this.#context = context;
@@ -105,11 +112,16 @@ export class SessionClient {
     if (this.#state !== "open" || this.#manager === null) return;
     if (now - this.#beatAtMs >= SESSION_BEAT_MS) {
       this.#beatAtMs = now;
+      const overlaySeq =
+        this.#revisions.applied > this.#earlierRevision
+          ? this.#revisions.applied - this.#revisionBase
+          : 0;
       this.#context.send(this.#manager, {
         kind: "session-beat",
         session: this.#session,
         usage: beat.usage,
         seq: this.#seq,
+        ...(overlaySeq > 0 ? { overlaySeq } : {}),
         lease: beat.needsLease ? this.#askLease(now) : null,
       });
     }
@@ -153,6 +165,7 @@ export class SessionClient {
     this.#state = "opening";
     this.#manager = manager;
     this.#seq = 0;
+    this.#earlierRevision = this.#revisions.given;
     this.#leases.clear();
     this.#openedAtMs = now;
     const reports = this.#context.reports();
@@ -220,6 +233,21 @@ export class SessionClient {
     // would treat the update as lost.
     this.#beatAtMs = 0;
     return update;
+  }
+
+  /** Returns the effect that brings the overlay's rows of an accepted update into the kernel. */
+  overlayEffects({ overlay, seq }: AssignmentUpdate): readonly Effect[] {
+    if (overlay === undefined) return [];
+    const isFirst = this.#revisions.given === this.#earlierRevision;
+    if (isFirst) this.#revisionBase = this.#earlierRevision + 1 - seq;
+    this.#revisions.given = this.#revisionBase + seq;
+    return [{ kind: "overlay", revision: this.#revisions.given, ...overlay }];
+  }
+
+  /** The next tick tells the manager, because a task that is to stop may be waiting for this. */
+  overlayApplied(revision: number): void {
+    this.#revisions.applied = revision;
+    this.#beatAtMs = 0;
   }
 
   /** Whether this is the number of the session that this node opened last. */

@@ -333,3 +333,12 @@ export const ALERT_MAX_MS = 30_000;
  * lost.
  */
 export const ALERT_VALID = 3;
+
+/**
+ * How long a task that is to stop waits for nodes that still send it new connections. One slow node
+ * must not hold up an update for long.
+ */
+export const DRAIN_MS = 10_000;
+
+/** How long such a task waits for a proxy. Traefik polls every 5 s and may wait 2 s more. */
+export const PROXY_DRAIN_MS = 7_500;

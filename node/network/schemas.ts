@@ -12,6 +12,7 @@ import {
 } from "../../state/schemas/node.ts";
 import type { Usage } from "../../runtime/engine.ts";
 import type { Digest, ForwardOutcome, Member, NodeMessage } from "../core/message.ts";
+import { overlayUpdateSchema } from "../../state/schemas/overlay.ts";
 import { SECTION_SCHEMAS } from "../core/sections.ts";
 import type { Query, Request, Response } from "../core/request.ts";
 
@@ -142,6 +143,7 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
       seq: count,
       full: z.boolean(),
       ...SECTION_SCHEMAS,
+      overlay: overlayUpdateSchema.optional(),
       index: count,
       featureLevel: count,
       members: z
@@ -154,6 +156,7 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
       session,
       usage: usageSchema.nullable(),
       seq: count,
+      overlaySeq: count.optional(),
       lease: count.nullable(),
     }),
     z.object({ kind: z.literal("session-lease"), session, lease: count }),

@@ -3,6 +3,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { slotName } from "../../state/ids.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
+import { ingressHost, mainPort } from "../../state/overlay/membership.ts";
 import { containerPartSchema } from "../../state/schemas/task.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { type Task, isTerminal } from "../../state/task.ts";
@@ -44,6 +45,7 @@ function assignmentOf(task: Task, node: NodeRecord, { volumes, jobs }: Known): A
       ...part,
       ...filled,
       environment: {
+        ...(isProcess ? serviceVariables(job?.spec.services ?? []) : {}),
         ...filled.environment,
         ...Object.fromEntries(ports),
         ORCH_JOB: task.job,
@@ -55,8 +57,10 @@ function assignmentOf(task: Task, node: NodeRecord, { volumes, jobs }: Known): A
         ORCH_PUBLISH_ADDRESS: isProcess ? node.publishAddress : "0.0.0.0",
       },
       ...(job === undefined ? {} : { jobCreatedAtMs: job.createdAtMs }),
+      ...(task.address === null ? {} : { address: task.address }),
       newMounts: newMounts(task, (key) => volumes.get(key)),
       ports: task.ports.map((port, i) => {
+        if (ingressHost(spec, i) !== null) return { ...port, isIngress: true };
         const address = spec.ports[i]?.address;
         return address === undefined ? port : { ...port, address };
       }),
@@ -67,6 +71,20 @@ function assignmentOf(task: Task, node: NodeRecord, { volumes, jobs }: Known): A
     isOrdered: spec.dependsOn.length > 0,
     released: task.released,
   };
+}
+
+/** A process cannot use the name server, so it finds `db` through DB_HOST and DB_PORT. */
+function serviceVariables(services: readonly ServiceSpec[]): Readonly<Record<string, string>> {
+  const variables: Record<string, string> = {};
+  for (const service of services) {
+    const address = service.overlay?.address ?? null;
+    if (address === null) continue;
+    const name = service.name.toUpperCase().replaceAll(/[.-]/g, "_");
+    const port = mainPort(service);
+    variables[`${name}_HOST`] = address;
+    if (port !== null) variables[`${name}_PORT`] = String(port);
+  }
+  return variables;
 }
 
 const CONTAINER_KEYS = containerPartSchema.keyof().options;

@@ -31,7 +31,9 @@ const LEASED_RETRY_MS = 250;
 export function applyAssignment(task: WorkerTask, assignment: Assignment, now: Millis): void {
   const before = goalOf(task);
   const isNew = task.assignment === null;
-  task.assignment = assignment;
+  // A new manager drains a task again, although the earlier one may have told it to stop.
+  const isStopped = task.assignment?.desired === "stopped" && assignment.desired === "running";
+  task.assignment = isStopped ? { ...assignment, desired: "stopped" } : assignment;
   task.job = assignment.container.job;
   task.pendingRemoval = false;
   task.graceMs = assignment.container.stopGraceMs;

@@ -1,3 +1,4 @@
+import { isOnOneNode, networksOf } from "../../state/overlay/networks.ts";
 import type { JobSpec, ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { dataMounts, type DataMount, engineVolumeName, hostPath } from "../../state/volume.ts";
 import { primariesOf } from "../../state/sidecar.ts";
@@ -17,6 +18,8 @@ export interface DataGroup {
    * How many slots have their own data: the highest replica count among the services that write.
    */
   readonly slots: number;
+  /** Whether all tasks must share a node, because they have a network with its own addresses. */
+  readonly isOnOneNode: boolean;
 }
 
 /** Returns the group of each service that uses data. Other services have no group. */
@@ -39,7 +42,9 @@ export function dataGroups(job: JobSpec): ReadonlyMap<string, DataGroup> {
       dataMounts(job.name, each).some(({ readOnly }) => !readOnly),
     );
     const slots = Math.max(1, ...writers.map(({ replicas }) => replicas));
-    for (const { name } of services) groups.set(name, { services, mounts, slots });
+    const isTied = services.flatMap(networksOf).some(isOnOneNode);
+    for (const { name } of services)
+      groups.set(name, { services, mounts, slots, isOnOneNode: isTied });
   }
   return groups;
 }
@@ -60,9 +65,17 @@ function sharedKeys({ name: job, services }: JobSpec): ReadonlyMap<ServiceSpec, 
       (each) => `service:${each}`,
     );
   const keys = services.map(
-    (service) => [service, [...service.volumes.flatMap(keysOf), ...containersOf(service)]] as const,
+    (service) =>
+      [
+        service,
+        [...service.volumes.flatMap(keysOf), ...containersOf(service), ...bridgesOf(service)],
+      ] as const,
   );
   return new Map(keys.filter(([, own]) => own.length > 0));
+}
+
+function bridgesOf(service: ServiceSpec): readonly string[] {
+  return networksOf(service).flatMap((each) => (isOnOneNode(each) ? `network:${each.name}` : []));
 }
 
 function writtenPath(volume: VolumeSpec): readonly string[] {

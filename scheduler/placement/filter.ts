@@ -2,6 +2,7 @@ import { present } from "../../lib/assert.ts";
 import { isInRange } from "../../lib/ip-range.ts";
 import { hasDriver, neededDriver } from "../../state/engine.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
+import { carries, ingressHost, overlayHasRoom } from "../../state/overlay/membership.ts";
 import type { Exclusion, Reason } from "../../state/reason.ts";
 import type { Constraint, ServiceSpec } from "../../state/spec.ts";
 import type { NodeDraft } from "./node-draft.ts";
@@ -18,6 +19,8 @@ const LEAVING = 2;
 const TAKES_NO_TASKS = 3;
 const DRIVER = 4;
 const CONSTRAINT = 1000;
+const OVERLAY = 9_000;
+const ADDRESSES = 9_001;
 const CPU = 10_000;
 const MEMORY = 10_001;
 const DISK = 10_002;
@@ -36,6 +39,7 @@ export function fits(draft: NodeDraft, service: ServiceSpec): boolean {
  */
 export function isEligible(node: NodeRecord, service: ServiceSpec): boolean {
   if (node.leaving || !node.mayWork || !hasDriver(node, neededDriver(service))) return false;
+  if (service.overlay !== undefined && !carries(node)) return false;
   return service.constraints.every((each) => holds(each, node));
 }
 
@@ -89,13 +93,15 @@ function firstHardFailure(draft: NodeDraft, service: ServiceSpec): number {
   if (!node.drivers.includes(neededDriver(service))) return DRIVER;
   const constraint = service.constraints.findIndex((each) => !holds(each, node));
   if (constraint >= 0) return CONSTRAINT + constraint;
+  if (!overlayHasRoom(node, draft.addresses, service)) return carries(node) ? ADDRESSES : OVERLAY;
   const need = service.reservations;
   if (need.cpuMilli > draft.free.cpuMilli) return CPU;
   if (need.memoryMib > draft.free.memoryMib) return MEMORY;
   if (need.diskMib > draft.free.diskMib) return DISK;
   if (service.ports.length === 0) return FITS;
   const taken = service.ports.findIndex(
-    ({ host, protocol }) => host !== null && draft.hasPortTaken({ host, protocol }),
+    ({ host, protocol }, i) =>
+      host !== null && ingressHost(service, i) === null && draft.hasPortTaken({ host, protocol }),
   );
   if (taken >= 0) return HOST_PORT + taken;
   return draft.choosePorts(service) === null ? PORT_RANGE : FITS;
@@ -121,6 +127,8 @@ function describe(
   if (failed === LEAVING) return { filter: "leaving", nodes };
   if (failed === TAKES_NO_TASKS) return { filter: "takes-no-tasks", nodes };
   if (failed === DRIVER) return { filter: "driver", nodes, driver: neededDriver(service) };
+  if (failed === OVERLAY) return { filter: "overlay", nodes };
+  if (failed === ADDRESSES) return { filter: "addresses", nodes };
   if (failed === CPU) return shortOf("cpuMilli");
   if (failed === MEMORY) return shortOf("memoryMib");
   if (failed === DISK) return shortOf("diskMib");

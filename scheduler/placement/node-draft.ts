@@ -1,6 +1,7 @@
 import type { Allocation } from "../../state/allocation.ts";
 import { isFromNodeRange, portKey } from "../../state/allocation.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
+import { ingressHost, needsAddress } from "../../state/overlay/membership.ts";
 import type { Resources, ServiceSpec } from "../../state/spec.ts";
 import type { TaskPort } from "../../state/task.ts";
 import { DEFAULT_ASK } from "./score.ts";
@@ -10,6 +11,8 @@ export class NodeDraft {
   readonly record: NodeRecord;
   /** How many tasks are placed here and have not ended. */
   tasks: number;
+  /** How many of them have an address in the overlay. */
+  addresses: number;
   /**
    * The resources that are not reserved. A number is negative if the node now has less than its
    * tasks reserve.
@@ -22,12 +25,16 @@ export class NodeDraft {
   weight: Resources;
   readonly #portsBefore: Allocation["hostPorts"];
   readonly #portsAdded = new Set<string>();
+  readonly #isIngress: (key: string) => boolean;
   #cursor: number;
 
-  constructor(record: NodeRecord, allocation: Allocation) {
+  /** `isIngress`: whether some service publishes a port on every node. */
+  constructor(record: NodeRecord, allocation: Allocation, isIngress: (key: string) => boolean) {
     const { resources, unreserved } = allocation;
     this.record = record;
     this.tasks = allocation.tasks;
+    this.addresses = allocation.addresses.size;
+    this.#isIngress = isIngress;
     this.free = minus(record.resources, resources);
     this.weight = {
       cpuMilli: resources.cpuMilli + unreserved.cpu * DEFAULT_ASK.cpuMilli,
@@ -51,14 +58,15 @@ export class NodeDraft {
    */
   choosePorts(service: ServiceSpec): readonly TaskPort[] | null {
     const taken = new Set<string>();
-    for (const { host, protocol } of service.ports) {
-      if (host === null) continue;
+    for (const [i, { host, protocol }] of service.ports.entries()) {
+      if (host === null || ingressHost(service, i) !== null) continue;
       if (this.hasPortTaken({ host, protocol })) return null;
       taken.add(portKey({ host, protocol }));
     }
     const ports: TaskPort[] = [];
     let cursor = this.#cursor;
-    for (const { container, host: wanted, hostRange, protocol } of service.ports) {
+    for (const [i, { container, host: named, hostRange, protocol }] of service.ports.entries()) {
+      const wanted = ingressHost(service, i) ?? named;
       const host =
         wanted ??
         (hostRange === undefined
@@ -76,6 +84,7 @@ export class NodeDraft {
   take(service: ServiceSpec, ports: readonly TaskPort[]): void {
     const ask = service.reservations;
     this.tasks += 1;
+    if (needsAddress(service)) this.addresses += 1;
     this.free = minus(this.free, ask);
     this.weight = {
       cpuMilli: this.weight.cpuMilli + (ask.cpuMilli || DEFAULT_ASK.cpuMilli),
@@ -83,6 +92,7 @@ export class NodeDraft {
       diskMib: this.weight.diskMib + ask.diskMib,
     };
     for (const [i, port] of ports.entries()) {
+      if (ingressHost(service, i) !== null) continue;
       this.#portsAdded.add(portKey(port));
       const wanted = service.ports[i];
       if (wanted !== undefined && isFromNodeRange(wanted)) this.#cursor = port.host;
@@ -99,7 +109,8 @@ export class NodeDraft {
     const start = cursor >= first && cursor < last ? cursor + 1 : first;
     for (let i = 0; i < size; i++) {
       const host = first + ((start - first + i) % size);
-      if (!this.hasPortTaken({ host, protocol }) && !taken.has(portKey({ host, protocol })))
+      const key = portKey({ host, protocol });
+      if (!this.hasPortTaken({ host, protocol }) && !taken.has(key) && !this.#isIngress(key))
         return host;
     }
     return null;

@@ -1,8 +1,10 @@
 import { present } from "../../lib/assert.ts";
+import { portKey } from "../../state/allocation.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
+import { ingressPorts } from "../../state/overlay/membership.ts";
 import type { Reason } from "../../state/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task, TaskPort } from "../../state/task.ts";
@@ -42,8 +44,10 @@ export class Placer {
     this.#busyNodes = busyNodes;
     this.#state = state;
     this.#data = new DataPlaces(state);
+    let ingress: ReadonlySet<string> | null = null;
+    const isIngress = (key: string): boolean => (ingress ??= ingressKeys(state)).has(key);
     this.#drafts = [...state.nodes.values()].map(
-      (node) => new NodeDraft(node, state.allocated(node.id)),
+      (node) => new NodeDraft(node, state.allocated(node.id), isIngress),
     );
   }
 
@@ -57,6 +61,11 @@ export class Placer {
     const nodes = { drafts: this.#drafts, busy: this.#busyNodes, primaries };
     return new ServicePlacer(nodes, this.#failures, data, service, slots);
   }
+}
+
+function ingressKeys(state: ClusterState): ReadonlySet<string> {
+  const services = [...state.jobs.values()].flatMap(({ spec }) => spec.services);
+  return new Set(services.flatMap(ingressPorts).map(portKey));
 }
 
 interface Candidate {
@@ -116,7 +125,8 @@ export class ServicePlacer {
     this.#service = service;
     this.#slots = slots;
     const { image, driver, constraints, reservations, ports } = service;
-    this.#needs = JSON.stringify([image === null, driver, constraints, reservations, ports]);
+    const kind = [image === null, driver, service.overlay === undefined];
+    this.#needs = JSON.stringify([kind, constraints, reservations, ports]);
   }
 
   /**
@@ -150,7 +160,7 @@ export class ServicePlacer {
    * node that the task would leave, or null if it has none.
    */
   hasUntried(slot: number, failed: FailedNodes, from: NodeId | null): boolean {
-    if (this.#isSidecar) return false;
+    if (this.#isSidecar || this.#data?.group.isOnOneNode === true) return false;
     const data = this.#data;
     const isTied =
       from === null ? data?.placesOf(slot).length !== 0 : data?.mayLeave(slot) !== true;
@@ -212,6 +222,8 @@ export class ServicePlacer {
     }
     const atFound = this.#placeAtFound(data, slot, found, failed);
     if (atFound !== null) return atFound;
+    const shared = data.group.isOnOneNode ? this.#primaries.nodeOfAny(data.group.services) : null;
+    if (shared !== null) return this.#placeOnly((node) => node === shared, "network");
     const beside = this.#primaries.nodeBeside(this.#service.name, slot, data.group.services);
     const isFree = beside !== null && !data.isTakenOn(beside) && !failed.has(beside);
     const placement = isFree ? this.#placeOnBest(({ id }) => (id === beside ? BEST : null)) : null;
@@ -245,12 +257,17 @@ export class ServicePlacer {
         exclusion: { filter: "primary", nodes: 1 },
       };
     }
-    const possible = this.#drafts.filter(({ record }) => hasAll(record.id));
+    return this.#placeOnly(hasAll, "primary");
+  }
+
+  /** Places a task on the one possible node. `filter` explains why the others are not. */
+  #placeOnly(isIt: (node: NodeId) => boolean, filter: "primary" | "network"): Placement | Reason {
+    const possible = this.#drafts.filter(({ record }) => isIt(record.id));
     const [draft] = possible;
     if (draft !== undefined && exclusionOf(draft, this.#service) === null) return this.#take(draft);
     const excluded = [...explainNoFit(possible, this.#service).excluded];
     const others = this.#drafts.length - possible.length;
-    if (others > 0) excluded.push({ filter: "primary", nodes: others });
+    if (others > 0) excluded.push({ filter, nodes: others });
     return { code: "no-node-fits", nodes: this.#drafts.length, excluded };
   }
 

@@ -18,6 +18,7 @@ export function applyInit(
     return refused(fault("already-initialized", message, hint, { clusterId }));
   }
   tables.identify(command.clusterId, command.joinSecret, change, "the cluster was founded");
+  if (command.overlayRange !== undefined) tables.cluster.overlayRange = command.overlayRange;
   tables.putFeatureLevel(command.featureLevel, change, null);
   return CHANGED;
 }

@@ -18,6 +18,7 @@ import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { type NewVersion, pinFiles } from "./pins.ts";
 import { settlePaths } from "./relative-paths.ts";
 import { restoreData } from "./volumes.ts";
+import { joinOverlay, portConflict, withoutOverlay } from "./job-overlay.ts";
 import { pinImages } from "./images.ts";
 
 /**
@@ -44,9 +45,16 @@ export function applyJobPut(
   const pinned = pinFiles(tables, settled.spec, command.contents ?? [], false);
   if ("code" in pinned) return refused(pinned);
   const { added } = pinned;
-  const { spec, ...times } = pinImages(old, pinned.spec, command.images ?? [], change.timeMs);
+  const { spec: resolved, ...times } = pinImages(
+    old,
+    pinned.spec,
+    command.images ?? [],
+    change.timeMs,
+  );
   const full = checkAdded(tables, added);
   if (full !== null) return refused(full);
+  const spec = joinOverlay(tables, old, resolved, []);
+  if ("code" in spec) return refused(spec);
   for (const record of settled.records)
     tables.putVolume(
       record,
@@ -123,10 +131,12 @@ export function applyJobRestore(
     const stillStopped = names.filter((name) => command.stopped.includes(name));
     return start(tables, old, stillStopped, "was restored from a backup", change);
   }
+  const joined = joinOverlay(tables, undefined, spec, command.stopped);
+  if ("code" in joined) return refused(joined);
   const job: Job = {
     name: spec.name,
     version,
-    spec,
+    spec: joined,
     origin: command.origin,
     stopped: names.filter((name) => command.stopped.includes(name)),
     removing: false,
@@ -149,7 +159,7 @@ function checkRestored(old: Job | undefined, command: CommandOf<"job-restore">):
     const hint = "Restore it into a cluster that has no job with this name.";
     return fault("conflict", message, hint, details);
   }
-  if (old !== undefined && !same(old.spec, spec)) {
+  if (old !== undefined && !same(withoutOverlay(old.spec), withoutOverlay(spec))) {
     const message = `Job "${spec.name}" exists and was stopped, but it differs from the one in the backup`;
     const hint = `\`orch start ${spec.name}\` runs it as it is now. To get the one in the backup, run \`orch job rm ${spec.name}\` and restore again.`;
     return fault("conflict", message, hint, details);
@@ -255,6 +265,8 @@ function start(
   if (stopped.length === job.stopped.length) {
     return { kind: "done", changed: false, version: job.version };
   }
+  const conflict = portConflict(tables, job.spec, stopped);
+  if (conflict !== null) return refused(conflict);
   const version = job.version + 1;
   const next = { ...job, version, stopped, updatedAtMs: change.timeMs };
   const message = `version ${version} ${how === "" ? "starts the job again" : how}`;

@@ -1,13 +1,16 @@
 import { assert } from "../../lib/assert.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
+import { listInWords } from "../../lib/words.ts";
 import type { CommandOf } from "../command.ts";
 import { describePressure } from "../disk-pressure.ts";
 import { same } from "../equal.ts";
 import type { NodeId } from "../ids.ts";
 import type { NodeFacts, NodeRecord } from "../node-record.ts";
 import type { Outcome } from "../outcome.ts";
+import { whyNoOverlay } from "../overlay/membership.ts";
 import type { Change, Tables } from "../tables.ts";
 import { isTerminal, type Task } from "../task.ts";
+import { subnetFor } from "./addresses.ts";
 import { knownVolumes } from "./found-volumes.ts";
 import { stopTask } from "./jobs.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
@@ -35,6 +38,7 @@ export function applyAdmit(
   const node: NodeRecord = {
     ...facts,
     ...knownVolumes(old, facts, change),
+    ...subnetFor(tables, old, facts),
     // The node may join again while its engine is away. It is still the same engine.
     engineId: facts.engineId ?? old?.engineId ?? null,
     name: uniqueName(tables, facts.name, command.node),
@@ -112,10 +116,10 @@ export function applyFacts(
   const lives = { liveness, livenessAtMs, livenessIndex, downs };
   const departure = { leaving, removing };
   const times = { ...engineLoss(old, facts, change), joinedAtMs, admittedIndex, modifiedIndex };
-  const volumes = knownVolumes(old, facts, change);
-  const next: NodeRecord = { ...facts, ...volumes, id, raftId, ...lives, ...departure, ...times };
+  const kept = { ...knownVolumes(old, facts, change), ...subnetFor(tables, old, facts) };
+  const next: NodeRecord = { ...facts, ...kept, id, raftId, ...lives, ...departure, ...times };
   if (same(old, next)) return UNCHANGED;
-  const message = describeChange(old, next);
+  const message = describeOverlay(tables, old, next) ?? describeChange(old, next);
   const node = { ...next, modifiedIndex: change.index };
   tables.putNode(node, change, message);
   adoptData(tables, node, change);
@@ -134,6 +138,17 @@ function engineLoss(
   if (old.drivers.includes("docker")) return { engineLostAtMs: timeMs, engineLostIndex: index };
   const { engineLostAtMs, engineLostIndex } = old;
   return { engineLostAtMs, engineLostIndex };
+}
+
+/** Null if the node's part in the overlay has not changed. */
+function describeOverlay(tables: Tables, old: NodeRecord, next: NodeRecord): string | null {
+  const { name, overlay } = next;
+  if (same(old.overlay, overlay)) return null;
+  const reason = whyNoOverlay(next);
+  if (reason !== null || overlay?.kind !== "on") return `${name} has no overlay, because ${reason}`;
+  if (overlay.unreachable.length === 0) return `the tunnel of ${name} reports no problem`;
+  const others = overlay.unreachable.slice(0, 5).map((id) => tables.nodes.rows.get(id)?.name ?? id);
+  return `the tunnel of ${name} has no direct path to ${listInWords(others)}: a firewall or NAT may drop UDP port ${overlay.port}`;
 }
 
 /** Returns the message of the event about a node's new facts. */

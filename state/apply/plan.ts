@@ -6,11 +6,13 @@ import { same } from "../equal.ts";
 import type { NodeId } from "../ids.ts";
 import { taskId } from "../ids.ts";
 import type { Job } from "../job.ts";
+import { ingressHost, overlayHasRoom } from "../overlay/membership.ts";
 import type { Reason } from "../reason.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
 import type { Task, TaskPort } from "../task.ts";
 import { isTerminal } from "../task.ts";
+import { taskAddress } from "./addresses.ts";
 import { finishRemoval } from "./job-removal.ts";
 import { stopTask } from "./jobs.ts";
 import { dataElsewhere, recordData, updateData, usedVolumes } from "./volumes.ts";
@@ -104,6 +106,7 @@ function create(
     spec: service,
     node: action.node,
     ports: action.node === null ? [] : action.ports,
+    address: action.node === null ? null : taskAddress(tables, action.node, service),
     usedVolumes: action.node === null ? [] : usedVolumes(tables, job.name, service, action.slot),
     state: action.node === null ? "pending" : "assigned",
     desired: "running",
@@ -138,6 +141,7 @@ function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: 
     state: "assigned",
     node: action.node,
     ports: action.ports,
+    address: taskAddress(tables, action.node, task.spec),
     usedVolumes: usedVolumes(tables, task.job, task.spec, task.slot),
     message: action.reason,
     modifiedIndex: change.index,
@@ -193,12 +197,14 @@ export function hasRoom(
   if (held.resources.memoryMib + ask.memoryMib > node.resources.memoryMib) return false;
   if (held.resources.diskMib + ask.diskMib > node.resources.diskMib) return false;
   if (ports.length !== service.ports.length) return false;
-  if (new Set(ports.map(portKey)).size !== ports.length) return false;
+  if (!overlayHasRoom(node, held.addresses.size, service)) return false;
   return service.ports.every((wanted, i) => {
     const port = ports[i];
     if (port?.container !== wanted.container || port.protocol !== wanted.protocol) return false;
+    if (ingressHost(service, i) !== null) return port.host === ingressHost(service, i);
     if (held.hostPorts.has(portKey(port))) return false;
     if (wanted.host !== null) return port.host === wanted.host;
+    if (ports.some((other, j) => j !== i && portKey(other) === portKey(port))) return false;
     const { first, last } = wanted.hostRange ?? node.portRange;
     return port.host >= first && port.host <= last;
   });
@@ -208,7 +214,7 @@ function moveCursor(tables: Tables, task: Task): void {
   if (task.node === null) return;
   const last = task.ports.findLast((_, i) => {
     const wanted = task.spec.ports[i];
-    return wanted !== undefined && isFromNodeRange(wanted);
+    return wanted !== undefined && isFromNodeRange(wanted) && ingressHost(task.spec, i) === null;
   });
   if (last !== undefined) tables.tasks.movePortCursor(task.node, last.host);
 }

@@ -110,6 +110,8 @@ function refusalReason(tables: Tables, task: Task): string | null {
   if (task.node === null) return "it was never placed";
   const data = dataElsewhere(tables, task.job, task.spec, task.slot, task.node);
   if (data !== null) return `its volume ${data.name} is on ${data.nodeName} now`;
+  if (task.address !== null && tables.tasks.allocated(task.node).addresses.has(task.address))
+    return "another task has its address now";
   return hasRoom(tables, task.node, task.spec, task.ports)
     ? null
     : "the node no longer has room for it";

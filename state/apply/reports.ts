@@ -96,6 +96,8 @@ function isEqual(a: Task, b: Task): boolean {
 function eventMessage(before: Task, after: Task): TaskMessage | null {
   if (before.state !== after.state) return after.message;
   if (before.attempts === after.attempts && before.healthy === after.healthy) {
+    // The manager finds the changes of the overlay through events.
+    if (after.address !== null && before.pause !== after.pause) return after.message;
     // A pull gets only one event, because progress events would push out all others.
     if (isPulling(before) && (isPulling(after) || after.message === "")) return null;
     return before.message === after.message ? null : after.message;

@@ -8,6 +8,8 @@ import { type Block, blockOf, blockText, ipv4Text } from "../../lib/ip-range.ts"
 
 const SUBNET_SIZE = 512;
 const SERVICE_SHARE = 32;
+export const USUAL_RANGE = "10.192.0.0/11";
+export const TASKS_PER_SUBNET: number = SUBNET_SIZE - 4;
 
 /** The block of the service addresses. Its first and last address are not used. */
 export function serviceBlock(range: string): Block {
@@ -44,5 +46,5 @@ export function nodeAddress(subnet: string): string {
 
 /** The addresses that the tasks of a node can have. */
 export function taskBlock(subnet: string): Block {
-  return { first: blockOf(subnet).first + 3, size: SUBNET_SIZE - 4 };
+  return { first: blockOf(subnet).first + 3, size: TASKS_PER_SUBNET };
 }

@@ -54,7 +54,7 @@ export class Directory {
     return [...(this.#byNode.get(node)?.values() ?? [])];
   }
 
-  /** `full`: all rows that are not in `change` are removed. */
+  /** `upsert` wins over `remove`. `full`: all rows that are not in `change` are removed. */
   apply(change: OverlayChange, full: boolean): Changed {
     this.#range = change.range;
     const peers = replace(this.#peers, change.peers, full, ({ node }) => node);

@@ -9,6 +9,16 @@ export function networksOf({ image, networks, options }: Joining): readonly Netw
   return image === null || options.networkMode !== undefined ? [] : (networks ?? USUAL);
 }
 
+/** A container that is only in networks such as macvlan must keep their interface and routes. */
+export function mayJoinOverlay(service: Joining): boolean {
+  return networksOf(service).some(({ driver }) => driver === undefined);
+}
+
+/** Whether the file gives a bridge its own addresses, which are valid on one machine only. */
+export function isOnOneNode({ driver, ipam }: NetworkSpec): boolean {
+  return driver === undefined && ipam !== undefined;
+}
+
 /**
  * Identifies a network in the cluster. As in Compose, another job can join the network `back` of
  * the job `shop` as the external network `shop_back`.

@@ -4,6 +4,7 @@ import type {
   ingressPortSchema,
   overlayChangeSchema,
   overlayFactsSchema,
+  overlayUpdateSchema,
   peerRowSchema,
   serviceRowSchema,
 } from "../schemas/overlay.ts";
@@ -14,8 +15,9 @@ export interface ServiceRow extends DataOf<typeof serviceRowSchema> {}
 export interface EndpointRow extends DataOf<typeof endpointRowSchema> {}
 export interface IngressPort extends DataOf<typeof ingressPortSchema> {}
 export interface OverlayChange extends DataOf<typeof overlayChangeSchema> {}
+export interface OverlayUpdate extends DataOf<typeof overlayUpdateSchema> {}
 
 /** Identifies a published port, such as `80/tcp`. */
-export function portKey({ host, protocol }: Pick<IngressPort, "host" | "protocol">): string {
+export function portName({ host, protocol }: Pick<IngressPort, "host" | "protocol">): string {
   return `${host}/${protocol}`;
 }

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { BASE64URL, MAX_CONFIG_CHARACTERS } from "../config.ts";
 import { faultSchema } from "./fault.ts";
 import { countSchema } from "./ids.ts";
+import { rangeSchema } from "./overlay.ts";
 import { storedNameSchema, nameSchema } from "./service.ts";
 
 /**
@@ -11,6 +12,7 @@ import { storedNameSchema, nameSchema } from "./service.ts";
 export const clusterRecordSchema = z.object({
   clusterId: z.string(),
   joinSecret: z.string(),
+  overlayRange: rangeSchema,
   /** The log index of the last command that was applied. */
   lastIndex: countSchema,
   /** The log index at which a node or the join secret last changed. */

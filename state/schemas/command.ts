@@ -4,6 +4,7 @@ import { jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
 import { nodeFactsSchema } from "./node.ts";
 import { volumeRecordSchema } from "./volume.ts";
 import { type Outline, outlineOf } from "./outline.ts";
+import { rangeSchema } from "./overlay.ts";
 import { reasonSchema } from "./reason.ts";
 import { taskPortSchema, taskReportSchema } from "./task.ts";
 import { resolvedImageSchema } from "./image.ts";
@@ -167,6 +168,8 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
     clusterId: text,
     joinSecret: text,
     featureLevel: countSchema,
+    /** Absent means the usual range. */
+    overlayRange: rangeSchema.optional(),
   }),
   /**
    * Recovers a cluster that has lost most of its voters. `node` continues alone with its copy of

@@ -20,7 +20,7 @@ export const jobSpecSchema = z
         "must differ from the names of the other services, also without regard to case";
       context.addIssue({ code: "custom", path: ["services", index, "name"], message });
     }
-    const port = duplicateOf(services.flatMap(hostPorts));
+    const port = duplicateOf(hostPorts(services));
     if (port !== null) {
       const message = "must not publish a host port twice";
       context.addIssue({ code: "custom", path: ["services"], message });
@@ -90,8 +90,14 @@ function circleOf(services: readonly DependingService[]): readonly string[] {
   return at === undefined ? [] : way.slice(way.indexOf(at));
 }
 
-function hostPorts({ ports }: Service): readonly string[] {
-  return ports.flatMap(({ host, protocol }) => (host === null ? [] : [`${host}/${protocol}`]));
+/** Several services may have the same port with the mode `host`, so such a port comes only once. */
+function hostPorts(services: readonly Service[]): readonly string[] {
+  const namesOf = (ports: Service["ports"], wanted: "host" | undefined): readonly string[] => {
+    const named = ports.filter(({ host, mode }) => host !== null && mode === wanted);
+    return [...new Set(named.map(({ host, protocol }) => `${host}/${protocol}`))];
+  };
+  const all = services.flatMap(({ ports }) => ports);
+  return [...services.flatMap(({ ports }) => namesOf(ports, undefined)), ...namesOf(all, "host")];
 }
 
 /**

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { blockText, parseBlock } from "../../lib/ip-range.ts";
 import { isLine } from "../names.ts";
 import { changeSchema } from "./data.ts";
-import { nodeIdSchema, taskIdSchema } from "./ids.ts";
+import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { portNumberSchema, protocolSchema } from "./service.ts";
 
 /*
@@ -90,7 +90,7 @@ export const endpointRowSchema = z.object({
    * - `waiting`: the container does not run.
    * - `unready`: it runs, but its health check has not passed.
    * - `serving`: it runs and is healthy, or has no health check.
-   * - `unknown`: it was serving when the manager lost sight of it.
+   * - `unknown`: it had started, and the manager has lost sight of it.
    * - `draining`: it is to stop, and gets no new connections.
    */
   state: z.enum(["waiting", "unready", "serving", "unknown", "draining"]),
@@ -112,3 +112,9 @@ export const overlayChangeSchema = z.object({
   services: changeSchema(serviceRowSchema, z.string()),
   endpoints: changeSchema(endpointRowSchema, taskIdSchema),
 });
+
+/** The overlay's section of an update for a worker. `full`: all other rows are gone. */
+export const overlayUpdateSchema = z.object({ full: z.boolean(), change: overlayChangeSchema });
+
+/** Where the search for a free address of a pool begins. */
+export const addressCursorSchema = z.object({ pool: z.string(), next: countSchema });

@@ -11,7 +11,16 @@ const nodes = countSchema;
  */
 export const exclusionSchema = z.discriminatedUnion("filter", [
   z.object({
-    filter: z.enum(["down", "leaving", "takes-no-tasks", "port-range", "disk-pressure"]),
+    filter: z.enum([
+      "down",
+      "leaving",
+      "takes-no-tasks",
+      "port-range",
+      "disk-pressure",
+      "overlay",
+      "addresses",
+      "network",
+    ]),
     nodes,
   }),
   z.object({ filter: z.literal("driver"), nodes, driver: z.string() }),

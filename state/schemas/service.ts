@@ -344,6 +344,16 @@ const fields = z.strictObject({
   ports: z.array(portSchema).max(MAX_PORTS),
   /** If set, the names of the service lead to its tasks instead of one service address. */
   endpointMode: z.literal("dnsrr").optional(),
+  /**
+   * The replicated state sets this if the service uses the overlay. A process has no `address`.
+   * `ports` has the number at which every node answers each port, or null if only one node does.
+   */
+  overlay: z
+    .strictObject({
+      address: z.ipv4().nullable(),
+      ports: z.array(portNumberSchema.nullable()).max(MAX_PORTS),
+    })
+    .optional(),
   replicas: z.int().min(0).max(MAX_REPLICAS),
   /** The resources that the scheduler subtracts from a node's capacity for each task. */
   reservations: resourcesSchema,
@@ -413,9 +423,9 @@ function* problemsOf(
     yield [["networks"], "must not be given together with the option networkMode"];
   const joined = duplicateOf((service.networks ?? []).map(({ name }) => name));
   if (joined !== null) yield [["networks", joined], "must not be joined twice"];
-  const published = duplicateOf(ports.map(publishedPort));
+  const published = duplicateOf(ports.map((port) => publishedPort(port, ports)));
   if (published !== null) yield [["ports", published], "must not be published twice"];
-  if (JSON.stringify(service).length > MAX_SERVICE_CHARACTERS) {
+  if (JSON.stringify({ ...service, overlay: undefined }).length > MAX_SERVICE_CHARACTERS) {
     yield [[], "must not be larger than 32 KiB: put large values into a config or a volume"];
   }
 }
@@ -424,8 +434,13 @@ function* problemsOf(
  * Returns a text that must be different for each port of a service. It contains the host port, or
  * the container port if the scheduler chooses the host port.
  */
-function publishedPort({ host, container, protocol }: z.infer<typeof portSchema>): string {
-  return host === null ? `${container}/${protocol}` : `host ${host}/${protocol}`;
+function publishedPort(port: Fields["ports"][number], all: Fields["ports"]): string {
+  const { host, container, protocol, address } = port;
+  if (host === null) return `${container}/${protocol}`;
+  const isOnAll = all.some(
+    (each) => each.host === host && each.protocol === protocol && each.address === undefined,
+  );
+  return `host ${host}/${protocol} ${isOnAll ? "" : address}`;
 }
 
 /**

@@ -64,6 +64,8 @@ export const taskSchema = z.object({
   /** Null while the task is pending, or if it was stopped before it was placed. */
   node: nodeIdSchema.nullable(),
   ports: z.array(taskPortSchema),
+  /** The address in the overlay. Null if the task needs none, or has no node. */
+  address: ipv4Schema.nullable(),
   /**
    * The engine's names of the volumes that had data when the task was placed. If such a volume is
    * now missing on the node, the task must not start with an empty replacement.

@@ -1,8 +1,8 @@
 import type { Millis } from "../../../lib/millis.ts";
-import type { NodeId } from "../../../state/ids.ts";
+import { type NodeId, slotName } from "../../../state/ids.ts";
 import type { NodeMessage } from "../message.ts";
 import type { AppliedEntry } from "../replica.ts";
-import { STALL_MS, TICK_MS } from "../timing.ts";
+import { DRAIN_MS, STALL_MS, TICK_MS } from "../timing.ts";
 import { sameFacts } from "./facts.ts";
 import type { NodeLiveness } from "./liveness.ts";
 import type { CurrentMembers } from "./member-section.ts";
@@ -62,6 +62,7 @@ export class Dispatcher implements ManagerPart {
     const gapMs = now - this.#lastTickMs - TICK_MS;
     this.#lastTickMs = now;
     if (gapMs > STALL_MS) this.#parts.sessions.discountStall(gapMs, now);
+    this.#endDrains(now);
     const leases = this.#leases;
     this.#leases = [];
     if (leases.length === 0) return;
@@ -74,8 +75,19 @@ export class Dispatcher implements ManagerPart {
     });
   }
 
+  #endDrains(now: Millis): void {
+    for (const { task, slow } of this.#parts.sessions.endDrains(now)) {
+      if (slow === null) continue;
+      const slot = slotName(task.job, task.service, task.slot);
+      this.#context.note(
+        `${slot} is stopped although node ${slow} may still send it connections: that node has not updated its tables within ${DRAIN_MS / 1000} s`,
+      );
+    }
+  }
+
   applied({ events, forgottenOn }: AppliedEntry): void {
     for (const node of forgottenOn) this.#parts.sessions.touch(node);
+    for (const event of events) this.#parts.sessions.overlay.rows.note(event);
     for (const { type, node, to } of events) {
       if (type === "cluster") this.#parts.sessions.touchAll();
       if (node === null) continue;
@@ -141,6 +153,7 @@ export class Dispatcher implements ManagerPart {
       return;
     }
     sessions.beat(from, usage, seq, now);
+    sessions.overlay.confirm(from, beat.overlaySeq ?? 0);
     liveness.heard(from, now);
     const { replica, clock } = this.#context;
     const index = replica.raft.appliedIndex;

@@ -8,6 +8,7 @@ export function sameFacts(record: NodeFacts, facts: NodeFacts): boolean {
   const volumes = facts.volumes ?? record.volumes;
   return (
     same(volumes, record.volumes) &&
+    same(facts.overlay, record.overlay) &&
     outline({ ...record, name: "" }) === outline({ ...facts, name: "", engineId }) &&
     sameName(record.name, facts.name)
   );

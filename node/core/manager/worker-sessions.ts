@@ -7,7 +7,8 @@ import type { NodeRecord } from "../../../state/node-record.ts";
 import type { Task, TaskReport } from "../../../state/task.ts";
 import type { Evidence } from "../failure-detector/down-deadline.ts";
 import type { AssignmentUpdate } from "../message.ts";
-import { nothingSent, sectionsFor, type SentSections } from "../sections.ts";
+import { type Drained, OverlayFeed } from "../overlay/feed.ts";
+import { nothingSent, sectionsFor, type SentSections, type Source } from "../sections.ts";
 import { MEMBERS_PER_TURN, SESSION_BEAT_MS } from "../timing.ts";
 import { type CurrentMembers, MemberSection, type SentMembers } from "./member-section.ts";
 
@@ -49,6 +50,7 @@ interface WorkerSession {
  * The manager's side of all worker sessions: what each worker was sent, and when it was last heard.
  */
 export class SessionTable {
+  readonly overlay: OverlayFeed = new OverlayFeed();
   readonly #sessions: Map<NodeId, WorkerSession> = new Map();
   /**
    * The nodes that were admitted since this node became the manager and have not opened a session
@@ -83,6 +85,7 @@ export class SessionTable {
     const known = this.#sessions.get(node);
     this.#expected.delete(node);
     this.#due.add(node);
+    this.overlay.forget(node);
     this.#sessions.set(node, {
       session,
       node,
@@ -267,6 +270,23 @@ export class SessionTable {
     return this.#hasMore;
   }
 
+  /** Lets the tasks stop that get no new connections any longer, or have waited long enough. */
+  endDrains(now: Millis): readonly Drained[] {
+    const isCut = (node: NodeId): boolean =>
+      (this.#sessions.get(node)?.brokenAtMs ?? null) !== null;
+    const drained = this.overlay.endDrains(isCut, now);
+    for (const { task } of drained) if (task.node !== null) this.touch(task.node);
+    return drained;
+  }
+
+  /** The state as workers see it: a task that is being drained should still run. */
+  #source(state: ClusterState): Source {
+    const shown = (task: Task): Task =>
+      this.overlay.isDraining(task.id) ? { ...task, desired: "running" } : task;
+    const { volumes, jobs } = state;
+    return { volumes, jobs, tasksOfNode: (node) => state.tasksOfNode(node).map(shown) };
+  }
+
   /** Returns the updates that are due now, and counts them as sent. */
   updates(
     state: ClusterState,
@@ -274,6 +294,7 @@ export class SessionTable {
     now: Millis,
   ): { readonly to: NodeId; readonly message: AssignmentUpdate }[] {
     if (this.#members.take(members)) for (const node of this.#sessions.keys()) this.#due.add(node);
+    for (const node of this.overlay.refresh(state, now)) this.#due.add(node);
     const updates: { to: NodeId; message: AssignmentUpdate }[] = [];
     let named = 0;
     this.#hasMore = false;
@@ -286,8 +307,10 @@ export class SessionTable {
       const message = session === undefined ? null : this.#updateFor(session, state, members, now);
       if (message !== null) updates.push({ to: node, message });
       if (message?.members?.whole === true) named += message.members.upsert.length;
+      named += message?.overlay?.change.endpoints.upsert.length ?? 0;
       const waits =
-        session !== undefined && (session.dirty || this.#members.isBehind(session.members));
+        session !== undefined &&
+        (session.dirty || this.overlay.isDue(node) || this.#members.isBehind(session.members));
       if (!waits) this.#due.delete(node);
     }
     return updates;
@@ -310,12 +333,17 @@ export class SessionTable {
     const isUnderWay = full && session.seq >= session.firstSeq;
     const newMembers = !isUnderWay && this.#members.isDue(session.members, now);
     const newLiveness = session.livenessUpdate?.livenessIndex !== record.livenessIndex;
-    if (!session.dirty && !newMembers && !newLiveness) return null;
+    const newRows = !isUnderWay && this.overlay.isDue(record.id);
+    if (!session.dirty && !newMembers && !newLiveness && !newRows) return null;
+    if (full) this.overlay.forget(record.id);
     if (full) session.sent = nothingSent();
-    const sections = session.dirty || full ? sectionsFor(session.sent, record, state, full) : null;
+    const sections =
+      session.dirty || full ? sectionsFor(session.sent, record, this.#source(state), full) : null;
+    const seq = Math.max(session.seq + 1, session.firstSeq);
+    const overlay = this.overlay.take(record.id, state, seq, session.dirty);
     session.dirty = false;
-    if (sections === null && !newMembers && !newLiveness) return null;
-    session.seq = Math.max(session.seq + 1, session.firstSeq);
+    if (sections === null && overlay === null && !newMembers && !newLiveness) return null;
+    session.seq = seq;
     session.sentAtMs = now;
     if (newLiveness) {
       session.livenessUpdate = { livenessIndex: record.livenessIndex, seq: session.seq };
@@ -332,6 +360,7 @@ export class SessionTable {
       featureLevel: state.featureLevel,
       joinSecret: state.joinSecret,
       ...sections,
+      ...(overlay === null ? {} : { overlay }),
       members: full || newMembers ? this.#members.changeFor(session.members, full, now) : null,
     };
   }

@@ -146,6 +146,12 @@ function causeOf(exclusion: Exclusion): string {
       return `${one ? "lacks" : "lack"} a service whose container it uses`;
     case "disk-pressure":
       return `${one ? "has" : "have"} disk pressure (too little free space or inodes)`;
+    case "overlay":
+      return `${one ? "has" : "have"} no overlay (\`orch node inspect\` says why)`;
+    case "addresses":
+      return `${one ? "has" : "have"} no container address left`;
+    case "network":
+      return `${one ? "lacks" : "lack"} the other services of its network with \`ipam\``;
     case "port-range":
       return one ? "has no free port left in its range" : "have no free port left in their range";
     default:

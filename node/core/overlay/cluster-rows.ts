@@ -1,0 +1,64 @@
+import type { ClusterState } from "../../../state/cluster.ts";
+import type { NodeId, TaskId } from "../../../state/ids.ts";
+import type { StateEvent } from "../../../state/outcome.ts";
+import { type Changed, Directory } from "../../../state/overlay/directory.ts";
+import { endpointRow, peerRow, serviceRows } from "./state-rows.ts";
+
+/** The overlay's rows for the whole cluster. It looks only at what the events name. */
+export class ClusterRows {
+  readonly directory: Directory = new Directory();
+  readonly #nodes: Set<NodeId> = new Set();
+  readonly #jobs: Set<string> = new Set();
+  readonly #tasks: Set<TaskId> = new Set();
+  /** The keys of each job's service rows. */
+  readonly #keys: Map<string, readonly string[]> = new Map();
+
+  note({ type, node, job, task }: StateEvent): void {
+    if (type === "task" && task !== null) this.#tasks.add(task);
+    if (type === "job" && job !== null) this.#jobs.add(job);
+    if (type === "node" && node !== null) this.#nodes.add(node);
+  }
+
+  /** Brings the directory up to date. Returns null if nothing has happened. */
+  refresh(state: ClusterState): Changed | null {
+    const { directory } = this;
+    if (directory.range === null) {
+      for (const node of state.nodes.keys()) this.#nodes.add(node);
+      for (const job of state.jobs.keys()) this.#jobs.add(job);
+    }
+    if (this.#nodes.size + this.#jobs.size + this.#tasks.size === 0) return null;
+    const [nodes, jobs] = [[...this.#nodes], [...this.#jobs]];
+    const oldKeys = jobs.flatMap((job) => this.#keys.get(job) ?? []);
+    const services = jobs.flatMap((job) => {
+      const rows = serviceRows(state.jobs.get(job));
+      if (rows.length === 0) this.#keys.delete(job);
+      else
+        this.#keys.set(
+          job,
+          rows.map(({ key }) => key),
+        );
+      return rows;
+    });
+    // The row of a lost task also depends on its node and its job.
+    const related = [
+      ...nodes.flatMap((node) => state.tasksOfNode(node)),
+      ...jobs.flatMap((job) => (this.#keys.has(job) ? state.tasksOfJob(job) : [])),
+    ];
+    const known = [
+      ...nodes.flatMap((node) => directory.endpointsOn(node)),
+      ...oldKeys.flatMap((key) => directory.endpointsOf(key)),
+    ];
+    for (const { id, address } of related) if (address !== null) this.#tasks.add(id);
+    for (const { task } of known) this.#tasks.add(task);
+    const tasks = [...this.#tasks];
+    for (const noted of [this.#nodes, this.#jobs, this.#tasks]) noted.clear();
+    const endpoints = tasks.flatMap((task) => endpointRow(state.tasks.get(task), state) ?? []);
+    const change = {
+      range: state.overlayRange,
+      peers: { upsert: nodes.flatMap((id) => peerRow(state.nodes.get(id)) ?? []), remove: nodes },
+      services: { upsert: services, remove: oldKeys },
+      endpoints: { upsert: endpoints, remove: tasks },
+    };
+    return directory.apply(change, false);
+  }
+}

@@ -1,0 +1,112 @@
+import type { Millis } from "../../../lib/millis.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import type { NodeId, TaskId } from "../../../state/ids.ts";
+import type { OverlayUpdate } from "../../../state/overlay/rows.ts";
+import type { Task } from "../../../state/task.ts";
+import { DRAIN_MS, PROXY_DRAIN_MS } from "../timing.ts";
+import { ClusterRows } from "./cluster-rows.ts";
+import { Subscription } from "./subscription.ts";
+
+/** A task that is to stop, but whose worker is not told so yet. */
+interface Drain {
+  readonly task: Task;
+  readonly earliestMs: Millis;
+  readonly latestMs: Millis;
+  /** The nodes that may still send it new connections. */
+  readonly nodes: NodeId[];
+}
+
+/** A drain that has ended. `slow`: the name of a node that did not confirm in time, or null. */
+export interface Drained {
+  readonly task: Task;
+  readonly slow: string | null;
+}
+
+/**
+ * The manager's side of the overlay: it tells each node the rows that it needs, and holds back the
+ * stop of a task until no node sends it new connections. A new manager begins each drain anew.
+ */
+export class OverlayFeed {
+  readonly rows: ClusterRows = new ClusterRows();
+  readonly #subscriptions: Map<NodeId, Subscription> = new Map();
+  readonly #drains: Map<TaskId, Drain> = new Map();
+
+  /** Takes the changes of the state, and returns the nodes that need an update. */
+  refresh(state: ClusterState, now: Millis): readonly NodeId[] {
+    const changed = this.rows.refresh(state);
+    if (changed === null) return [];
+    for (const { before, after } of changed.peers)
+      if (before !== undefined && after === undefined) this.forget(before.node);
+    for (const { before, after } of changed.endpoints) {
+      const begins = after?.state === "draining" && before?.state !== "draining";
+      const task = begins ? state.tasks.get(after.task) : undefined;
+      if (task?.state !== "running") continue;
+      this.#drains.set(task.id, {
+        task,
+        earliestMs: this.#isProxied(task, state) ? now + PROXY_DRAIN_MS : now,
+        latestMs: now + DRAIN_MS,
+        nodes: [...this.rows.directory.peers.keys()],
+      });
+    }
+    const due: NodeId[] = [];
+    for (const [node, subscription] of this.#subscriptions) {
+      subscription.note(changed);
+      if (subscription.isDue) due.push(node);
+    }
+    return due;
+  }
+
+  /** Whether a proxy may know the task's address, and has another task to turn to. */
+  #isProxied({ job, service, healthy }: Task, state: ClusterState): boolean {
+    const spec = state.jobs.get(job)?.spec.services.find(({ name }) => name === service);
+    const labels = Object.keys({ ...spec?.labels, ...spec?.options.labels });
+    if (healthy === false || !labels.some((key) => /^traefik\./i.test(key))) return false;
+    const siblings = this.rows.directory.endpointsOf(`${job}.${service}`);
+    return siblings.some((row) => row.state === "serving");
+  }
+
+  isDue(node: NodeId): boolean {
+    return this.#subscriptions.get(node)?.isDue === true;
+  }
+
+  /** The node's next section will have all its rows. */
+  forget(node: NodeId): void {
+    this.#subscriptions.delete(node);
+  }
+
+  /** Returns the section of a node's update `seq`, and counts it as sent. Null if there is none. */
+  take(node: NodeId, state: ClusterState, seq: number, hasNewTasks: boolean): OverlayUpdate | null {
+    const { directory } = this.rows;
+    if (!directory.peers.has(node)) return null;
+    const subscription = this.#subscriptions.get(node) ?? new Subscription(node, directory);
+    this.#subscriptions.set(node, subscription);
+    return subscription.take(state, seq, hasNewTasks);
+  }
+
+  /** Call this when a node's kernel has all updates up to `seq`. */
+  confirm(node: NodeId, seq: number): void {
+    this.#subscriptions.get(node)?.confirm(seq);
+  }
+
+  isDraining(task: TaskId): boolean {
+    return this.#drains.has(task);
+  }
+
+  /** Ends the drains that are complete or overdue. `isCut`: whether a node's session has broken. */
+  endDrains(isCut: (node: NodeId) => boolean, now: Millis): readonly Drained[] {
+    const { peers } = this.rows.directory;
+    const drained: Drained[] = [];
+    for (const { task, nodes, earliestMs, latestMs } of this.#drains.values()) {
+      const lags = (node: NodeId): boolean =>
+        peers.get(node)?.isDown === false &&
+        !isCut(node) &&
+        this.#subscriptions.get(node)?.lags(task.id) !== false;
+      nodes.length = nodes.findLastIndex(lags) + 1;
+      const slow = nodes.at(-1);
+      if (now < (slow === undefined ? earliestMs : latestMs)) continue;
+      this.#drains.delete(task.id);
+      drained.push({ task, slow: slow === undefined ? null : (peers.get(slow)?.name ?? slow) });
+    }
+    return drained;
+  }
+}

@@ -1,0 +1,89 @@
+import { fillTemplates } from "../../../runtime/worker/templates.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import { isUnknown } from "../../../state/engine.ts";
+import type { Job } from "../../../state/job.ts";
+import type { NodeRecord } from "../../../state/node-record.ts";
+import { ingressPorts } from "../../../state/overlay/membership.ts";
+import { networkKey, networksOf } from "../../../state/overlay/networks.ts";
+import type { EndpointRow, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
+import { isTerminal, type Task } from "../../../state/task.ts";
+
+/* Derives the rows of the overlay from the replicated state. */
+
+export function peerRow(node: NodeRecord | undefined): PeerRow | null {
+  if (node?.overlay?.kind !== "on" || node.subnet === undefined) return null;
+  const { id, name, subnet, addresses } = node;
+  const { publicKey, port, unreachable } = node.overlay;
+  const isDown = node.liveness === "down";
+  return { node: id, name, subnet, publicKey, port, addresses, isDown, unreachable };
+}
+
+/** A stopped service has no row, so its names and ports are free. */
+export function serviceRows(job: Job | undefined): readonly ServiceRow[] {
+  const stopped = new Set(job?.stopped);
+  return (job?.spec.services ?? []).flatMap((service) => {
+    const { name, options } = service;
+    const address = service.overlay?.address ?? null;
+    if (job === undefined || address === null || stopped.has(name)) return [];
+    const everywhere = [options.containerName, options.hostname].flatMap((alias) =>
+      alias === undefined || alias.includes("{{") ? [] : alias,
+    );
+    return {
+      key: `${job.name}.${name}`,
+      job: job.name,
+      name,
+      address,
+      isDnsrr: service.endpointMode === "dnsrr",
+      networks: networksOf(service).map((network) => ({
+        key: networkKey(job.name, network),
+        aliases: [...(network.aliases ?? []), ...everywhere],
+      })),
+      ports: ingressPorts(service),
+    };
+  });
+}
+
+export function endpointRow(task: Task | undefined, cluster: ClusterState): EndpointRow | null {
+  if (task === undefined || task.address === null || task.node === null) return null;
+  const node = cluster.nodes.get(task.node);
+  const state = node === undefined ? null : stateOf(task, node, cluster.jobs.get(task.job));
+  if (node === undefined || state === null) return null;
+  const { job, spec } = task;
+  const networks = networksOf(spec);
+  const texts = { options: spec.options, environment: {}, volumes: [], usedVolumes: [] };
+  return {
+    task: task.id,
+    job,
+    service: `${job}.${task.service}`,
+    slot: task.slot,
+    node: node.id,
+    address: task.address,
+    state,
+    networks: networks.map((network) => networkKey(job, network)),
+    ports: ingressPorts(spec),
+    isInternal: networks.every(({ isInternal }) => isInternal === true),
+    hostname: fillTemplates(texts, task, node).options.hostname ?? null,
+    resolvers: spec.options.dns ?? [],
+  };
+}
+
+function stateOf(task: Task, node: NodeRecord, job: Job | undefined): EndpointRow["state"] | null {
+  if (isTerminal(task.state)) return mayStillServe(task, node, job) ? "unknown" : null;
+  if (task.desired === "stopped") return "draining";
+  if (task.state !== "running" || task.pause === "restart" || task.pause === "order")
+    return "waiting";
+  if (task.pause === "unseen") return "unknown";
+  if (task.healthy === false) return "unready";
+  return isUnknown(task, node) ? "unknown" : "serving";
+}
+
+/** Whether a task was lost in its node's present downtime, and its slot should still run. */
+function mayStillServe(task: Task, node: NodeRecord, job: Job | undefined): boolean {
+  if (task.state !== "lost" || task.desired === "stopped" || task.startedAtMs === null)
+    return false;
+  if (node.liveness !== "down" || task.modifiedIndex < node.livenessIndex) return false;
+  if (job === undefined || job.stopped.includes(task.service)) return false;
+  return job.spec.services.some(
+    ({ name, replicas }) => name === task.service && task.slot <= replicas,
+  );
+}

@@ -1,0 +1,79 @@
+import { present } from "../../lib/assert.ts";
+import { type Block, ipv4Text } from "../../lib/ip-range.ts";
+import type { NodeId } from "../ids.ts";
+import type { NodeFacts, NodeRecord } from "../node-record.ts";
+import { serviceBlock, subnetAt, subnetCount, taskBlock } from "../overlay/addresses.ts";
+import { needsAddress } from "../overlay/membership.ts";
+import type { ServiceSpec } from "../spec.ts";
+import type { Tables } from "../tables.ts";
+
+/*
+ * Hands out the addresses of the overlay. Each pool is used round-robin, because a node without a
+ * manager still sends packets to the earlier owner of an address.
+ */
+
+/** Returns the subnet of a node. It gets one when it first carries the overlay, if one is free. */
+export function subnetFor(
+  tables: Tables,
+  old: NodeRecord | undefined,
+  facts: NodeFacts,
+): Pick<NodeRecord, "subnet"> {
+  if (old?.subnet !== undefined) return { subnet: old.subnet };
+  if (facts.overlay?.kind !== "on") return {};
+  const range = tables.cluster.overlayRange;
+  const used = new Set([...tables.nodes.rows.values()].map(({ subnet }) => subnet));
+  const subnet = take(tables, "nodes", subnetCount(range), (n) => subnetAt(range, n), used);
+  return subnet === null ? {} : { subnet };
+}
+
+/** Returns the address of a new task, or null if it needs none. The node must have room for it. */
+export function taskAddress(tables: Tables, node: NodeId, service: ServiceSpec): string | null {
+  if (!needsAddress(service)) return null;
+  const subnet = present(tables.nodes.rows.get(node)?.subnet, "the node carries the overlay");
+  const address = takeFrom(
+    tables,
+    subnet,
+    taskBlock(subnet),
+    tables.tasks.allocated(node).addresses,
+  );
+  return present(address ?? undefined, "the node has a free address");
+}
+
+/** Returns `count` free service addresses, or null if there are too few. */
+export function serviceAddresses(tables: Tables, count: number): string[] | null {
+  if (count === 0) return [];
+  const used = new Set<string>();
+  for (const { spec } of tables.jobs.rows.values()) {
+    for (const { overlay } of spec.services)
+      if (typeof overlay?.address === "string") used.add(overlay.address);
+  }
+  const { first, size } = serviceBlock(tables.cluster.overlayRange);
+  const block = { first: first + 1, size: size - 2 };
+  if (used.size + count > block.size) return null;
+  return Array.from({ length: count }, () =>
+    present(takeFrom(tables, "services", block, used) ?? undefined, "an address is free"),
+  );
+}
+
+type Used = Pick<ReadonlySet<string>, "has">;
+
+function takeFrom(tables: Tables, pool: string, block: Block, used: Used): string | null {
+  return take(tables, pool, block.size, (n) => ipv4Text(block.first + n), used);
+}
+
+function take(
+  tables: Tables,
+  pool: string,
+  size: number,
+  textOf: (n: number) => string,
+  used: Used,
+): string | null {
+  const start = tables.addressCursors.rows.get(pool)?.next ?? 0;
+  for (let i = 0; i < size; i++) {
+    const text = textOf((start + i) % size);
+    if (used.has(text)) continue;
+    tables.addressCursors.put({ pool, next: (start + i + 1) % size });
+    return text;
+  }
+  return null;
+}

@@ -1,0 +1,178 @@
+import { type Fault, fault } from "../../lib/errors.ts";
+import { portKey } from "../allocation.ts";
+import { hasDriver, neededDriver } from "../engine.ts";
+import { same } from "../equal.ts";
+import type { Job } from "../job.ts";
+import { carries, ingressHost } from "../overlay/membership.ts";
+import { isIngress, mayJoinOverlay, networkKey, networksOf } from "../overlay/networks.ts";
+import { portName } from "../overlay/rows.ts";
+import type { JobSpec, PortSpec, ServiceSpec } from "../spec.ts";
+import type { Tables } from "../tables.ts";
+import { isTerminal } from "../task.ts";
+import { serviceAddresses } from "./addresses.ts";
+
+/** Where a port without a number is published. Docker Swarm uses the same range. */
+const INGRESS_RANGE = { first: 30_000, last: 32_767 };
+
+/**
+ * Returns the spec with the addresses and ports that its services have in the overlay. A service
+ * keeps them over all versions of its job. What the submitted spec says about them is ignored.
+ * `stopped`: the services that will not run. A fault means that nothing was changed.
+ */
+export function joinOverlay(
+  tables: Tables,
+  old: Job | undefined,
+  submitted: JobSpec,
+  stopped: readonly string[],
+): JobSpec | Fault {
+  const bare = withoutOverlay(submitted);
+  if (!usesOverlay(tables, old, bare)) return portConflict(tables, bare, stopped) ?? bare;
+  const before = new Map(old?.spec.services.map((service) => [service.name, service]));
+  const choosePort = portChooser(tables, bare);
+  const services: ServiceSpec[] = [];
+  for (const service of bare.services) {
+    const joins = mayJoinOverlay(service);
+    const earlier = before.get(service.name);
+    const ports = service.ports.map((port) =>
+      joins && isIngress(port) ? (port.host ?? choosePort(port, earlier)) : null,
+    );
+    if (ports.includes(0)) return noFreePort(bare.name, service.name);
+    const overlay = { address: joins ? (earlier?.overlay?.address ?? null) : null, ports };
+    services.push(joins || service.image === null ? { ...service, overlay } : service);
+  }
+  const problem =
+    networkConflict(tables, bare) ?? portConflict(tables, { ...bare, services }, stopped);
+  if (problem !== null) return problem;
+  const isNew = (each: ServiceSpec): boolean =>
+    mayJoinOverlay(each) && each.overlay?.address === null;
+  const addresses = serviceAddresses(tables, services.filter(isNew).length);
+  if (addresses === null) return noFreeAddress(bare.name, tables.cluster.overlayRange);
+  const addressed = services.map((service) => {
+    if (service.overlay === undefined || !isNew(service)) return service;
+    return { ...service, overlay: { ...service.overlay, address: addresses.shift() ?? null } };
+  });
+  return { ...bare, services: addressed };
+}
+
+export function withoutOverlay(spec: JobSpec): JobSpec {
+  if (spec.services.every(({ overlay }) => overlay === undefined)) return spec;
+  return { ...spec, services: spec.services.map(({ overlay: _, ...service }) => service) };
+}
+
+function usesOverlay(tables: Tables, old: Job | undefined, spec: JobSpec): boolean {
+  const container = spec.services.find(mayJoinOverlay);
+  if (container === undefined) return false;
+  const nodes = [...tables.nodes.rows.values()];
+  const carriers = nodes.filter(carries);
+  const withEngine = nodes.filter((node) => hasDriver(node, neededDriver(container)));
+  if (carriers.length === 0 || (withEngine.length > 0 && !withEngine.some(carries))) return false;
+  if (old?.spec.services.some(({ overlay }) => overlay !== undefined) === true) return true;
+  // On a single machine, the networks of the engine let all its nodes take part.
+  const isShared = nodes.some(({ overlay }) => overlay?.kind === "off" && overlay.sharesMachine);
+  if (carriers.length === 1 && isShared) return false;
+  // A job that is at home on a node without the overlay could no longer run there.
+  const homes = new Set([
+    ...tables.tasks.ofJob(spec.name).map((task) => (isTerminal(task.state) ? null : task.node)),
+    ...[...tables.volumes.rows.values()].map(({ job, node }) => (job === spec.name ? node : null)),
+  ]);
+  return nodes.every((node) => carries(node) || !homes.has(node.id));
+}
+
+interface Claim {
+  readonly service: string;
+  readonly port: { readonly host: number; readonly protocol: PortSpec["protocol"] };
+  readonly isEverywhere: boolean;
+}
+
+/** The host ports that the services of a job need. */
+function claimsOf(spec: JobSpec, stopped: readonly string[]): readonly Claim[] {
+  return spec.services.flatMap((service) =>
+    service.ports.flatMap(({ host: asked, protocol }, i) => {
+      const everywhere = ingressHost(service, i);
+      const host = everywhere ?? asked;
+      if (host === null || stopped.includes(service.name)) return [];
+      const port = { host, protocol };
+      return { service: `${spec.name}.${service.name}`, port, isEverywhere: everywhere !== null };
+    }),
+  );
+}
+
+/** Returns a function that finds a number for a port without one. It returns 0 if none is free. */
+function portChooser(
+  tables: Tables,
+  spec: JobSpec,
+): (port: PortSpec, earlier: ServiceSpec | undefined) => number {
+  const keysOf = (each: JobSpec): string[] => claimsOf(each, []).map(({ port }) => portKey(port));
+  const own = new Set(keysOf(spec));
+  let claimed: ReadonlySet<string> | null = null;
+  return (port, earlier) => {
+    const { protocol, hostRange = INGRESS_RANGE } = port;
+    const kept =
+      earlier?.overlay?.ports[earlier.ports.findIndex((each) => same(each, port))] ?? null;
+    if (kept !== null && !own.has(portKey({ host: kept, protocol }))) return kept;
+    claimed ??= new Set([...tables.jobs.rows.values()].flatMap((job) => keysOf(job.spec)));
+    const nodes = [...tables.nodes.rows.keys()];
+    for (let host = hostRange.first; host <= hostRange.last; host++) {
+      const key = portKey({ host, protocol });
+      if (own.has(key) || claimed.has(key)) continue;
+      if (nodes.some((node) => tables.tasks.allocated(node).hostPorts.has(key))) continue;
+      own.add(key);
+      return host;
+    }
+    return 0;
+  };
+}
+
+/** Finds a port that this job and another running job need, one of them on every node. */
+export function portConflict(
+  tables: Tables,
+  spec: JobSpec,
+  stopped: readonly string[],
+): Fault | null {
+  const wanted = new Map(claimsOf(spec, stopped).map((claim) => [portKey(claim.port), claim]));
+  if (wanted.size === 0) return null;
+  for (const job of tables.jobs.rows.values()) {
+    for (const other of job.name === spec.name ? [] : claimsOf(job.spec, job.stopped)) {
+      const own = wanted.get(portKey(other.port));
+      if (own === undefined || !(own.isEverywhere || other.isEverywhere)) continue;
+      return fault(
+        "conflict",
+        `${own.service} cannot publish port ${portName(own.port)}, because ${other.service} already does`,
+        `Choose another port, or run \`orch stop ${other.service}\`. Services on different nodes can share a port if both use \`mode: host\`.`,
+        { job: spec.name, port: own.port.host, holder: other.service },
+      );
+    }
+  }
+  return null;
+}
+
+/** `a_b_c` would be both the network `b_c` of the job `a`, and the network `c` of the job `a_b`. */
+function networkConflict(tables: Tables, spec: JobSpec): Fault | null {
+  const privateKeys = ({ name, services }: JobSpec): readonly string[] =>
+    services
+      .flatMap(networksOf)
+      .flatMap((network) => (network.engineName === undefined ? networkKey(name, network) : []));
+  const own = new Set(privateKeys(spec));
+  for (const other of tables.jobs.rows.values()) {
+    if (!other.name.startsWith(`${spec.name}_`) && !spec.name.startsWith(`${other.name}_`))
+      continue;
+    const network = privateKeys(other.spec).find((key) => own.has(key));
+    if (network === undefined) continue;
+    const message = `Job "${other.name}" already has a network with the full name ${network}`;
+    return fault("conflict", message, "Rename the network or the job.", {
+      job: spec.name,
+      network,
+    });
+  }
+  return null;
+}
+
+function noFreePort(job: string, service: string): Fault {
+  const message = `No port is free in the range in which ${job}.${service} is to be published`;
+  return fault("conflict", message, "Name a free host port, or a larger range.", { job, service });
+}
+
+function noFreeAddress(job: string, range: string): Fault {
+  const message = `The cluster's range ${range} has too few free addresses for the services of job "${job}"`;
+  return fault("conflict", message, "Remove unused jobs with `orch job rm`.", { job, range });
+}
