@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import type { NodeId } from "../../state/ids.ts";
 
 /** Where one node's part of the overlay is. If any of it changes, that part is built anew. */
@@ -9,16 +10,24 @@ export interface Site {
   readonly folder: string;
   readonly range: string;
   readonly subnet: string;
+  /** The address on which published ports answer. Null means all addresses of the machine. */
+  readonly publish: string | null;
 }
 
-/** The names in the kernel. The name of an interface has at most 15 characters. */
+export function tagOf(node: NodeId): string {
+  return createHash("sha256").update(node).digest("hex").slice(0, 8);
+}
+
+/** The names in the kernel and the engine. The name of an interface has at most 15 characters. */
 export function kernelNames(
   tag: string,
-): Readonly<Record<"bridge" | "tunnel" | "ingress" | "table", string>> {
+): Readonly<Record<"bridge" | "tunnel" | "ingress" | "table" | "network", string>> {
   return {
     bridge: `orchb-${tag}`,
     tunnel: `orchw-${tag}`,
     ingress: `orchx-${tag}`,
+    // Docker before version 28 takes the default gateway from the network whose name sorts first.
+    network: `0-orch-${tag}`,
     table: `orch_${tag}`,
   };
 }
