@@ -26,7 +26,7 @@ export function parseBlock(text: string): Block | null {
   const number = ipv4Number(base);
   if (number === null || more.length > 0 || !/^\d{1,2}$/.test(bits) || Number(bits) > 32)
     return null;
-  const size = 2 ** (32 - Number(bits));
+  const size = Number(1n << BigInt(32 - Number(bits)));
   return { first: number - (number % size), size };
 }
 
@@ -38,7 +38,7 @@ export function blockOf(text: string): Block {
 }
 
 export function blockText({ first, size }: Block): string {
-  return `${ipv4Text(first)}/${32 - Math.log2(size)}`;
+  return `${ipv4Text(first)}/${33 - size.toString(2).length}`;
 }
 
 export function ipv4Text(number: number): string {

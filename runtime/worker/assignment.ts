@@ -57,7 +57,7 @@ function assignmentOf(task: Task, node: NodeRecord, { volumes, jobs }: Known): A
         ORCH_PUBLISH_ADDRESS: isProcess ? node.publishAddress : "0.0.0.0",
       },
       ...(job === undefined ? {} : { jobCreatedAtMs: job.createdAtMs }),
-      ...(task.address === null ? {} : { address: task.address }),
+      address: task.address ?? undefined,
       newMounts: newMounts(task, (key) => volumes.get(key)),
       ports: task.ports.map((port, i) => {
         if (ingressHost(spec, i) !== null) return { ...port, isIngress: true };

@@ -43,8 +43,6 @@ export function joinOverlay(
   const problem =
     networkConflict(tables, bare) ?? portConflict(tables, { ...bare, services }, stopped);
   if (problem !== null) return problem;
-  const isNew = (each: ServiceSpec): boolean =>
-    mayJoinOverlay(each) && each.overlay?.address === null;
   const addresses = serviceAddresses(tables, services.filter(isNew).length);
   if (addresses === null) return noFreeAddress(bare.name, tables.cluster.overlayRange);
   const addressed = services.map((service) => {
@@ -54,9 +52,17 @@ export function joinOverlay(
   return { ...bare, services: addressed };
 }
 
+function isNew(service: ServiceSpec): boolean {
+  return mayJoinOverlay(service) && service.overlay?.address === null;
+}
+
 export function withoutOverlay(spec: JobSpec): JobSpec {
   if (spec.services.every(({ overlay }) => overlay === undefined)) return spec;
-  return { ...spec, services: spec.services.map(({ overlay: _, ...service }) => service) };
+  const services = spec.services.map((service) => {
+    const { overlay, ...bare } = service;
+    return overlay === undefined ? service : bare;
+  });
+  return { ...spec, services };
 }
 
 function usesOverlay(tables: Tables, old: Job | undefined, spec: JobSpec): boolean {
@@ -97,12 +103,15 @@ function claimsOf(spec: JobSpec, stopped: readonly string[]): readonly Claim[] {
   );
 }
 
+function keysOf(spec: JobSpec): readonly string[] {
+  return claimsOf(spec, []).map(({ port }) => portKey(port));
+}
+
 /** Returns a function that finds a number for a port without one. It returns 0 if none is free. */
 function portChooser(
   tables: Tables,
   spec: JobSpec,
 ): (port: PortSpec, earlier: ServiceSpec | undefined) => number {
-  const keysOf = (each: JobSpec): string[] => claimsOf(each, []).map(({ port }) => portKey(port));
   const own = new Set(keysOf(spec));
   let claimed: ReadonlySet<string> | null = null;
   return (port, earlier) => {
@@ -146,12 +155,14 @@ export function portConflict(
   return null;
 }
 
+function privateKeys({ name, services }: JobSpec): readonly string[] {
+  return services
+    .flatMap(networksOf)
+    .flatMap((network) => (network.engineName === undefined ? networkKey(name, network) : []));
+}
+
 /** `a_b_c` would be both the network `b_c` of the job `a`, and the network `c` of the job `a_b`. */
 function networkConflict(tables: Tables, spec: JobSpec): Fault | null {
-  const privateKeys = ({ name, services }: JobSpec): readonly string[] =>
-    services
-      .flatMap(networksOf)
-      .flatMap((network) => (network.engineName === undefined ? networkKey(name, network) : []));
   const own = new Set(privateKeys(spec));
   for (const other of tables.jobs.rows.values()) {
     if (!other.name.startsWith(`${spec.name}_`) && !spec.name.startsWith(`${other.name}_`))
