@@ -1,0 +1,146 @@
+import { rm } from "node:fs/promises";
+import type { Socket } from "node:net";
+import { join } from "node:path";
+import { same } from "../../../state/equal.ts";
+import type { NodeId } from "../../../state/ids.ts";
+import type { Changed, Directory, Replaced } from "../../../state/overlay/directory.ts";
+import type { Site } from "../site.ts";
+import { Link } from "./link.ts";
+import { adoptAgent, killAgents, startAgent } from "./process.ts";
+import { type PortReport, SOCKET_NAME } from "./protocol.ts";
+
+interface AgentParts {
+  readonly site: Site;
+  readonly directory: Directory;
+  readonly log: (line: string) => void;
+  /** Called when the held ports have changed, or when `sync` must start a new process. */
+  readonly onChange: () => void;
+}
+
+const RESTARTED = "the agent had ended or did not answer, and was started again";
+
+/**
+ * Keeps the agent's process (main.ts) running, and gives it the rows. It adopts the process of an
+ * earlier node. Calls must not overlap, except for `lookup`.
+ */
+export class Agent {
+  readonly #parts: AgentParts;
+  #link: Link | null = null;
+  #silent: readonly NodeId[] = [];
+  #held: ReadonlySet<string> = new Set();
+  #refused: ReadonlyMap<string, string> = new Map();
+  #isClosed = false;
+
+  constructor(parts: AgentParts) {
+    this.#parts = parts;
+  }
+
+  /** By `portName`. It stays as it is while the process restarts, so that traffic goes on. */
+  get heldPorts(): ReadonlySet<string> {
+    return this.#held;
+  }
+
+  /** The published ports that the agent cannot bind, with the reasons. It tries every second. */
+  get refusedPorts(): ReadonlyMap<string, string> {
+    return this.#refused;
+  }
+
+  /**
+   * Resolves when the process has the rows and has tried the ports. If `changed` is null, it gets
+   * all rows. Throws an Error if the process or its name server cannot start.
+   */
+  async sync(changed: Changed | null, silent: ReadonlySet<NodeId>): Promise<void> {
+    const before = this.#silent;
+    this.#silent = [...silent].toSorted();
+    const hasNoRows = changed?.services.length === 0 && changed.endpoints.length === 0;
+    if (hasNoRows && same(before, this.#silent) && this.#link?.isOpen === true) return;
+    if (await this.#sendRows(changed)) return;
+    if (this.#link === null) {
+      const socket = await adoptAgent(this.#parts.site);
+      if (socket === null || !(await this.#use(socket))) await this.#start();
+      return;
+    }
+    await this.#start();
+    this.#parts.log(`Overlay repaired: ${RESTARTED}`);
+  }
+
+  /** Replaces a process that has ended or hangs, and then says so. Throws like `sync`. */
+  async repair(): Promise<string | null> {
+    if (this.#link === null || (await this.#link.ask({ kind: "ping" })) !== null) return null;
+    await this.#start();
+    return RESTARTED;
+  }
+
+  /** What the process answers to the task with the address `caller`. Null: it has no such name. */
+  async lookup(caller: string, name: string): Promise<readonly string[] | null> {
+    return (await this.#link?.ask({ kind: "lookup", caller, name }))?.addresses ?? null;
+  }
+
+  /** Leaves the process running. */
+  close(): void {
+    this.#isClosed = true;
+    this.#link?.close();
+  }
+
+  async #start(): Promise<void> {
+    if (this.#isClosed) throw new Error("the node is stopping");
+    if (await this.#use(await startAgent(this.#parts.site))) return;
+    throw new Error(`the new agent does not answer. See ${this.#parts.site.folder}/agent.log`);
+  }
+
+  async #use(socket: Socket): Promise<boolean> {
+    let hasAnswered = false;
+    // An agent that cannot start must not be started again without a pause.
+    const onClose = (): void => {
+      if (hasAnswered && !this.#isClosed) this.#parts.onChange();
+    };
+    this.#link = new Link(socket, (report) => this.#takePorts(report), onClose);
+    if (this.#isClosed) this.#link.close();
+    hasAnswered = await this.#sendRows(null);
+    return hasAnswered;
+  }
+
+  /** Returns whether the process has answered. */
+  async #sendRows(changed: Changed | null): Promise<boolean> {
+    if (this.#link === null) return false;
+    const { site, directory } = this.#parts;
+    const change = {
+      range: site.range,
+      peers: { upsert: [], remove: [] },
+      services: changeOf(directory.services, changed?.services, ({ key }) => key),
+      endpoints: changeOf(directory.endpoints, changed?.endpoints, ({ task }) => task),
+    };
+    const full = changed === null;
+    const reply = await this.#link.ask({ kind: "rows", change, full, silent: this.#silent });
+    if (reply?.error !== undefined) throw new Error(reply.error);
+    return reply !== null;
+  }
+
+  #takePorts({ held, refused }: PortReport): void {
+    const { log, onChange } = this.#parts;
+    for (const [port, reason] of refused)
+      if (!this.#refused.has(port)) log(`This node cannot publish port ${port}: ${reason}`);
+    for (const port of held) if (this.#refused.has(port)) log(`Port ${port} is published now`);
+    const isSame = held.length === this.#held.size && held.every((port) => this.#held.has(port));
+    this.#held = new Set(held);
+    this.#refused = new Map(refused);
+    if (!isSame) onChange();
+  }
+}
+
+/** Without `replaced`, the change has all rows. */
+function changeOf<Key, Row>(
+  rows: ReadonlyMap<Key, Row>,
+  replaced: readonly Replaced<Row>[] | undefined,
+  keyOf: (row: Row) => Key,
+): { upsert: Row[]; remove: Key[] } {
+  if (replaced === undefined) return { upsert: [...rows.values()], remove: [] };
+  const keys = replaced.flatMap(({ before, after }) => after ?? before ?? []).map(keyOf);
+  return { upsert: keys.flatMap((key) => rows.get(key) ?? []), remove: keys };
+}
+
+/** Ends the agent of a folder, even if the folder is gone. Its ports are free afterwards. */
+export async function endAgent(folder: string): Promise<void> {
+  await killAgents(folder);
+  await rm(join(folder, SOCKET_NAME), { force: true });
+}

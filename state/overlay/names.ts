@@ -1,0 +1,139 @@
+import type { NodeId } from "../ids.ts";
+import type { Changed, Directory } from "./directory.ts";
+import { RowIndex } from "./row-index.ts";
+import type { EndpointRow, ServiceRow } from "./rows.ts";
+import { isStarting, targetsOf, unreadyOf } from "./targets.ts";
+
+/** The name by which a container reaches its own node. */
+export const OWN_NODE_NAME = "orch.internal";
+
+/** One thing that a name can stand for. */
+interface Meaning {
+  readonly job: string;
+  readonly addresses: () => readonly string[];
+}
+
+/** What names mean to the tasks of one node. A caller sees only the names of its own networks. */
+export class Names {
+  readonly #directory: Directory;
+  readonly #nodeAddress: string;
+  readonly #services: RowIndex<ServiceRow> = new RowIndex(serviceKeys);
+  readonly #tasks: RowIndex<EndpointRow> = new RowIndex(taskKeys);
+  readonly #servicesAt: RowIndex<ServiceRow> = new RowIndex(({ address }) => [address]);
+  readonly #tasksAt: RowIndex<EndpointRow> = new RowIndex(({ address }) => [address]);
+  #silent: ReadonlySet<NodeId> = new Set();
+
+  /** The directory must still be empty. */
+  constructor(directory: Directory, nodeAddress: string) {
+    this.#directory = directory;
+    this.#nodeAddress = nodeAddress;
+  }
+
+  /** Call this with every change of the directory. `silent`: the nodes that do not answer. */
+  follow({ services, endpoints }: Changed, silent: ReadonlySet<NodeId>): void {
+    this.#silent = silent;
+    for (const index of [this.#services, this.#servicesAt]) index.follow(services);
+    for (const index of [this.#tasks, this.#tasksAt]) index.follow(endpoints);
+  }
+
+  /** The task with this address. A live task wins over a lost one. */
+  taskAt(address: string): EndpointRow | undefined {
+    const rows = this.#tasksAt.get(address);
+    return rows.find(({ state }) => state !== "unknown") ?? rows[0];
+  }
+
+  /**
+   * Returns the addresses of a name, or null if the overlay has no such name for this caller. The
+   * list is empty if the name stands for tasks and none of them serves.
+   */
+  resolve(caller: EndpointRow, asked: string): readonly string[] | null {
+    const name = asked.toLowerCase().replace(/\.$/, "");
+    if (name === OWN_NODE_NAME) return [this.#nodeAddress];
+    const kinds = [
+      this.#asService(caller, name),
+      this.#asTask(caller, name),
+      this.#asTasksOfService(caller, name),
+    ];
+    // Another job on a shared network must not be able to take over a name of the caller's job.
+    const own = kinds.map((meanings) => meanings.filter(({ job }) => job === caller.job));
+    const best = [...own, ...kinds].find((meanings) => meanings.length > 0);
+    return best === undefined ? null : [...new Set(best.flatMap((each) => each.addresses()))];
+  }
+
+  /** Returns a name that leads back to the address, or null if the caller cannot reach it. */
+  nameOf(caller: EndpointRow, address: string): string | null {
+    if (address === this.#nodeAddress) return OWN_NODE_NAME;
+    const task = this.taskAt(address);
+    if (task !== undefined) return sharesNetwork(caller, task) ? replicaName(task, "-") : null;
+    const service = this.#servicesAt
+      .get(address)
+      .find(({ networks }) => networks.some(({ key }) => caller.networks.includes(key)));
+    return service === undefined ? null : `${service.name}.${service.job}`;
+  }
+
+  #asService(caller: EndpointRow, name: string): readonly Meaning[] {
+    return visible(this.#services, caller, name).map(({ job, key, isDnsrr, address }) => ({
+      job,
+      addresses: () =>
+        isDnsrr ? this.#choose(caller, this.#directory.endpointsOf(key)) : [address],
+    }));
+  }
+
+  #asTask(caller: EndpointRow, name: string): readonly Meaning[] {
+    const byJob = Map.groupBy(visible(this.#tasks, caller, name), ({ job }) => job);
+    return [...byJob].map(([job, rows]) => ({ job, addresses: () => this.#choose(caller, rows) }));
+  }
+
+  #asTasksOfService(caller: EndpointRow, name: string): readonly Meaning[] {
+    const [, which, service] = /^(tasks|[1-9]\d*)\.(.+)$/.exec(name) ?? [];
+    if (service === undefined) return [];
+    const isMeant = ({ slot }: EndpointRow): boolean => which === "tasks" || which === `${slot}`;
+    return visible(this.#services, caller, service).map(({ job, key }) => ({
+      job,
+      addresses: () => this.#choose(caller, this.#directory.endpointsOf(key).filter(isMeant)),
+    }));
+  }
+
+  #choose(caller: EndpointRow, tasks: readonly EndpointRow[]): readonly string[] {
+    const rows = tasks.filter((row) => sharesNetwork(caller, row));
+    const unready = isStarting(caller) ? unreadyOf(rows) : [];
+    return [
+      ...targetsOf(rows, this.#silent),
+      ...unready.filter(({ node }) => !this.#silent.has(node)),
+      ...rows.filter(({ task }) => task === caller.task),
+    ].map(({ address }) => address);
+  }
+}
+
+function visible<Row>(index: RowIndex<Row>, caller: EndpointRow, name: string): readonly Row[] {
+  return [...new Set(caller.networks.flatMap((network) => index.get(keyOf(network, name))))];
+}
+
+function sharesNetwork(caller: EndpointRow, { networks }: EndpointRow): boolean {
+  return networks.some((network) => caller.networks.includes(network));
+}
+
+function keyOf(network: string, name: string): string {
+  return `${network}\n${name.toLowerCase()}`;
+}
+
+/** As in Docker, the name of the network may follow each name. */
+function keysIn(network: string, names: readonly string[]): readonly string[] {
+  return names.flatMap((name) => [keyOf(network, name), keyOf(network, `${name}.${network}`)]);
+}
+
+function serviceKeys({ job, name, networks }: ServiceRow): readonly string[] {
+  const names = [name, `${name}.${job}`, `${job}_${name}`];
+  return networks.flatMap(({ key, aliases }) => keysIn(key, [...names, ...aliases]));
+}
+
+function taskKeys(row: EndpointRow): readonly string[] {
+  const names = [replicaName(row, "-"), replicaName(row, "_")];
+  if (row.hostname !== null) names.push(row.hostname);
+  return row.networks.flatMap((network) => keysIn(network, names));
+}
+
+/** The name that Docker Compose gives to a container. Its first version used underscores. */
+function replicaName({ job, service, slot }: EndpointRow, separator: string): string {
+  return [job, service.slice(job.length + 1), slot].join(separator);
+}
