@@ -1,0 +1,77 @@
+import { expect, test } from "vitest";
+import { allRows, service, task } from "../../test/fixtures/named-rows.ts";
+import { nodeId } from "../ids.ts";
+import { Directory } from "./directory.ts";
+import { Names } from "./names.ts";
+
+const shared = (...aliases: string[]) => ({ networks: [{ key: "shared", aliases }] });
+const web = task("shop.web", "web", { networks: ["shop_default", "shared"] });
+const blog = task("blog.web", "blog");
+const ROWS = [
+  web,
+  blog,
+  service("shop.db", "db", { networks: [{ key: "shop_default", aliases: ["Postgres"] }] }),
+  task("shop.db", "db1", { hostname: "pg-1" }),
+  task("shop.db", "db2", { slot: 2 }),
+  task("shop.db", "db3", { slot: 3, state: "unready" }),
+  task("shop.db", "db4", { slot: 4, state: "draining" }),
+  task("shop.db", "db5", { slot: 5, node: nodeId("dead") }),
+  task("shop.db", "db6", { slot: 6, networks: ["shop_old"] }),
+  service("shop.Api.v2", "api"),
+  service("shop.cache", "cache", { isDnsrr: true }),
+  task("shop.cache", "cache1"),
+  service("blog.db", "blog-db"),
+  service("other.db", "other-db", shared("tasks.db", "pg-1", "orch.internal", "pool")),
+  service("other.mail", "mail", shared("pool")),
+];
+
+function namesAfter(...updates: (typeof ROWS)[]): Names {
+  const directory = new Directory();
+  const names = new Names(directory, "node");
+  for (const rows of updates)
+    names.follow(directory.apply(allRows(rows), true), new Set([nodeId("dead")]));
+  return names;
+}
+
+const CASES: [string, string[] | null][] = [
+  ["db DB. db.shop shop_db postgres db.shop_default", ["db"]],
+  ["tasks.db tasks.shop_db tasks.db.shop tasks.postgres", ["db1", "db2"]],
+  ["1.db 1.db.shop shop-db-1 shop_db_1 pg-1", ["db1"]],
+  ["3.db 4.db 6.db 9.db shop-db-3 tasks.api.v2", []],
+  ["api.v2 api.v2.shop", ["api"]],
+  ["cache", ["cache1"]],
+  ["db.other other_db", ["other-db"]],
+  ["pool", ["other-db", "mail"]],
+  ["db.blog blog_db blog-web-1 tasks.db.blog db.example.com tasks. .", null],
+];
+
+test.each(CASES)("the names %s give %j, and nothing once their rows are gone", (list, wanted) => {
+  const earlier = ROWS.map((row) => ({ ...row, address: "old" }));
+  for (const name of list.split(" ")) {
+    expect(namesAfter(earlier, ROWS).resolve(web, name)).toEqual(wanted);
+    expect(namesAfter(ROWS, []).resolve(web, name)).toBeNull();
+  }
+});
+
+test("each job has its own db, and no alias hides the node", () => {
+  expect(namesAfter(ROWS).resolve(blog, "db")).toEqual(["blog-db"]);
+  expect(namesAfter(ROWS).resolve(web, "orch.internal")).toEqual(["node"]);
+});
+
+test("a starting caller also finds itself and the tasks that are not healthy yet", () => {
+  const caller = task("shop.db", "db7", { slot: 7, state: "waiting" });
+  const found = namesAfter([...ROWS, caller]).resolve(caller, "tasks.db");
+  expect(found).toEqual(["db1", "db2", "db3", "db7"]);
+});
+
+test.each(["db", "db2", "other-db"])("the name of the address %s leads back to it", (address) => {
+  const names = namesAfter(ROWS);
+  expect(names.resolve(web, names.nameOf(web, address) ?? "")).toEqual([address]);
+  expect(names.nameOf(blog, address)).toBeNull();
+});
+
+test("an address belongs to the live task, not to a lost one", () => {
+  const lost = task("blog.web", "web", { state: "unknown" });
+  expect(namesAfter([lost, web]).taskAt("web")).toBe(web);
+  expect(namesAfter([web, lost], [web]).taskAt("web")).toBe(web);
+});
