@@ -11,6 +11,7 @@ import type { Owner } from "../runtime/owner.ts";
 import type { WatchdogClient } from "../runtime/lease-watchdog/client.ts";
 import type { NodeFacts } from "../state/node-record.ts";
 import type { NodeLoop } from "./event-loop.ts";
+import type { Overlay } from "./overlay/overlay.ts";
 import { reportVolumes, volumeFacts } from "./volume-follower.ts";
 
 interface Parts {
@@ -18,6 +19,7 @@ interface Parts {
   readonly engines: Pick<Engines, "has" | "add" | "problemOf">;
   readonly watchdog: Pick<WatchdogClient, "useDocker">;
   readonly loop: Pick<NodeLoop, "deliver" | "untilListed">;
+  readonly overlay: Pick<Overlay, "useEngine">;
   readonly owner: Owner;
   readonly log: (line: string) => void;
 }
@@ -50,7 +52,11 @@ export function followDocker(parts: Parts): () => void {
     endReports();
     if (!stop.signal.aborted) endReports = reportVolumes(presence, parts.loop, log);
     log(describePresence(presence));
-    updateEngine(parts, presence, () => latest === presence).catch((error: unknown) =>
+    const updates = [
+      parts.overlay.useEngine(presence),
+      updateEngine(parts, presence, () => latest === presence),
+    ];
+    Promise.all(updates).catch((error: unknown) =>
       log(`The Docker engine cannot be used: ${messageOf(error)}`),
     );
   };
@@ -72,7 +78,7 @@ export function followDocker(parts: Parts): () => void {
  * no further change since.
  */
 export async function updateEngine(
-  { engines, watchdog, loop, owner }: Omit<Parts, "found" | "log">,
+  { engines, watchdog, loop, owner }: Omit<Parts, "found" | "log" | "overlay">,
   docker: EnginePresence,
   isLatest: () => boolean,
 ): Promise<void> {

@@ -1,21 +1,24 @@
 import { faultOf } from "../lib/errors.ts";
-import type { ContainerSpec, EngineStep, StepOutcome } from "../runtime/engine.ts";
+import type { Attachment, ContainerSpec, EngineStep, StepOutcome } from "../runtime/engine.ts";
 import type { Engines } from "../runtime/engines.ts";
 import type { FileStore } from "../runtime/file-store.ts";
 import type { TaskId } from "../state/ids.ts";
 import type { WatchdogClient } from "../runtime/lease-watchdog/client.ts";
+import type { Overlay } from "./overlay/overlay.ts";
 
 export interface EngineStepsParts {
   readonly engines: Engines;
   readonly files: Pick<FileStore, "provide" | "sweep">;
   readonly watchdog: WatchdogClient;
+  readonly overlay: Pick<Overlay, "concerns" | "prepare" | "started">;
   /** The containers of all tasks that are assigned to the node now. */
   readonly containers: () => readonly ContainerSpec[];
 }
 
 /**
  * Passes the worker's steps to the engines. Before a container is created or started, its configs
- * and secrets must be on the machine. Before a leased task starts, the lease watchdog must know it.
+ * and secrets must be on the machine, and the overlay must know it. Before a leased task starts,
+ * the lease watchdog must know it.
  */
 export class EngineSteps {
   readonly #parts: EngineStepsParts;
@@ -32,10 +35,12 @@ export class EngineSteps {
   }
 
   perform(step: EngineStep, done: (outcome: StepOutcome) => void): void {
-    const { engines, watchdog } = this.#parts;
+    const { engines, watchdog, overlay } = this.#parts;
     const container = this.#containerOf(step);
     const isGuarded = step.kind === "start" && watchdog.guards(step.task);
-    if (!isGuarded && (container === undefined || container.files.length === 0)) {
+    const waits =
+      container !== undefined && (container.files.length > 0 || overlay.concerns(container));
+    if (!isGuarded && !waits) {
       engines.perform(step, (outcome) => {
         done(outcome);
         if (step.kind !== "remove") return;
@@ -45,7 +50,11 @@ export class EngineSteps {
       return;
     }
     this.#prepare(container, isGuarded).then(
-      (sources) => engines.perform(step.kind === "create" ? { ...step, sources } : step, done),
+      (prepared) =>
+        engines.perform(step.kind === "create" ? { ...step, ...prepared } : step, (outcome) => {
+          if (step.kind === "start" && container !== undefined) overlay.started(container);
+          done(outcome);
+        }),
       (error: unknown) => done({ kind: "failed", fault: faultOf(error) }),
     );
   }
@@ -68,12 +77,13 @@ export class EngineSteps {
   async #prepare(
     container: ContainerSpec | undefined,
     isGuarded: boolean,
-  ): Promise<readonly string[]> {
-    const { files, watchdog } = this.#parts;
+  ): Promise<{ sources: readonly string[]; attachment: Attachment | undefined }> {
+    const { files, watchdog, overlay } = this.#parts;
     if (container !== undefined) this.#waiting.add(container.task);
     const sources = container === undefined ? [] : await files.provide(container);
+    const attachment = container === undefined ? undefined : await overlay.prepare(container);
     if (container !== undefined) this.#waiting.delete(container.task);
     if (isGuarded) await watchdog.whenReady();
-    return sources;
+    return { sources, attachment };
   }
 }

@@ -30,6 +30,7 @@ import { fetchSnapshot } from "./storage/snapshot-transfer.ts";
 import type { Disk, DiskImage } from "./core/ports/disk.ts";
 import { decodeKnownMembers, encodeKnownMembers } from "./network/known-members-codec.ts";
 import { decodeMessage, encodeMessage } from "./network/wire.ts";
+import type { Overlay } from "./overlay/overlay.ts";
 import type { Vault } from "./secrets/vault.ts";
 
 /** How often the usage is measured. The core decides when to report it. */
@@ -55,6 +56,7 @@ export interface LoopParts {
   readonly files: Pick<FileStore, "provide" | "sweep">;
   readonly vault: Pick<Vault, "login" | "mayFollow">;
   readonly watchdog: WatchdogClient;
+  readonly overlay: Overlay;
   readonly measure: () => Usage;
   /** Called once, if the process cannot continue. The fault says why. */
   readonly fatal: (reason: Fault) => void;
@@ -69,6 +71,7 @@ export interface LoopParts {
  */
 export class NodeLoop {
   readonly node: Node;
+  readonly overlay: Overlay;
   readonly #parts: LoopParts;
   readonly #steps: EngineSteps;
   #network: Network | null = null;
@@ -112,10 +115,14 @@ export class NodeLoop {
     const seed = Math.floor(Math.random() * Number.MAX_SAFE_INTEGER);
     const { config: setup, image, state } = parts;
     this.node = new Node(setup, image, state, new Prng(seed), epochMs());
-    const containers = (): readonly ContainerSpec[] =>
-      this.node.worker.assignments.map(({ container }) => container);
+    this.overlay = parts.overlay;
     this.#lists = new ContainerLists({ ...parts, deliver: (input) => this.deliver(input) });
-    this.#steps = new EngineSteps({ ...parts, containers });
+    this.#steps = new EngineSteps({ ...parts, containers: () => this.containers() });
+  }
+
+  /** The containers of all tasks that are assigned to this node. */
+  containers(): readonly ContainerSpec[] {
+    return this.node.worker.assignments.map(({ container }) => container);
   }
 
   /** Starts the timers, watches the engines and connects to the network. */
@@ -317,6 +324,7 @@ export class NodeLoop {
         for (const watcher of this.#watchers) watcher(effect.events);
         return;
       case "overlay":
+        this.overlay.update(effect);
         return;
       case "gossip":
         this.#network?.gossip(encodeDigest(effect.digest));

@@ -30,6 +30,9 @@ export interface NodeSettings {
   readonly driver: DriverName | null;
   readonly publish: string;
   readonly portRange: { readonly first: number; readonly last: number };
+  readonly overlay: boolean;
+  /** The range of a new cluster's overlay. Null means that `init` chooses it. */
+  readonly overlayRange: string | null;
   readonly vote: boolean;
   readonly worker: boolean;
   /** While this node is the manager, it replaces a voter or standby that is away for this long. */
@@ -161,6 +164,20 @@ export const SETTINGS = [
     // connections use those.
     help: "host ports for tasks that do not name one (default: 20000-32000)",
     fallback: () => "20000-32000",
+  },
+  {
+    flag: "no-overlay",
+    value: null,
+    many: false,
+    help: "do not take part in the network between containers on different nodes",
+    fallback: () => "false",
+  },
+  {
+    flag: "overlay-range",
+    value: "SUBNET",
+    many: false,
+    help: "only for init: the addresses of all containers and services (default: a free range such as 10.192.0.0/11)",
+    fallback: () => "",
   },
   {
     flag: "no-vote",
@@ -302,6 +319,8 @@ function settingsOf(raw: Raw): Omit<NodeSettings, "explicit"> {
     driver: driver === "" ? null : driver,
     publish: one("publish"),
     portRange: portRange(one("port-range")),
+    overlay: !isOn("no-overlay", one("no-overlay")),
+    overlayRange: one("overlay-range") || null,
     vote: !isOn("no-vote", one("no-vote")),
     worker: !isOn("no-worker", one("no-worker")),
     replaceAfterMs: replaceAfter(one("replace-after")),

@@ -47,6 +47,8 @@ import {
 } from "./core/ports/disk.ts";
 import { usageMeter } from "./machine/usage.ts";
 import { orchVersion } from "./machine/version.ts";
+import { newRange } from "./overlay/new-range.ts";
+import { Overlay } from "./overlay/overlay.ts";
 import { SealingKey } from "./secrets/sealing-key.ts";
 import { Vault } from "./secrets/vault.ts";
 
@@ -126,6 +128,7 @@ export async function prepareNode(
       if (api === null) return;
       if (settings.ephemeral) await end(parts, api);
       else await parts.loop.transferLeadership(TRANSFER_MS);
+      if (settings.ephemeral || parts.loop.hasLeft) await parts.overlay.remove();
       await closers.run();
       if (!settings.ephemeral) noteOutliving(parts);
       if (settings.ephemeral) rmSync(parts.dataDir.path, { recursive: true, force: true });
@@ -142,6 +145,7 @@ interface Parts {
   readonly files: FileStore;
   readonly vault: Vault;
   readonly watchdog: WatchdogClient;
+  readonly overlay: Overlay;
   readonly loop: NodeLoop;
   readonly identity: Identity;
   readonly owner: Owner;
@@ -171,10 +175,17 @@ async function prepare(
   const hasImages = before.some(({ container }) => container.image !== null);
   const found = await findEngines(settings.driver, dataDir.path, hasImages);
   options.log(found.summary);
-  const facts = nodeFacts(settings, await engineFacts(found, settings.worker), version);
+  const overlay = new Overlay({ node: self, dataDir: dataDir.path, settings, log: options.log });
+  await overlay.open(found.docker);
+  // A machine that could not enter a cluster keeps nothing of the overlay.
+  let isMember = mode.kind === "start";
+  closers.add(() => (isMember ? overlay.close() : overlay.remove()));
+  const machine = nodeFacts(settings, await engineFacts(found, settings.worker), version);
+  const facts = { ...machine, overlay: overlay.facts };
   const sealingKey = new SealingKey(dataDir.path);
   const newcomer = { key, facts };
-  const { image, greeting } = await enter(mode, opened.image, opened.disk, newcomer, sealingKey);
+  const { image, greeting } = await enter(mode, settings, opened, newcomer, sealingKey);
+  isMember = true;
   const { identity } = image;
   if (identity === null) throw new Error("a node that entered a cluster has an identity");
   const state =
@@ -185,38 +196,39 @@ async function prepare(
   const watchdog = watchdogOf(dataDir, found, owner, options.log);
   const vault = new Vault(sealingKey, options.log);
   const files = new FileStore(runtimeFolder(dataDir.path), (job, file) => vault.content(job, file));
+  const shared = { disk: opened.disk, engines, files, vault, watchdog, overlay, log: options.log };
   const loop = new NodeLoop({
+    ...shared,
     config: setupOf(settings, { identity, facts, leaseUntilMs: watchdog.leaseUntilMs() }),
     image,
     state,
-    disk: opened.disk,
-    engines,
-    files,
-    vault,
-    watchdog,
     measure: usageMeter(dataDir.path),
-    ...recordingRemoval(dataDir.path, identity, {
-      fatal: recordingCopy(dataDir.path, options.fatal),
-      left: options.left,
-    }),
-    log: options.log,
+    ...endHandlers(dataDir, identity, overlay, options),
   });
   closers.add(() => loop.stop());
   return {
+    ...shared,
     dataDir,
-    disk: opened.disk,
     found,
-    engines,
-    files,
-    vault,
-    watchdog,
     loop,
     identity,
     owner,
     key,
     greeting: [`orch ${version}: node ${settings.name} (${self})`, ...greeting],
-    log: options.log,
   };
+}
+
+function endHandlers(
+  { path }: DataDir,
+  identity: Identity,
+  overlay: Overlay,
+  { fatal, left }: RunOptions,
+): Pick<RunOptions, "fatal" | "left"> {
+  const cleanly = (reason: Fault): void => {
+    if (reason.code === "removed") void overlay.remove().then(() => fatal(reason));
+    else fatal(reason);
+  };
+  return recordingRemoval(path, identity, { fatal: recordingCopy(path, cleanly), left });
 }
 
 function setupOf(
@@ -256,6 +268,7 @@ async function start(settings: NodeSettings, parts: Parts, closers: Closers): Pr
   const backend = new ClusterBackend(loop, network, engines, disk, vault);
   const api = await serve(settings, dataDir, backend);
   closers.add(() => api.close());
+  const overlayBuilt = parts.overlay.start(loop);
   loop.start(network);
   const stopFollowing = followAddresses(
     () => ownAddresses(settings, network.addresses()),
@@ -266,6 +279,7 @@ async function start(settings: NodeSettings, parts: Parts, closers: Closers): Pr
   if (settings.worker) closers.add(followDocker(parts));
   closers.add(followDisks(settings, parts));
   await writeSecret(join(dataDir.path, SETTINGS_FILE), `${JSON.stringify(settings.explicit)}\n`);
+  await overlayBuilt;
   return api;
 }
 
@@ -324,8 +338,8 @@ function refuseWrongMode(mode: StartMode, identity: Identity | null, dataDir: st
  */
 async function enter(
   mode: StartMode,
-  image: DiskImage,
-  disk: Disk,
+  settings: NodeSettings,
+  { image, disk }: { readonly image: DiskImage; readonly disk: Disk },
   newcomer: Newcomer,
   sealingKey: SealingKey,
 ): Promise<{ image: DiskImage; greeting: string[] }> {
@@ -343,10 +357,11 @@ async function enter(
   const self = nodeIdOf(newcomer.key);
   const clusterId = newClusterId();
   const joinSecret = newSecret();
-  const secrets = { clusterId, joinSecret, memberSecret: newSecret() };
+  const overlayRange = await newRange(settings.overlayRange);
+  const cluster = { clusterId, joinSecret, memberSecret: newSecret(), overlayRange };
   // Create the key first, so that a cluster never exists without it.
   await sealingKey.create();
-  const write = bootstrap(secrets, self, facts, epochMs());
+  const write = bootstrap(cluster, self, facts, epochMs());
   await disk.write(write);
   const secret = new Uint8Array(Buffer.from(joinSecret, "base64url"));
   const token = formatToken({ clusterId, secret });

@@ -32,6 +32,8 @@ export type EngineStep =
       readonly sources?: readonly string[];
       /** The event loop adds this, too. */
       readonly pulling?: PullContext;
+      /** The event loop adds this if the container has an address in the overlay. */
+      readonly attachment?: Attachment | undefined;
     }
   /** Starts the container. It may have run and exited before. */
   | { readonly kind: "start"; readonly task: TaskId }
@@ -50,6 +52,15 @@ export type EngineStep =
    * container is killed first.
    */
   | { readonly kind: "remove"; readonly task: TaskId; readonly isLeftover?: true };
+
+/** How a container joins the overlay. */
+export interface Attachment {
+  /** The engine's name of the node's bridge. */
+  readonly network: string;
+  readonly nameServer: string;
+  /** The file on the machine that becomes the container's /etc/resolv.conf. */
+  readonly resolvConf: string;
+}
 
 /** What a driver needs from its node while it pulls the image of a task. */
 export interface PullContext {

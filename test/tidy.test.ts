@@ -113,8 +113,14 @@ const ROOMS: Readonly<Record<string, Room>> = {
     types: ["node/core/", "node/event-loop.ts", "runtime/"],
   },
   "node/overlay/": {
-    imports: ["lib/", "state/", "node/storage/files.ts", "node/repeated.ts"],
-    types: ["node/core/", "runtime/"],
+    imports: [
+      "lib/",
+      "state/",
+      "node/storage/files.ts",
+      "node/repeated.ts",
+      "runtime/docker/bridges.ts",
+    ],
+    types: ["node/core/", "runtime/", "node/settings.ts"],
   },
   "node/images/": {
     imports: ["lib/", "state/"],
@@ -142,7 +148,10 @@ const ROOMS: Readonly<Record<string, Room>> = {
   },
   "node/repeated.ts": { imports: [] },
   "node/container-lists.ts": { imports: ["node/repeated.ts"], types: ["runtime/", "node/core/"] },
-  "node/engine-steps.ts": { imports: ["lib/"], types: ["runtime/", "state/ids.ts"] },
+  "node/engine-steps.ts": {
+    imports: ["lib/"],
+    types: ["runtime/", "state/ids.ts", "node/overlay/"],
+  },
   "node/event-loop.ts": {
     imports: [
       "node/engine-steps.ts",
@@ -155,7 +164,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
       "node/network/",
       "node/storage/",
     ],
-    types: ["runtime/", "node/secrets/"],
+    types: ["runtime/", "node/secrets/", "node/overlay/"],
   },
   "node/volume-follower.ts": { imports: ["runtime/", "state/"], types: ["node/event-loop.ts"] },
   "node/disk-follower.ts": {
@@ -164,7 +173,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
   },
   "node/docker-follower.ts": {
     imports: ["lib/", "runtime/", "node/volume-follower.ts"],
-    types: ["state/node-record.ts", "node/event-loop.ts"],
+    types: ["state/node-record.ts", "node/event-loop.ts", "node/overlay/"],
   },
   "node/settings.ts": {
     imports: ["lib/", "state/", "node/core/timing.ts"],

@@ -33,6 +33,7 @@ import {
 } from "../../node/core/ports/disk.ts";
 import { orchVersion } from "../../node/machine/version.ts";
 import { SealingKey } from "../../node/secrets/sealing-key.ts";
+import { Overlay } from "../../node/overlay/overlay.ts";
 import { Vault } from "../../node/secrets/vault.ts";
 import { FileStore } from "../../runtime/file-store.ts";
 import { ClusterState } from "../../state/cluster.ts";
@@ -184,6 +185,12 @@ async function run(
     files: new FileStore(dir.path, (job, file) => vault.content(job, file)),
     vault,
     watchdog: new WatchdogClient({ folder: dir.path, docker: null, now: epochMs, log: say }),
+    overlay: new Overlay({
+      node: identity.node,
+      dataDir: dir.path,
+      settings: { overlay: false, listen: [], driver: null, publish: "" },
+      log: say,
+    }),
     measure: usageMeter(dir.path),
     fatal: (reason) => {
       say(JSON.stringify(reason));

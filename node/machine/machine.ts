@@ -101,10 +101,11 @@ export function followAddresses(
 }
 
 /**
- * The bridges that container engines make. All machines with Docker have the same address there, so
- * nobody else can dial it.
+ * The interfaces that container engines and the overlay make. Other machines cannot dial their
+ * addresses, or only while the cluster works.
  */
-const CONTAINER_BRIDGE = /^(?:docker\d+|br-[0-9a-f]{12}|docker_gwbridge|(?:cni-)?podman\d+)$/;
+const CONTAINER_BRIDGE =
+  /^(?:orch[bwx]?-[0-9a-f]{8,10}|docker\d+|br-[0-9a-f]{12}|docker_gwbridge|(?:cni-)?podman\d+)$/;
 
 /**
  * Replaces 0.0.0.0 and ::, which nobody can dial, by the addresses of this machine. `interfaces`

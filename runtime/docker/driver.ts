@@ -234,7 +234,8 @@ export class DockerDriver implements Driver {
     }
   }
 
-  async #create({ spec, sources = [], pulling }: EngineStep & { kind: "create" }): Promise<void> {
+  async #create(step: EngineStep & { kind: "create" }): Promise<void> {
+    const { spec, pulling } = step;
     const { image } = spec;
     if (image === null) throw new OrchError(needsImage(spec));
     if (this.#survey.ids.has(spec.task)) return;
@@ -247,7 +248,7 @@ export class DockerDriver implements Driver {
     const make = (as: string): Promise<void> =>
       this.images.use(
         { ...spec, image },
-        (found) => this.#make({ ...spec, image: found }, sources, as),
+        (found) => this.#make({ ...spec, image: found }, step, as),
         pulling,
       );
     try {
@@ -266,7 +267,7 @@ export class DockerDriver implements Driver {
 
   async #make(
     spec: ContainerSpec & { readonly image: string },
-    sources: readonly string[],
+    { sources, attachment }: EngineStep & { kind: "create" },
     name: string,
   ): Promise<void> {
     const query = { name, ...platformOf(spec) };
@@ -275,7 +276,7 @@ export class DockerDriver implements Driver {
     const options = createOptions(whole, this.#options, sources);
     this.#hooks.note(spec.task, options.Labels);
     const id = await this.#checks.create(options, (body) =>
-      this.#networks.createContainer(spec, query, body),
+      this.#networks.createContainer(spec, query, body, attachment),
     );
     this.#survey.ids.set(spec.task, id);
     this.#survey.report(bareStatus(spec.task, "created"));

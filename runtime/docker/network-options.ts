@@ -1,7 +1,7 @@
 import type { ContainerCreateOptions, EndpointSettings, NetworkCreateOptions } from "dockerode";
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { NetworkSpec } from "../../state/spec.ts";
-import type { ContainerSpec } from "../engine.ts";
+import type { Attachment, ContainerSpec } from "../engine.ts";
 
 /** Translates networks into the fields of the Engine API. */
 
@@ -19,11 +19,6 @@ export interface Endpoint {
 /** Fields that the types of dockerode do not have yet. */
 interface NewEndpointFields {
   readonly GwPriority?: number;
-}
-
-/** Returns the usual name of a network on the engine. Compose uses the same. */
-export function engineNetworkName(job: string, { name, engineName }: NetworkSpec): string {
-  return engineName ?? `${job}_${name}`;
 }
 
 /** Returns the options that create a network. `own`: what orch adds to the settings of the file. */
@@ -83,6 +78,34 @@ export function endpointSettings(spec: ContainerSpec, network: NetworkSpec): End
       ...(linkLocalAddresses === undefined ? {} : { LinkLocalIPs: [...linkLocalAddresses] }),
     },
   };
+}
+
+/** Returns a container's endpoint settings for the bridge of the overlay. */
+export function overlayEndpoint(address: string, macAddress?: string): EndpointSettings {
+  // Since version 28, Docker would choose a new MAC address at each start.
+  const bytes = address.split(".").map((part) => Number(part).toString(16).padStart(2, "0"));
+  const MacAddress = macAddress ?? `02:42:${bytes.join(":")}`;
+  return { IPAMConfig: { IPv4Address: address }, MacAddress };
+}
+
+/**
+ * Makes a container use the name server of the overlay. It bypasses the engine's own resolver,
+ * which since Docker 25 answers with the `hostname` of any container on the bridge, even one of
+ * another job. Only a container with `hasEngineNetworks` needs that resolver.
+ */
+export function withNameServer(
+  options: ContainerCreateOptions,
+  { nameServer, resolvConf }: Attachment,
+  hasEngineNetworks: boolean,
+): ContainerCreateOptions {
+  const { Mounts = [], Binds = [], ReadonlyRootfs = false } = options.HostConfig ?? {};
+  const Target = "/etc/resolv.conf";
+  const hasOwn =
+    Mounts.some((mount) => mount.Target === Target) ||
+    Binds.some((bind) => bind.split(":")[1] === Target);
+  const file = { Type: "bind", Source: resolvConf, Target, ReadOnly: ReadonlyRootfs } as const;
+  const all = hasOwn || hasEngineNetworks ? Mounts : [...Mounts, file];
+  return { ...options, HostConfig: { ...options.HostConfig, Dns: [nameServer], Mounts: all } };
 }
 
 /** Adds endpoints to the options with which a container is created. */

@@ -4,19 +4,21 @@ import type Docker from "dockerode";
 import { z } from "zod";
 import type { ContainerCreateOptions } from "dockerode";
 import { OrchError } from "../../lib/errors.ts";
+import { needsEngine, networkKey, networksOf } from "../../state/overlay/networks.ts";
 import type { NetworkSpec } from "../../state/spec.ts";
-import type { ContainerSpec } from "../engine.ts";
+import type { Attachment, ContainerSpec } from "../engine.ts";
 import type { Owner } from "../owner.ts";
 import { CALL_MS, isPodman, statusOf, textOf, withTimeout } from "./client.ts";
 import { isOlder } from "./needs.ts";
 import {
   type Endpoint,
   endpointSettings,
-  engineNetworkName,
   externalMissing,
   networkOptions,
   networkRefused,
+  overlayEndpoint,
   withEndpoints,
+  withNameServer,
 } from "./network-options.ts";
 import { ownLabels } from "./spec.ts";
 
@@ -27,7 +29,6 @@ import { ownLabels } from "./spec.ts";
 
 const CLUSTER_LABEL = "orch.cluster";
 const JOB_LABEL = "orch.job";
-const USUAL: readonly NetworkSpec[] = [{ name: "default" }];
 /** The first version of the API that creates a container in several networks. */
 const MANY_NETWORKS_API = [1, 44] as const;
 /** The wait before unused networks are removed. Many containers may be removed at the same time. */
@@ -60,9 +61,34 @@ export class Networks {
     spec: ContainerSpec,
     query: Readonly<Record<string, string>>,
     options: ContainerCreateOptions,
+    attachment: Attachment | undefined,
   ): Promise<string> {
-    const networks = spec.options.networkMode === undefined ? (spec.networks ?? USUAL) : [];
-    const names = networks.map((network) => engineNetworkName(spec.job, network));
+    if (attachment === undefined || spec.address === undefined)
+      return this.#join(spec, networksOf(spec), (ends) => this.#createIn(ends, query, options));
+    const networks: NetworkSpec[] = [];
+    for (const network of networksOf(spec))
+      if (needsEngine(network) || (await this.#isOperators(network))) networks.push(network);
+    const settings = overlayEndpoint(spec.address, spec.options.macAddress);
+    const body = withNameServer(options, attachment, networks.length > 0);
+    return this.#join(spec, networks, (ends) =>
+      this.#createIn([{ network: attachment.network, settings }, ...ends], query, body),
+    );
+  }
+
+  /** Whether the engine has a network of the name that the file gives, for other containers. */
+  async #isOperators({ engineName }: NetworkSpec): Promise<boolean> {
+    if (engineName === undefined) return false;
+    return (await this.#containing(engineName)).some(
+      ({ Name, Scope, Attachable }) => Name === engineName && (Scope === "local" || Attachable),
+    );
+  }
+
+  async #join(
+    spec: ContainerSpec,
+    networks: readonly NetworkSpec[],
+    create: (endpoints: readonly Endpoint[]) => Promise<Docker.Container>,
+  ): Promise<string> {
+    const names = networks.map((network) => networkKey(spec.job, network));
     for (const name of names) this.#joining.set(name, (this.#joining.get(name) ?? 0) + 1);
     try {
       await this.#sweeping;
@@ -72,7 +98,7 @@ export class Networks {
           const settings = endpointSettings(spec, network);
           endpoints.push({ network: await this.#ensure(spec, network), settings });
         }
-        const container = await this.#createIn(endpoints, query, options);
+        const container = await create(endpoints);
         if (await this.#areThere(endpoints)) return container.id;
         // Another node has just removed a network, because nothing used it.
         await withTimeout(CALL_MS, () => container.remove({ force: true, v: true }));
@@ -141,7 +167,7 @@ export class Networks {
 
   /** Creates the network if it does not exist. Returns its name on the engine. */
   #ensure(spec: ContainerSpec, network: NetworkSpec): Promise<string> {
-    const name = engineNetworkName(spec.job, network);
+    const name = networkKey(spec.job, network);
     const key = network.engineName ?? `${spec.job} ${name}`;
     const known = this.#creating.get(key);
     if (known !== undefined) return known;

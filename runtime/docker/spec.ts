@@ -16,7 +16,7 @@ type EngineCheck = NonNullable<ContainerCreateOptions["Healthcheck"]> & {
 };
 
 export const TASK_LABEL = "orch.task";
-const NODE_LABEL = "orch.node";
+export const NODE_LABEL = "orch.node";
 const RAFT_ID_LABEL = "orch.raft-id";
 export const SLOT_LABEL = "orch.slot";
 export const CLUSTER_LABEL = "orch.cluster";
@@ -142,7 +142,14 @@ export function platformOf({ options }: ContainerSpec): { readonly platform?: st
 
 function hostConfig(spec: ContainerSpec, sources: readonly string[]): HostConfig {
   const bindings: Record<string, { HostIp: string; HostPort: string }[]> = {};
-  for (const { container, protocol, host, address = spec.publishAddress } of spec.ports) {
+  for (const {
+    container,
+    protocol,
+    host,
+    isIngress,
+    address = spec.publishAddress,
+  } of spec.ports) {
+    if (isIngress === true) continue;
     const places = (bindings[`${container}/${protocol}`] ??= []);
     places.push({ HostIp: address, HostPort: String(host) });
   }

@@ -1,0 +1,373 @@
+import { existsSync } from "node:fs";
+import { mkdir, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import type { Bridges } from "../../runtime/docker/bridges.ts";
+import type { EnginePresence } from "../../runtime/docker/presence.ts";
+import type { Attachment, ContainerSpec } from "../../runtime/engine.ts";
+import { same } from "../../state/equal.ts";
+import type { NodeId } from "../../state/ids.ts";
+import { Directory } from "../../state/overlay/directory.ts";
+import type { OverlayFacts } from "../../state/overlay/rows.ts";
+import type { Effect, NodeInput } from "../core/effect.ts";
+import { Repeated } from "../repeated.ts";
+import { DataPlane } from "./data-plane.ts";
+import { checkFirewall } from "./firewall/firewall.ts";
+import { dismantle, markTunnel, removeLeftovers } from "./leftovers.ts";
+import { PendingRows } from "./pending-rows.ts";
+import { machineRoutes } from "./range.ts";
+import {
+  engineObstacle,
+  type Obstacle,
+  obstacle,
+  type OverlaySettings,
+  programObstacle,
+  routeObstacle,
+  settingsObstacle,
+  tunnelPort,
+} from "./requirements.ts";
+import { loadRows, saveRows } from "./saved-rows.ts";
+import { type Site, tagOf } from "./site.ts";
+import { openDevice } from "./tunnel/device.ts";
+import { loadTunnelKey } from "./tunnel/keys.ts";
+import type { PeerStatus } from "./tunnel/status.ts";
+
+/** How often the kernel is checked for damage, or a node without the overlay tries again. */
+const CHECK_MS = 3_000;
+const RETRY_MS = 500;
+/** How long a new node waits for its rows before it says that it is ready. */
+const FIRST_ROWS_MS = 5_000;
+
+export interface OverlayParts {
+  readonly node: NodeId;
+  readonly dataDir: string;
+  readonly settings: OverlaySettings;
+  readonly log: (line: string) => void;
+}
+
+/** What the overlay needs from the running node. */
+export interface OverlayHost {
+  deliver(input: NodeInput): void;
+  containers(): readonly ContainerSpec[];
+}
+
+export interface OverlayStatus {
+  readonly facts: OverlayFacts;
+  /** Whether the tunnel is run by wireguard-go, which is much slower than the kernel. */
+  readonly isUserspace: boolean;
+  readonly peers: readonly PeerStatus[];
+  readonly refusedPorts: readonly { readonly port: string; readonly reason: string }[];
+  readonly error: string | null;
+}
+
+type Standing =
+  | Obstacle
+  | { readonly kind: "on"; readonly publicKey: string; readonly isUserspace: boolean };
+
+/**
+ * This node's part of the overlay: it finds out whether the node can carry it, and brings the rows
+ * that the manager sends into the kernel. See decision 0047.
+ */
+export class Overlay {
+  readonly directory: Directory = new Directory();
+  readonly #parts: OverlayParts;
+  readonly #tag: string;
+  readonly #folder: string;
+  readonly #port: number;
+  readonly #pending: PendingRows = new PendingRows();
+  /** All work on the kernel happens here, one step after the other. */
+  readonly #rounds: Repeated = new Repeated(() => this.#round());
+  /** The engine and the disk may be slow, so their work must not delay a change of the tables. */
+  readonly #chores: Repeated = new Repeated(() => this.#doChores());
+  readonly #settled: PromiseWithResolvers<void> = Promise.withResolvers();
+  #standing: Standing = obstacle("it is starting", "");
+  #host: OverlayHost | null = null;
+  #plane: DataPlane | null = null;
+  #engine: EnginePresence | null = null;
+  #bridges: Bridges | null = null;
+  #told: OverlayFacts | null = null;
+  #received = -1;
+  #applied = -1;
+  #checkAtMs = 0;
+  #hasNewLinks = false;
+  /** Whether an engine has appeared that cannot join the overlay. */
+  #isEngineUnfit = false;
+  #isSaved = true;
+  #choreError = "";
+
+  constructor(parts: OverlayParts) {
+    this.#parts = parts;
+    this.#tag = tagOf(parts.node);
+    this.#folder = join(parts.dataDir, "overlay", this.#tag);
+    this.#port = tunnelPort(parts.settings.listen);
+  }
+
+  get facts(): OverlayFacts {
+    if (this.#standing.kind === "off") return this.#standing;
+    const own = this.#plane?.tunnel ?? this.directory.peers.get(this.#parts.node);
+    const { publicKey } = this.#standing;
+    return { kind: "on", publicKey, port: this.#port, unreachable: own?.unreachable ?? [] };
+  }
+
+  /** Null while the node has no subnet, or does not carry the overlay. */
+  get site(): Site | null {
+    return this.#plane?.site ?? null;
+  }
+
+  /** Checks the machine and opens the tunnel, so that `facts` is true. Never throws. */
+  async open(engine: EnginePresence | null): Promise<void> {
+    const lasting = settingsObstacle(this.#parts.settings);
+    if (lasting !== null && !existsSync(this.#folder)) return this.#stand(lasting);
+    await this.useEngine(engine);
+    if (lasting !== null) return this.remove().then(() => this.#stand(lasting));
+    const saved = loadRows(this.#folder);
+    if (saved !== null) this.directory.apply(saved, true);
+    return this.#stand(await this.#examine());
+  }
+
+  /** Call this whenever the engine has appeared or gone away. */
+  async useEngine(engine: EnginePresence | null): Promise<void> {
+    this.#engine = engine;
+    this.#bridges = null;
+    if (engine?.kind !== "there") return;
+    this.#isEngineUnfit = this.#standing.kind === "on" && engineObstacle(engine) !== null;
+    const { Bridges } = await import("../../runtime/docker/bridges.ts");
+    if (this.#engine === engine) this.#bridges = new Bridges(engine.address, this.#parts.node);
+    // An engine that starts puts its own rules before ours.
+    this.#checkAtMs = 0;
+    if (this.#host !== null) await this.#rounds.now();
+  }
+
+  /** Begins the work. Resolves when the node has built its part or knows why not, or after 5 s. */
+  async start(host: OverlayHost): Promise<void> {
+    if (settingsObstacle(this.#parts.settings) !== null) return;
+    this.#host = host;
+    void this.#rounds.now();
+    void this.#chores.now();
+    await Promise.race([this.#settled.promise, delay(FIRST_ROWS_MS, null, { ref: false })]);
+  }
+
+  update({ change, full, revision }: Extract<Effect, { kind: "overlay" }>): void {
+    if (this.#host === null) return;
+    this.#pending.add(change, full);
+    this.#received = revision;
+    void this.#rounds.now();
+  }
+
+  /** Whether `prepare` must be called before this container is created or started. */
+  concerns({ address }: ContainerSpec): boolean {
+    return address !== undefined || (this.#plane !== null && this.#applied < this.#received);
+  }
+
+  /**
+   * Waits until the tables have all rows so far, and returns how the container joins the overlay.
+   * Undefined if it has no address. Throws OrchError `engine-unavailable`.
+   */
+  async prepare(container: ContainerSpec): Promise<Attachment | undefined> {
+    const { address, slot, task } = container;
+    if (this.#host !== null) await this.#rounds.now();
+    if (address === undefined) return undefined;
+    try {
+      const [standing, plane, bridges] = [this.#standing, this.#plane, this.#bridges];
+      if (standing.kind === "off") throw new Error(standing.reason);
+      if (bridges === null) throw new Error("its engine does not answer");
+      if (plane === null || !this.directory.endpoints.has(task))
+        throw new Error("the manager has not sent the task's address yet");
+      if (await plane.attachments.ensureBridge(bridges)) await this.#bindLinks();
+      if (plane.error !== null) throw new Error(plane.error);
+      return await plane.attachments.provide(container);
+    } catch (error) {
+      const message = `The node cannot connect ${slot} to the overlay: ${messageOf(error)}`;
+      const hint = "Run `orch node inspect` for that node.";
+      throw new OrchError(fault("engine-unavailable", message, hint, { task }), error);
+    }
+  }
+
+  /** Call this after each start of a container. */
+  started(container: ContainerSpec): void {
+    if (container.address === undefined || this.#bridges === null) return;
+    void this.#bindLinks();
+    // The container may have ended already.
+    this.#plane?.attachments.route(this.#bridges, container).catch(() => undefined);
+  }
+
+  async status(): Promise<OverlayStatus> {
+    const refused = [...(this.#plane?.agent.refusedPorts ?? [])];
+    return {
+      facts: this.facts,
+      isUserspace: this.#standing.kind === "on" && this.#standing.isUserspace,
+      peers: (await this.#plane?.tunnel.status()) ?? [],
+      refusedPorts: refused.map(([port, reason]) => ({ port, reason })),
+      error: this.#plane?.error ?? null,
+    };
+  }
+
+  /** What the name server answers to the task with the address `caller`. Null: no such name. */
+  async lookup(caller: string, name: string): Promise<readonly string[] | null> {
+    return (await this.#plane?.agent.lookup(caller, name)) ?? null;
+  }
+
+  /** Where the kernel sends connections to a service address. Null if it has no rule for it. */
+  async targets(address: string): Promise<readonly string[] | null> {
+    return (await this.#plane?.firewall.readTargets(address)) ?? null;
+  }
+
+  /** Whether a node answers through the tunnel now. */
+  async probe(node: NodeId): Promise<boolean> {
+    return (await this.#plane?.tunnel.probe(node)) ?? false;
+  }
+
+  /** Ends the work. The kernel keeps its tables, so traffic goes on. */
+  async close(): Promise<void> {
+    this.#host = null;
+    for (const each of [this.#rounds, this.#chores]) each.stop();
+    await Promise.all([this.#rounds.now(), this.#chores.now()]);
+    await this.#save().catch(() => undefined);
+    this.#plane?.close();
+    this.#plane = null;
+  }
+
+  /** Ends the work, and removes everything from the machine. Never throws. */
+  async remove(): Promise<void> {
+    await this.close();
+    if (!existsSync(this.#folder)) return;
+    await this.#dismantle();
+    await rm(this.#folder, { recursive: true, force: true }).catch(() => undefined);
+  }
+
+  async #dismantle(): Promise<void> {
+    this.#plane?.close();
+    this.#plane = null;
+    await dismantle(this.#folder, this.#bridges).catch((error: unknown) =>
+      this.#parts.log(`The overlay could not be removed completely: ${messageOf(error)}`),
+    );
+  }
+
+  #bindLinks(): Promise<void> {
+    this.#hasNewLinks = true;
+    return this.#rounds.now();
+  }
+
+  async #examine(): Promise<Standing> {
+    const [tag, folder] = [this.#tag, this.#folder];
+    try {
+      const missing = programObstacle() ?? engineObstacle(this.#engine);
+      if (missing !== null) return missing;
+      for (const left of await removeLeftovers(folder, this.#bridges))
+        this.#parts.log(`Removed the interfaces and rules of the earlier node in ${left}`);
+      const overlap = await this.#overlap();
+      if (overlap !== null) return overlap;
+      const lack = await checkFirewall();
+      if (lack !== null) return obstacle(lack, "Use a kernel with nftables, NAT and VXLAN.");
+      await mkdir(folder, { recursive: true, mode: 0o700 });
+      const publicKey = await loadTunnelKey(folder);
+      const { isUserspace } = await openDevice({ tag, folder, port: this.#port });
+      await markTunnel(folder);
+      return { kind: "on", publicKey, isUserspace };
+    } catch (error) {
+      return obstacle(messageOf(error), "The node tries again by itself.");
+    }
+  }
+
+  async #overlap(): Promise<Obstacle | null> {
+    const { range, peers } = this.directory;
+    if (range === null) return null;
+    const routes = await machineRoutes();
+    // A route that appears later must not end an overlay that tasks already use.
+    if (routes.some(({ device }) => device.endsWith(this.#tag))) return null;
+    return routeObstacle(routes, range, [...peers.values()]);
+  }
+
+  #stand(standing: Standing): void {
+    if (same(standing, this.#standing)) return;
+    this.#standing = standing;
+    if (standing.kind === "off") {
+      this.#parts.log(`This node has no overlay, because ${standing.reason}. ${standing.hint}`);
+      return;
+    }
+    const slow = ". The kernel has no WireGuard, so the much slower wireguard-go runs the tunnel";
+    this.#parts.log(`The overlay uses UDP port ${this.#port}${standing.isUserspace ? slow : ""}`);
+  }
+
+  async #round(): Promise<number> {
+    const revision = this.#received;
+    const changed = this.#pending.moveTo(this.directory);
+    if (changed.peers.length + changed.services.length + changed.endpoints.length > 0)
+      this.#isSaved = false;
+    const isDue = performance.now() >= this.#checkAtMs;
+    if (isDue) this.#checkAtMs = performance.now() + CHECK_MS;
+    if (isDue && this.#standing.kind === "off") this.#stand(await this.#examine());
+    await this.#followSite();
+    const plane = this.#plane;
+    await plane?.sync(changed);
+    if (revision > this.#applied && (plane?.error ?? null) === null) {
+      this.#applied = revision;
+      this.#host?.deliver({ kind: "overlay-applied", revision });
+    }
+    if (this.#hasNewLinks) {
+      this.#hasNewLinks = false;
+      await plane?.bindPorts();
+    }
+    if (isDue) await plane?.repair();
+    if (!same(this.facts, this.#told)) {
+      this.#told = this.facts;
+      this.#host?.deliver({ kind: "new-facts", facts: { overlay: this.#told } });
+    }
+    if (plane !== null || this.#standing.kind === "off") this.#settled.resolve();
+    if ((plane?.error ?? null) !== null) return RETRY_MS;
+    return Math.max(0, this.#checkAtMs - performance.now()) + 5;
+  }
+
+  /** Builds the data plane when the node learns its subnet, and anew if that changes. */
+  async #followSite(): Promise<void> {
+    const { node, log } = this.#parts;
+    const { directory } = this;
+    const { range } = directory;
+    const subnet = directory.peers.get(node)?.subnet;
+    if (this.#standing.kind === "off" || range === null || subnet === undefined) return;
+    const site = { node, tag: this.#tag, folder: this.#folder, range, subnet };
+    if (same(site, this.site) && !this.#isEngineUnfit) return;
+    if (this.#plane !== null || this.#isEngineUnfit || (await this.#overlap()) !== null) {
+      this.#isEngineUnfit = false;
+      await this.#dismantle();
+      const standing = await this.#examine();
+      this.#stand(standing);
+      if (standing.kind === "off") return;
+    }
+    // A part may report a change in the middle of a round.
+    const onChange = (): void => void setImmediate(() => void this.#rounds.now());
+    this.#plane = new DataPlane({ site, port: this.#port, directory, log, onChange });
+  }
+
+  async #doChores(): Promise<number> {
+    const [plane, bridges, host] = [this.#plane, this.#bridges, this.#host];
+    const { node, log } = this.#parts;
+    try {
+      await this.#save();
+      if (plane === null || bridges === null || host === null) return CHECK_MS;
+      const count = await plane.attachments.reconnect(bridges, this.directory.endpointsOn(node));
+      if (count > 0) {
+        log(`Overlay repaired: ${count} of this node's containers had lost their network`);
+        await this.#bindLinks();
+      }
+      await plane.attachments.sweep(() => host.containers());
+      this.#choreError = "";
+    } catch (error) {
+      const text = messageOf(error);
+      if (text !== this.#choreError) log(`The overlay cannot be maintained: ${text}`);
+      this.#choreError = text;
+    }
+    return CHECK_MS;
+  }
+
+  async #save(): Promise<void> {
+    const rows = this.#isSaved ? null : this.directory.whole();
+    if (rows === null) return;
+    this.#isSaved = true;
+    await saveRows(this.#folder, rows).catch((error: unknown) => {
+      this.#isSaved = false;
+      throw error;
+    });
+  }
+}
