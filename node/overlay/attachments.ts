@@ -5,6 +5,7 @@ import type { Attachment, ContainerSpec } from "../../runtime/engine.ts";
 import { gatewayAddress, nodeAddress } from "../../state/overlay/addresses.ts";
 import type { EndpointRow } from "../../state/overlay/rows.ts";
 import { run } from "./command.ts";
+import { claimLink, type Link, readLinks } from "./links.ts";
 import { resolvConf } from "./resolv-conf.ts";
 import { kernelNames, type Site } from "./site.ts";
 
@@ -18,10 +19,10 @@ export class Attachments {
 
   constructor(site: Site) {
     const { tag, subnet, folder } = site;
-    const { network, bridge, tunnel, ingress } = kernelNames(tag);
+    const { network, bridge } = kernelNames(tag);
     const gateway = gatewayAddress(subnet);
     this.#site = site;
-    this.#bridge = { network, device: bridge, subnet, gateway, trusted: [tunnel, ingress], folder };
+    this.#bridge = { network, device: bridge, subnet, gateway, folder };
     this.#files = join(folder, "resolv");
   }
 
@@ -54,32 +55,50 @@ export class Attachments {
   }
 
   /**
-   * Call this after the start of a container. The engine may have made another network its default
-   * gateway: one with IPv6, or with a higher `gw_priority`.
+   * Finds the links of new containers, and connects the containers that have lost theirs. Returns
+   * how many there were of each. `own`: the rows of this node's tasks.
    */
-  async route(bridges: Bridges, { task, networks = [], ports }: ContainerSpec): Promise<void> {
-    const mayDiffer = networks.some(
-      (each) => each.hasIpv6 ?? (each.engineName ?? each.gatewayPriority) !== undefined,
-    );
-    const namespace = mayDiffer ? await bridges.namespaceOf(task) : null;
-    if (namespace === null) return;
-    // The answer to a client of a published port must leave the way that its request came.
-    const target = ports.some(({ isIngress }) => isIngress) ? "default" : this.#site.range;
-    const route = ["ip", "route", "replace", target, "via", this.#bridge.gateway];
-    await run("nsenter", [`--net=${namespace}`, ...route]);
+  async tend(
+    bridges: Bridges,
+    own: readonly EndpointRow[],
+  ): Promise<Record<"claimed" | "connected" | "gone", number>> {
+    const counts = { claimed: 0, connected: 0, gone: 0 };
+    // With hundreds of containers, asking the kernel is much cheaper than asking the engine.
+    const links = own.length === 0 ? [] : await readLinks(this.#bridge.device);
+    const known = new Set(links.map(({ owner }) => owner?.address));
+    const open = links.filter(({ owner }) => owner === null);
+    const lacking = own.filter(({ address }) => !known.has(address));
+    const shouldRun = lacking.some(({ state }) => state === "serving" || state === "unready");
+    if (lacking.length === 0 || (open.length === 0 && !shouldRun)) return counts;
+    const running = await bridges.running();
+    if (links.length === 0 && running.size > 0) await this.ensureBridge(bridges);
+    for (const row of lacking) {
+      const id = running.get(row.task);
+      // A container may end at any moment. If it has not, the next call tries again.
+      if (id !== undefined)
+        counts[await this.#attach(bridges, id, row, open).catch(() => "gone" as const)] += 1;
+    }
+    return counts;
   }
 
-  /** Connects the containers that have lost the bridge, and returns their number. */
-  async reconnect(bridges: Bridges, own: readonly EndpointRow[]): Promise<number> {
-    const running = own.filter(({ state }) => state === "serving" || state === "unready");
-    if (running.length === 0) return 0;
-    // With hundreds of containers, asking the kernel is much cheaper than asking the engine.
-    const words = ["-brief", "link", "show", "master", this.#bridge.device];
-    const links = await run("ip", words).catch(() => "");
-    if (links.split("\n").length - 1 >= running.length) return 0;
-    await this.ensureBridge(bridges);
-    const addresses = new Map(running.map(({ task, address }) => [task, address]));
-    return bridges.reconnect(this.#bridge.network, addresses);
+  async #attach(
+    bridges: Bridges,
+    id: string,
+    { address, ports }: EndpointRow,
+    open: readonly Link[],
+  ): Promise<"claimed" | "connected" | "gone"> {
+    const { network, gateway } = this.#bridge;
+    const member = await bridges.inspect(id, network);
+    if (member === null) return "gone";
+    const { namespace, mac, hasOthers } = member;
+    if (mac === null) return bridges.connect(id, network, address).then(() => "connected");
+    if (hasOthers) {
+      // The engine may prefer another network as the gateway, such as one with IPv6. But the answer
+      // to a client of a published port must leave the way that its request came.
+      const route = [ports.length > 0 ? "default" : this.#site.range, "via", gateway];
+      await run("nsenter", [`--net=${namespace}`, "ip", "route", "replace", ...route]);
+    }
+    return (await claimLink(open, namespace, { address, mac })) ? "claimed" : "gone";
   }
 
   /** Deletes the files of the tasks that the node no longer has. */

@@ -1,4 +1,6 @@
 import { execFile } from "node:child_process";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 
 const LIMIT_MS = 30_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
@@ -23,4 +25,8 @@ export function run(program: string, words: readonly string[], input = ""): Prom
     child.stdin?.on("error", () => {});
     child.stdin?.end(input);
   });
+}
+
+export function hasProgram(program: string): boolean {
+  return PROGRAM_PATH.split(":").some((folder) => existsSync(join(folder, program)));
 }

@@ -66,8 +66,8 @@ export class DataPlane {
     await names;
   }
 
-  async bindPorts(): Promise<void> {
-    if (this.#current.has("firewall")) await this.#try("firewall", () => this.firewall.bindPorts());
+  async bindLinks(): Promise<void> {
+    if (this.#current.has("firewall")) await this.#try("firewall", () => this.firewall.bindLinks());
   }
 
   /** Puts back what other programs have removed. */

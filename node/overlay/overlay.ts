@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import { mkdir, rm } from "node:fs/promises";
+import { isIP } from "node:net";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
@@ -12,6 +13,7 @@ import { Directory } from "../../state/overlay/directory.ts";
 import type { OverlayFacts } from "../../state/overlay/rows.ts";
 import type { Effect, NodeInput } from "../core/effect.ts";
 import { Repeated } from "../repeated.ts";
+import { hasProgram } from "./command.ts";
 import { DataPlane } from "./data-plane.ts";
 import { checkFirewall } from "./firewall/firewall.ts";
 import { dismantle, markTunnel, removeLeftovers } from "./leftovers.ts";
@@ -34,7 +36,7 @@ import { loadTunnelKey } from "./tunnel/keys.ts";
 import type { PeerStatus } from "./tunnel/status.ts";
 
 /** How often the kernel is checked for damage, or a node without the overlay tries again. */
-const CHECK_MS = 3_000;
+const CHECK_MS = 4_000;
 const RETRY_MS = 500;
 /** How long a new node waits for its rows before it says that it is ready. */
 const FIRST_ROWS_MS = 5_000;
@@ -79,7 +81,8 @@ export class Overlay {
   /** All work on the kernel happens here, one step after the other. */
   readonly #rounds: Repeated = new Repeated(() => this.#round());
   /** The engine and the disk may be slow, so their work must not delay a change of the tables. */
-  readonly #chores: Repeated = new Repeated(() => this.#doChores());
+  readonly #linking: Repeated = this.#chore(() => this.#tendLinks());
+  readonly #saving: Repeated = this.#chore(() => this.#save());
   readonly #settled: PromiseWithResolvers<void> = Promise.withResolvers();
   #standing: Standing = obstacle("it is starting", "");
   #host: OverlayHost | null = null;
@@ -94,7 +97,6 @@ export class Overlay {
   /** Whether an engine has appeared that cannot join the overlay. */
   #isEngineUnfit = false;
   #isSaved = true;
-  #choreError = "";
 
   constructor(parts: OverlayParts) {
     this.#parts = parts;
@@ -143,8 +145,7 @@ export class Overlay {
   async start(host: OverlayHost): Promise<void> {
     if (settingsObstacle(this.#parts.settings) !== null) return;
     this.#host = host;
-    void this.#rounds.now();
-    void this.#chores.now();
+    for (const each of [this.#rounds, this.#linking, this.#saving]) void each.now();
     await Promise.race([this.#settled.promise, delay(FIRST_ROWS_MS, null, { ref: false })]);
   }
 
@@ -174,7 +175,8 @@ export class Overlay {
       if (bridges === null) throw new Error("its engine does not answer");
       if (plane === null || !this.directory.endpoints.has(task))
         throw new Error("the manager has not sent the task's address yet");
-      if (await plane.attachments.ensureBridge(bridges)) await this.#bindLinks();
+      const isNew = await plane.attachments.ensureBridge(bridges);
+      if (isNew || plane.firewall.isBound(address)) await this.#bindLinks();
       if (plane.error !== null) throw new Error(plane.error);
       return await plane.attachments.provide(container);
     } catch (error) {
@@ -186,10 +188,7 @@ export class Overlay {
 
   /** Call this after each start of a container. */
   started(container: ContainerSpec): void {
-    if (container.address === undefined || this.#bridges === null) return;
-    void this.#bindLinks();
-    // The container may have ended already.
-    this.#plane?.attachments.route(this.#bridges, container).catch(() => undefined);
+    if (container.address !== undefined) void this.#linking.now();
   }
 
   async status(): Promise<OverlayStatus> {
@@ -221,8 +220,8 @@ export class Overlay {
   /** Ends the work. The kernel keeps its tables, so traffic goes on. */
   async close(): Promise<void> {
     this.#host = null;
-    for (const each of [this.#rounds, this.#chores]) each.stop();
-    await Promise.all([this.#rounds.now(), this.#chores.now()]);
+    for (const each of [this.#rounds, this.#linking, this.#saving]) each.stop();
+    await Promise.all([this.#rounds.now(), this.#saving.now()]);
     await this.#save().catch(() => undefined);
     this.#plane?.close();
     this.#plane = null;
@@ -288,6 +287,10 @@ export class Overlay {
     }
     const slow = ". The kernel has no WireGuard, so the much slower wireguard-go runs the tunnel";
     this.#parts.log(`The overlay uses UDP port ${this.#port}${standing.isUserspace ? slow : ""}`);
+    if (!hasProgram("conntrack"))
+      this.#parts.log(
+        "Install `conntrack`. Without it, clients may keep sending to tasks that are gone",
+      );
   }
 
   async #round(): Promise<number> {
@@ -307,7 +310,7 @@ export class Overlay {
     }
     if (this.#hasNewLinks) {
       this.#hasNewLinks = false;
-      await plane?.bindPorts();
+      await plane?.bindLinks();
     }
     if (isDue) await plane?.repair();
     if (!same(this.facts, this.#told)) {
@@ -321,12 +324,14 @@ export class Overlay {
 
   /** Builds the data plane when the node learns its subnet, and anew if that changes. */
   async #followSite(): Promise<void> {
-    const { node, log } = this.#parts;
+    const { node, log, settings } = this.#parts;
+    const isOne = isIP(settings.publish) !== 0 && !["0.0.0.0", "::"].includes(settings.publish);
+    const publish = isOne ? settings.publish : null;
     const { directory } = this;
     const { range } = directory;
     const subnet = directory.peers.get(node)?.subnet;
     if (this.#standing.kind === "off" || range === null || subnet === undefined) return;
-    const site = { node, tag: this.#tag, folder: this.#folder, range, subnet };
+    const site = { node, tag: this.#tag, folder: this.#folder, range, subnet, publish };
     if (same(site, this.site) && !this.#isEngineUnfit) return;
     if (this.#plane !== null || this.#isEngineUnfit || (await this.#overlap()) !== null) {
       this.#isEngineUnfit = false;
@@ -340,25 +345,31 @@ export class Overlay {
     this.#plane = new DataPlane({ site, port: this.#port, directory, log, onChange });
   }
 
-  async #doChores(): Promise<number> {
-    const [plane, bridges, host] = [this.#plane, this.#bridges, this.#host];
-    const { node, log } = this.#parts;
-    try {
-      await this.#save();
-      if (plane === null || bridges === null || host === null) return CHECK_MS;
-      const count = await plane.attachments.reconnect(bridges, this.directory.endpointsOn(node));
-      if (count > 0) {
-        log(`Overlay repaired: ${count} of this node's containers had lost their network`);
-        await this.#bindLinks();
-      }
-      await plane.attachments.sweep(() => host.containers());
-      this.#choreError = "";
-    } catch (error) {
-      const text = messageOf(error);
-      if (text !== this.#choreError) log(`The overlay cannot be maintained: ${text}`);
-      this.#choreError = text;
+  /** Repeats work, and logs each new kind of failure. */
+  #chore(work: () => Promise<void>): Repeated {
+    let logged: string | null = null;
+    return new Repeated(async () => {
+      const text = await work().then(() => null, messageOf);
+      if (text !== null && text !== logged)
+        this.#parts.log(`The overlay cannot be maintained: ${text}`);
+      logged = text;
+      return CHECK_MS;
+    });
+  }
+
+  async #tendLinks(): Promise<void> {
+    const [attachments, bridges, host] = [this.#plane?.attachments, this.#bridges, this.#host];
+    if (attachments === undefined || bridges === null || host === null) return;
+    const own = this.directory.endpointsOn(this.#parts.node);
+    const { claimed, connected } = await attachments.tend(bridges, own);
+    if (claimed + connected > 0) await this.#bindLinks();
+    if (connected > 0) {
+      this.#parts.log(
+        `Overlay repaired: ${connected} of this node's containers had lost their network`,
+      );
+      void this.#linking.now();
     }
-    return CHECK_MS;
+    await attachments.sweep(() => host.containers());
   }
 
   async #save(): Promise<void> {

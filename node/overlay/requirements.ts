@@ -1,12 +1,12 @@
 import { existsSync, readFileSync, realpathSync } from "node:fs";
-import { basename, join } from "node:path";
+import { basename } from "node:path";
 import { blockOf, overlap } from "../../lib/ip-range.ts";
 import { isLoopbackHost } from "../../lib/loopback.ts";
 import { plain } from "../../lib/plain.ts";
 import type { EnginePresence } from "../../runtime/docker/presence.ts";
 import type { OverlayFacts, PeerRow } from "../../state/overlay/rows.ts";
 import type { NodeSettings } from "../settings.ts";
-import { PROGRAM_PATH } from "./command.ts";
+import { hasProgram } from "./command.ts";
 import { tagOf } from "./site.ts";
 
 /* What a node needs to carry the overlay. Each function returns null if nothing is in the way. */
@@ -15,7 +15,7 @@ export type Obstacle = Extract<OverlayFacts, { kind: "off" }>;
 export type OverlaySettings = Pick<NodeSettings, "overlay" | "listen" | "driver" | "publish">;
 
 /** The Debian package of each program. */
-const PACKAGES = { ip: "iproute2", nft: "nftables", wg: "wireguard-tools" };
+const PACKAGES = { ip: "iproute2", nsenter: "util-linux", nft: "nftables", wg: "wireguard-tools" };
 
 export function obstacle(reason: string, hint: string): Obstacle {
   return { kind: "off", reason: plain(reason).slice(0, 600), hint };
@@ -42,9 +42,7 @@ export function tunnelPort(listen: readonly string[]): number {
 }
 
 export function programObstacle(): Obstacle | null {
-  const missing = Object.entries(PACKAGES).filter(([program]) =>
-    PROGRAM_PATH.split(":").every((folder) => !existsSync(join(folder, program))),
-  );
+  const missing = Object.entries(PACKAGES).filter(([program]) => !hasProgram(program));
   if (missing.length === 0) return null;
   const packages = missing.map(([, name]) => name).join(" ");
   return obstacle(
@@ -64,7 +62,6 @@ export function engineObstacle(engine: EnginePresence | null): Obstacle | null {
 
 /** The kernel lists only the sockets of this process's own network namespace. */
 function listensHere(socket: string): boolean {
-  const real = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
   const wanted = real(socket);
   return readFileSync("/proc/self/net/unix", "utf8")
     .split("\n")
@@ -104,4 +101,8 @@ export function routeObstacle(
     `its route to ${route.subnet} on ${route.device} overlaps the cluster's range ${range}`,
     "Move that network to other addresses, or create the cluster with another --overlay-range.",
   );
+}
+
+function real(path: string): string {
+  return existsSync(path) ? realpathSync(path) : path;
 }

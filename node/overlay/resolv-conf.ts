@@ -15,7 +15,6 @@ export function resolvConf(
   const search = (dnsSearch ?? wordsOf("search", "domain").at(-1) ?? []).filter(
     (domain) => domain !== ".",
   );
-  const isNdots = (option: string): boolean => option.startsWith("ndots:");
   const options =
     dnsOpt ??
     wordsOf("options")
@@ -28,4 +27,8 @@ export function resolvConf(
     `options ${[...options, ...(options.some(isNdots) ? [] : ["ndots:0"])].join(" ")}`,
     "",
   ].join("\n");
+}
+
+function isNdots(option: string): boolean {
+  return option.startsWith("ndots:");
 }

@@ -40,3 +40,6 @@ export const NAME_SERVER_PORT = 7353;
 
 /** The kernel answers this TCP port of a node's address with a reset, even if orch has ended. */
 export const PROBE_PORT = 7354;
+
+/** The port of the node's address at which a proxy gets its configuration. */
+export const PROVIDER_PORT = 7355;

@@ -1,11 +1,17 @@
 import type Docker from "dockerode";
-import type { TaskId } from "../../state/ids.ts";
 import type { EngineAddress } from "./address.ts";
 import { CALL_MS, connect, statusOf, withTimeout } from "./client.ts";
+import { isOlder } from "./needs.ts";
 import { overlayEndpoint } from "./network-options.ts";
 import { NODE_LABEL, TASK_LABEL } from "./spec.ts";
 
 const FOLDER_LABEL = "orch.overlay-folder";
+/**
+ * Since version 28, Docker drops all packets for ports that it has not published itself. The
+ * overlay's own firewall guards this bridge instead.
+ */
+const GUARDING_API = [1, 48] as const;
+const UNGUARDED = { "com.docker.network.bridge.gateway_mode_ipv4": "nat-unprotected" };
 
 /** The network of the engine through which a node's containers join the overlay. */
 export interface Bridge {
@@ -13,10 +19,18 @@ export interface Bridge {
   readonly device: string;
   readonly subnet: string;
   readonly gateway: string;
-  /** The interfaces through which packets from other nodes arrive. */
-  readonly trusted: readonly string[];
   /** The folder of its node. Once that is gone, any node may remove the bridge. */
   readonly folder: string;
+}
+
+/** A running container that should be on the bridge. */
+export interface Member {
+  /** The file that stands for its network namespace. */
+  readonly namespace: string;
+  /** Null if somebody has taken the container off the bridge. */
+  readonly mac: string | null;
+  /** Whether it is in other networks of the engine too. */
+  readonly hasOthers: boolean;
 }
 
 /** Manages the overlay's bridges on an engine. The methods throw the client's errors. */
@@ -35,10 +49,11 @@ export class Bridges {
   }
 
   /** Creates the bridge, or replaces one with another subnet. Returns false if all was well. */
-  async ensure({ network, device, subnet, gateway, trusted, folder }: Bridge): Promise<boolean> {
+  async ensure({ network, device, subnet, gateway, folder }: Bridge): Promise<boolean> {
     const found = (await this.#list()).find(({ Name }) => Name === network);
     if (found?.IPAM?.Config?.[0]?.Subnet === subnet) return false;
     if (found !== undefined) await this.remove(network);
+    const { ApiVersion } = await withTimeout(CALL_MS, () => this.#client.version());
     await withTimeout(CALL_MS, (abortSignal) =>
       this.#client.createNetwork({
         Name: network,
@@ -48,8 +63,7 @@ export class Bridges {
         IPAM: { Driver: "default", Config: [{ Subnet: subnet, Gateway: gateway }] },
         Options: {
           "com.docker.network.bridge.name": device,
-          // Since version 28, Docker drops packets for containers from all other interfaces.
-          "com.docker.network.bridge.trusted_host_interfaces": trusted.join(":"),
+          ...(isOlder(ApiVersion, GUARDING_API) ? {} : UNGUARDED),
         },
         Labels: { [FOLDER_LABEL]: folder },
         abortSignal,
@@ -71,37 +85,29 @@ export class Bridges {
     }
   }
 
-  /**
-   * Connects the running containers that were taken out of the network, and returns their number.
-   * `addresses`: by task.
-   */
-  async reconnect(name: string, addresses: ReadonlyMap<string, string>): Promise<number> {
-    let count = 0;
-    for (const { Id, Labels, NetworkSettings } of await this.#running([])) {
-      const address = addresses.get(Labels[TASK_LABEL] ?? "");
-      if (address === undefined || name in NetworkSettings.Networks) continue;
-      const end = { Container: Id, EndpointConfig: overlayEndpoint(address) };
-      await withTimeout(CALL_MS, () => this.#client.getNetwork(name).connect(end));
-      count += 1;
-    }
-    return count;
-  }
-
-  /** The file that stands for the network namespace of a task. Null if the task does not run. */
-  async namespaceOf(task: TaskId): Promise<string | null> {
-    const [found] = await this.#running([`${TASK_LABEL}=${task}`]);
-    if (found === undefined) return null;
-    const { NetworkSettings } = await withTimeout(CALL_MS, () =>
-      this.#client.getContainer(found.Id).inspect(),
-    );
-    return NetworkSettings.SandboxKey;
-  }
-
-  #running(labels: readonly string[]): Promise<readonly Docker.ContainerInfo[]> {
-    const filters = { label: [`${NODE_LABEL}=${this.#node}`, ...labels] };
-    return withTimeout(CALL_MS, (abortSignal) =>
+  /** The engine's ids of the node's running containers, by task. */
+  async running(): Promise<ReadonlyMap<string, string>> {
+    const filters = { label: [`${NODE_LABEL}=${this.#node}`] };
+    const found = await withTimeout(CALL_MS, (abortSignal) =>
       this.#client.listContainers({ filters, abortSignal }),
     );
+    return new Map(found.map(({ Id, Labels }) => [Labels[TASK_LABEL] ?? "", Id]));
+  }
+
+  /** Null if the container has ended. */
+  async inspect(id: string, network: string): Promise<Member | null> {
+    const { State, NetworkSettings } = await withTimeout(CALL_MS, () =>
+      this.#client.getContainer(id).inspect(),
+    );
+    if (!State.Running) return null;
+    const { SandboxKey: namespace, Networks } = NetworkSettings;
+    const mac = Networks[network]?.MacAddress.toLowerCase() ?? null;
+    return { namespace, mac, hasOthers: Object.keys(Networks).some((name) => name !== network) };
+  }
+
+  async connect(id: string, network: string, address: string): Promise<void> {
+    const end = { Container: id, EndpointConfig: overlayEndpoint(address) };
+    await withTimeout(CALL_MS, () => this.#client.getNetwork(network).connect(end));
   }
 
   #list(): Promise<readonly Docker.NetworkInspectInfo[]> {
