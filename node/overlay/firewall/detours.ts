@@ -68,7 +68,7 @@ export class Detours {
     return [
       `${first + 2} from all nop`,
       // The outer packet of VXLAN keeps the mark of the inner one, and must not be wrapped again.
-      `${first} from all iif lo goto ${first + 2}`,
+      `${first} from ${nodeAddress(this.#site.subnet)} goto ${first + 2}`,
       `${first} not from all fwmark 0x${clusterMark(range).toString(16)}/${CLUSTER_MASK} goto ${first + 2}`,
       ...marks.map((mark) => `${first + 1} from all fwmark 0x${mark.toString(16)} lookup ${mark}`),
     ].map((rule) => `pref ${rule} protocol ${PROTOCOL}`);

@@ -163,11 +163,18 @@ function detours({ range, ingress, mask, mark }: Words): string {
   const isOutside = `ip saddr != ${range} ip saddr . ip daddr & ${mask} != @machines`;
   return `
     chain detours {
+      ${isNew} ct mark set 0 ${isOutside} ct mark set ip daddr & ${mask} map @peer_marks
+      ct mark & ${CLUSTER_MASK} == ${mark} meta mark set ct mark
+    }
+    chain detour_arriving {
       type filter hook prerouting priority -90
       iifname ${ingress} ct direction original ct mark set meta mark
       iifname ${ingress} meta mark set 0 accept
-      ${isNew} ct mark set 0 ${isOutside} ct mark set ip daddr & ${mask} map @peer_marks
-      ct mark & ${CLUSTER_MASK} == ${mark} meta mark set ct mark
+      jump detours
+    }
+    chain detour_sent {
+      type route hook output priority -90
+      ct state new, established ip daddr ${range} jump detours
     }
   `;
 }
@@ -220,7 +227,6 @@ function ownTraffic(words: Words): string {
     chain own_calls {
       type filter hook output priority -5
       ip daddr ${services} goto refuse
-      ct state new ct status dnat ip daddr ${range} ct mark set 0
       ip daddr ${range} icmp type redirect drop
     }
     chain no_cleartext {
