@@ -22,7 +22,9 @@ const KEYS: readonly (readonly string[])[] = [
   ["pull_policy: always", "pull_policy: never", "pull_policy: weekly", "pull_policy: refresh"],
   ["entrypoint: [TEXT]", "entrypoint: []"],
   ["environment: {A: TEXT, '1': 812345678901234567, no: '', a$b: x}", "working_dir: /srv"],
-  ["ports: ['80', '8080:81', '127.0.0.1:53:53/udp', '9000-9005:90', '[::1]::70']"],
+  [
+    "ports: [{target: 77, published: 7777, mode: host}, '80', '8080:81', '127.0.0.1:53:53/udp', '9000-9005:90', '[::1]::70']",
+  ],
   [
     "volumes: [plain:/a, 'plain:/b:ro,z,nocopy', nfs:/c:Z, outer:/d, folder:/e, /anonymous]",
     "volumes: [{type: image, source: i, target: /i, image: {subpath: s}}, {type: bind, source: /s, target: /s, bind: {recursive: disabled}}]",
@@ -53,6 +55,7 @@ const KEYS: readonly (readonly string[])[] = [
   ["restart: 'no'", "restart: always", "restart: on-failure:3"],
   ["stop_grace_period: 0s", "x-orch: {driver: docker, partition: at-most-one, disk: 2g}"],
   [
+    "deploy: {endpoint_mode: dnsrr}",
     "deploy: {replicas: 0, labels: {a: TEXT}, placement: {constraints: [node.hostname != a b, node.platform.arch == x86_64]}}",
     "deploy: {restart_policy: {condition: none, delay: 0s, max_attempts: 4, window: 1h}}",
     "deploy: {resources: {limits: {cpus: 1.001, memory: 1g, pids: 9}, reservations: {cpus: 0.007, memory: 7m}}}, memswap_limit: 2g",
@@ -206,5 +209,7 @@ function setFields(value: unknown): readonly string[] {
 
 test("every field of a service has an example above, and is exported", () => {
   const set = new Set(KEYS.flat().flatMap((keys) => setFields(roundTrip([keys], "a: $b\n  c\n"))));
+  // The cluster sets these, so no file has them.
+  for (const path of ["overlay", "overlay.address", "overlay.ports"]) set.add(path);
   expect(fieldsOf(jsonSchemaOf(serviceSchema)).filter((path) => !set.has(path))).toEqual([]);
 });

@@ -51,12 +51,13 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
   };
 }
 
-function portEntry({ container, host, hostRange, protocol, address }: PortSpec): Section {
+function portEntry({ container, host, hostRange, protocol, address, mode }: PortSpec): Section {
   return section({
     target: container,
     published: hostRange === undefined ? host : `${hostRange.first}-${hostRange.last}`,
     protocol: unless("tcp", protocol),
     host_ip: address,
+    mode,
   });
 }
 
@@ -106,6 +107,7 @@ function deployEntry(service: ServiceSpec): Section {
   );
   return section({
     replicas: unless(DEFAULTS.replicas, service.replicas),
+    endpoint_mode: service.endpointMode,
     labels: service.labels,
     resources: section({ limits: amounts(service.limits), reservations }),
     restart_policy: section({

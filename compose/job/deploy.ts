@@ -57,6 +57,7 @@ export interface Deploy {
   readonly limits: ServiceSpec["limits"];
   /** The options of the engine that are set under `deploy`. */
   readonly options: Pick<Options, "pidsLimit" | "deviceRequests">;
+  readonly isDnsrr: boolean;
   readonly restart: RestartPolicy | null;
   readonly constraints: readonly Constraint[];
   /** Null if there are none. */
@@ -72,12 +73,13 @@ export function readDeploy(reading: Reading, service: Fields): Deploy {
     return value === undefined || isNothing(value) ? null : read(reading, value);
   };
   at("mode", readMode);
-  at("endpoint_mode", readEndpointMode);
+  const isDnsrr = at("endpoint_mode", readEndpointMode) === "dnsrr";
   for (const key of ["update_config", "rollback_config"]) at(key, readRollout);
   const labels = at("labels", readRecord);
   return {
     replicas: readReplicas(reading, oneOf(reading, fields.get("replicas"), service.get("scale"))),
     ...readResources(reading, fields.get("resources"), service),
+    isDnsrr,
     restart: at("restart_policy", readRestartPolicy),
     constraints: at("placement", readPlacement) ?? [],
     labels: labels !== null && Object.keys(labels).length > 0 ? labels : null,
@@ -113,9 +115,8 @@ function readMode(reading: Reading, field: Field): void {
   );
 }
 
-function readEndpointMode(reading: Reading, field: Field): void {
-  const mode = readChoice(reading, field, ["vip", "dnsrr"]);
-  if (mode === "dnsrr") notSupported(reading, field, "the endpoint mode dnsrr");
+function readEndpointMode(reading: Reading, field: Field): string | null {
+  return readChoice(reading, field, ["vip", "dnsrr"]);
 }
 
 function readPlacement(reading: Reading, field: Field): readonly Constraint[] {

@@ -4,6 +4,7 @@ import { MAX_NETWORKS } from "../../state/schemas/service.ts";
 import type { NetworkSpec, ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
+import { checkOverlaySubnets, type OverlayNetwork } from "./overlay-subnets.ts";
 import {
   asksForNothing,
   type Field,
@@ -66,16 +67,23 @@ function readYes(reading: Reading, field: Field): true | null {
   return readBoolean(reading, field) === true ? true : null;
 }
 
-/** Reads the networks at the top of the file. */
-export function readTopNetworks(reading: Reading, field: Field): TopNetworks {
+/** Reads the networks at the top of the file. `root` is the whole file. */
+export function readTopNetworks(reading: Reading, field: Field, root: Field): TopNetworks {
   const networks = new Map<string, Draft<NetworkSpec>>();
   if (asksForNothing(field.tree)) return networks;
+  const overlays: OverlayNetwork[] = [];
   for (const [name, { field: definition }] of mapEntries(reading, field)) {
     const fields = readSection(reading, definition, TOP_NETWORK);
     const network = readTopNetwork(reading, name, fields);
     check(reading, definition, { ...network, name });
-    networks.set(name, network);
+    const driver = fields.get("driver")?.tree;
+    const isOverlay = driver?.kind === "scalar" && driver.value === "overlay";
+    const { ipam, ...others } = network;
+    if (isOverlay && network.isExternal !== true)
+      overlays.push({ name, field: fields.get("ipam") ?? definition, ipam });
+    networks.set(name, isOverlay ? others : network);
   }
+  checkOverlaySubnets(reading, root, overlays);
   return networks;
 }
 
@@ -104,6 +112,7 @@ function readTopNetwork(reading: Reading, key: string, fields: Fields): Draft<Ne
   }
   const network: Draft<NetworkSpec> = {};
   const driver = at("driver", readWord);
+  if (isExclusive(driver)) return { engineName: driver, isExternal: true };
   put(network, "engineName", name);
   put(network, "isInternal", at("internal", readYes));
   put(network, "isAttachable", at("attachable", readYes));
@@ -114,6 +123,11 @@ function readTopNetwork(reading: Reading, key: string, fields: Fields): Draft<Ne
   put(network, "hasIpv6", at("enable_ipv6", readBoolean));
   put(network, "ipam", at("ipam", readIpam));
   return network;
+}
+
+/** Whether this is a network of the engine beside which a container can have no other. */
+function isExclusive(name: string | null | undefined): name is "host" | "none" {
+  return name === "host" || name === "none";
 }
 
 function readIpam(reading: Reading, field: Field): Ipam {
@@ -158,7 +172,8 @@ export function readNetworks(
   if (isProcess) {
     const asked = [fields.get("networks"), fields.get("links")];
     for (const field of asked.filter((each) => each !== undefined && !asksForNothing(each.tree))) {
-      const message = "a process joins no network, and finds other services only by their ports";
+      const message =
+        "a process joins no network, and finds the containers of its job through <SERVICE>_HOST or their published ports";
       if (field !== undefined) warn(reading, field, message, "Add an image to run a container.");
     }
     return {};
@@ -184,6 +199,11 @@ export function readNetworks(
     })
     .toSorted((a, b) => b.priority - a.priority || (a.network.name < b.network.name ? -1 : 1))
     .map(({ network }) => ({ ...top.get(network.name), ...network }));
+  const only = networks.find((each) => each.isExternal === true && isExclusive(each.engineName));
+  if (only !== undefined && networks.length > 1 && field !== undefined) {
+    const message = `${quote(only.name)} means network_mode: ${only.engineName}, and cannot be used with other networks`;
+    refuse(reading, field, message, "Remove it, or remove the others.");
+  }
   const [first] = networks;
   if (first === undefined || networks.length > 1) return first === undefined ? {} : { networks };
   const builtIn = BUILT_IN.find((name) => first.isExternal === true && first.engineName === name);

@@ -170,11 +170,11 @@ test("a service with an image is pulled, and its build is ignored with a warning
 });
 
 test("a warning says that replicas with the same host port need several nodes", () => {
-  const warnings = warningsOf(webFile("image: a\nports: [81, '80:80']\nscale: 3"));
+  const warnings = warningsOf(webFile("image: a\nports: [81, '127.0.0.1:80:80']\nscale: 3"));
   expect(warnings).toEqual([
     expect.stringContaining("each of the 3 replicas needs a node of its own"),
   ]);
-  expect(warningsOf(webFile("image: a\nports: [80]\nscale: 3"))).toEqual([]);
+  expect(warningsOf(webFile("image: a\nports: [80, '81:81']\nscale: 3"))).toEqual([]);
 });
 
 test("the last of two entries for a variable counts, even if it has no value", () => {

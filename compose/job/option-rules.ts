@@ -83,7 +83,11 @@ export function checkOptions(reading: Reading, fields: Fields, service: ServiceS
   );
   const portsField = fields.get("ports");
   if (portsField === undefined || ports.length === 0) return;
-  const fixed = ports.find(({ host }) => host !== null);
+  // Only the cluster knows whether the overlay publishes the other ports.
+  const fixed = ports.find(
+    ({ host, mode, address }) =>
+      host !== null && (mode ?? address ?? options.networkMode) !== undefined,
+  );
   if (options.networkMode === "host") {
     const message = "ports are ignored, because the container uses the node's own network";
     warn(reading, portsField, message, "");

@@ -102,7 +102,12 @@ const GOOD: readonly (readonly [string, object])[] = [
   ],
   [
     "image: a\nports: [{target: 80, published: '8080', mode: host}, {target: 9, protocol: udp}]",
-    { ports: [tcp(80, 8080), { container: 9, host: null, protocol: "udp" }] },
+    {
+      ports: [
+        { ...tcp(80, 8080), mode: "host" },
+        { container: 9, host: null, protocol: "udp" },
+      ],
+    },
   ],
   [
     "image: a\nvolumes: ['data:/d:ro', '/etc/x:/x']",

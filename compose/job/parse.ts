@@ -83,7 +83,7 @@ export function parseDocument(
   const volumes = fields.get("volumes");
   const networks = fields.get("networks");
   const scope: JobScope = {
-    networks: networks === undefined ? new Map() : readTopNetworks(reading, networks),
+    networks: networks === undefined ? new Map() : readTopNetworks(reading, networks, root),
     files: readTopFiles(reading, fields),
     volumes: volumes === undefined ? new Map() : readTopVolumes(reading, volumes),
     ports: new Map(),

@@ -23,11 +23,15 @@ const FORM_HINT =
 const PROTOCOLS = ["tcp", "udp"] as const;
 const MAX_PORT = 65_535;
 
-/**
- * Maps each host port that the file already uses, such as `8080/tcp`, to the path of the entry that
- * uses it.
- */
-export type TakenPorts = Map<string, string>;
+/** An entry that uses a host port. `siblings`: the entries of its service. */
+interface Claim {
+  readonly item: Field;
+  readonly port: PortSpec;
+  readonly siblings: readonly Field[];
+}
+
+/** The entries for each host port that the file already uses, such as `8080/tcp`. */
+export type TakenPorts = Map<string, readonly Claim[]>;
 
 /** Reads the ports of one service. Refuses a port that is published twice in the job. */
 export function readPorts(
@@ -48,7 +52,7 @@ export function readPorts(
         refuse(reading, item, message, "Publish fewer.");
         return ports;
       }
-      if (port.host === null || claim(reading, item, port.host, port.protocol, taken))
+      if (port.host === null || claim(reading, { item, port, siblings: items }, taken))
         ports.push(port);
     }
   }
@@ -56,22 +60,30 @@ export function readPorts(
 }
 
 /** Takes a host port for a service. Returns false if another entry of the file has it. */
-function claim(
-  reading: Reading,
-  item: Field,
-  host: number,
-  protocol: string,
-  taken: TakenPorts,
-): boolean {
-  const key = `${String(host)}/${protocol}`;
-  const holder = taken.get(key);
+function claim(reading: Reading, wanted: Claim, taken: TakenPorts): boolean {
+  const key = `${String(wanted.port.host)}/${wanted.port.protocol}`;
+  const earlier = taken.get(key) ?? [];
+  const holder = earlier.find((other) => !mayShare(wanted, other));
   if (holder !== undefined) {
     const hint = "Choose another host port, or leave it out to get a free one.";
-    refuse(reading, item, `the host port ${key} is already used by ${holder}`, hint);
+    refuse(
+      reading,
+      wanted.item,
+      `the host port ${key} is already used by ${holder.item.path}`,
+      hint,
+    );
     return false;
   }
-  taken.set(key, item.path);
+  taken.set(key, [...earlier, wanted]);
   return true;
+}
+
+/** One service may use a port on several addresses, and several services on different nodes. */
+function mayShare({ port, siblings }: Claim, other: Claim): boolean {
+  const { mode, address } = other.port;
+  if (port.mode !== mode) return false;
+  if (siblings !== other.siblings) return mode === "host";
+  return port.address !== undefined && address !== undefined && port.address !== address;
 }
 
 function readPort(reading: Reading, item: Field): readonly PortSpec[] | null {
@@ -158,9 +170,7 @@ function readLongPort(reading: Reading, item: Field): readonly PortSpec[] | null
     const value = fields.get(key);
     return value === undefined || isNothing(value) ? null : read(value);
   };
-  // Under Swarm, every node routes a port with the mode ingress to any of the tasks. Docker Compose
-  // treats both modes alike, and so does this version of orch.
-  at("mode", (value) => readChoice(reading, value, ["host", "ingress"]));
+  const mode = at("mode", (value) => readChoice(reading, value, ["host", "ingress"] as const));
   at("name", (value) => readWord(reading, value));
   at("app_protocol", (value) => readWord(reading, value));
   const protocol = fields.has("protocol")
@@ -175,7 +185,7 @@ function readLongPort(reading: Reading, item: Field): readonly PortSpec[] | null
   const isFree = published === undefined || asksForNothing(published.tree);
   const host = isFree ? null : readParsed(reading, published, parseHostPorts);
   if (container === null || protocol === null || (!isFree && host === null)) return null;
-  const common = { protocol, ...address };
+  const common = { protocol, ...address, ...(mode === "host" ? { mode } : {}) };
   if (host === null || host.first === host.last)
     return [{ container, host: host?.first ?? null, ...common }];
   return [{ container, host: null, hostRange: host, ...common }];

@@ -68,12 +68,8 @@ export function readService(
     driver: orch.driver,
     words: [entrypoint, command].filter((words) => words !== null),
   });
-  const { networkMode, networks } = readNetworks(
-    reading,
-    fields,
-    scope.networks,
-    driver === "process",
-  );
+  const isProcess = driver === "process";
+  const { networkMode, networks } = readNetworks(reading, fields, scope.networks, isProcess);
   const service: ServiceSpec = {
     name,
     type: "service",
@@ -93,6 +89,7 @@ export function readService(
         readVolumes(reading, listItems(reading, value, MAX_VOLUMES), scope.volumes),
       ) ?? [],
     files: readFiles(reading, fields, scope.files),
+    ...(deploy.isDnsrr ? { endpointMode: "dnsrr" } : {}),
     replicas: deploy.replicas,
     reservations: { ...deploy.reservations, diskMib: orch.diskMib },
     limits: deploy.limits,
@@ -113,7 +110,7 @@ export function readService(
     dependsOn: at("depends_on", (value) => readDependsOn(reading, value)) ?? [],
   };
   at("build", (value) => noteBuild(reading, value, service));
-  if (service.driver === "process") refuseForProcess(reading, fields, service);
+  if (isProcess) refuseForProcess(reading, fields, service);
   else checkOptions(reading, fields, service);
   return withApiSocket(reading, fields, service);
 }

@@ -1,10 +1,17 @@
 import { expect, test } from "vitest";
 import { jobSpec, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { nodeView } from "../../test/fixtures/views.ts";
+import type { Cluster } from "./call.ts";
 import { enginesWarning } from "./engines-warning.ts";
 
 const web = serviceSpec("web");
 const db = serviceSpec("db");
+
+/** Answers with these nodes, and with a job that has the service `stored`. */
+function reader(nodes: readonly object[], stored = web): Cluster["read"] {
+  const job = { spec: jobSpec("shop", stored) };
+  return ({ kind }) => Promise.resolve({ body: kind === "nodes" ? nodes : job, headers: {} });
+}
 const onHost = serviceSpec("db", { options: { networkMode: "host" } });
 
 test.each([
@@ -19,7 +26,7 @@ test.each([
     const body = ids.map((engineId) =>
       nodeView({ engineId, driver: engineId === null ? "process" : "docker" }),
     );
-    const read = () => Promise.resolve({ body, headers: {} });
+    const read = reader(body);
     expect(await enginesWarning(jobSpec("shop", ...services), { read })).toHaveLength(count);
   },
 );
@@ -30,7 +37,7 @@ test.each(["cloned", null])(
     const body = [1, 2].map((n) =>
       nodeView({ engineId, driver: "docker", addresses: [`/ip4/10.0.0.${n}/tcp/7400`] }),
     );
-    const read = () => Promise.resolve({ body, headers: {} });
+    const read = reader(body);
     expect(await enginesWarning(jobSpec("shop", web, db), { read })).toHaveLength(1);
   },
 );
@@ -38,4 +45,19 @@ test.each(["cloned", null])(
 test("a job that was submitted has no error if the nodes cannot be read", async () => {
   const cluster = { read: () => Promise.reject(new Error("no manager")) };
   expect(await enginesWarning(jobSpec("shop", web, db), cluster)).toEqual([]);
+});
+
+test("only a job outside the overlay gets warnings, with the reasons of the nodes", async () => {
+  const overlay = { reason: "it is not root" };
+  const nodes = ["a", "b"].map((name) =>
+    Object.assign(nodeView({ name, engineId: name, driver: "docker" }), { overlay }),
+  );
+  const ports = [{ container: 80, host: 80, protocol: "tcp" }] as const;
+  const job = jobSpec("shop", { ...web, replicas: 2, ports }, db);
+  expect(await enginesWarning(job, { read: reader(nodes) })).toMatchObject([
+    { message: expect.stringContaining("each of the 2 replicas of web needs a node") },
+    { hint: expect.stringContaining("b has none, because it is not root.") },
+  ]);
+  const inside = { ...web, overlay: { address: "10.192.0.1", ports: [] } };
+  expect(await enginesWarning(job, { read: reader(nodes, inside) })).toEqual([]);
 });
