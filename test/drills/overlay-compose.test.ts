@@ -1,0 +1,198 @@
+import { beforeAll, expect, test } from "vitest";
+import { install } from "../fixtures/docker-engine.ts";
+import { idleServices, on, server } from "../fixtures/machine-image.ts";
+import type { Container } from "../fixtures/machines.ts";
+import { testMachines } from "../fixtures/test-machines.ts";
+
+/* What the keys of a Compose file mean in a cluster of two machines. */
+
+const machines = testMachines(2);
+const [one, two, client] = [machines.at(1), machines.at(2), machines.client];
+const NO_ANSWER = /exit 124|connect/;
+let web: Container;
+let db: Container;
+
+beforeAll(async () => {
+  for (const program of ["socat", "tcpdump"]) install(program, program);
+  await machines.start("add socat");
+  await client.daemon("site", "busybox httpd -f -p 0.0.0.0:80 -h image/www");
+  await machines.form(2);
+  await one.run("shop", {
+    services: {
+      web: server(one, { networks: ["default", "back"], links: ["db:linked"], ports: ["8080:80"] }),
+      db: server(two, {
+        networks: { back: { aliases: ["database"] } },
+        container_name: "store",
+        hostname: "primary",
+      }),
+      echo: server(two, {
+        command: ["socat", "UDP4-RECVFROM:53,fork", "SYSTEM:read line; echo $$SOCAT_PEERADDR"],
+        ports: ["5300:53/udp"],
+      }),
+    },
+    networks: { back: { internal: true }, default: { driver: "overlay", attachable: true } },
+  });
+  [web, db] = [await machines.container("shop.web"), await machines.container("shop.db")];
+});
+
+test.for(["db", "DB", "database", "store", "primary", "linked", "shop-db-1"])(
+  "the name %s leads to the service",
+  async (name) => {
+    await expect.poll(() => web.fetch(name)).toBe(`shop.db on m2 to ${web.address}`);
+  },
+);
+
+test("services without a common network do not meet, and an internal one has no way out", async () => {
+  const echo = await machines.container("shop.echo");
+  expect(await echo.lookup("db")).toEqual([]);
+  await expect(echo.fetch(db.address)).rejects.toThrow(NO_ANSWER);
+  expect(await web.fetch(client.host)).toContain(`to ${one.host}`);
+  await expect(db.fetch(client.host)).rejects.toThrow(NO_ANSWER);
+});
+
+test("a neighbour of the machine cannot route packets to a container", async () => {
+  await client.sh(`ip route add ${web.address} via ${one.host}`);
+  await expect(client.fetch(web.address)).rejects.toThrow(/timed out|connect/);
+});
+
+function udp(host: string, port: number): string {
+  return `echo hello | socat - UDP:${host}:${port}`;
+}
+
+test("UDP reaches a service and a published port with the caller's address", async () => {
+  await expect.poll(() => web.sh(udp("echo", 53))).toBe(web.address);
+  for (const { host } of [one, two])
+    await expect.poll(() => client.sh(udp(host, 5300))).toBe(client.host);
+});
+
+test.for([one, two])("$name answers published ports over IPv6, and to itself", async (machine) => {
+  await expect.poll(() => client.fetch(`[${machine.host6}]:8080`)).toContain("shop.web");
+  for (const host of ["127.0.0.1", "[::1]", machine.host])
+    expect(await machine.fetch(`${host}:8080`)).toContain("shop.web");
+  expect(await web.fetch(`${machine.host}:8080`)).toContain("shop.web");
+  await expect.poll(() => client.sh(udp(`[${machine.host6}]`, 5300))).toMatch(/^10\./);
+  await expect.poll(() => machine.sh(udp("127.0.0.1", 5300))).toMatch(/^10\./);
+});
+
+test("large answers fit through the tunnel", async () => {
+  await web.sh("head -c 1000000 /dev/zero >/www/large");
+  await expect.poll(async () => (await db.fetch("web/large")).length).toBe(1_000_000);
+  await expect
+    .poll(async () => (await client.fetch(`${two.host}:8080/large`)).length)
+    .toBe(1_000_000);
+});
+
+test("`mode: host` and `host_ip` publish a port only where they say", async () => {
+  const ports = [{ target: 80, published: 8081, mode: "host" }, "127.0.0.1:8082:80"];
+  await one.run("local", { services: { web: server(two, { ports }) } });
+  await expect
+    .poll(() => client.fetch(`${two.host}:8081`))
+    .toBe(`local.web on m2 to ${client.host}`);
+  expect(await two.fetch("127.0.0.1:8082")).toContain("local.web");
+  for (const url of [`${one.host}:8081`, `${two.host}:8082`])
+    await expect(client.fetch(url)).rejects.toThrow(NO_ANSWER);
+});
+
+function answeringNodes(host: string): Promise<string> {
+  return client.sh(`curl -sS -m 3 '${host}:8083/?[1-20]' 2>&1 | cut -d' ' -f3 | sort -u`);
+}
+
+test("a published port prefers the local task, and only healthy tasks get connections", async () => {
+  const healthcheck = { test: "test ! -e /tmp/ill", interval: "1s", retries: 1 };
+  await one.run("pair", {
+    services: { web: server("everywhere", { ports: ["8083:80"], healthcheck }) },
+  });
+  const pair = await machines.containers("pair.web", 2);
+  for (const { host, name } of [one, two]) await expect.poll(() => answeringNodes(host)).toBe(name);
+  const spread = "for n in $(seq 20); do wget -qO- web; done | cut -d' ' -f3 | sort -u";
+  await expect.poll(() => pair[0]?.sh(spread)).toBe("m1\nm2");
+  await pair[1]?.sh("touch /tmp/ill");
+  await expect.poll(() => pair[0]?.lookup("tasks.web")).toEqual([pair[0]?.address]);
+  await expect.poll(() => answeringNodes(two.host)).toBe("m1");
+  await one.sh("orch stop pair");
+});
+
+test("another job joins an external network, and dnsrr gives the addresses of its tasks", async () => {
+  const deploy = { ...on(two), replicas: 2, endpoint_mode: "dnsrr" };
+  await one.run("guest", {
+    services: { cache: server(two, { deploy }) },
+    networks: { default: { name: "shop_default", external: true } },
+  });
+  const caches = await machines.containers("guest.cache", 2);
+  const addresses = caches.map(({ address }) => address).toSorted();
+  await expect.poll(() => web.lookup("cache.guest")).toEqual(addresses);
+  expect(await web.fetch("cache")).toContain("guest.cache");
+  expect(await caches[0]?.fetch("shop_web")).toContain("shop.web");
+  expect(await caches[0]?.lookup("db.shop")).toEqual([]);
+});
+
+test("a fixed address is kept on a bridge, and refused with `driver: overlay`", async () => {
+  const ipam = { config: [{ subnet: "172.29.0.0/24" }] };
+  const services = {
+    db: server(two, { networks: { default: { ipv4_address: "172.29.0.9" } } }),
+    web: server(two, { deploy: {} }),
+  };
+  const spread = { services, networks: { default: { ipam, driver: "overlay" } } };
+  await expect(one.put("fixed", spread)).rejects.toThrow(/overlay/);
+  await one.run("fixed", { services, networks: { default: { ipam } } });
+  const caller = await machines.container("fixed.web");
+  for (const host of ["172.29.0.9", "db"])
+    await expect.poll(() => caller.fetch(host)).toContain("fixed.db");
+});
+
+test("a sidecar has the network of its service, and a process gets variables", async () => {
+  const command = 'until curl -sf -m 3 "$$DB_HOST:$$DB_PORT"; do sleep 0.2; done; exec sleep 600';
+  await one.run("mixed", {
+    services: {
+      db: server(two, { expose: ["80"] }),
+      app: server(one),
+      side: server(one, {
+        network_mode: "service:app",
+        command: "httpd -f -p 0.0.0.0:81 -h /www",
+        deploy: {},
+      }),
+      script: { command: ["sh", "-c", command], deploy: on(one) },
+    },
+  });
+  const [side, store] = [
+    await machines.container("mixed.side"),
+    await machines.container("mixed.db"),
+  ];
+  const { address } = await machines.container("mixed.app");
+  await expect.poll(() => side.fetch("db")).toBe(`mixed.db on m2 to ${address}`);
+  await expect.poll(() => store.fetch("app:81")).toContain("mixed.side");
+  await expect.poll(() => one.sh("orch logs mixed.script")).toContain("mixed.db on m2");
+});
+
+test("nothing between the nodes is cleartext", async () => {
+  await one.daemon("wire", "tcpdump -lnA --immediate-mode -Z root -i eth0");
+  await expect.poll(() => one.log("wire")).toContain("listening on");
+  await web.fetch("db/?private-words");
+  await client.fetch(`${two.host}:8080/?private-words`);
+  // This request shows that the capture can see cleartext.
+  await client.fetch(`${one.host}:8080/?public-words`);
+  await expect.poll(() => one.log("wire")).toContain("public-words");
+  await one.end("wire", "KILL");
+  expect(one.log("wire")).not.toContain("private-words");
+});
+
+function publish(port: number): Promise<void> {
+  return one.put("thief", { services: { web: server(one, { ports: [`${port}:80`] }) } });
+}
+
+test("a port of another job, or of a program on any node, is refused", async () => {
+  await two.daemon("site", `busybox httpd -f -p 0.0.0.0:22 -h ${client.folder}/image/www`);
+  await expect.poll(() => client.fetch(`${two.host}:22`)).toContain(client.host);
+  await expect(publish(8080)).rejects.toThrow(/shop/);
+  await expect(publish(22)).rejects.toThrow(/(?=.*m2)(?=.*22)(?=.*busybox)/);
+});
+
+test("1,000 services have their own addresses, and refuse at once without a task", async () => {
+  await one.put("many", idleServices(1_000, "shop_default"));
+  await expect.poll(() => web.lookup("s1000")).toHaveLength(1);
+  const script =
+    "for n in $(seq 1000); do nslookup -type=a s$n; done | grep '^Address: ' | sort -u | wc -l";
+  expect(await web.sh(script)).toBe("1000");
+  await expect(web.fetch("s1000")).rejects.toThrow(/refused/);
+  expect(await web.fetch("db")).toContain("shop.db");
+});
