@@ -12,7 +12,7 @@ const SILENCE_PROBES = 3;
 const DIAL_MS = { early: 1_500, late: 10_000 };
 const EARLY_DIALS = 20;
 /** The second wait gives the manager time to declare a dead machine down. */
-const REPORT_MS = { alive: 3_000, unsure: 12_000 };
+const REPORT_MS = { alive: 4_000, unsure: 12_000 };
 const HOLD_MS = { first: 5_000, longest: 600_000 };
 const MEASURE_MS = { again: 1_000, watched: 60_000, idle: 600_000 };
 
@@ -24,8 +24,6 @@ export class Link {
   isSilent = false;
   /** Whether this node tells the cluster that it has no direct path. */
   isUnreachable = false;
-  /** Whether the peer's node accepted a connection outside the tunnel during this silence. */
-  isAliveOutside = false;
   /** The IP addresses of the peer's host names. */
   resolved: readonly string[] = [];
   mtu: number = TUNNEL_MTU;
@@ -42,6 +40,8 @@ export class Link {
   #handshakeSeconds: number | null = null;
   /** The endpoint of the last session. For a peer behind NAT it is in no row. */
   #proven: string | null = null;
+  /** Where the peer's node accepted a connection outside the tunnel during this silence. */
+  #outside: string | null = null;
   #dials = 0;
   #dialAtMs = 0;
   #measuredAtMs = -Infinity;
@@ -61,6 +61,21 @@ export class Link {
     }
     this.row = row;
     this.via = via;
+  }
+
+  get isAliveOutside(): boolean {
+    return this.#outside !== null;
+  }
+
+  /** A node that has just come back gets a new session, and time for it, before it is reported. */
+  foundOutside(endpoint: string | null): void {
+    if (!this.isSilent) return;
+    if (endpoint !== null && this.#outside === null) {
+      this.#doubtSinceMs = null;
+      this.#dials = 0;
+      this.#dialAtMs = 0;
+    }
+    this.#outside = endpoint;
   }
 
   get isAnswering(): boolean {
@@ -111,7 +126,7 @@ export class Link {
   judge(nowMs: number, heardAtMs: number): void {
     const silentAtMs = this.#openSinceMs + SILENCE_MS;
     this.isSilent = this.#open >= SILENCE_PROBES && nowMs >= silentAtMs;
-    if (!this.isSilent) this.isAliveOutside = false;
+    if (!this.isSilent) this.#outside = null;
     const isFailing = this.isSilent && this.via === null;
     const reportAgeMs = nowMs - this.#reportedAtMs;
     if (this.isUnreachable) {
@@ -144,7 +159,7 @@ export class Link {
    * turns. `chance` from 0 to 1 varies the next wait, because handshakes that cross both fail.
    */
   dial(advertised: readonly string[], nowMs: number, chance: number): string | null {
-    const all = [...new Set([this.#proven ?? [], advertised].flat())];
+    const all = [...new Set([this.#outside ?? [], this.#proven ?? [], advertised].flat())];
     const endpoint = all[this.#dials % all.length] ?? null;
     this.#dials += 1;
     const waitMs = this.#dials < EARLY_DIALS ? DIAL_MS.early : DIAL_MS.late;

@@ -1,7 +1,7 @@
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import { networkInterfaces } from "node:os";
-import { blockText } from "../../../lib/ip-range.ts";
+import { blockText, isInRange } from "../../../lib/ip-range.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { nodeAddress, serviceBlock } from "../../../state/overlay/addresses.ts";
@@ -173,6 +173,9 @@ export class Tunnel {
   #describe({ row, isUnreachable, isAliveOutside }: Link): string {
     if (!isUnreachable) return `The direct tunnel to ${row.name} works again`;
     const hosts = hostsOf(row.addresses).join(", ") || "an unknown address";
+    const { range } = this.#parts.site;
+    if (!isAliveOutside && hostsOf(row.addresses).some((host) => isInRange(host, range)))
+      return `The tunnel cannot reach ${row.name} at ${hosts}, because the overlay itself uses ${range}. Give that machine another address.`;
     const cause = isAliveOutside
       ? "That node answers over TCP, so a firewall probably drops the packets"
       : "A firewall may drop the packets, or both nodes are behind NAT";
@@ -308,10 +311,10 @@ export class Tunnel {
       if (names.length === 0 || found.flat().length > 0)
         link.resolved = found.flat().map(({ address }) => address);
       if (!link.isSilent || link.isUnreachable || link.via !== null || isDown) return;
-      const answers = await Promise.all(
-        this.#hosts(link, local).map((host) => knock({ host, port })),
-      );
-      link.isAliveOutside = answers.includes("accepted");
+      const hosts = this.#hosts(link, local);
+      const answers = await Promise.all(hosts.map((host) => knock({ host, port })));
+      const open = hosts[answers.indexOf("accepted")];
+      link.foundOutside(open === undefined ? null : endpointOf(open, port));
     };
     await Promise.all(missing.slice(first, first + BATCH).map(ask));
   }

@@ -1,0 +1,93 @@
+import { expect, test } from "vitest";
+import { peerAt } from "../../../test/fixtures/peer-rows.ts";
+import { Link, TICK_MS, tickLinks } from "./link.ts";
+
+/** Watched links in virtual time. All of them have answered. */
+class Bench {
+  readonly link = new Link(peerAt(0));
+  readonly links: readonly Link[];
+  nowMs = 0;
+  probes = 0;
+
+  constructor(others: number) {
+    this.links = [
+      this.link,
+      ...Array.from({ length: others }, (_, at) => new Link(peerAt(at + 1))),
+    ];
+    for (const link of this.links) link.isWatched = true;
+    this.pass(5_000, []);
+  }
+
+  pass(ms: number, dead: readonly Link[] = [this.link]): void {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs; this.nowMs += TICK_MS) {
+      for (const link of tickLinks(this.links, this.nowMs)) {
+        this.probes += 1;
+        if (!dead.includes(link)) link.answered(this.nowMs);
+      }
+    }
+  }
+}
+
+test("a dead machine is silent after about a second, and is never reported", () => {
+  const bench = new Bench(2);
+  bench.pass(900);
+  expect(bench.link.isSilent).toBe(false);
+  bench.pass(400);
+  expect(bench.link.isSilent).toBe(true);
+  bench.pass(10_000);
+  bench.link.update(peerAt(0, { isDown: true }), null);
+  bench.pass(60_000);
+  expect(bench.link.isUnreachable).toBe(false);
+});
+
+test.each([2_000, 6_000, 11_000])("a node that is back after %i ms gets time to answer", (ms) => {
+  const bench = new Bench(1);
+  bench.pass(ms);
+  bench.link.foundOutside("b");
+  expect(bench.link.dial(["a", "b"], bench.nowMs, 0)).toBe("b");
+  bench.pass(3_500);
+  expect(bench.link.isUnreachable).toBe(false);
+  bench.pass(1_000);
+  expect(bench.link.isUnreachable).toBe(true);
+});
+
+test("a node that was cut off itself reports nobody", () => {
+  const bench = new Bench(2);
+  bench.pass(60_000, bench.links);
+  bench.pass(5_000);
+  expect(bench.links.filter((link) => link.isUnreachable)).toEqual([]);
+});
+
+test("a path that fails whenever it is used costs few reports", () => {
+  const bench = new Bench(1);
+  const { link } = bench;
+  let changes = 0;
+  for (let second = 1; second < 1_800; second++) {
+    const via = link.isUnreachable ? peerAt(1).node : null;
+    if (via !== link.via) changes += 1;
+    link.update(link.row, via);
+    link.observe({ endpoint: null, subnets: [], handshakeSeconds: second }, bench.nowMs);
+    bench.pass(1_000, via === null ? [link] : []);
+  }
+  expect(changes).toBeGreaterThan(2);
+  expect(changes).toBeLessThan(15);
+});
+
+test("with 500 peers the probes are limited, and only the dead one is silent", () => {
+  const bench = new Bench(499);
+  bench.pass(5_000);
+  expect(bench.probes).toBeLessThanOrEqual(1_500);
+  expect(bench.links.filter((link) => link.isSilent)).toEqual([bench.link]);
+});
+
+test("a session that works is left alone, and its endpoint is tried first when it fails", () => {
+  const bench = new Bench(0);
+  const { link } = bench;
+  link.observe({ endpoint: "learned", subnets: [], handshakeSeconds: 1 }, bench.nowMs);
+  link.update(peerAt(0, { addresses: ["/ip4/1.2.3.4/tcp/1"] }), null);
+  expect(link.needsNewSession(bench.nowMs)).toBe(false);
+  bench.pass(2_000);
+  expect(link.needsNewSession(bench.nowMs)).toBe(true);
+  const tried = Array.from({ length: 4 }, () => link.dial(["a", "b"], bench.nowMs, 0));
+  expect(tried).toEqual(["learned", "a", "b", "learned"]);
+});
