@@ -8,6 +8,7 @@ import type { TaskReport } from "../../state/task.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import type { Effect } from "./effect.ts";
 import type { NodeMessage, AssignmentUpdate } from "./message.ts";
+import { Pages } from "./overlay/pages.ts";
 import { REPORTS_RETRY_MS, SESSION_BEAT_MS, SESSION_OPEN_MS, SESSION_SILENT_MS } from "./timing.ts";
 
 interface Batch {
@@ -66,6 +67,7 @@ export class SessionClient {
   #earlierRevision = 0;
   /** The revision of the newest `overlay` effect, and of the newest one that is in the kernel. */
   readonly #revisions = { given: 0, applied: 0 };
+  readonly #pages: Pages = new Pages();
 
   constructor(context: SessionClientContext) {
     this.#context = context;
@@ -237,11 +239,12 @@ export class SessionClient {
 
   /** Returns the effect that brings the overlay's rows of an accepted update into the kernel. */
   overlayEffects({ overlay, seq }: AssignmentUpdate): readonly Effect[] {
-    if (overlay === undefined) return [];
+    const whole = overlay === undefined ? null : this.#pages.add(overlay);
+    if (whole === null) return [];
     const isFirst = this.#revisions.given === this.#earlierRevision;
     if (isFirst) this.#revisionBase = this.#earlierRevision + 1 - seq;
     this.#revisions.given = this.#revisionBase + seq;
-    return [{ kind: "overlay", revision: this.#revisions.given, ...overlay }];
+    return [{ kind: "overlay", revision: this.#revisions.given, ...whole }];
   }
 
   /** The next tick tells the manager, because a task that is to stop may be waiting for this. */

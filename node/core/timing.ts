@@ -342,3 +342,9 @@ export const DRAIN_MS = 10_000;
 
 /** How long such a task waits for a proxy. Traefik polls every 5 s and may wait 2 s more. */
 export const PROXY_DRAIN_MS = 7_500;
+
+/**
+ * The size at which the overlay's section of an update is full. Further rows follow when the worker
+ * has acknowledged it, because the network drops a message that exceeds its frame or its queue.
+ */
+export const OVERLAY_PAGE_CHARACTERS = 500_000;

@@ -287,8 +287,12 @@ export class MemoryEngine implements Engine {
     }
     for (const other of this.#machine.containers.values()) {
       if (other.status.state !== "running") continue;
-      const taken = spec.ports.find((port) =>
-        other.spec.ports.some((used) => used.host === port.host && used.protocol === port.protocol),
+      const taken = spec.ports.find(
+        (port) =>
+          port.isIngress !== true &&
+          other.spec.ports.some(
+            (used) => used.host === port.host && used.protocol === port.protocol,
+          ),
       );
       if (taken === undefined) continue;
       return fault(

@@ -12,18 +12,24 @@ import type { Tables } from "../tables.ts";
  * manager still sends packets to the earlier owner of an address.
  */
 
-/** Returns the subnet of a node. It gets one when it first carries the overlay, if one is free. */
-export function subnetFor(
+/** Returns the facts with the node's subnet. It gets one when it first carries the overlay. */
+export function withSubnet(
   tables: Tables,
   old: NodeRecord | undefined,
   facts: NodeFacts,
-): Pick<NodeRecord, "subnet"> {
-  if (old?.subnet !== undefined) return { subnet: old.subnet };
-  if (facts.overlay?.kind !== "on") return {};
+): NodeFacts & Pick<NodeRecord, "subnet"> {
+  const subnet = old?.subnet ?? (facts.overlay?.kind === "on" ? freeSubnet(tables) : null);
+  if (subnet !== null) return { ...facts, subnet };
+  // Facts keep fields that this version does not know, so a node could name a subnet itself.
+  const bare: NodeFacts & { subnet?: string } = { ...facts };
+  delete bare.subnet;
+  return bare;
+}
+
+function freeSubnet(tables: Tables): string | null {
   const range = tables.cluster.overlayRange;
   const used = new Set([...tables.nodes.rows.values()].map(({ subnet }) => subnet));
-  const subnet = take(tables, "nodes", subnetCount(range), (n) => subnetAt(range, n), used);
-  return subnet === null ? {} : { subnet };
+  return take(tables, "nodes", subnetCount(range), (n) => subnetAt(range, n), used);
 }
 
 /** Returns the address of a new task, or null if it needs none. The node must have room for it. */

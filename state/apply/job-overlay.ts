@@ -1,5 +1,5 @@
 import { type Fault, fault } from "../../lib/errors.ts";
-import { portKey } from "../allocation.ts";
+import { nodePorts, portKey } from "../allocation.ts";
 import { hasDriver, neededDriver } from "../engine.ts";
 import { same } from "../equal.ts";
 import type { Job } from "../job.ts";
@@ -9,24 +9,32 @@ import { portName } from "../overlay/rows.ts";
 import type { JobSpec, PortSpec, ServiceSpec } from "../spec.ts";
 import type { Tables } from "../tables.ts";
 import { isTerminal } from "../task.ts";
+import type { VolumeRecord } from "../volume.ts";
 import { serviceAddresses } from "./addresses.ts";
 
 /** Where a port without a number is published. Docker Swarm uses the same range. */
 const INGRESS_RANGE = { first: 30_000, last: 32_767 };
 
+interface Circumstances {
+  /** The services that will not run. */
+  readonly stopped: readonly string[];
+  /** The places of data that come with the job, and are not in the state yet. */
+  readonly volumes?: readonly VolumeRecord[] | undefined;
+}
+
 /**
  * Returns the spec with the addresses and ports that its services have in the overlay. A service
  * keeps them over all versions of its job. What the submitted spec says about them is ignored.
- * `stopped`: the services that will not run. A fault means that nothing was changed.
+ * A fault means that nothing was changed.
  */
 export function joinOverlay(
   tables: Tables,
   old: Job | undefined,
   submitted: JobSpec,
-  stopped: readonly string[],
+  { stopped, volumes = [] }: Circumstances,
 ): JobSpec | Fault {
   const bare = withoutOverlay(submitted);
-  if (!usesOverlay(tables, old, bare)) return portConflict(tables, bare, stopped) ?? bare;
+  if (!usesOverlay(tables, old, bare, volumes)) return portConflict(tables, bare, stopped) ?? bare;
   const before = new Map(old?.spec.services.map((service) => [service.name, service]));
   const choosePort = portChooser(tables, bare);
   const services: ServiceSpec[] = [];
@@ -65,12 +73,19 @@ export function withoutOverlay(spec: JobSpec): JobSpec {
   return { ...spec, services };
 }
 
-function usesOverlay(tables: Tables, old: Job | undefined, spec: JobSpec): boolean {
+function usesOverlay(
+  tables: Tables,
+  old: Job | undefined,
+  spec: JobSpec,
+  volumes: readonly VolumeRecord[],
+): boolean {
   const container = spec.services.find(mayJoinOverlay);
   if (container === undefined) return false;
   const nodes = [...tables.nodes.rows.values()];
   const carriers = nodes.filter(carries);
-  const withEngine = nodes.filter((node) => hasDriver(node, neededDriver(container)));
+  const withEngine = nodes.filter(
+    (node) => node.mayWork && hasDriver(node, neededDriver(container)),
+  );
   if (carriers.length === 0 || (withEngine.length > 0 && !withEngine.some(carries))) return false;
   if (old?.spec.services.some(({ overlay }) => overlay !== undefined) === true) return true;
   // On a single machine, the networks of the engine let all its nodes take part.
@@ -78,6 +93,7 @@ function usesOverlay(tables: Tables, old: Job | undefined, spec: JobSpec): boole
   if (carriers.length === 1 && isShared) return false;
   // A job that is at home on a node without the overlay could no longer run there.
   const homes = new Set([
+    ...volumes.map(({ node }) => node),
     ...tables.tasks.ofJob(spec.name).map((task) => (isTerminal(task.state) ? null : task.node)),
     ...[...tables.volumes.rows.values()].map(({ job, node }) => (job === spec.name ? node : null)),
   ]);
@@ -144,15 +160,34 @@ export function portConflict(
     for (const other of job.name === spec.name ? [] : claimsOf(job.spec, job.stopped)) {
       const own = wanted.get(portKey(other.port));
       if (own === undefined || !(own.isEverywhere || other.isEverywhere)) continue;
-      return fault(
-        "conflict",
-        `${own.service} cannot publish port ${portName(own.port)}, because ${other.service} already does`,
-        `Choose another port, or run \`orch stop ${other.service}\`. Services on different nodes can share a port if both use \`mode: host\`.`,
-        { job: spec.name, port: own.port.host, holder: other.service },
-      );
+      return portTaken(spec.name, own, other.service);
     }
   }
+  for (const [key, own] of wanted) {
+    const holder = own.isEverywhere ? chosenFor(tables, key, spec.name) : null;
+    if (holder !== null) return portTaken(spec.name, own, holder);
+  }
   return null;
+}
+
+/** Returns another job's service to which the scheduler has given this port, or null. */
+function chosenFor(tables: Tables, key: string, job: string): string | null {
+  const holder = [...tables.nodes.rows.keys()]
+    .filter((node) => tables.tasks.allocated(node).hostPorts.has(key))
+    .flatMap((node) => tables.tasks.ofNode(node))
+    .filter((task) => task.job !== job && task.desired === "running" && !isTerminal(task.state))
+    .filter((task) => tables.jobs.rows.get(task.job)?.stopped.includes(task.service) === false)
+    .find((task) => nodePorts(task).some((port) => portKey(port) === key));
+  return holder === undefined ? null : `${holder.job}.${holder.service}`;
+}
+
+function portTaken(job: string, { service, port }: Claim, holder: string): Fault {
+  return fault(
+    "conflict",
+    `${service} cannot publish port ${portName(port)}, because ${holder} already does`,
+    `Choose another port, or run \`orch stop ${holder}\`. Services on different nodes can share a port if both use \`mode: host\`.`,
+    { job, port: port.host, holder },
+  );
 }
 
 function privateKeys({ name, services }: JobSpec): readonly string[] {

@@ -53,7 +53,7 @@ export function applyJobPut(
   );
   const full = checkAdded(tables, added);
   if (full !== null) return refused(full);
-  const spec = joinOverlay(tables, old, resolved, []);
+  const spec = joinOverlay(tables, old, resolved, { stopped: [], volumes: settled.records });
   if ("code" in spec) return refused(spec);
   for (const record of settled.records)
     tables.putVolume(
@@ -131,7 +131,7 @@ export function applyJobRestore(
     const stillStopped = names.filter((name) => command.stopped.includes(name));
     return start(tables, old, stillStopped, "was restored from a backup", change);
   }
-  const joined = joinOverlay(tables, undefined, spec, command.stopped);
+  const joined = joinOverlay(tables, undefined, spec, command);
   if ("code" in joined) return refused(joined);
   const job: Job = {
     name: spec.name,

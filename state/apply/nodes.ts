@@ -10,7 +10,7 @@ import type { Outcome } from "../outcome.ts";
 import { whyNoOverlay } from "../overlay/membership.ts";
 import type { Change, Tables } from "../tables.ts";
 import { isTerminal, type Task } from "../task.ts";
-import { subnetFor } from "./addresses.ts";
+import { withSubnet } from "./addresses.ts";
 import { knownVolumes } from "./found-volumes.ts";
 import { stopTask } from "./jobs.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
@@ -36,9 +36,8 @@ export function applyAdmit(
   // Otherwise a hostile node could join again and again, and so would never be removed.
   if (old?.leaving === true && old.removing) return refused(removalFault(old));
   const node: NodeRecord = {
-    ...facts,
+    ...withSubnet(tables, old, facts),
     ...knownVolumes(old, facts, change),
-    ...subnetFor(tables, old, facts),
     // The node may join again while its engine is away. It is still the same engine.
     engineId: facts.engineId ?? old?.engineId ?? null,
     name: uniqueName(tables, facts.name, command.node),
@@ -112,11 +111,11 @@ export function applyFacts(
   // While its engine does not answer, a node cannot report the engine's id. Keep the old id, which
   // is still valid.
   const engineId = command.facts.engineId ?? old.engineId;
-  const facts: NodeFacts = { ...command.facts, name, engineId };
+  const facts = withSubnet(tables, old, { ...command.facts, name, engineId });
   const lives = { liveness, livenessAtMs, livenessIndex, downs };
   const departure = { leaving, removing };
   const times = { ...engineLoss(old, facts, change), joinedAtMs, admittedIndex, modifiedIndex };
-  const kept = { ...knownVolumes(old, facts, change), ...subnetFor(tables, old, facts) };
+  const kept = knownVolumes(old, facts, change);
   const next: NodeRecord = { ...facts, ...kept, id, raftId, ...lives, ...departure, ...times };
   if (same(old, next)) return UNCHANGED;
   const message = describeOverlay(tables, old, next) ?? describeChange(old, next);

@@ -80,6 +80,7 @@ function reinstateToStop(tables: Tables, node: NodeRecord, task: Task, change: C
     ...task,
     state: "running",
     desired: "stopped",
+    address: isAddressTaken(tables, task) ? null : task.address,
     healthy: null,
     pause: null,
     message: "",
@@ -110,11 +111,14 @@ function refusalReason(tables: Tables, task: Task): string | null {
   if (task.node === null) return "it was never placed";
   const data = dataElsewhere(tables, task.job, task.spec, task.slot, task.node);
   if (data !== null) return `its volume ${data.name} is on ${data.nodeName} now`;
-  if (task.address !== null && tables.tasks.allocated(task.node).addresses.has(task.address))
-    return "another task has its address now";
+  if (isAddressTaken(tables, task)) return "another task has its address now";
   return hasRoom(tables, task.node, task.spec, task.ports)
     ? null
     : "the node no longer has room for it";
+}
+
+function isAddressTaken(tables: Tables, { node, address }: Task): boolean {
+  return node !== null && address !== null && tables.tasks.allocated(node).addresses.has(address);
 }
 
 /** The task that should run in the slot now. */

@@ -113,8 +113,15 @@ export const overlayChangeSchema = z.object({
   endpoints: changeSchema(endpointRowSchema, taskIdSchema),
 });
 
-/** The overlay's section of an update for a worker. `full`: all other rows are gone. */
-export const overlayUpdateSchema = z.object({ full: z.boolean(), change: overlayChangeSchema });
+/**
+ * The overlay's section of an update for a worker. `full`: all earlier rows are gone. `hasMore`:
+ * this is one page, and the section goes on in the next update.
+ */
+export const overlayUpdateSchema = z.object({
+  full: z.boolean(),
+  hasMore: z.boolean(),
+  change: overlayChangeSchema,
+});
 
 /** Where the search for a free address of a pool begins. */
 export const addressCursorSchema = z.object({ pool: z.string(), next: countSchema });

@@ -22,6 +22,7 @@ export const CALM = {
   hasFiles: false,
   hasOrder: false,
   hasSidecars: false,
+  hasOverlay: false,
   losesFolder: false,
   removesJobs: false,
   mixedLevels: false,

@@ -52,7 +52,8 @@ export function convergence(hosts: ReadonlyMap<NodeId, SimHost>): string | null 
   const members = listOf(membersOf(state, replica.membership));
   const misled = all.find(({ node }) => listOf(node?.memberList.members ?? []) !== members);
   if (misled !== undefined) return `the member list of ${misled.id} differs from the log`;
-  return containers(all, manager);
+  const [difference = null] = all.flatMap(({ overlay }) => overlay?.difference(state) ?? []);
+  return containers(all, manager) ?? difference;
 }
 
 function listOf(members: readonly Member[]): string {

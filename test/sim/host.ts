@@ -20,10 +20,12 @@ import { Away } from "./away.ts";
 import { SimClocks } from "./clocks.ts";
 import { SimDisk } from "./disk.ts";
 import { EngineLink, NO_ANSWER } from "./engine.ts";
+import { SimOverlay } from "./overlay.ts";
 import { SnapshotFetch } from "./snapshot-fetch.ts";
 import { SimWatchdog } from "./watchdog.ts";
 import type { HostWorld } from "./host-world.ts";
 import type { SimOptions } from "./options.ts";
+import { OVERLAY_ON } from "../fixtures/overlay-facts.ts";
 import { ownerOf } from "../fixtures/owner.ts";
 
 /** How many more log entries some nodes keep than others. */
@@ -59,6 +61,7 @@ export class SimHost {
   /** The name of the machine, which stays the same if the machine joins again as a new node. */
   readonly machineName: string;
   readonly link: EngineLink;
+  readonly overlay: SimOverlay | null;
   readonly #world: HostWorld;
   readonly #prng: Prng;
   readonly clocks: SimClocks;
@@ -109,7 +112,8 @@ export class SimHost {
     this.#prng = prng;
     this.id = id;
     this.place = place;
-    this.facts = facts;
+    this.facts = world.options.hasOverlay ? { ...facts, overlay: OVERLAY_ON } : facts;
+    this.overlay = world.options.hasOverlay ? new SimOverlay(world, this) : null;
     this.link = new EngineLink(this, world.queue);
     this.away = new Away(world, this);
     this.clocks = new SimClocks(world.queue, prng, world.options.clockDriftPerMille);
@@ -285,6 +289,7 @@ export class SimHost {
     if (node === null) return;
     const effects = node.handle(inputs, this.now());
     for (const effect of effects) this.#perform(effect);
+    this.overlay?.handled(node.replica.state, inputs, effects);
     this.#world.handled(this, inputs, effects);
   }
 

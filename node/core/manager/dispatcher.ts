@@ -87,7 +87,7 @@ export class Dispatcher implements ManagerPart {
 
   applied({ events, forgottenOn }: AppliedEntry): void {
     for (const node of forgottenOn) this.#parts.sessions.touch(node);
-    for (const event of events) this.#parts.sessions.overlay.rows.note(event);
+    this.#parts.sessions.overlay.rows.note(events);
     for (const { type, node, to } of events) {
       if (type === "cluster") this.#parts.sessions.touchAll();
       if (node === null) continue;
@@ -129,7 +129,9 @@ export class Dispatcher implements ManagerPart {
     }
     if (sessions.isPast(from, session)) return;
     const inFlight = this.#factsInFlight.get(from) ?? 0;
-    if (inFlight > 0 || !sameFacts(record, facts)) {
+    // A subnet may have become free since the node last asked for one.
+    const lacksSubnet = facts.overlay?.kind === "on" && record.subnet === undefined;
+    if (inFlight > 0 || lacksSubnet || !sameFacts(record, facts)) {
       const outcome = proposals.propose({ kind: "node-facts", node: from, facts }, now, () =>
         this.#factsInFlight.set(from, (this.#factsInFlight.get(from) ?? 0) - 1),
       );

@@ -307,7 +307,8 @@ export class SessionTable {
       const message = session === undefined ? null : this.#updateFor(session, state, members, now);
       if (message !== null) updates.push({ to: node, message });
       if (message?.members?.whole === true) named += message.members.upsert.length;
-      named += message?.overlay?.change.endpoints.upsert.length ?? 0;
+      for (const kind of ["peers", "services", "endpoints"] as const)
+        named += message?.overlay?.change[kind].upsert.length ?? 0;
       const waits =
         session !== undefined &&
         (session.dirty || this.overlay.isDue(node) || this.#members.isBehind(session.members));
@@ -327,6 +328,8 @@ export class SessionTable {
     // The tasks of a node that is down count as lost, but they may be reinstated when the node is
     // ready again. Until that is decided, the worker must not be told to end them.
     if (record.liveness === "down" && !session.isDamped) return null;
+    const isUnacked = session.ackedSeq < session.seq && session.seq >= session.firstSeq;
+    if (isUnacked && this.overlay.hasMore(record.id)) return null;
     const full = session.ackedSeq < session.firstSeq;
     // While a full update is unacknowledged, changes of the member list alone trigger no new
     // update. So if many nodes join at once, the worker learns of them in one batch.
@@ -337,11 +340,15 @@ export class SessionTable {
     if (!session.dirty && !newMembers && !newLiveness && !newRows) return null;
     if (full) this.overlay.forget(record.id);
     if (full) session.sent = nothingSent();
-    const sections =
-      session.dirty || full ? sectionsFor(session.sent, record, this.#source(state), full) : null;
     const seq = Math.max(session.seq + 1, session.firstSeq);
     const overlay = this.overlay.take(record.id, state, seq, session.dirty);
-    session.dirty = false;
+    // New tasks come with the last page if they can, because they need its rows to start.
+    const isHeld = overlay?.hasMore === true && !full && !newLiveness;
+    const hasSections = (session.dirty || full) && !isHeld;
+    const sections = hasSections
+      ? sectionsFor(session.sent, record, this.#source(state), full)
+      : null;
+    if (hasSections) session.dirty = false;
     if (sections === null && overlay === null && !newMembers && !newLiveness) return null;
     session.seq = seq;
     session.sentAtMs = now;

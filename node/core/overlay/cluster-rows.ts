@@ -2,25 +2,59 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
 import { type Changed, Directory } from "../../../state/overlay/directory.ts";
+import type { EndpointRow, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { endpointRow, peerRow, serviceRows } from "./state-rows.ts";
+import { type ChangedRow, EVERYWHERE, jobTopic, networkTopic, TopicIndex } from "./topics.ts";
+
+/** The rows that have changed. */
+export interface News {
+  readonly peers: readonly ChangedRow<NodeId>[];
+  readonly services: readonly ChangedRow<string>[];
+  readonly endpoints: readonly ChangedRow<TaskId>[];
+  readonly replaced: Changed;
+}
+
+function topicsOf({ job, ports, networks }: ServiceRow | EndpointRow): readonly string[] {
+  if (ports.length > 0) return [EVERYWHERE];
+  const keys = networks.map((network) => (typeof network === "string" ? network : network.key));
+  return [jobTopic(job), ...keys.map(networkTopic)];
+}
 
 /** The overlay's rows for the whole cluster. It looks only at what the events name. */
 export class ClusterRows {
   readonly directory: Directory = new Directory();
+  readonly peers: TopicIndex<NodeId, PeerRow> = new TopicIndex(
+    this.directory.peers,
+    ({ node }) => node,
+    () => [EVERYWHERE],
+  );
+  readonly services: TopicIndex<string, ServiceRow> = new TopicIndex(
+    this.directory.services,
+    ({ key }) => key,
+    topicsOf,
+  );
+  readonly endpoints: TopicIndex<TaskId, EndpointRow> = new TopicIndex(
+    this.directory.endpoints,
+    ({ task }) => task,
+    topicsOf,
+  );
   readonly #nodes: Set<NodeId> = new Set();
   readonly #jobs: Set<string> = new Set();
   readonly #tasks: Set<TaskId> = new Set();
   /** The keys of each job's service rows. */
   readonly #keys: Map<string, readonly string[]> = new Map();
 
-  note({ type, node, job, task }: StateEvent): void {
-    if (type === "task" && task !== null) this.#tasks.add(task);
-    if (type === "job" && job !== null) this.#jobs.add(job);
-    if (type === "node" && node !== null) this.#nodes.add(node);
+  /** Call this after each entry. */
+  note(events: readonly StateEvent[]): void {
+    for (const { type, node, job, task } of events) {
+      if (type === "task" && task !== null) this.#tasks.add(task);
+      if (type === "job" && job !== null) this.#jobs.add(job);
+      if (type === "node" && node !== null) this.#nodes.add(node);
+    }
   }
 
   /** Brings the directory up to date. Returns null if nothing has happened. */
-  refresh(state: ClusterState): Changed | null {
+  refresh(state: ClusterState): News | null {
     const { directory } = this;
     if (directory.range === null) {
       for (const node of state.nodes.keys()) this.#nodes.add(node);
@@ -59,6 +93,12 @@ export class ClusterRows {
       services: { upsert: services, remove: oldKeys },
       endpoints: { upsert: endpoints, remove: tasks },
     };
-    return directory.apply(change, false);
+    const replaced = directory.apply(change, false);
+    return {
+      peers: this.peers.update(replaced.peers),
+      services: this.services.update(replaced.services),
+      endpoints: this.endpoints.update(replaced.endpoints),
+      replaced,
+    };
   }
 }

@@ -12,8 +12,10 @@ interface Drain {
   readonly task: Task;
   readonly earliestMs: Millis;
   readonly latestMs: Millis;
-  /** The nodes that may still send it new connections. */
-  readonly nodes: NodeId[];
+  /** The nodes that may send it new connections. Drains that begin together share the list. */
+  readonly nodes: readonly NodeId[];
+  /** How many nodes at the start of the list no longer do. */
+  confirmed: number;
 }
 
 /** A drain that has ended. `slow`: the name of a node that did not confirm in time, or null. */
@@ -35,17 +37,21 @@ export class OverlayFeed {
   refresh(state: ClusterState, now: Millis): readonly NodeId[] {
     const changed = this.rows.refresh(state);
     if (changed === null) return [];
-    for (const { before, after } of changed.peers)
+    for (const { before, after } of changed.replaced.peers)
       if (before !== undefined && after === undefined) this.forget(before.node);
-    for (const { before, after } of changed.endpoints) {
+    let nodes: readonly NodeId[] | null = null;
+    for (const { before, after } of changed.replaced.endpoints) {
+      if (before !== undefined && after === undefined) this.#drains.delete(before.task);
       const begins = after?.state === "draining" && before?.state !== "draining";
       const task = begins ? state.tasks.get(after.task) : undefined;
       if (task?.state !== "running") continue;
+      nodes ??= [...this.rows.directory.peers.keys()];
       this.#drains.set(task.id, {
         task,
         earliestMs: this.#isProxied(task, state) ? now + PROXY_DRAIN_MS : now,
         latestMs: now + DRAIN_MS,
-        nodes: [...this.rows.directory.peers.keys()],
+        nodes,
+        confirmed: 0,
       });
     }
     const due: NodeId[] = [];
@@ -58,6 +64,7 @@ export class OverlayFeed {
 
   /** Whether a proxy may know the task's address, and has another task to turn to. */
   #isProxied({ job, service, healthy }: Task, state: ClusterState): boolean {
+    if (!this.rows.directory.services.has(`${job}.${service}`)) return false;
     const spec = state.jobs.get(job)?.spec.services.find(({ name }) => name === service);
     const labels = Object.keys({ ...spec?.labels, ...spec?.options.labels });
     if (healthy === false || !labels.some((key) => /^traefik\./i.test(key))) return false;
@@ -69,6 +76,11 @@ export class OverlayFeed {
     return this.#subscriptions.get(node)?.isDue === true;
   }
 
+  /** Whether the node waits for another page of a large section. */
+  hasMore(node: NodeId): boolean {
+    return this.#subscriptions.get(node)?.hasMore === true;
+  }
+
   /** The node's next section will have all its rows. */
   forget(node: NodeId): void {
     this.#subscriptions.delete(node);
@@ -76,9 +88,8 @@ export class OverlayFeed {
 
   /** Returns the section of a node's update `seq`, and counts it as sent. Null if there is none. */
   take(node: NodeId, state: ClusterState, seq: number, hasNewTasks: boolean): OverlayUpdate | null {
-    const { directory } = this.rows;
-    if (!directory.peers.has(node)) return null;
-    const subscription = this.#subscriptions.get(node) ?? new Subscription(node, directory);
+    if (!this.rows.directory.peers.has(node)) return null;
+    const subscription = this.#subscriptions.get(node) ?? new Subscription(node, this.rows);
     this.#subscriptions.set(node, subscription);
     return subscription.take(state, seq, hasNewTasks);
   }
@@ -96,13 +107,17 @@ export class OverlayFeed {
   endDrains(isCut: (node: NodeId) => boolean, now: Millis): readonly Drained[] {
     const { peers } = this.rows.directory;
     const drained: Drained[] = [];
-    for (const { task, nodes, earliestMs, latestMs } of this.#drains.values()) {
+    for (const drain of this.#drains.values()) {
+      const { task, nodes, earliestMs, latestMs } = drain;
       const lags = (node: NodeId): boolean =>
         peers.get(node)?.isDown === false &&
         !isCut(node) &&
         this.#subscriptions.get(node)?.lags(task.id) !== false;
-      nodes.length = nodes.findLastIndex(lags) + 1;
-      const slow = nodes.at(-1);
+      let slow = nodes[drain.confirmed];
+      while (slow !== undefined && !lags(slow)) {
+        drain.confirmed += 1;
+        slow = nodes[drain.confirmed];
+      }
       if (now < (slow === undefined ? earliestMs : latestMs)) continue;
       this.#drains.delete(task.id);
       drained.push({ task, slow: slow === undefined ? null : (peers.get(slow)?.name ?? slow) });

@@ -3,7 +3,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { isUnknown } from "../../../state/engine.ts";
 import type { Job } from "../../../state/job.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
-import { ingressPorts } from "../../../state/overlay/membership.ts";
+import { carries, ingressPorts } from "../../../state/overlay/membership.ts";
 import { networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { isTerminal, type Task } from "../../../state/task.ts";
@@ -46,8 +46,10 @@ export function serviceRows(job: Job | undefined): readonly ServiceRow[] {
 export function endpointRow(task: Task | undefined, cluster: ClusterState): EndpointRow | null {
   if (task === undefined || task.address === null || task.node === null) return null;
   const node = cluster.nodes.get(task.node);
-  const state = node === undefined ? null : stateOf(task, node, cluster.jobs.get(task.job));
-  if (node === undefined || state === null) return null;
+  // No packet reaches a task whose node has lost the overlay.
+  if (node === undefined || !carries(node)) return null;
+  const state = stateOf(task, node, cluster.jobs.get(task.job));
+  if (state === null) return null;
   const { job, spec } = task;
   const networks = networksOf(spec);
   const texts = { options: spec.options, environment: {}, volumes: [], usedVolumes: [] };

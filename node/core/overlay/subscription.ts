@@ -1,6 +1,5 @@
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
-import type { Changed, Directory, Replaced } from "../../../state/overlay/directory.ts";
 import { networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type {
   EndpointRow,
@@ -9,44 +8,55 @@ import type {
   ServiceRow,
 } from "../../../state/overlay/rows.ts";
 import { isTerminal } from "../../../state/task.ts";
+import { OVERLAY_PAGE_CHARACTERS } from "../timing.ts";
+import type { ClusterRows, News } from "./cluster-rows.ts";
+import { type ChangedRow, EVERYWHERE, jobTopic, networkTopic, type TopicIndex } from "./topics.ts";
 
 /** The rows of one kind that a node has, and those that it has yet to get. */
 class SentRows<Key, Row> {
   /** The number of the update that last had each row. */
   readonly seqs: Map<Key, number> = new Map();
   readonly due: Set<Key> = new Set();
-  readonly #rows: ReadonlyMap<Key, Row>;
-  readonly #isNeeded: (row: Row) => boolean;
+  readonly #index: TopicIndex<Key, Row>;
+  readonly #follows: (topic: string) => boolean;
 
-  constructor(rows: ReadonlyMap<Key, Row>, isNeeded: (row: Row) => boolean) {
-    this.#rows = rows;
-    this.#isNeeded = isNeeded;
+  constructor(index: TopicIndex<Key, Row>, follows: (topic: string) => boolean) {
+    this.#index = index;
+    this.#follows = follows;
   }
 
-  note(replaced: readonly Replaced<Row>[], keyOf: (row: Row) => Key): void {
-    for (const { before, after } of replaced) {
-      if (before !== undefined && this.seqs.has(keyOf(before))) this.due.add(keyOf(before));
-      else if (after !== undefined && this.#isNeeded(after)) this.due.add(keyOf(after));
+  note(changed: readonly ChangedRow<Key>[]): void {
+    for (const { key, topics } of changed) {
+      if (this.seqs.has(key) || topics.some(this.#follows)) this.due.add(key);
+      else this.due.delete(key);
     }
   }
 
-  /** Call this when the node needs other rows than before. */
-  review(): void {
-    for (const [key, row] of this.#rows)
-      if (this.#isNeeded(row) !== this.seqs.has(key)) this.due.add(key);
+  /** Call this when the node begins or ceases to follow a topic. */
+  review(topic: string): void {
+    for (const key of this.#index.keysOf(topic))
+      if ((this.#needed(key) !== null) !== this.seqs.has(key)) this.due.add(key);
   }
 
-  take(seq: number): { upsert: Row[]; remove: Key[] } {
+  /** Takes rows that are due until the page is full. */
+  take(page: { readonly seq: number; characters: number }): { upsert: Row[]; remove: Key[] } {
     const change: { upsert: Row[]; remove: Key[] } = { upsert: [], remove: [] };
     for (const key of this.due) {
-      const row = this.#rows.get(key);
-      if (row !== undefined && this.#isNeeded(row)) {
+      if (page.characters >= OVERLAY_PAGE_CHARACTERS) break;
+      this.due.delete(key);
+      const row = this.#needed(key);
+      page.characters += JSON.stringify(row ?? key).length;
+      if (row !== null) {
         change.upsert.push(row);
-        this.seqs.set(key, seq);
+        this.seqs.set(key, page.seq);
       } else if (this.seqs.delete(key)) change.remove.push(key);
     }
-    this.due.clear();
     return change;
+  }
+
+  #needed(key: Key): Row | null {
+    const row = this.#index.rows.get(key);
+    return row !== undefined && this.#index.topicsOf(row).some(this.#follows) ? row : null;
   }
 }
 
@@ -56,53 +66,62 @@ export class Subscription {
   readonly #peers: SentRows<NodeId, PeerRow>;
   readonly #services: SentRows<string, ServiceRow>;
   readonly #endpoints: SentRows<TaskId, EndpointRow>;
-  /** The networks of the node's tasks. */
-  #networks: ReadonlySet<string> = new Set();
+  #topics: ReadonlySet<string> = new Set();
   #firstSeq = Infinity;
   #appliedSeq = 0;
+  #hasMore = false;
 
-  /** `all`: the rows of the whole cluster. */
-  constructor(node: NodeId, all: Directory) {
+  constructor(node: NodeId, all: ClusterRows) {
+    const follows = (topic: string): boolean => this.#topics.has(topic);
     this.#node = node;
-    this.#peers = new SentRows(all.peers, () => true);
-    this.#services = new SentRows(
-      all.services,
-      (row) => row.ports.length > 0 || row.networks.some(({ key }) => this.#networks.has(key)),
-    );
-    this.#endpoints = new SentRows(
-      all.endpoints,
-      (row) => row.ports.length > 0 || row.networks.some((key) => this.#networks.has(key)),
-    );
+    this.#peers = new SentRows(all.peers, follows);
+    this.#services = new SentRows(all.services, follows);
+    this.#endpoints = new SentRows(all.endpoints, follows);
+  }
+
+  /** Whether the node waits for another page. */
+  get hasMore(): boolean {
+    return this.#hasMore;
   }
 
   get isDue(): boolean {
+    return this.#hasMore || this.#hasRows();
+  }
+
+  #hasRows(): boolean {
     return this.#peers.due.size + this.#services.due.size + this.#endpoints.due.size > 0;
   }
 
-  note({ peers, services, endpoints }: Changed): void {
-    this.#peers.note(peers, ({ node }) => node);
-    this.#services.note(services, ({ key }) => key);
-    this.#endpoints.note(endpoints, ({ task }) => task);
+  note({ peers, services, endpoints }: News): void {
+    this.#peers.note(peers);
+    this.#services.note(services);
+    this.#endpoints.note(endpoints);
   }
 
   /** Returns the section for the update with the number `seq`, or null if there is no news. */
   take(state: ClusterState, seq: number, hasNewTasks: boolean): OverlayUpdate | null {
     const full = this.#firstSeq === Infinity;
-    const networks = full || hasNewTasks ? networksOn(this.#node, state) : this.#networks;
-    const before = this.#networks;
-    if (full || networks.size !== before.size || [...networks].some((key) => !before.has(key))) {
-      this.#networks = networks;
-      for (const rows of [this.#peers, this.#services, this.#endpoints]) rows.review();
-    }
+    if (full || hasNewTasks) this.#follow(topicsOn(this.#node, state));
     if (!this.isDue) return null;
     if (full) this.#firstSeq = seq;
+    const page = { seq, characters: 0 };
     const change = {
       range: state.overlayRange,
-      peers: this.#peers.take(seq),
-      services: this.#services.take(seq),
-      endpoints: this.#endpoints.take(seq),
+      peers: this.#peers.take(page),
+      services: this.#services.take(page),
+      endpoints: this.#endpoints.take(page),
     };
-    return { full, change };
+    this.#hasMore = this.#hasRows();
+    return { full, hasMore: this.#hasMore, change };
+  }
+
+  #follow(topics: ReadonlySet<string>): void {
+    const before = this.#topics;
+    this.#topics = topics;
+    for (const topic of [...before, ...topics]) {
+      if (before.has(topic) === topics.has(topic)) continue;
+      for (const rows of [this.#peers, this.#services, this.#endpoints]) rows.review(topic);
+    }
   }
 
   confirm(seq: number): void {
@@ -117,12 +136,12 @@ export class Subscription {
 }
 
 /** A process has no network of its own, and reaches all services of its job. */
-function networksOn(node: NodeId, state: ClusterState): ReadonlySet<string> {
-  const keys = new Set<string>();
+function topicsOn(node: NodeId, state: ClusterState): ReadonlySet<string> {
+  const topics = new Set([EVERYWHERE]);
   for (const { spec, job, address, state: taskState } of state.tasksOfNode(node)) {
     if (spec.overlay === undefined || isTerminal(taskState)) continue;
-    const services = address === null ? (state.jobs.get(job)?.spec.services ?? []) : [spec];
-    for (const network of services.flatMap(networksOf)) keys.add(networkKey(job, network));
+    if (address === null) topics.add(jobTopic(job));
+    for (const network of networksOf(spec)) topics.add(networkTopic(networkKey(job, network)));
   }
-  return keys;
+  return topics;
 }

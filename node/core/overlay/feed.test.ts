@@ -1,0 +1,265 @@
+import * as fc from "fast-check";
+import { expect, test } from "vitest";
+import { present } from "../../../lib/assert.ts";
+import type { Assignment } from "../../../runtime/worker/checkpoint.ts";
+import type { Command, PlanAction } from "../../../state/command.ts";
+import type { NodeId, TaskId } from "../../../state/ids.ts";
+import type { Outcome } from "../../../state/outcome.ts";
+import { Directory } from "../../../state/overlay/directory.ts";
+import type { ServiceSpec } from "../../../state/spec.ts";
+import {
+  idOf,
+  jobPut,
+  nodeFacts,
+  serviceSpec,
+  TestCluster,
+} from "../../../test/fixtures/cluster.ts";
+import { OVERLAY_OFF, OVERLAY_ON } from "../../../test/fixtures/overlay-facts.ts";
+import { action, NODES, perform } from "../../../test/fixtures/random-cluster.ts";
+import { decodeMessage, encodeMessage } from "../../network/wire.ts";
+import { SessionTable } from "../manager/worker-sessions.ts";
+import type { AssignmentUpdate } from "../message.ts";
+import { DRAIN_MS, OVERLAY_PAGE_CHARACTERS, PROXY_DRAIN_MS } from "../timing.ts";
+import { Pages } from "./pages.ts";
+
+const MEMBERS = { list: [], revision: 0, since: () => null, index: 1 };
+const PORTS = [{ container: 80, host: 80, protocol: "tcp" }] as const;
+const [A, B] = [idOf("a"), idOf("b")];
+
+/** Its nodes carry the overlay, unless their facts say otherwise. */
+class OverlayCluster extends TestCluster {
+  override apply(command: Command, key: string | null = null): Outcome {
+    if (command.kind !== "node-admit" && command.kind !== "node-facts")
+      return super.apply(command, key);
+    return super.apply({ ...command, facts: { overlay: OVERLAY_ON, ...command.facts } }, key);
+  }
+}
+
+/** A manager's sessions, and what its workers have received. */
+class Sessions {
+  readonly cluster: TestCluster;
+  readonly table = new SessionTable(0);
+  readonly assignments = new Map<TaskId, Assignment>();
+  /** The nodes whose kernels confirm nothing. */
+  readonly slow = new Set<NodeId>();
+  readonly #workers = new Map<NodeId, { pages: Pages; rows: Directory }>();
+
+  constructor(cluster: TestCluster, names: readonly string[] = NODES) {
+    this.cluster = cluster;
+    for (const name of names) this.open(idOf(name));
+  }
+
+  open(node: NodeId): void {
+    this.table.open(node, 1, { reports: [], membersRevision: -1 }, this.cluster.now);
+    this.#workers.set(node, { pages: new Pages(), rows: new Directory() });
+  }
+
+  rows(node: NodeId): Directory {
+    return present(this.#workers.get(node), "the node has a session").rows;
+  }
+
+  send(): ReturnType<SessionTable["updates"]> {
+    const { events, state, now } = this.cluster;
+    for (const { node } of events) if (node !== null) this.table.touch(node);
+    this.table.overlay.rows.note(events.splice(0));
+    return this.table.updates(state, MEMBERS, now);
+  }
+
+  /** Delivers and acknowledges the updates that are due. */
+  step(): readonly AssignmentUpdate[] {
+    return this.send().map(({ to, message }) => {
+      const { overlay, tasks, seq } = message;
+      const whole = (overlay && this.#workers.get(to)?.pages.add(overlay)) ?? null;
+      if (whole !== null) this.rows(to).apply(whole.change, whole.full);
+      if (whole !== null && !this.slow.has(to)) this.table.overlay.confirm(to, seq);
+      for (const each of tasks?.upsert ?? []) this.assignments.set(each.container.task, each);
+      this.table.beat(to, null, seq, this.cluster.now);
+      return message;
+    });
+  }
+
+  sync(): readonly AssignmentUpdate[] {
+    const updates = this.step();
+    return updates.length === 0 ? [] : [...updates, ...this.sync()];
+  }
+
+  /** Lets time pass, and returns what the worker of a task has then been told. */
+  desiredAfter(ms: number, task: TaskId): string | undefined {
+    this.sync();
+    this.cluster.now += ms;
+    this.table.endDrains(this.cluster.now);
+    this.sync();
+    return this.assignments.get(task)?.desired;
+  }
+}
+
+function on(node: string, name: string, changes: Partial<ServiceSpec> = {}): ServiceSpec {
+  const constraints = [{ attribute: "node.name", operator: "==", value: node }] as const;
+  return serviceSpec(name, { constraints, ...changes });
+}
+
+/** A cluster whose node `a` runs the service `j.web`. `task` is its first task. */
+function running(changes: Partial<ServiceSpec> = {}) {
+  const cluster = new OverlayCluster();
+  cluster.admit("a", "b", "c");
+  cluster.put("j", on("a", "web", changes));
+  cluster.settle();
+  cluster.report(cluster.task("j", "web", 1), "running", { attempts: 2, startedAtMs: cluster.now });
+  const sessions = new Sessions(cluster);
+  sessions.sync();
+  return { cluster, sessions, task: cluster.task("j", "web", 1).id };
+}
+
+function contents({ peers, services, endpoints }: Directory): readonly object[] {
+  return [peers, services, endpoints].map((rows) => Object.fromEntries<object>(rows));
+}
+
+test("after any commands, the changes add up to what a new manager would send", () => {
+  fc.assert(
+    fc.property(fc.array(action, { minLength: 20, maxLength: 50 }), (steps) => {
+      const { cluster, sessions } = running({ ports: PORTS });
+      const plans: (readonly PlanAction[])[] = [];
+      for (const step of steps) {
+        perform(cluster, step, plans);
+        sessions.sync();
+      }
+      const anew = new Sessions(cluster);
+      anew.sync();
+      const ready = [...cluster.state.nodes.values()].filter((node) => node.liveness === "ready");
+      for (const { id } of ready)
+        expect(contents(sessions.rows(id))).toEqual(contents(anew.rows(id)));
+    }),
+    { numRuns: 60 },
+  );
+});
+
+test("a node without tasks gets only the other nodes and the published services", () => {
+  const { cluster, sessions } = running();
+  cluster.put("k", on("a", "web", { ports: PORTS }));
+  cluster.admitWith("d", { overlay: OVERLAY_OFF });
+  sessions.sync();
+  expect([...sessions.rows(A).services.keys()]).toEqual(["j.web", "k.web"]);
+  expect([...sessions.rows(B).services.keys()]).toEqual(["k.web"]);
+  expect(sessions.rows(B).peers.size).toBe(3);
+  expect(sessions.rows(idOf("d")).range).toBeNull();
+});
+
+test("a process reaches a service of its job, also after that has changed its network", () => {
+  const { cluster, sessions } = running();
+  const process = on("b", "tool", { image: null, driver: "process", command: ["x"] });
+  for (const name of ["one", "two"]) {
+    const options = { expose: ["5432/tcp"] };
+    cluster.put("k", on("a", "1st-db", { networks: [{ name }], options }), process);
+    cluster.settle();
+    for (const update of sessions.sync())
+      expect(decodeMessage(encodeMessage(update))).not.toBeNull();
+    expect(sessions.rows(B).endpointsOf("k.1st-db")).toMatchObject([{ state: "serving" }]);
+  }
+  const { container } = sessions.assignments.get(cluster.task("k", "tool", 1).id) ?? {};
+  expect(container?.environment).toMatchObject({
+    "1ST_DB_HOST": "10.192.0.2",
+    "1ST_DB_PORT": "5432",
+  });
+});
+
+test.each<readonly [string, () => Command]>([
+  ["its job is stopped", () => ({ kind: "job-stop", job: "j", service: null })],
+  ["its slot is gone", () => jobPut("j", serviceSpec("web", { replicas: 0 }))],
+  ["its node is removed", () => ({ kind: "node-remove", node: A, force: true })],
+  [
+    "its node has no overlay",
+    () => ({ kind: "node-facts", node: A, facts: nodeFacts("a", { overlay: OVERLAY_OFF }) }),
+  ],
+])("a lost task has a row until %s", (_, command) => {
+  const { cluster, sessions, task } = running({ ports: PORTS });
+  cluster.liveness("a", "down");
+  cluster.settle();
+  sessions.sync();
+  expect(sessions.rows(B).endpoints.get(task)?.state).toBe("unknown");
+  cluster.apply(command());
+  sessions.sync();
+  expect(sessions.rows(B).endpoints.size).toBe(0);
+});
+
+test("a stop waits for a slow node, but for at most 10 s", () => {
+  const { cluster, sessions, task } = running({ ports: PORTS });
+  sessions.slow.add(B);
+  cluster.apply({ kind: "task-stop", task });
+  expect(sessions.desiredAfter(DRAIN_MS - 1, task)).toBe("running");
+  expect(sessions.table.endDrains(cluster.now + 1)).toMatchObject([{ slow: "b" }]);
+  expect(sessions.desiredAfter(1, task)).toBe("stopped");
+});
+
+test.each(["never knew the task", "is down", "is cut off"])(
+  "a stop does not wait for a node that %s",
+  (why) => {
+    const { cluster, sessions, task } = running({ ports: why.startsWith("never") ? [] : PORTS });
+    sessions.slow.add(B);
+    cluster.apply({ kind: "task-stop", task });
+    if (why === "is down") cluster.liveness("b", "down");
+    if (why === "is cut off") sessions.table.peerLost(B, cluster.now);
+    expect(sessions.desiredAfter(0, task)).toBe("stopped");
+  },
+);
+
+test("a new manager waits for a node that has not opened its session yet", () => {
+  const { cluster, task } = running();
+  cluster.apply({ kind: "task-stop", task });
+  const sessions = new Sessions(cluster, ["a", "c"]);
+  expect(sessions.desiredAfter(1_000, task)).toBe("running");
+  sessions.open(B);
+  expect(sessions.desiredAfter(0, task)).toBe("stopped");
+});
+
+test("a stop waits for a proxy, unless the whole service stops", () => {
+  const { cluster, sessions, task } = running({
+    replicas: 3,
+    labels: { "traefik.enable": "true" },
+  });
+  cluster.apply({ kind: "task-stop", task });
+  expect(sessions.desiredAfter(PROXY_DRAIN_MS - 1, task)).toBe("running");
+  expect(sessions.desiredAfter(1, task)).toBe("stopped");
+  const second = cluster.task("j", "web", 2).id;
+  cluster.apply({ kind: "job-stop", job: "j", service: null });
+  cluster.apply({ kind: "task-stop", task: second });
+  expect(sessions.desiredAfter(0, second)).toBe("stopped");
+});
+
+/** Gives the node `b` its first task in a network whose rows have about 9 MB. */
+function crowded() {
+  const { cluster, sessions } = running();
+  const aliases = Array.from({ length: 50 }, (_, i) => `${"a".repeat(200)}${i}`);
+  const networks = [{ name: "n", engineName: "shared", aliases }];
+  const services = Array.from({ length: 900 }, (_, i) =>
+    serviceSpec(`s${i}`, { replicas: 0, networks }),
+  );
+  cluster.put("many", ...services);
+  cluster.put("k", on("b", "web", { networks }));
+  cluster.settle();
+  return { cluster, sessions };
+}
+
+test("many rows come in pages, and take effect together with the task that needs them", () => {
+  const { cluster, sessions } = crowded();
+  const task = cluster.task("k", "web", 1).id;
+  sessions.step();
+  expect(sessions.rows(B).services.size).toBe(0);
+  expect(sessions.assignments.has(task)).toBe(false);
+  cluster.apply({ kind: "job-stop", job: "many", service: "s0" });
+  for (const page of sessions.sync())
+    expect(encodeMessage(page).length).toBeLessThan(1.1 * OVERLAY_PAGE_CHARACTERS);
+  expect(sessions.rows(B).services.size).toBe(900);
+  expect(sessions.assignments.has(task)).toBe(true);
+});
+
+test("only one page is under way, and all begin anew if it is lost", () => {
+  const { cluster, sessions } = crowded();
+  sessions.step();
+  expect(sessions.send()).toHaveLength(1);
+  cluster.apply({ kind: "job-stop", job: "many", service: "s0" });
+  expect(sessions.send()).toEqual([]);
+  cluster.now += 3_000;
+  sessions.table.beat(B, null, 0, cluster.now);
+  sessions.sync();
+  expect(sessions.rows(B).services.size).toBe(900);
+});
