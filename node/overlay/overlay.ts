@@ -38,6 +38,7 @@ import type { PeerStatus } from "./tunnel/status.ts";
 /** How often the kernel is checked for damage, or a node without the overlay tries again. */
 const CHECK_MS = 4_000;
 const RETRY_MS = 500;
+const SAVED_ROWS_MS = 3_000;
 /** How long a new node waits for its rows before it says that it is ready. */
 const FIRST_ROWS_MS = 5_000;
 
@@ -145,7 +146,10 @@ export class Overlay {
   async start(host: OverlayHost): Promise<void> {
     if (settingsObstacle(this.#parts.settings) !== null) return;
     this.#host = host;
-    for (const each of [this.#rounds, this.#linking, this.#saving]) void each.now();
+    for (const each of [this.#linking, this.#saving]) void each.now();
+    // The kernel may have newer rows than the disk, so the manager gets a moment to send them.
+    const waitMs = this.directory.range === null ? 0 : SAVED_ROWS_MS;
+    setTimeout(() => void this.#rounds.now(), waitMs).unref();
     await Promise.race([this.#settled.promise, delay(FIRST_ROWS_MS, null, { ref: false })]);
   }
 

@@ -52,7 +52,7 @@ export class ElementStore {
     return this.#written.get(set)?.has(key) === true;
   }
 
-  /** One key of each set that is not empty. If the kernel lacks it, somebody has flushed the set. */
+  /** One key of each set that is not empty. If the kernel lacks it, the set was flushed. */
   samples(): readonly Element[] {
     return [...this.#written].flatMap(([set, written]): Element[] => {
       const [key] = written.keys();

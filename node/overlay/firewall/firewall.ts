@@ -179,7 +179,7 @@ export async function removeFirewall(tag: string): Promise<void> {
   await nft([], deleteTables(tag));
 }
 
-/** Says what the kernel lacks, as the end of a sentence about the node. Null if it has everything. */
+/** Says what the kernel lacks, as the reason of an obstacle. Null if it has everything. */
 export async function checkFirewall(): Promise<string | null> {
   const addresses = { range: USUAL_RANGE, subnet: subnetAt(USUAL_RANGE, 0), publish: null };
   const site = { node: nodeId(""), tag: "00000000", folder: "", ...addresses };

@@ -236,7 +236,7 @@ function ownTraffic(words: Words): string {
   `;
 }
 
-/** A container may use only its own addresses. Until it is known, it may not use those of others. */
+/** A container may use only its own addresses. An unknown one may not use those of others. */
 function links({ gateway, own }: Words): string {
   return `
     chain known {
