@@ -349,7 +349,15 @@ function nodeTimeoutMs(shareMs: number): number {
 
 /** The path of one item of a collection, with its name escaped. */
 export function pathOf(
-  collection: "jobs" | "tasks" | "nodes" | "volumes" | "configs" | "secrets" | "registries",
+  collection:
+    | "jobs"
+    | "tasks"
+    | "nodes"
+    | "networks"
+    | "volumes"
+    | "configs"
+    | "secrets"
+    | "registries",
   name: string,
   rest: string = "",
 ): string {

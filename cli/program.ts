@@ -13,6 +13,7 @@ import { helpStyle } from "./help.ts";
 import { addConfig, addSecret } from "./config-commands.ts";
 import { addStreams } from "./stream-commands.ts";
 import { usageFault } from "./usage-hint.ts";
+import { addNetwork } from "./network-commands.ts";
 import { addVolume } from "./volume-commands.ts";
 import { addRegistry } from "./registry-commands.ts";
 
@@ -93,6 +94,7 @@ export function buildProgram(): Command {
   addStreams(program);
   addJob(program);
   addVolume(program);
+  addNetwork(program);
   addConfig(program);
   addSecret(program);
   addRegistry(program);

@@ -71,7 +71,13 @@ test("the state includes health, starts and the exit code", () => {
 });
 
 test("only TCP ports of running tasks get a URL", () => {
-  const port = { host: 20_001, container: 80, protocol: "tcp", address: "::1" };
+  const port = {
+    host: 20_001,
+    container: 80,
+    protocol: "tcp",
+    address: "::1",
+    mode: "host",
+  } as const;
   const running = taskView({ ports: [port, { ...port, protocol: "udp" }] });
   expect(taskUrls([running, taskView({ state: "failed" })]).map(({ url }) => url)).toEqual([
     "http://[::1]:20001/",

@@ -196,11 +196,17 @@ function taskStyle(state: string): "red" | "yellow" | "dim" | null {
 
 function portsText(task: TaskView): string {
   return task.ports
-    .map(({ address, host, container, protocol }) => {
-      const end = `${bracketed(address)}:${host}->${container}`;
-      return protocol === "tcp" ? end : `${end}/${protocol}`;
-    })
+    .map((port) => portText(port.mode === "ingress" ? "*" : port.address, port))
     .join(", ");
+}
+
+/** `*` as the address stands for every node. */
+export function portText(
+  address: string,
+  { host, container, protocol }: Omit<TaskView["ports"][number], "address" | "mode">,
+): string {
+  const end = `${bracketed(address)}:${host}->${container}`;
+  return protocol === "tcp" ? end : `${end}/${protocol}`;
 }
 
 /** Returns the URLs of the published TCP ports of running tasks. */
@@ -237,4 +243,20 @@ function slotNumber(task: TaskView): number {
 function compare(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;
+}
+
+/** The URLs that `orch run` prints. A port that every node answers is named only once. */
+export function urlLines(tasks: readonly TaskView[]): readonly string[] {
+  const lines = new Map<string, string>();
+  for (const task of tasks) {
+    for (const port of task.ports) {
+      const isIngress = port.mode === "ingress";
+      const who = isIngress
+        ? `${task.job}.${task.service} on every node`
+        : `${task.slot} on ${task.nodeName ?? "-"}`;
+      for (const { url } of taskUrls([{ ...task, ports: [port] }]))
+        lines.set(`${who} ${isIngress ? port.host : url}`, `${url}  ${who}`);
+    }
+  }
+  return [...lines.values()];
 }

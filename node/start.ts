@@ -47,6 +47,7 @@ import {
 } from "./core/ports/disk.ts";
 import { usageMeter } from "./machine/usage.ts";
 import { orchVersion } from "./machine/version.ts";
+import { TraefikProvider } from "./inspection/traefik-provider.ts";
 import { newRange } from "./overlay/new-range.ts";
 import { Overlay } from "./overlay/overlay.ts";
 import { SealingKey } from "./secrets/sealing-key.ts";
@@ -280,6 +281,8 @@ async function start(settings: NodeSettings, parts: Parts, closers: Closers): Pr
   closers.add(followDisks(settings, parts));
   await writeSecret(join(dataDir.path, SETTINGS_FILE), `${JSON.stringify(settings.explicit)}\n`);
   await overlayBuilt;
+  const provider = new TraefikProvider(loop, parts.log);
+  closers.add(() => provider.close());
   return api;
 }
 

@@ -36,6 +36,8 @@ import type { Change, FrozenState } from "./tables.ts";
 import { Tables } from "./tables.ts";
 import type { Task, TaskState } from "./task.ts";
 import type { VolumeRecord } from "./volume.ts";
+import { usesOverlay } from "./apply/job-overlay.ts";
+import type { JobSpec } from "./spec.ts";
 
 /**
  * How many outcomes are remembered by their idempotency keys. This is enough for a few seconds of
@@ -82,6 +84,11 @@ export class ClusterState {
 
   get overlayRange(): string {
     return this.#tables.cluster.overlayRange;
+  }
+
+  /** Whether a job would be in the overlay if it were submitted now. */
+  usesOverlay(spec: JobSpec): boolean {
+    return usesOverlay(this.#tables, this.jobs.get(spec.name), spec, []);
   }
 
   get joinSecret(): string {

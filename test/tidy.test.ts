@@ -19,6 +19,7 @@ interface Room {
  * 0030.
  */
 const SCHEMAS = "state/schemas/";
+const VIEWS = ["node/core/views/types.ts", "node/core/views/overlay-types.ts"];
 const ENGINE = [
   "runtime/engine.ts",
   "runtime/owner.ts",
@@ -92,7 +93,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
   },
   "node/api/": {
     imports: ["lib/", "state/", "compose/", "node/machine/boot-id.ts", "node/secrets/sealing.ts"],
-    types: ["node/core/request.ts", "node/core/views/types.ts", "runtime/engine.ts"],
+    types: ["node/core/request.ts", ...VIEWS, "runtime/engine.ts"],
   },
   "node/api/cluster-backend.ts": {
     imports: [
@@ -101,6 +102,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
       "node/api/",
       "node/core/",
       "node/images/",
+      "node/inspection/",
       "node/network/",
       "node/secrets/",
       "node/storage/",
@@ -121,6 +123,10 @@ const ROOMS: Readonly<Record<string, Room>> = {
       "runtime/docker/bridges.ts",
     ],
     types: ["node/core/", "runtime/", "node/settings.ts"],
+  },
+  "node/inspection/": {
+    imports: ["lib/", "state/", "node/api/", "node/overlay/", "node/core/views/check-step.ts"],
+    types: ["node/core/", "node/event-loop.ts", "node/streams/"],
   },
   "node/images/": {
     imports: ["lib/", "state/"],
@@ -203,7 +209,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
       "node/machine/boot-id.ts",
       "node/machine/prompt.ts",
     ],
-    types: ["node/core/views/types.ts"],
+    types: VIEWS,
   },
 };
 /** Folders without product code. `test` and `bench` may import anything. */

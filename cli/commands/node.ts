@@ -1,12 +1,17 @@
 import { randomBytes } from "node:crypto";
+import { messageOf } from "../../lib/errors.ts";
+import type { LiveOverlayView } from "../../node/core/views/overlay-types.ts";
 import type { NodeView, TokenView } from "../../node/core/views/types.ts";
 import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
-import { note, print, printJson } from "../output.ts";
+import { note, paint, print, printJson } from "../output.ts";
+import { overlayWarnings } from "../overlay-warnings.ts";
 import { printNodes } from "../views.ts";
 import { managerOrLocal } from "./no-manager.ts";
 
 const SECRET_BYTES = 32;
+/** How long `orch node inspect` waits for the node itself. */
+const LIVE_MS = 4_000;
 
 /** `orch node ls` */
 export async function nodeLs(context: CommandContext): Promise<void> {
@@ -14,15 +19,23 @@ export async function nodeLs(context: CommandContext): Promise<void> {
   const nodes = await managerOrLocal<readonly NodeView[]>(context, "/v1/nodes");
   if (json) return printJson(nodes);
   const sorted = nodes.toSorted((a, b) => (a.name < b.name ? -1 : 1));
-  if (!quiet) return printNodes(sorted);
-  for (const node of sorted) print(node.id);
+  if (quiet) {
+    for (const node of sorted) print(node.id);
+    return;
+  }
+  printNodes(sorted);
+  for (const line of overlayWarnings(sorted)) note(paint("yellow", "Warning:"), ` ${line}`);
 }
 
 /** `orch node inspect NODE` */
 export async function nodeInspect(context: CommandContext, name: string): Promise<void> {
   const node = await managerOrLocal<NodeView>(context, pathOf("nodes", name));
-  if (context.quiet) print(node.id);
-  else printJson(node);
+  if (context.quiet) return print(node.id);
+  if (node.overlay?.status !== "on" || node.status === "down") return printJson(node);
+  const live = await context.client
+    .get<LiveOverlayView>(pathOf("nodes", node.id, "/overlay?consistency=stale"), LIVE_MS)
+    .catch((error: unknown) => note(`The node's tunnels are not shown: ${messageOf(error)}`));
+  printJson({ ...node, overlay: { ...node.overlay, ...live } });
 }
 
 /** `orch node token [--rotate]` */

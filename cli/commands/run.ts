@@ -7,7 +7,7 @@ import { note, paint, print, printJson } from "../output.ts";
 import { readSubmission, submit } from "../submission.ts";
 import type { ComposeSubmission } from "../submission.ts";
 import { requireName } from "../target.ts";
-import { bySlot, taskUrls } from "../views.ts";
+import { bySlot, urlLines } from "../views.ts";
 import { waitForJob } from "../wait-job.ts";
 
 export interface RunFlags {
@@ -60,8 +60,7 @@ export async function run(
   const seconds = ((performance.now() - startedMs) / 1_000).toFixed(1);
   const count = `${tasks.length} ${tasks.length === 1 ? "task" : "tasks"}`;
   note("Job ", paint("green", name), ` runs (version ${job.version}, ${count}, ${seconds} s).`);
-  for (const { url, task } of taskUrls(tasks.toSorted(bySlot)))
-    print(`${url}  ${task.slot} on ${task.nodeName ?? "-"}`);
+  for (const line of urlLines(tasks.toSorted(bySlot))) print(line);
 }
 
 async function submissionOf(words: readonly string[], flags: RunFlags): Promise<ComposeSubmission> {

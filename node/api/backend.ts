@@ -5,6 +5,7 @@ import type { Moment } from "../../lib/moment.ts";
 import type { ChannelRequest, LogLine } from "../../runtime/engine.ts";
 import type { Login, ResolvedImage } from "../../state/image.ts";
 import type { JobSpec } from "../../state/spec.ts";
+import type { CheckStepView, LiveOverlayView, Trial } from "../core/views/overlay-types.ts";
 
 /** What the HTTP API needs from its node. Every call works on every node of the cluster. */
 export interface Backend {
@@ -49,6 +50,7 @@ export interface Backend {
     signal: AbortSignal,
   ): AsyncIterable<string>;
   readonly registries: Registries;
+  readonly inspector: Inspector;
   local(): LocalView;
   counters(): Readonly<Record<string, number>>;
   /** How long the node's operations take, such as disk writes, by the name of the operation. */
@@ -80,4 +82,23 @@ export interface Registries {
 export interface Resolution {
   readonly images: readonly ResolvedImage[];
   readonly failures: readonly Readonly<Record<"service" | "image" | "reason" | "hint", string>>[];
+}
+
+export type NamedNode = Readonly<Record<"id" | "name", string>>;
+
+/** Asks nodes about their own machines. `leftMs` is the time that is left for the whole request. */
+export interface Inspector {
+  /** Throws OrchError `unreachable`. */
+  status(node: NamedNode, leftMs: number): Promise<LiveOverlayView>;
+  /** Throws OrchError `unreachable`. */
+  tryPath(trial: Trial, leftMs: number): Promise<readonly CheckStepView[]>;
+  /**
+   * Throws OrchError `conflict` if a program on any node listens on a port that a job would newly
+   * publish. `job` is a spec, or the name of a known job. Returns the nodes that did not answer.
+   */
+  requireFreePorts(
+    job: JobSpec | string,
+    runs: (service: string) => boolean,
+    leftMs: number,
+  ): Promise<readonly string[]>;
 }

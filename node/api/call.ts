@@ -133,6 +133,7 @@ export interface Cluster {
   read(query: Query): Promise<ClusterReply>;
   write(command: UserCommand, key: string): Promise<ClusterReply>;
   readonly registries: Backend["registries"];
+  readonly inspector: Backend["inspector"];
   /** See `Backend.seal`. */
   seal(name: string, content: Uint8Array): Promise<string>;
   /**
@@ -279,6 +280,7 @@ function clusterOf(backend: Backend, timeoutMs: number, stale: boolean): Cluster
   return {
     left,
     registries: backend.registries,
+    inspector: backend.inspector,
     seal: (name, content) => backend.seal(name, content),
     read: async (query) =>
       ask(

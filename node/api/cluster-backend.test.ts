@@ -56,6 +56,7 @@ describe("a node that is no longer a member", () => {
     { kind: "logs", task: "1-0", options: OPTIONS, node: null },
     { kind: "logs", task: "1-0", options: OPTIONS, node: "id-a" },
     { kind: "measure", tasks: ["1-0"], node: null },
+    { kind: "inspect", question: { kind: "status" }, node: null },
   ])("is refused: %o", async (request) => {
     const all = cast();
     await remove(all);

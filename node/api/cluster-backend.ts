@@ -29,6 +29,7 @@ import { joinedTexts } from "./joined-texts.ts";
 import { eventSchema } from "./schemas.ts";
 import { ImageResolver } from "../images/resolver.ts";
 import { imageSchema } from "../../state/schemas/service.ts";
+import { NodeInspector, questionSchema } from "../inspection/inspector.ts";
 
 /**
  * How often an event stream checks whether its node has left the cluster, or has started or stopped
@@ -69,6 +70,7 @@ const BulkRequest = z.discriminatedUnion("kind", [
     timeoutMs: z.number(),
   }),
   z.object({ kind: z.literal("image-digest"), image: imageSchema }),
+  z.object({ kind: z.literal("inspect"), question: questionSchema, node: z.string().nullable() }),
   SnapshotRequest,
   ...VaultRequest.options,
 ]);
@@ -97,7 +99,7 @@ function hasNeverStarted({ state, startedAt }: TaskView): boolean {
 /** The parts of a node that the API works with. Tests provide a node in memory. */
 export type LocalNode = Pick<
   NodeLoop,
-  "node" | "request" | "watch" | "hasLeft" | "counts" | "diskWrites"
+  "node" | "request" | "watch" | "hasLeft" | "counts" | "diskWrites" | "overlay"
 >;
 type PeerStreams = Pick<Network, "self" | "isConnected" | "bulk" | "channel" | "counters">;
 type TaskOutput = Pick<Engines, "logs" | "open" | "measure"> & Partial<Pick<Engines, "images">>;
@@ -110,6 +112,7 @@ type Secrets = Pick<Vault, "answer" | "login" | "open" | "seal">;
  */
 export class ClusterBackend implements Backend {
   readonly registries: ImageResolver;
+  readonly inspector: NodeInspector;
   readonly #local: LocalNode;
   readonly #network: PeerStreams;
   readonly #output: TaskOutput;
@@ -140,6 +143,14 @@ export class ClusterBackend implements Backend {
       ask: (peer, image, signal) => this.#bulk(peer, { kind: "image-digest", image }, signal),
     });
     this.#paths = new PeerPaths(local, network);
+    this.inspector = new NodeInspector({
+      self: network.self,
+      local,
+      paths: this.#paths,
+      job: (name, timeoutMs) => readJob(local, name, timeoutMs),
+      send: (peer, node, question, signal) =>
+        this.#bulk(peer, { kind: "inspect", question, node }, signal),
+    });
     this.#channels = new TaskChannels(this.#paths, network, output);
     this.#meter = new TaskMeter(network.self, this.#paths, output, (peer, tasks, node, signal) =>
       this.#bulk(peer, { kind: "measure", tasks: [...tasks], node }, signal),
@@ -382,6 +393,10 @@ export class ClusterBackend implements Backend {
         else
           yield* jsonLines(this.#output.logs(taskId(request.task), { ...request.options, signal }));
         return;
+      case "inspect":
+        if (request.node !== null) yield* this.#relay(request.node, request, signal);
+        else yield* jsonLines([await this.inspector.answer(request.question)]);
+        return;
       case "measure":
         if (request.node !== null) yield* this.#relay(request.node, request, signal);
         else yield* jsonLines(await this.#meter.own(request.tasks));
@@ -392,7 +407,7 @@ export class ClusterBackend implements Backend {
   /** Passes on the answer of the node that runs a task. */
   #relay(
     node: string,
-    request: Extract<BulkRequest, { kind: "logs" | "measure" }>,
+    request: Extract<BulkRequest, { kind: "logs" | "measure" | "inspect" }>,
     signal: AbortSignal,
   ): AsyncIterable<Uint8Array> {
     const bytes = text.encode(JSON.stringify({ ...request, node: null }));

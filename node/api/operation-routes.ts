@@ -142,6 +142,8 @@ const restoreRoutes: readonly Route[] = [
     command: async ({ cluster, params, body }) => {
       const { origin = null, contents, key, ...job } = body;
       if (job.spec.name === params.name) {
+        const runs = (service: string): boolean => !job.stopped.includes(service);
+        await cluster.inspector.requireFreePorts(job.spec, runs, cluster.left());
         const plain = (contents ?? []).map((content) =>
           content.kind === "config" ? content : opened(params.name, content, key ?? null),
         );

@@ -27,6 +27,7 @@ import { eventStream, logStream } from "./streams.ts";
 import { submissionOf, submissionSchema } from "./submission.ts";
 import { readTask, taskParams } from "./task-input.ts";
 import { imageWarnings, REGISTRY_ROUTES } from "./registry-routes.ts";
+import { checkNetworking, OVERLAY_ROUTES } from "./overlay-routes.ts";
 
 /** All routes of the API. The server, the input checks and the OpenAPI document use this table. */
 
@@ -115,6 +116,7 @@ const jobRoutes: readonly Route[] = [
     run: async ({ cluster, params, body, key, ifVersion }, { backend }) => {
       const name = params.name === "-" ? null : params.name;
       const { warnings, contents: plain, ...job } = submissionOf(name, body);
+      const networking = await checkNetworking(job.spec, cluster);
       const contents = await sealContents(cluster, job.spec.name, plain);
       const resolution = await cluster.registries.resolve(job.spec, cluster.left());
       const { images } = resolution;
@@ -134,6 +136,7 @@ const jobRoutes: readonly Route[] = [
           name: job.spec.name,
           warnings: [
             ...warnings,
+            ...networking,
             ...imageWarnings(resolution),
             ...(await enginesWarning(job.spec, cluster)),
           ],
@@ -170,11 +173,12 @@ const jobRoutes: readonly Route[] = [
       .strictObject({ service: NAME_SCHEMA.nullish().describe("Start only this service") })
       .nullish(),
     faults: ["not-found", "conflict"],
-    command: ({ params, body }) => ({
-      kind: "job-start",
-      job: params.name,
-      service: body?.service ?? null,
-    }),
+    command: async ({ cluster, params, body }) => {
+      const service = body?.service ?? null;
+      const runs = (name: string): boolean => service === null || name === service;
+      await cluster.inspector.requireFreePorts(params.name, runs, cluster.left());
+      return { kind: "job-start", job: params.name, service };
+    },
   }),
   writeRoute({
     id: "removeJob",
@@ -473,6 +477,7 @@ const ownRoutes: readonly Route[] = [
 
 export const ROUTES: readonly Route[] = [
   ...nodeRoutes,
+  ...OVERLAY_ROUTES,
   ...jobRoutes,
   ...taskRoutes,
   ...statsRoutes,

@@ -32,6 +32,7 @@ import type {
 } from "../core/views/types.ts";
 import { attachSchema, connectSchema, copySchema, execSchema } from "./channel-request.ts";
 import { reasonSchema } from "./reason-schema.ts";
+import { nodeOverlaySchema, OVERLAY_SHAPES } from "./overlay-schemas.ts";
 
 /**
  * The schemas of the API's answers. The OpenAPI document is built from them, and the tests check
@@ -127,6 +128,7 @@ export const nodeSchema: z.ZodType<NodeView> = z.object({
   engineLostAt: time
     .nullable()
     .describe("When the Docker engine stopped answering; null if it answers or there is none"),
+  overlay: nodeOverlaySchema.nullable().describe(UNKNOWN),
   joinedAt: time.nullable().describe(UNKNOWN),
 });
 
@@ -188,8 +190,15 @@ export const taskSchema: z.ZodType<TaskView> = z.object({
     .describe("Why the container does not run although the state is `running`; null if it runs"),
   attempts: count,
   image: z.string().nullable(),
+  address: z.string().nullable().describe("The task's address in the overlay"),
   ports: z.array(
-    z.object({ host: count, container: count, protocol: z.string(), address: z.string() }),
+    z.object({
+      host: count,
+      container: count,
+      protocol: z.string(),
+      address: z.string(),
+      mode: z.enum(["ingress", "host"]).describe("ingress: every node answers the port"),
+    }),
   ),
   exitCode: z.int().nullable(),
   message: z
@@ -455,6 +464,7 @@ export const SHAPES: Readonly<Record<string, z.ZodType>> = {
   Connect: connectSchema,
   Reason: reasonSchema,
   Volume: volumeSchema,
+  ...OVERLAY_SHAPES,
   Config: configSchema,
   ConfigContent: configContentSchema,
   Event: eventSchema,

@@ -103,16 +103,14 @@ test("every answer matches its schema in the document", async () => {
     string,
     { readonly path: string; readonly body?: unknown; readonly headers?: Record<string, string> }
   > = {
+    getNetwork: { path: "/v1/networks/shop_default" },
     getNode: { path: "/v1/nodes/a" },
+    getNodeOverlay: { path: "/v1/nodes/a/overlay" },
     putJoinToken: { path: "/v1/nodes/token", body: { secret: "A".repeat(43) } },
     putJob: { path: "/v1/jobs/again", body: { compose: COMPOSE } },
     startJob: { path: "/v1/jobs/shop/start", body: {} },
     stopJob: { path: "/v1/jobs/shop/stop", body: { service: "web" } },
     removeJob: { path: "/v1/jobs/again?force=true" },
-    getTask: { path: `/v1/tasks/${id}` },
-    stopTask: { path: `/v1/tasks/${id}/stop` },
-    getTaskLogs: { path: `/v1/tasks/${id}/logs` },
-    getTaskStats: { path: `/v1/tasks/${id}/stats` },
     getSecret: { path: "/v1/secrets/db" },
     putSecret: { path: "/v1/secrets/db", body: "x", headers: OCTETS },
     deleteSecret: { path: "/v1/secrets/db" },
@@ -139,7 +137,7 @@ test("every answer matches its schema in the document", async () => {
   // A volume can be forgotten only if no task uses it.
   await call("DELETE", "/v1/nodes/d?force=true");
   for (const route of ROUTES.filter(({ answer }) => !/events|channel/u.test(answer.kind))) {
-    const usual = route.path.replace("{name}", "shop");
+    const usual = route.path.replace("{name}", "shop").replace("{id}", id);
     const { path, body, headers } = paths[route.id] ?? { path: usual };
     const reply = await call(route.method, path, body, headers);
     expect([route.id, reply.status]).toEqual([route.id, 200]);

@@ -1,6 +1,7 @@
 import type { Fault } from "../../lib/errors.ts";
 import type { userCommandSchema } from "../../state/schemas/command.ts";
 import type { DataOf } from "../../state/schemas/data.ts";
+import type { JobSpec } from "../../state/spec.ts";
 
 /** The requests of users. Users may ask any node, and the manager answers. */
 export type Request =
@@ -43,6 +44,20 @@ export type Query =
   | { readonly kind: "task"; readonly task: string }
   /** Asks where data is. `volume`: only the data with this name, or null for all. */
   | { readonly kind: "volumes"; readonly volume: string | null }
+  | { readonly kind: "services" }
+  /** Asks for one network, or for the list of all if `network` is null. */
+  | { readonly kind: "networks"; readonly network: string | null }
+  /** Asks what the state knows about the way from a task to a service. */
+  | {
+      readonly kind: "path";
+      readonly from: string;
+      readonly to: string;
+      readonly port: number | null;
+    }
+  /** Asks for the services with labels for Traefik that a task may see. Null: for all. */
+  | { readonly kind: "proxied"; readonly task: string | null }
+  /** Asks which ports a job would newly take on every node. */
+  | { readonly kind: "new-ports"; readonly spec: JobSpec }
   | { readonly kind: "configs" }
   | { readonly kind: "config"; readonly config: string }
   /** Asks for the secrets, or for one of them. No answer has their content. */

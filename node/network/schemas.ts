@@ -15,6 +15,7 @@ import type { Digest, ForwardOutcome, Member, NodeMessage } from "../core/messag
 import { overlayUpdateSchema } from "../../state/schemas/overlay.ts";
 import { SECTION_SCHEMAS } from "../core/sections.ts";
 import type { Query, Request, Response } from "../core/request.ts";
+import { jobSpecSchema } from "../../state/schemas/job.ts";
 
 /**
  * The schemas of everything that nodes send to each other as JSON. A peer that runs another
@@ -58,12 +59,18 @@ export const memberSchema: z.ZodType<Member> = z.object({
 });
 
 const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
-  z.object({ kind: z.enum(["nodes", "jobs", "configs", "secrets", "cluster", "token"]) }),
+  z.object({
+    kind: z.enum(["nodes", "jobs", "services", "configs", "secrets", "cluster", "token"]),
+  }),
   z.object({ kind: z.literal("node"), node: text }),
   z.object({ kind: z.enum(["job", "job-spec"]), job: text }),
   z.object({ kind: z.literal("config"), config: text }),
   z.object({ kind: z.literal("secret"), secret: text }),
   z.object({ kind: z.literal("volumes"), volume: text.nullable() }),
+  z.object({ kind: z.literal("networks"), network: text.nullable() }),
+  z.object({ kind: z.literal("path"), from: text, to: text, port: count.nullable() }),
+  z.object({ kind: z.literal("proxied"), task: text.nullable() }),
+  z.object({ kind: z.literal("new-ports"), spec: jobSpecSchema }),
   z.object({ kind: z.literal("task"), task: text }),
   z.object({
     kind: z.literal("tasks"),

@@ -8,7 +8,7 @@ import type { Bridges } from "../../runtime/docker/bridges.ts";
 import type { EnginePresence } from "../../runtime/docker/presence.ts";
 import type { Attachment, ContainerSpec } from "../../runtime/engine.ts";
 import { same } from "../../state/equal.ts";
-import type { NodeId } from "../../state/ids.ts";
+import type { NodeId, TaskId } from "../../state/ids.ts";
 import { Directory } from "../../state/overlay/directory.ts";
 import type { OverlayFacts } from "../../state/overlay/rows.ts";
 import type { Effect, NodeInput } from "../core/effect.ts";
@@ -30,7 +30,7 @@ import {
   tunnelPort,
 } from "./requirements.ts";
 import { loadRows, saveRows } from "./saved-rows.ts";
-import { type Site, tagOf } from "./site.ts";
+import { kernelNames, type Site, tagOf } from "./site.ts";
 import { openDevice } from "./tunnel/device.ts";
 import { loadTunnelKey } from "./tunnel/keys.ts";
 import type { PeerStatus } from "./tunnel/status.ts";
@@ -214,6 +214,23 @@ export class Overlay {
   /** Where the kernel sends connections to a service address. Null if it has no rule for it. */
   async targets(address: string): Promise<readonly string[] | null> {
     return (await this.#plane?.firewall.readTargets(address)) ?? null;
+  }
+
+  /** The published ports that the agent holds, by `portName`. */
+  get heldPorts(): ReadonlySet<string> {
+    return this.#plane?.agent.heldPorts ?? new Set();
+  }
+
+  /** The nodes whose tunnel does not answer. */
+  get silent(): ReadonlySet<NodeId> {
+    return this.#plane?.tunnel.silent ?? new Set();
+  }
+
+  /** The file of a task's network namespace. Null if its container does not run. */
+  async namespaceOf(task: TaskId): Promise<string | null> {
+    const id = (await this.#bridges?.running())?.get(task);
+    if (id === undefined) return null;
+    return (await this.#bridges?.inspect(id, kernelNames(this.#tag).network))?.namespace ?? null;
   }
 
   /** Whether a node answers through the tunnel now. */

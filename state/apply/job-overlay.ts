@@ -73,7 +73,7 @@ export function withoutOverlay(spec: JobSpec): JobSpec {
   return { ...spec, services };
 }
 
-function usesOverlay(
+export function usesOverlay(
   tables: Tables,
   old: Job | undefined,
   spec: JobSpec,

@@ -1,4 +1,5 @@
 import type { NetworkSpec, PortSpec, ServiceSpec } from "../spec.ts";
+import { portName } from "./rows.ts";
 
 const USUAL: readonly NetworkSpec[] = [{ name: "default" }];
 
@@ -40,4 +41,14 @@ export function needsEngine(network: NetworkSpec): boolean {
 /** Whether every node answers this port, if its task has an address in the overlay. */
 export function isIngress({ mode, address }: PortSpec): boolean {
   return mode !== "host" && address === undefined;
+}
+
+export function networkKeys(job: string, service: Joining): readonly string[] {
+  return networksOf(service).map((network) => networkKey(job, network));
+}
+
+/** The ports with a number in the file that every node would answer, such as `80/tcp`. */
+export function fixedIngressPorts(service: ServiceSpec): readonly string[] {
+  const ports = mayJoinOverlay(service) ? service.ports.filter(isIngress) : [];
+  return ports.flatMap(({ host, protocol }) => (host === null ? [] : portName({ host, protocol })));
 }

@@ -10,6 +10,7 @@ import { isUnknown } from "../../../state/engine.ts";
 import { slotName, taskId } from "../../../state/ids.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
+import { ingressHost } from "../../../state/overlay/membership.ts";
 import type { Resources } from "../../../state/spec.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { Task } from "../../../state/task.ts";
@@ -21,6 +22,8 @@ import { type ClusterDate, dateOf, dateOrNull } from "./date.ts";
 import { explainsEmptySlot } from "./empty-slot.ts";
 import { jobView } from "./job.ts";
 import { jobSpecView } from "./job-spec.ts";
+import { listNetworks, listProxied, listServices, newPorts, nodeOverlayView } from "./overlay.ts";
+import { findPath } from "./path.ts";
 import { messageText, reasonView } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
 import { listVolumes } from "./volumes.ts";
@@ -105,6 +108,16 @@ export function answerQuery(
     }
     case "volumes":
       return listVolumes(state, query.volume);
+    case "services":
+      return ok(listServices(state));
+    case "networks":
+      return listNetworks(state, query.network);
+    case "path":
+      return findPath(state, query);
+    case "proxied":
+      return listProxied(state, query.task);
+    case "new-ports":
+      return ok(newPorts(state, query.spec));
     case "configs":
       return listConfigs("config", state.configs, state);
     case "config": {
@@ -156,6 +169,7 @@ export function nodeView(state: ClusterState, node: NodeRecord, context: ViewCon
     diskPressure: node.diskPressure,
     engineId: node.engineId,
     engineLostAt: dateOrNull(node.engineLostAtMs, state),
+    overlay: nodeOverlayView(state, node),
     joinedAt: dateOf(node.joinedAtMs, state),
   };
 }
@@ -249,9 +263,11 @@ export function taskView(state: ClusterState, task: Task): TaskView {
     pause: task.pause,
     attempts: task.attempts,
     image: task.spec.image,
+    address: task.address,
     ports: task.ports.map((port, i) => ({
       ...port,
       address: task.spec.ports[i]?.address ?? address,
+      mode: ingressHost(task.spec, i) === null ? "host" : "ingress",
     })),
     exitCode: task.exitCode,
     message: isUnknown(task, node)

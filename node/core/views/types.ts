@@ -2,6 +2,7 @@ import type { DiskPressure } from "../../../state/disk-pressure.ts";
 import type { Origin } from "../../../state/job.ts";
 import type { Exclusion } from "../../../state/reason.ts";
 import type { JobSpec } from "../../../state/spec.ts";
+import type { NodeOverlayView, TaskPortView } from "./overlay-types.ts";
 
 /**
  * The data that the API returns and that `--json` prints. Programs depend on it, so add fields but
@@ -89,6 +90,7 @@ export interface NodeView {
   readonly engineLostAt: string | null;
   /** Null if the node's disks have enough room, or if this is unknown. */
   readonly diskPressure: DiskPressure | null;
+  readonly overlay: NodeOverlayView | null;
   readonly joinedAt: string | null;
 }
 
@@ -214,12 +216,9 @@ export interface TaskView {
   readonly pause: "restart" | "order" | "unseen" | null;
   readonly attempts: number;
   readonly image: string | null;
-  readonly ports: readonly {
-    readonly host: number;
-    readonly container: number;
-    readonly protocol: string;
-    readonly address: string;
-  }[];
+  /** The task's address in the overlay. */
+  readonly address: string | null;
+  readonly ports: readonly TaskPortView[];
   readonly exitCode: number | null;
   readonly message: string;
   /**

@@ -68,6 +68,7 @@ function knownNode({ id, name, addresses, holdsLog }: Member, knowledge: LocalKn
     diskPressure: null,
     engineId: null,
     engineLostAt: null,
+    overlay: null,
     joinedAt: null,
   };
 }

@@ -1,0 +1,76 @@
+import { fault, OrchError } from "../../lib/errors.ts";
+import type {
+  NetworkCheckView,
+  NetworkView,
+  ServiceAddressView,
+} from "../../node/core/views/overlay-types.ts";
+import { pathOf } from "../client.ts";
+import type { CommandContext } from "../context.ts";
+import { note, paint, print, printJson, printTable } from "../output.ts";
+import { portText } from "../views.ts";
+import { managerOrLocal } from "./no-manager.ts";
+
+const COLOURS = { ok: "green", failed: "red", skipped: "dim" } as const;
+
+/** `orch service ls` */
+export async function serviceLs(context: CommandContext): Promise<void> {
+  const services = await managerOrLocal<readonly ServiceAddressView[]>(context, "/v1/services");
+  if (context.json) return printJson(services);
+  if (context.quiet) return printNames(services);
+  printTable(
+    ["NAME", "ADDRESS", "HEALTHY", "PORTS", "NETWORKS"],
+    services.map(({ name, address, endpointMode, healthy, desired, ports, networks }) => [
+      name,
+      endpointMode === "dnsrr" ? "dnsrr" : (address ?? "-"),
+      `${healthy}/${desired}`,
+      ports.map((port) => portText("*", port)).join(", ") || "-",
+      networks.join(", ") || "-",
+    ]),
+  );
+}
+
+/** `orch network ls` */
+export async function networkLs(context: CommandContext): Promise<void> {
+  const networks = await managerOrLocal<readonly NetworkView[]>(context, "/v1/networks");
+  if (context.json) return printJson(networks);
+  if (context.quiet) return printNames(networks);
+  printTable(
+    ["NAME", "DRIVER", "INTERNAL", "SERVICES"],
+    networks.map(({ name, driver, internal, services }) => [
+      name,
+      driver,
+      internal ? "yes" : "no",
+      services.map((service) => service.name).join(", "),
+    ]),
+  );
+}
+
+function printNames(items: readonly { readonly name: string }[]): void {
+  for (const { name } of items) print(name);
+}
+
+/** `orch network inspect NAME` */
+export async function networkInspect(context: CommandContext, name: string): Promise<void> {
+  printJson(await managerOrLocal<NetworkView>(context, pathOf("networks", name)));
+}
+
+/** `orch network check FROM TO[:PORT]`. The exit code is 1 if a step fails. */
+export async function networkCheck(
+  { client, json, quiet }: CommandContext,
+  from: string,
+  to: string,
+): Promise<void> {
+  const [, name, port] = /^(\w[^:/\s]*)(?::([1-9]\d*))?$/.exec(to) ?? [];
+  if (name === undefined || Number(port) > 65_535) {
+    const hint = "Give a name with or without a TCP port, such as db or db:5432.";
+    throw new OrchError(fault("usage", `Invalid destination "${to}"`, hint));
+  }
+  const rest = `/reach/${encodeURIComponent(name)}${port === undefined ? "" : `?port=${port}`}`;
+  const check = await client.get<NetworkCheckView>(pathOf("tasks", from, rest));
+  if (!check.ok) process.exitCode = 1;
+  if (json) return printJson(check);
+  for (const { step, result, message, hint } of quiet ? [] : check.steps) {
+    print(paint(COLOURS[result], result.padEnd(9)), step.padEnd(12), message);
+    if (hint !== "") note(`Hint: ${hint}`);
+  }
+}

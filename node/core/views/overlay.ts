@@ -1,0 +1,180 @@
+import { fault } from "../../../lib/errors.ts";
+import { didYouMean } from "../../../lib/suggest.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import { taskId } from "../../../state/ids.ts";
+import type { Job } from "../../../state/job.ts";
+import type { NodeRecord } from "../../../state/node-record.ts";
+import {
+  carries,
+  ingressPorts,
+  needsAddress,
+  whyNoOverlay,
+} from "../../../state/overlay/membership.ts";
+import {
+  fixedIngressPorts,
+  networkKey,
+  networkKeys,
+  networksOf,
+} from "../../../state/overlay/networks.ts";
+import { type EndpointRow, portName } from "../../../state/overlay/rows.ts";
+import { targetsOf } from "../../../state/overlay/targets.ts";
+import { proxiedService } from "../../../state/overlay/traefik/configuration.ts";
+import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
+import { isTerminal } from "../../../state/task.ts";
+import { endpointRow } from "../overlay/state-rows.ts";
+import { jobView } from "./job.ts";
+import type {
+  EndpointView,
+  NetworkView,
+  NodeOverlayView,
+  ServiceAddressView,
+} from "./overlay-types.ts";
+import type { QueryResult } from "./query.ts";
+
+/** A service with its job. `key` is `<job>.<service>`. */
+export interface JobService {
+  readonly key: string;
+  readonly job: Job;
+  readonly service: ServiceSpec;
+}
+
+export function allServices(state: ClusterState): readonly JobService[] {
+  return [...state.jobs.values()].flatMap((job) =>
+    job.spec.services.map((service) => ({ key: `${job.name}.${service.name}`, job, service })),
+  );
+}
+
+export function isStopped({ job, service }: JobService): boolean {
+  return job.stopped.includes(service.name);
+}
+
+export function endpointsOf(
+  state: ClusterState,
+  { job, service }: JobService,
+): readonly EndpointRow[] {
+  const slots = state.slotsOfJob(job.name).get(service.name)?.values() ?? [];
+  return [...slots].flat().flatMap((task) => endpointRow(task, state) ?? []);
+}
+
+export function endpointView(state: ClusterState, row: EndpointRow): EndpointView {
+  const nodeName = state.nodes.get(row.node)?.name ?? row.node;
+  return { slot: `${row.service}.${row.slot}`, address: row.address, nodeName, state: row.state };
+}
+
+export function nodeOverlayView(state: ClusterState, node: NodeRecord): NodeOverlayView {
+  const { overlay, subnet } = node;
+  if (overlay?.kind !== "on" || subnet === undefined) {
+    const hint = overlay?.kind === "off" ? overlay.hint : "";
+    return { status: "off", reason: whyNoOverlay(node) ?? "", hint };
+  }
+  const unreachable = overlay.unreachable.flatMap((id) => state.nodes.get(id)?.name ?? []);
+  return { status: "on", subnet, port: overlay.port, unreachable };
+}
+
+export function listServices(state: ClusterState): readonly ServiceAddressView[] {
+  const views = [...state.jobs.values()].flatMap((job) => {
+    const { services } = jobView(state, job);
+    return job.spec.services.map((service, i): ServiceAddressView => ({
+      name: `${job.name}.${service.name}`,
+      address: service.overlay?.address ?? null,
+      endpointMode: service.endpointMode ?? "vip",
+      healthy: services[i]?.healthy ?? 0,
+      desired: services[i]?.desired ?? 0,
+      ports: job.stopped.includes(service.name) ? [] : ingressPorts(service),
+      networks: networkKeys(job.name, service),
+    }));
+  });
+  return views.toSorted(byName);
+}
+
+/** Lists the networks of all services that are not stopped, or returns the one with this name. */
+export function listNetworks(state: ClusterState, only: string | null): QueryResult {
+  const joins = allServices(state).flatMap((member) =>
+    isStopped(member) ? [] : networksOf(member.service).map((network) => ({ member, network })),
+  );
+  const groups = Map.groupBy(joins, ({ member, network }) => networkKey(member.job.name, network));
+  const viewOf = (name: string): NetworkView => {
+    const group = groups.get(name) ?? [];
+    const usual = group.some(({ member }) => needsAddress(member.service)) ? "overlay" : "bridge";
+    const services = group.map(({ member, network }) => ({
+      name: member.key,
+      address: member.service.overlay?.address ?? null,
+      aliases: network.aliases ?? [],
+      tasks: endpointsOf(state, member)
+        .filter(({ networks }) => networks.includes(name))
+        .map((row) => endpointView(state, row)),
+    }));
+    return {
+      name,
+      driver: group.flatMap(({ network }) => network.driver ?? [])[0] ?? usual,
+      internal: group.some(({ network }) => network.isInternal === true),
+      services: services.toSorted(byName),
+    };
+  };
+  if (only === null) return { kind: "ok", body: [...groups.keys()].toSorted().map(viewOf) };
+  if (groups.has(only)) return { kind: "ok", body: viewOf(only) };
+  const hint = didYouMean(only, groups.keys(), "orch network ls");
+  return {
+    kind: "refused",
+    fault: fault("not-found", `There is no network "${only}"`, hint, { network: only }),
+  };
+}
+
+/**
+ * The services with labels for Traefik, those of the oldest job first. `task`: the proxy that asks,
+ * which sees only its own networks. Null for an administrator.
+ */
+export function listProxied(state: ClusterState, task: string | null): QueryResult {
+  const proxy = task === null ? null : state.tasks.get(taskId(task));
+  if (proxy === undefined)
+    return { kind: "refused", fault: fault("not-found", `There is no task "${task}"`, "") };
+  const present =
+    proxy && state.jobs.get(proxy.job)?.spec.services.find(({ name }) => name === proxy.service);
+  if (proxy !== null && present?.labels?.["orch.proxy"] !== "traefik") {
+    const message = `${proxy.job}.${proxy.service} may not read the labels of other services`;
+    return {
+      kind: "refused",
+      fault: fault("forbidden", message, "Add `orch.proxy: traefik` to its `deploy.labels`."),
+    };
+  }
+  const visible = proxy && networkKeys(proxy.job, proxy.spec);
+  const body = allServices(state)
+    .filter((member) => needsAddress(member.service) && !isStopped(member))
+    .toSorted((a, b) => a.job.createdAtMs - b.job.createdAtMs)
+    .flatMap((member) => {
+      const proxied = proxiedService(member.job.name, member.service);
+      const networks = networkKeys(member.job.name, member.service);
+      if (proxied === null || visible?.some((key) => networks.includes(key)) === false) return [];
+      const targets = targetsOf(endpointsOf(state, member), new Set());
+      return { ...proxied, addresses: targets.map(({ address }) => address) };
+    });
+  return { kind: "ok", body };
+}
+
+/**
+ * The ports that a job would newly take on every node, and the nodes to ask about them. Ports that
+ * orch already uses are left out, because the state itself decides about those.
+ */
+export function newPorts(
+  state: ClusterState,
+  spec: JobSpec,
+): {
+  readonly ports: readonly string[];
+  readonly nodes: readonly Pick<NodeRecord, "id" | "name">[];
+} {
+  if (!state.usesOverlay(spec)) return { ports: [], nodes: [] };
+  const ports = new Set(spec.services.flatMap(fixedIngressPorts));
+  for (const member of allServices(state))
+    for (const port of isStopped(member) ? [] : ingressPorts(member.service))
+      ports.delete(portName(port));
+  for (const task of state.tasks.values())
+    for (const port of isTerminal(task.state) ? [] : task.ports) ports.delete(portName(port));
+  const nodes = [...state.nodes.values()].filter(
+    (node) => carries(node) && node.liveness === "ready",
+  );
+  return { ports: [...ports], nodes: nodes.map(({ id, name }) => ({ id, name })).toSorted(byName) };
+}
+
+function byName(a: { readonly name: string }, b: { readonly name: string }): number {
+  return a.name < b.name ? -1 : 1;
+}
