@@ -3,6 +3,7 @@ import { basename, dirname, join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { LEASE_MUTANTS } from "./sim/mutants-lease.ts";
 import { NODE_MUTANTS } from "./sim/mutants-node.ts";
+import { OVERLAY_MUTANTS } from "./sim/mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./sim/mutants-raft.ts";
 
 /** Checks the facts in the documents that a program can check. */
@@ -217,7 +218,7 @@ describe("docs/raft.md", () => {
 test("docs/mutants.md lists all planted bugs", () => {
   const rows = [...read("docs/mutants.md").matchAll(/^\| ([\w ]+?) +\| (.+?) +\|/gm)];
   const listed = rows.slice(1).map(([, rule, name]) => `${rule}: ${name}`);
-  const planted = [...RAFT_MUTANTS, ...NODE_MUTANTS, ...LEASE_MUTANTS];
+  const planted = [...RAFT_MUTANTS, ...NODE_MUTANTS, ...LEASE_MUTANTS, ...OVERLAY_MUTANTS];
   expect(listed).toEqual(planted.map(({ rule, name }) => `${rule}: ${name}`));
 });
 

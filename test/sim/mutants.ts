@@ -7,6 +7,7 @@ import type { Catch } from "./hunt.ts";
 import type { Mutant } from "./mutant.ts";
 import { LEASE_MUTANTS } from "./mutants-lease.ts";
 import { NODE_MUTANTS } from "./mutants-node.ts";
+import { OVERLAY_MUTANTS } from "./mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./mutants-raft.ts";
 
 /**
@@ -18,7 +19,12 @@ import { RAFT_MUTANTS } from "./mutants-raft.ts";
  * `--write` updates the table in docs/mutants.md.
  */
 
-const MUTANTS: readonly Mutant[] = [...RAFT_MUTANTS, ...NODE_MUTANTS, ...LEASE_MUTANTS];
+const MUTANTS: readonly Mutant[] = [
+  ...RAFT_MUTANTS,
+  ...NODE_MUTANTS,
+  ...LEASE_MUTANTS,
+  ...OVERLAY_MUTANTS,
+];
 const FOLDERS = ["lib", "consensus", "state", "scheduler", "runtime", "node", "test"];
 const PAGE = "docs/mutants.md";
 /** The distance between the first seeds of two searches, so that no seed is tried twice. */
