@@ -1,6 +1,6 @@
 import { present } from "../../lib/assert.ts";
 import type { LocalView } from "../../node/core/views/types.ts";
-import { server } from "../../test/fixtures/machine-image.ts";
+import { serverOnEach } from "../../test/fixtures/machine-image.ts";
 import type { Machines } from "../../test/fixtures/machines.ts";
 import { type Sample, Traffic } from "../../test/fixtures/traffic.ts";
 import { NGINX } from "./image.ts";
@@ -13,7 +13,9 @@ const CALM = 200;
 
 /** A container of another machine keeps asking for `tasks.web`, and connects to `web`. */
 export async function measureLoss(machines: Machines, rounds: number): Promise<void> {
-  await machines.at(1).put("loss", { services: { web: server("everywhere", { command: NGINX }) } });
+  await machines
+    .at(1)
+    .put("loss", { services: { web: serverOnEach(3, 9000, { command: NGINX }) } });
   heading("From the loss until its last use, in ms", "lookup", "connection", "goal");
   for (let round = 0; round < rounds; round++)
     for (const fault of ["power loss", "cut"] as const)

@@ -81,8 +81,8 @@ export async function measureRequests(machines: Machines, seconds: number): Prom
 export async function measureLookups(machines: Machines): Promise<void> {
   const { caller } = await deploy(machines);
   await machines.at(4).sh(`docker network create plain
-    docker run -d --network plain --name far --label orch.task=plain ${IMAGE} sleep 3600`);
-  const plain = await Container.of(machines.at(4), "plain");
+    docker run -d --network plain --name far ${IMAGE} sleep 3600`);
+  const plain = await Container.of(machines.at(4), "-f name=^far$");
   heading(`${LOOKUPS} lookups, with the client's own work`, "p50 ms", "p99 ms", "failed");
   for (const [label, from] of [
     ["orch", caller],

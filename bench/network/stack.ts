@@ -1,4 +1,4 @@
-import { server } from "../../test/fixtures/machine-image.ts";
+import { server, serverOnEach } from "../../test/fixtures/machine-image.ts";
 import type { Machine } from "../../test/fixtures/machine.ts";
 import type { Machines } from "../../test/fixtures/machines.ts";
 import { type Sample, Traffic } from "../../test/fixtures/traffic.ts";
@@ -22,13 +22,13 @@ function healthy(test: string): object {
 
 const STACK = {
   services: {
-    web: server("everywhere", {
+    web: serverOnEach(3, 9001, {
       command: PROXY,
       ports: ["80:80"],
       ...healthy("nc 127.0.0.1 80 </dev/null"),
     }),
-    api: server("everywhere", { command: API, ...healthy("nc 127.0.0.1 80 </dev/null") }),
-    db: server("everywhere", {
+    api: serverOnEach(3, 9002, { command: API, ...healthy("nc 127.0.0.1 80 </dev/null") }),
+    db: serverOnEach(3, 9003, {
       command: POSTGRES,
       user: "nobody",
       ...healthy("psql -h 127.0.0.1 -U shop -c select postgres"),

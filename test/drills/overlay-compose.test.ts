@@ -1,6 +1,6 @@
 import { beforeAll, expect, test } from "vitest";
 import { install } from "../fixtures/docker-engine.ts";
-import { idleServices, on, server } from "../fixtures/machine-image.ts";
+import { idleServices, on, server, serverOnEach } from "../fixtures/machine-image.ts";
 import type { Container } from "../fixtures/machines.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 
@@ -100,7 +100,7 @@ function answeringNodes(host: string): Promise<string> {
 test("a published port prefers the local task, and only healthy tasks get connections", async () => {
   const healthcheck = { test: "test ! -e /tmp/ill", interval: "1s", retries: 1 };
   await one.run("pair", {
-    services: { web: server("everywhere", { ports: ["8083:80"], healthcheck }) },
+    services: { web: serverOnEach(2, 9000, { ports: ["8083:80"], healthcheck }) },
   });
   const pair = await machines.containers("pair.web", 2);
   for (const { host, name } of [one, two]) await expect.poll(() => answeringNodes(host)).toBe(name);
@@ -130,7 +130,7 @@ test("a fixed address is kept on a bridge, and refused with `driver: overlay`", 
   const ipam = { config: [{ subnet: "172.29.0.0/24" }] };
   const services = {
     db: server(two, { networks: { default: { ipv4_address: "172.29.0.9" } } }),
-    web: server(two, { deploy: {} }),
+    web: server(null),
   };
   const spread = { services, networks: { default: { ipam, driver: "overlay" } } };
   await expect(one.put("fixed", spread)).rejects.toThrow(/overlay/);
@@ -146,10 +146,9 @@ test("a sidecar has the network of its service, and a process gets variables", a
     services: {
       db: server(two, { expose: ["80"] }),
       app: server(one),
-      side: server(one, {
+      side: server(null, {
         network_mode: "service:app",
         command: "httpd -f -p 0.0.0.0:81 -h /www",
-        deploy: {},
       }),
       script: { command: ["sh", "-c", command], deploy: on(one) },
     },

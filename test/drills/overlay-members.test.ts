@@ -11,7 +11,7 @@ const [one, two, client] = [machines.at(1), machines.at(2), machines.client];
 function traces(): Promise<string> {
   return two.sh(`ls /sys/class/net; ip rule; ip -4 route show table all; nft list tables | sort
     iptables -S; iptables -t nat -S; docker network ls --format '{{.Name}}'; ss -Hlntu
-    cat /proc/[0-9]*/comm | grep -i 'node\\|orch\\|wireguard\\|MainThread' || true`);
+    busybox ps -o args | grep '[b]in/node\\|[o]rch\\|[w]ireguard' || true`);
 }
 
 let clean = "";
