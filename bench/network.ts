@@ -60,7 +60,7 @@ try {
   const tunnel = machines.at(1).log("node").includes("wireguard-go")
     ? "wireguard-go"
     : "the kernel";
-  say(`${await machines.at(1).sh("docker -v")}; ${tunnel} runs the tunnel; load ${load}`);
+  say(`${await machines.at(1).sh("dockerd -v")}; ${tunnel} runs the tunnel; load ${load}`);
   for (const [name, measure] of Object.entries(PARTS))
     if (parts.includes(name)) await measure(machines);
 } catch (error) {

@@ -7,6 +7,7 @@ import type { Names } from "../../../state/overlay/names.ts";
 import type { EndpointRow } from "../../../state/overlay/rows.ts";
 import { NAME_SERVER_PORT, type Site } from "../site.ts";
 import { CODES, framed, framesOf, type Query, readQuery, writeAnswer } from "./dns-message.ts";
+import { FairQueue } from "./fair-queue.ts";
 import { bindUdp, listenTcp, rotated } from "./sockets.ts";
 import { type MachineResolvers, machineResolvers, Upstream } from "./upstream.ts";
 
@@ -37,6 +38,7 @@ export class NameServer {
   readonly #site: Site;
   readonly #names: Names;
   readonly #upstream: Upstream = new Upstream();
+  readonly #queue: FairQueue = new FairQueue();
   /** By address. All addresses outside the node's subnet share one account. */
   readonly #accounts: Map<string, Account> = new Map();
   #machine: MachineResolvers = machineResolvers();
@@ -53,10 +55,12 @@ export class NameServer {
     const own = nodeAddress(this.#site.subnet);
     const udp = await bindUdp(own, NAME_SERVER_PORT);
     udp.on("message", (bytes, { address, port }) => {
-      this.#answer(address, bytes, false)
-        .then((answer) => (answer === null ? undefined : udp.send(answer, port, address)))
-        // A forged packet can have port 0, to which nothing can be sent.
-        .catch(() => undefined);
+      this.#queue.add(this.#accountOf(address), () => {
+        this.#answer(address, bytes, false)
+          .then((answer) => (answer === null ? undefined : udp.send(answer, port, address)))
+          // A forged packet can have port 0, to which nothing can be sent.
+          .catch(() => undefined);
+      });
     });
     try {
       udp.setRecvBufferSize(RECEIVE_BUFFER_BYTES);
