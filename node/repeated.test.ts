@@ -50,3 +50,13 @@ test("after a stop, no run begins and nobody waits forever", async () => {
   await Promise.all([first, second, work.repeated.now()]);
   expect(work.begun).toBe(1);
 });
+
+test("after `stop`, every call of `now` ends, and none begins a run", async () => {
+  let runs = 0;
+  const repeated = new Repeated(() => Promise.resolve((runs += 1)));
+  const earlier = [repeated.now(), repeated.now()];
+  repeated.stop();
+  await Promise.all(earlier);
+  for (let call = 0; call < 3; call++) await repeated.now();
+  expect(runs).toBe(1);
+});

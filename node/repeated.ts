@@ -17,9 +17,10 @@ export class Repeated {
 
   /**
    * Starts a run now, or after the current run. All waiting callers share the new run. Resolves
-   * when the new run has ended.
+   * when the new run has ended. After `stop`, only waits for the current run.
    */
   now(): Promise<void> {
+    if (this.#isStopped) return this.#current ?? Promise.resolve();
     if (this.#current === null) {
       this.#current = this.#begin();
       return this.#current;
@@ -39,7 +40,7 @@ export class Repeated {
 
   async #begin(): Promise<void> {
     clearTimeout(this.#timer);
-    const waitMs = this.#isStopped ? 0 : await this.#run();
+    const waitMs = await this.#run();
     this.#current = null;
     if (!this.#isStopped) this.#timer = setTimeout(() => void this.now(), waitMs).unref();
   }
