@@ -79,6 +79,7 @@ async function apply(services: ServiceRow[], endpoints: EndpointRow[]): Promise<
     endpoints: { upsert: endpoints, remove: [] },
   };
   await plane.sync(directory.apply(change, false));
+  await plane.synced();
   if (plane.error !== null) throw new Error(plane.error);
   return performance.now() - startMs;
 }
@@ -95,6 +96,6 @@ for (const size of process.argv.slice(2).map(Number)) {
   if (targets?.length !== 1) throw new Error("The last change has not reached the kernel");
   process.stdout.write(`${times.join(" ")}\n`);
 }
-plane.close();
+await plane.close();
 await dismantle(folder, null);
 process.exit(0);

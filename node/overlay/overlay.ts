@@ -79,7 +79,7 @@ export class Overlay {
   readonly #folder: string;
   readonly #port: number;
   readonly #pending: PendingRows = new PendingRows();
-  /** All work on the kernel happens here, one step after the other. */
+  /** The directory and the firewall change only here, one step after the other. */
   readonly #rounds: Repeated = new Repeated(() => this.#round());
   /** The engine and the disk may be slow, so their work must not delay a change of the tables. */
   readonly #linking: Repeated = this.#chore(() => this.#tendLinks());
@@ -172,6 +172,7 @@ export class Overlay {
   async prepare(container: ContainerSpec): Promise<Attachment | undefined> {
     const { address, slot, task } = container;
     if (this.#host !== null) await this.#rounds.now();
+    await this.#plane?.synced();
     if (address === undefined) return undefined;
     try {
       const [standing, plane, bridges] = [this.#standing, this.#plane, this.#bridges];
@@ -244,7 +245,7 @@ export class Overlay {
     for (const each of [this.#rounds, this.#linking, this.#saving]) each.stop();
     await Promise.all([this.#rounds.now(), this.#saving.now()]);
     await this.#save().catch(() => undefined);
-    this.#plane?.close();
+    await this.#plane?.close();
     this.#plane = null;
   }
 
@@ -257,7 +258,7 @@ export class Overlay {
   }
 
   async #dismantle(): Promise<void> {
-    this.#plane?.close();
+    await this.#plane?.close();
     this.#plane = null;
     await dismantle(this.#folder, this.#bridges).catch((error: unknown) =>
       this.#parts.log(`The overlay could not be removed completely: ${messageOf(error)}`),
@@ -325,10 +326,7 @@ export class Overlay {
     await this.#followSite();
     const plane = this.#plane;
     await plane?.sync(changed);
-    if (revision > this.#applied && (plane?.error ?? null) === null) {
-      this.#applied = revision;
-      this.#host?.deliver({ kind: "overlay-applied", revision });
-    }
+    void this.#confirm(plane, revision);
     if (this.#hasNewLinks) {
       this.#hasNewLinks = false;
       await plane?.bindLinks();
@@ -341,6 +339,13 @@ export class Overlay {
     if (plane !== null || this.#standing.kind === "off") this.#settled.resolve();
     if ((plane?.error ?? null) !== null) return RETRY_MS;
     return Math.max(0, this.#checkAtMs - performance.now()) + 5;
+  }
+
+  async #confirm(plane: DataPlane | null, revision: number): Promise<void> {
+    await plane?.synced();
+    if (revision <= this.#applied || (plane?.error ?? null) !== null) return;
+    this.#applied = revision;
+    this.#host?.deliver({ kind: "overlay-applied", revision });
   }
 
   /** Builds the data plane when the node learns its subnet, and anew if that changes. */

@@ -75,3 +75,16 @@ test("an address belongs to the live task, not to a lost one", () => {
   expect(namesAfter([lost, web]).taskAt("web")).toBe(web);
   expect(namesAfter([web, lost], [web]).taskAt("web")).toBe(web);
 });
+
+test.each([
+  ["other_db:SQL", "sql", ["other-db"]],
+  ["Other_db:db", "db", ["other-db"]],
+  ["other-db-1:sql", "sql", ["other1"]],
+  ["other_db", "other_db", ["other-db"]],
+  ["blog_db:sql", "sql", null],
+  ["sql:sql", "sql", null],
+])("with the external link %s, the name %s gives %j", (link, name, wanted) => {
+  const names = namesAfter([...ROWS, task("other.db", "other1", { networks: ["shared"] })]);
+  expect(names.resolve({ ...web, links: [link] }, name)).toEqual(wanted);
+  expect(names.resolve(web, "sql")).toBeNull();
+});

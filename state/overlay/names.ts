@@ -49,6 +49,12 @@ export class Names {
   resolve(caller: EndpointRow, asked: string): readonly string[] | null {
     const name = asked.toLowerCase().replace(/\.$/, "");
     if (name === OWN_NODE_NAME) return [this.#nodeAddress];
+    const links = (caller.links ?? []).map((link) => link.toLowerCase().split(":"));
+    const [linked] = links.find(([, alias]) => alias === name) ?? [];
+    return (linked === undefined ? null : this.#find(caller, linked)) ?? this.#find(caller, name);
+  }
+
+  #find(caller: EndpointRow, name: string): readonly string[] | null {
     const kinds = [
       this.#asService(caller, name),
       this.#asTask(caller, name),

@@ -103,6 +103,10 @@ export const endpointRowSchema = z.object({
   hostname: z.string().nullable(),
   /** The name servers that the file asks for. Empty means those of the machine. */
   resolvers: z.array(z.string()),
+  /** Its `dns_search`. Absent means the search domains of the machine. */
+  searchDomains: z.array(z.string()).optional(),
+  /** Its `external_links`, each as `NAME` or `NAME:ALIAS`. */
+  links: z.array(z.string()).optional(),
 });
 
 /** What has changed for one node. */

@@ -143,6 +143,21 @@ test.for([
   await expect(stranger.fetch(db.address)).rejects.toThrow(/exit 124|connect/);
 });
 
+test("a frozen agent and a frozen wireguard-go do not hold up the firewall", async () => {
+  const sockets = await two.sh("ss -Hulpn 'sport = :7353 or sport = :7400'");
+  const pids = sockets.match(/(?<=pid=)\d+/g)?.join(" ");
+  const before = two.log("node").length;
+  const news = (): string => two.log("node").slice(before);
+  await two.sh(`kill -STOP ${pids}; nft delete $(nft list tables inet | grep orch_)`);
+  try {
+    await expect.poll(news, { timeout: REPAIR_MS }).toContain("its rules in nftables");
+    await expect.poll(news).toContain("the agent had ended or did not answer");
+  } finally {
+    await two.sh(`kill -CONT ${pids} || true`);
+  }
+  await works();
+});
+
 test("after a restart of the engine, a service has the same address", async () => {
   const before = await web.lookup("db");
   await two.end("engine", "TERM");

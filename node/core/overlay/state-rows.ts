@@ -52,6 +52,7 @@ export function endpointRow(task: Task | undefined, cluster: ClusterState): Endp
   if (state === null) return null;
   const { job, spec } = task;
   const networks = networksOf(spec);
+  const { dnsSearch, externalLinks } = spec.options;
   const texts = { options: spec.options, environment: {}, volumes: [], usedVolumes: [] };
   return {
     task: task.id,
@@ -66,6 +67,8 @@ export function endpointRow(task: Task | undefined, cluster: ClusterState): Endp
     isInternal: networks.every(({ isInternal }) => isInternal === true),
     hostname: fillTemplates(texts, task, node).options.hostname ?? null,
     resolvers: spec.options.dns ?? [],
+    ...(dnsSearch === undefined ? {} : { searchDomains: dnsSearch }),
+    ...(externalLinks === undefined ? {} : { links: externalLinks }),
   };
 }
 

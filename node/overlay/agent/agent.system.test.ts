@@ -17,7 +17,7 @@ import { Agent, endAgent } from "./client.ts";
 import { CODES, framed, readQuery, writeAnswer } from "./dns-message.ts";
 import { findAgents } from "./process.ts";
 import { bindUdp, listenTcp } from "./sockets.ts";
-import { Upstream } from "./upstream.ts";
+import { isOutside, Upstream } from "./upstream.ts";
 
 // Loopback addresses stand for the node and its containers.
 const block = ownHost().replace(/\d+$/, "");
@@ -28,7 +28,7 @@ const subnet = `${at(0)}/24`;
 const site = { node: nodeId("here"), tag: "0", folder, range: subnet, subnet, publish: at(1) };
 const [WEB, BLOG, FLOODER] = [at(10), at(11), at(12)];
 const ROWS = [
-  task("shop.web", WEB, { isInternal: true }),
+  task("shop.web", WEB, { isInternal: true, searchDomains: ["Corp.Example."] }),
   task("blog.web", BLOG),
   task("blog.web", FLOODER, { isInternal: true }),
   service("shop.db", "10.192.0.1"),
@@ -82,6 +82,19 @@ test.each([
   expect(await ask(from, name, type)).toMatchObject(wanted);
 });
 
+test("a service's own search domain does not lead from `db` to an outside host", async () => {
+  const outside = "db.corp.example";
+  const search = () => ask(WEB, outside, "CNAME");
+  expect(await search()).toMatchObject({ rcode: "NXDOMAIN" });
+  await expect.poll(() => ask(WEB, "db", "CNAME").then(search)).toMatchObject({ rcode: "NOERROR" });
+});
+
+test("no spelling of a name server leads to loopback or into another network", () => {
+  const bad = ["127.0.0.53", "0.0.0.0", "::", "0::1", "0:0:0:0:0:ffff:ac0:1", "localhost"];
+  const good = ["192.0.2.1", "2001:db8::1"];
+  expect([...bad, ...good].filter(isOutside)).toEqual(good);
+});
+
 test("a long answer is truncated over UDP and complete over TCP", async () => {
   expect(await ask(WEB, "tasks.db")).toMatchObject({ flag_tc: true, answers: { length: 20 } });
   const socket = connect({ host: at(2), port: NAME_SERVER_PORT, localAddress: WEB });
@@ -114,6 +127,7 @@ test.runIf(process.getuid?.() === 0)("a lookup passes by silent and failing serv
   const answer = await upstream.ask(query, [50, 52, 53].map(at), 60_000);
   expect(answer).toEqual(writeAnswer(query, CODES.noSuchName));
   expect(await upstream.ask(query, [51, 52].map(at), 600_000)).toBeNull();
+  await expect.poll(() => new Upstream().ask(query, [50, 53].map(at), 200)).toEqual(answer);
   expect(await upstream.ask(query, [at(50)], 10)).toBeNull();
 });
 

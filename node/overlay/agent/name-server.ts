@@ -1,4 +1,4 @@
-import { isIP, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Answer } from "dns-packet";
 import { isInRange } from "../../../lib/ip-range.ts";
@@ -9,7 +9,13 @@ import { NAME_SERVER_PORT, type Site } from "../site.ts";
 import { CODES, framed, framesOf, type Query, readQuery, writeAnswer } from "./dns-message.ts";
 import { FairQueue } from "./fair-queue.ts";
 import { bindUdp, listenTcp, rotated } from "./sockets.ts";
-import { type MachineResolvers, machineResolvers, Upstream } from "./upstream.ts";
+import {
+  type MachineResolvers,
+  isOutside,
+  machineResolvers,
+  plainName,
+  Upstream,
+} from "./upstream.ts";
 
 const TTL_SECONDS = 1;
 /** The resolver of the C library gives up after 5 s. */
@@ -133,7 +139,7 @@ export class NameServer {
     if (addresses === null) {
       // After an empty answer for `db`, a resolver appends its search domains. The caller did not
       // mean the outside host `db.corp.example`, so it gets an empty answer again.
-      const isSearch = this.#machine.search.some(
+      const isSearch = (caller.searchDomains?.map(plainName) ?? this.#machine.search).some(
         (domain) =>
           asked.endsWith(`.${domain}`) &&
           empty.some((questions) => questions.has(asked.slice(0, -domain.length - 1))),
@@ -179,7 +185,7 @@ export class NameServer {
 
   /** The agent must not reach for a caller what the caller itself cannot reach. */
   #mayAsk(caller: EndpointRow, server: string): boolean {
-    if (isIP(server) === 0 || server.startsWith("127.") || server.startsWith("::")) return false;
+    if (!isOutside(server) || server === nodeAddress(this.#site.subnet)) return false;
     return !isInRange(server, this.#site.range) || this.#names.nameOf(caller, server) !== null;
   }
 }

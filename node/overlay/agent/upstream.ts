@@ -1,6 +1,6 @@
 import { createSocket } from "node:dgram";
 import { readFileSync } from "node:fs";
-import { connect, isIP, isIPv6 } from "node:net";
+import { connect, isIP, isIPv6, SocketAddress } from "node:net";
 import { codeOf, CODES, framed, framesOf, type Query } from "./dns-message.ts";
 
 const DNS_PORT = 53;
@@ -29,8 +29,18 @@ export function machineResolvers(): MachineResolvers {
     .map(([, server = ""]) => server)
     .filter((server) => isIP(server) !== 0);
   const domains = [...text.matchAll(/^\s*(?:search|domain)[ \t]+(.*)/gm)].at(-1)?.[1] ?? "";
-  const search = (domains.toLowerCase().match(/\S+/g) ?? []).map((each) => each.replace(/\.$/, ""));
+  const search = (domains.match(/\S+/g) ?? []).map(plainName);
   return { servers: servers.length > 0 ? servers : ["127.0.0.1"], search };
+}
+
+export function plainName(name: string): string {
+  return name.toLowerCase().replace(/\.$/, "");
+}
+
+/** Whether `server` is an IP address that neither leads to loopback nor hides an IPv4 address. */
+export function isOutside(server: string): boolean {
+  if (!isIPv6(server)) return isIP(server) === 4 && !/^(?:0|127)\./.test(server);
+  return !new SocketAddress({ address: server, family: "ipv6" }).address.startsWith("::");
 }
 
 /** Passes queries on to the name servers outside the overlay. */
@@ -41,6 +51,8 @@ export class Upstream {
   async ask(query: Query, servers: readonly string[], limitMs: number): Promise<Buffer | null> {
     const { promise, resolve } = Promise.withResolvers<Buffer | null>();
     const waiting = servers.slice(0, MAX_SERVERS);
+    // Each server gets its turn, even if the limit is short.
+    const turnMs = Math.min(NEXT_SERVER_MS, limitMs / waiting.length);
     const cancels: (() => void)[] = [];
     let open = 0;
     let next: NodeJS.Timeout | undefined;
@@ -49,7 +61,7 @@ export class Upstream {
       const server = waiting.shift();
       if (server === undefined) return open === 0 ? resolve(null) : undefined;
       open += 1;
-      const patienceMs = this.#suspects.has(server) ? AFTER_SUSPECT_MS : NEXT_SERVER_MS;
+      const patienceMs = this.#suspects.has(server) ? AFTER_SUSPECT_MS : turnMs;
       next = setTimeout(() => {
         this.#suspect(server);
         askNext();

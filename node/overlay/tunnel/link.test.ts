@@ -91,3 +91,10 @@ test("a session that works is left alone, and its endpoint is tried first when i
   const tried = Array.from({ length: 4 }, () => link.dial(["a", "b"], bench.nowMs, 0));
   expect(tried).toEqual(["learned", "a", "b", "learned"]);
 });
+
+test("a small cluster also notices soon that an unused tunnel fails", () => {
+  const bench = new Bench(1);
+  bench.link.isWatched = false;
+  bench.pass(3_200);
+  expect(bench.link.isSilent).toBe(true);
+});

@@ -6,6 +6,8 @@ import { type DevicePeer, TUNNEL_MTU } from "./settings.ts";
 export const TICK_MS = 100;
 const PROBES_PER_TICK = 15;
 const PROBE_MS = { watched: 300, missed: 1_000, idle: 10_000 };
+/** Each peer adds this to the wait between idle probes, so a small cluster finds faults sooner. */
+const IDLE_SHARE_MS = 500;
 const SILENCE_MS = 1_000;
 const SILENCE_PROBES = 3;
 /** WireGuard itself needs 15 seconds to notice that the other side has lost the session. */
@@ -87,9 +89,11 @@ export class Link {
     return this.#open > 0 && !this.isSilent;
   }
 
-  get probeAtMs(): number {
+  probeAtMs(peerCount: number): number {
     if (this.isWatched || this.isSuspect) return this.#probedAtMs + PROBE_MS.watched;
-    return this.#probedAtMs + (this.isSilent && !this.row.isDown ? PROBE_MS.missed : PROBE_MS.idle);
+    if (this.row.isDown) return this.#probedAtMs + PROBE_MS.idle;
+    const idleMs = Math.min(PROBE_MS.idle, PROBE_MS.missed + peerCount * IDLE_SHARE_MS);
+    return this.#probedAtMs + (this.isSilent ? PROBE_MS.missed : idleMs);
   }
 
   probed(nowMs: number): void {
@@ -194,9 +198,9 @@ export function tickLinks(links: readonly Link[], nowMs: number): readonly Link[
     ...links.filter((link) => link.isAnswering).map((link) => link.answeredAtMs),
   );
   for (const link of links) link.judge(nowMs, heardAtMs);
-  const dueMs = (link: Link): number => Math.max(0, link.probeAtMs);
+  const dueMs = (link: Link): number => Math.max(0, link.probeAtMs(links.length));
   const due = links
-    .filter((link) => link.probeAtMs <= nowMs)
+    .filter((link) => link.probeAtMs(links.length) <= nowMs)
     .toSorted((a, b) => Number(b.isSuspect) - Number(a.isSuspect) || dueMs(a) - dueMs(b))
     .slice(0, PROBES_PER_TICK);
   for (const link of due) link.probed(nowMs);

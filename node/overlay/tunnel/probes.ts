@@ -34,6 +34,16 @@ export function knock(target: TcpNetConnectOpts): Promise<"accepted" | "refused"
   });
 }
 
+/** The first host that accepts a connection, or null. A silent host does not delay the result. */
+export function firstOpen(hosts: readonly string[], port: number): Promise<string | null> {
+  return new Promise((resolve) => {
+    const knocks = hosts.map(async (host) => {
+      if ((await knock({ host, port })) === "accepted") resolve(host);
+    });
+    void Promise.all(knocks).then(() => resolve(null));
+  });
+}
+
 /**
  * Measures which packets get through the tunnel, and confirms the packets of other nodes. It does
  * not depend on ICMP, because many networks drop that.

@@ -13,7 +13,7 @@ import { kernelNames, PROBE_PORT, type Site } from "../site.ts";
 import { changePeers, openDevice, readRoutes, readSettings, setAddress } from "./device.ts";
 import { Link, TICK_MS, tickLinks } from "./link.ts";
 import { chooseRelays, endpointOf, hostOf, hostsOf, isUsable, otherPeers } from "./paths.ts";
-import { knock, MtuGauge, unfragmentedMtus } from "./probes.ts";
+import { firstOpen, knock, MtuGauge, unfragmentedMtus } from "./probes.ts";
 import {
   type DeviceRoute,
   type DeviceSettings,
@@ -49,6 +49,7 @@ export class Tunnel {
   readonly #services: string;
   readonly #gauge: MtuGauge = new MtuGauge();
   readonly #ticks: NodeJS.Timeout;
+  readonly #inquiry: Repeated;
   readonly #chores: readonly Repeated[];
   #links: ReadonlyMap<NodeId, Link> = new Map();
   #measuring: readonly Link[] = [];
@@ -71,10 +72,11 @@ export class Tunnel {
     this.#address = nodeAddress(parts.site.subnet);
     this.#services = blockText(serviceBlock(parts.site.range));
     this.#ticks = setInterval(() => this.#tick(), TICK_MS).unref();
+    this.#inquiry = repeat(() => this.#inquire(), INQUIRY_MS);
     this.#chores = [
       repeat(() => this.#redial(), CHORE_MS),
       repeat(() => this.#measure(), CHORE_MS),
-      repeat(() => this.#inquire(), INQUIRY_MS),
+      this.#inquiry,
     ];
   }
 
@@ -165,6 +167,7 @@ export class Tunnel {
     for (const link of links)
       if (before.has(link.row.node) !== after.has(link.row.node))
         this.#parts.log(this.#describe(link));
+    if (silent.some((node) => !this.silent.has(node))) void this.#inquiry.now();
     this.silent = new Set(silent);
     this.unreachable = unreachable;
     this.#parts.onChange();
@@ -311,10 +314,8 @@ export class Tunnel {
       if (names.length === 0 || found.flat().length > 0)
         link.resolved = found.flat().map(({ address }) => address);
       if (!link.isSilent || link.isUnreachable || link.via !== null || isDown) return;
-      const hosts = this.#hosts(link, local);
-      const answers = await Promise.all(hosts.map((host) => knock({ host, port })));
-      const open = hosts[answers.indexOf("accepted")];
-      link.foundOutside(open === undefined ? null : endpointOf(open, port));
+      const open = await firstOpen(this.#hosts(link, local), port);
+      link.foundOutside(open === null ? null : endpointOf(open, port));
     };
     await Promise.all(missing.slice(first, first + BATCH).map(ask));
   }
