@@ -11,7 +11,8 @@ const FOLDER_LABEL = "orch.overlay-folder";
  * overlay's own firewall guards this bridge instead.
  */
 const GUARDING_API = [1, 48] as const;
-const UNGUARDED = { "com.docker.network.bridge.gateway_mode_ipv4": "nat-unprotected" };
+const MODE_OPTION = "com.docker.network.bridge.gateway_mode_ipv4";
+const UNGUARDED = { [MODE_OPTION]: "nat-unprotected" };
 
 /** The network of the engine through which a node's containers join the overlay. */
 export interface Bridge {
@@ -33,10 +34,21 @@ export interface Member {
   readonly hasOthers: boolean;
 }
 
+/** A bridge from before an upgrade to Docker 28 does not fit, because it would be guarded. */
+export function bridgeFits(
+  { IPAM, Options }: Pick<Docker.NetworkInspectInfo, "IPAM" | "Options">,
+  subnet: string,
+  api: string,
+): boolean {
+  const isOpen = isOlder(api, GUARDING_API) || Options?.[MODE_OPTION] !== undefined;
+  return isOpen && IPAM?.Config?.[0]?.Subnet === subnet;
+}
+
 /** Manages the overlay's bridges on an engine. The methods throw the client's errors. */
 export class Bridges {
   readonly #client: Docker;
   readonly #node: string;
+  #api: string | null = null;
 
   constructor(address: EngineAddress, node: string) {
     this.#client = connect(address);
@@ -48,12 +60,13 @@ export class Bridges {
     return (await this.#list()).flatMap(({ Labels }) => Labels?.[FOLDER_LABEL] ?? []);
   }
 
-  /** Creates the bridge, or replaces one with another subnet. Returns false if all was well. */
+  /** Creates the bridge, or replaces one that no longer fits. Returns false if all was well. */
   async ensure({ network, device, subnet, gateway, folder }: Bridge): Promise<boolean> {
     const found = (await this.#list()).find(({ Name }) => Name === network);
-    if (found?.IPAM?.Config?.[0]?.Subnet === subnet) return false;
+    this.#api ??= (await withTimeout(CALL_MS, () => this.#client.version())).ApiVersion;
+    const api = this.#api;
+    if (found !== undefined && bridgeFits(found, subnet, api)) return false;
     if (found !== undefined) await this.remove(network);
-    const { ApiVersion } = await withTimeout(CALL_MS, () => this.#client.version());
     await withTimeout(CALL_MS, (abortSignal) =>
       this.#client.createNetwork({
         Name: network,
@@ -63,7 +76,7 @@ export class Bridges {
         IPAM: { Driver: "default", Config: [{ Subnet: subnet, Gateway: gateway }] },
         Options: {
           "com.docker.network.bridge.name": device,
-          ...(isOlder(ApiVersion, GUARDING_API) ? {} : UNGUARDED),
+          ...(isOlder(api, GUARDING_API) ? {} : UNGUARDED),
         },
         Labels: { [FOLDER_LABEL]: folder },
         abortSignal,

@@ -19,6 +19,7 @@ export class Detours {
   readonly #device: string;
   /** The MTU of the tunnel to each subnet, as last written. */
   #mtus: ReadonlyMap<string, number> = new Map();
+  #hasSynced = false;
 
   constructor(site: Site) {
     this.#site = site;
@@ -46,9 +47,20 @@ export class Detours {
       if (!mtus.has(subnet)) commands.push(`route flush table ${peerMark(range, subnet)}`);
     await run("ip", ["-batch", "-"], `${commands.join("\n")}\n`);
     this.#mtus = mtus;
+    this.#hasSynced = true;
   }
 
-  async isIntact(): Promise<boolean> {
+  /** Puts back missing rules and routes, and returns whether there were any. */
+  async repair(): Promise<boolean> {
+    // Until then, the rules of the node's last process must stay.
+    if (!this.#hasSynced) return false;
+    const isIntact = await this.#isIntact();
+    // systemd applies the machine's settings to a new interface a moment after we have set ours.
+    await (isIntact ? this.#loosenPathFilter() : this.sync(this.#mtus, true));
+    return !isIntact;
+  }
+
+  async #isIntact(): Promise<boolean> {
     const { range } = this.#site;
     const questions = `rule show\nroute show table all dev ${this.#device}\n`;
     const text = await run("ip", ["-4", "-batch", "-"], questions).catch(() => "");
@@ -69,6 +81,8 @@ export class Detours {
       `${first + 2} from all nop`,
       // The outer packet of VXLAN keeps the mark of the inner one, and must not be wrapped again.
       `${first} from ${nodeAddress(this.#site.subnet)} goto ${first + 2}`,
+      // With src_valid_mark, which wg-quick sets, rp_filter uses the mark too.
+      `${first} from all iif ${this.#device} goto ${first + 2}`,
       `${first} not from all fwmark 0x${clusterMark(range).toString(16)}/${CLUSTER_MASK} goto ${first + 2}`,
       ...marks.map((mark) => `${first + 1} from all fwmark 0x${mark.toString(16)} lookup ${mark}`),
     ].map((rule) => `pref ${rule} protocol ${PROTOCOL}`);
@@ -86,10 +100,14 @@ export class Detours {
       `link set ${device} mtu 9000 alias ${range} up`,
     ];
     await run("ip", ["-batch", "-"], `${commands.join("\n")}\n`);
-    // A client's packets arrive here although its route leads elsewhere. The higher setting counts.
+    await this.#loosenPathFilter();
+  }
+
+  /** A client arrives here although its route leads elsewhere. The higher setting counts. */
+  async #loosenPathFilter(): Promise<void> {
     const conf = "/proc/sys/net/ipv4/conf";
     const isChecked = (await readFile(`${conf}/all/rp_filter`, "utf8")).trim() !== "0";
-    await writeFile(`${conf}/${device}/rp_filter`, isChecked ? "2" : "0");
+    await writeFile(`${conf}/${this.#device}/rp_filter`, isChecked ? "2" : "0");
   }
 }
 

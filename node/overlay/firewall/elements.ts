@@ -72,6 +72,11 @@ export class Elements {
     return [...services].flatMap((key) => this.#updateService(key));
   }
 
+  /** The addresses of all tasks that get new connections. */
+  targetAddresses(): ReadonlySet<string> {
+    return new Set([...this.#targets.values()].flat().map(({ address }) => address));
+  }
+
   #ofPeer({ node, subnet, addresses }: PeerRow): readonly Element[] {
     if (node === this.#site.node) return [];
     const first = ipv4Text(blockOf(subnet).first);

@@ -10,8 +10,8 @@ import { kernelNames, type Site } from "../site.ts";
 import { Detours, removeDetours } from "./detours.ts";
 import { type Element, elementCommands } from "./element-store.ts";
 import { Elements, type Local } from "./elements.ts";
-import { passIptables, removeFromIptables } from "./iptables.ts";
-import { createTables, deleteTables } from "./rules.ts";
+import { dropForwarded, passIptables, removeFromIptables } from "./iptables.ts";
+import { createTables, deleteTables, renewTables } from "./rules.ts";
 import { StaleFlows } from "./stale-flows.ts";
 
 const BRIDGE_SETTINGS = "/proc/sys/net/bridge";
@@ -51,24 +51,22 @@ export class Firewall {
     );
     const mtus = new Map(others.map(({ node, subnet }) => [subnet, local.mtuOf(node)]));
     if (changed === null || this.#elements === null) {
-      await this.#build(local);
+      await this.#build(local, true);
       return this.#detours.sync(mtus, true);
     }
     await this.#detours.sync(mtus, false);
     const retired = this.#elements.update(changed, local);
-    const added = await this.#write("");
-    const udpPorts = added.filter(([set, key]) => set === "ports" && key.startsWith("udp"));
-    return this.#flows.forget(
-      retired,
-      udpPorts.map(([, key]) => key.slice("udp . ".length)),
-    );
+    const added = await this.#write();
+    const hasNewPort = added.some(([set, key]) => set === "ports" && key.startsWith("udp"));
+    if (hasNewPort) this.#flows.review(this.#site.range, this.#elements);
+    return this.#flows.forget(retired);
   }
 
   /** Call this when the bridge or its links have changed. */
   async bindLinks(): Promise<void> {
     await this.#filterBridge();
     await this.#readLinks();
-    await this.#write("");
+    await this.#write();
   }
 
   /** Whether a link has this address. Until `bindLinks` finds it gone, no other link may use it. */
@@ -83,16 +81,12 @@ export class Firewall {
     const listing = await nft([], samples)
       .then(() => this.#list())
       .catch(() => "");
-    const damage =
-      listing !== this.#listing
-        ? "its rules in nftables"
-        : (await this.#detours.isIntact())
-          ? null
-          : "its routing rules";
-    if (damage !== null) {
-      await this.sync(null, this.#local);
-      return `another program had changed or removed ${damage}`;
+    const hadLostRoutes = await this.#detours.repair();
+    if (listing !== this.#listing) {
+      await this.#build(this.#local, false);
+      return "another program had changed or removed its rules in nftables";
     }
+    if (hadLostRoutes) return "another program had changed or removed its routing rules";
     await this.#filterBridge();
     if (await enableForwarding()) return "another program had turned off IP forwarding";
     return (await passIptables(this.#site))
@@ -110,22 +104,24 @@ export class Firewall {
     return elements.flatMap(([, key, target = ""]) => (key === address ? target : []));
   }
 
-  async #build(local: Local): Promise<void> {
+  async #build(local: Local, mayKeepTables: boolean): Promise<void> {
     this.#elements = new Elements(this.#site, this.#directory, local);
     await this.#readLinks();
-    await this.#write(createTables(this.#site));
+    const elements = elementCommands("add", this.#table, this.#elements.store.take().added);
+    const create = (): Promise<string> => nft([], createTables(this.#site) + elements);
+    await (mayKeepTables ? nft([], renewTables(this.#site) + elements).catch(create) : create());
+    this.#flows.review(this.#site.range, this.#elements);
     this.#listing = await this.#list();
     await this.#filterBridge();
     await enableForwarding();
     await passIptables(this.#site);
   }
 
-  /** Writes `first` and the changed elements. Returns the added ones. */
-  async #write(first: string): Promise<readonly Element[]> {
+  /** Writes the changed elements. Returns the added ones. */
+  async #write(): Promise<readonly Element[]> {
     const { removed = [], added = [] } = this.#elements?.store.take() ?? {};
     const table = this.#table;
-    const script =
-      first + elementCommands("delete", table, removed) + elementCommands("add", table, added);
+    const script = elementCommands("delete", table, removed) + elementCommands("add", table, added);
     if (script !== "") await nft([], script);
     return added;
   }
@@ -169,6 +165,9 @@ function nft(flags: readonly string[], script: string): Promise<string> {
 /** Returns whether it was off. */
 async function enableForwarding(): Promise<boolean> {
   if ((await readFile(FORWARDING, "utf8")).trim() === "1") return false;
+  // The machine must not become a router for its neighbours. Docker prevents that in the same way,
+  // but only if it finds forwarding turned off.
+  await dropForwarded();
   await writeFile(FORWARDING, "1");
   return true;
 }

@@ -16,6 +16,11 @@ export async function passIptables(site: Site): Promise<boolean> {
   return wasMissing;
 }
 
+/** Makes iptables drop the forwarded packets that no rule accepts. */
+export async function dropForwarded(): Promise<void> {
+  if (hasProgram("iptables")) await run("iptables", ["-w", "-P", "FORWARD", "DROP"]);
+}
+
 export async function removeFromIptables(tag: string): Promise<void> {
   if (hasProgram("iptables")) await commit(deletions(tag, await run("iptables", ["-w", "-S"])));
 }

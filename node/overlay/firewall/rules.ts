@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { blockOf, blockText, ipv4Text } from "../../../lib/ip-range.ts";
 import { gatewayAddress, nodeAddress, serviceBlock } from "../../../state/overlay/addresses.ts";
 import { kernelNames, NAME_SERVER_PORT, PROBE_PORT, PROVIDER_PORT, type Site } from "../site.ts";
@@ -53,9 +54,35 @@ export function deleteTables(tag: string): string {
 
 /** Returns the commands that replace the tables of a node by new ones with empty sets. */
 export function createTables(site: Site): string {
+  return `${deleteTables(site.tag)}${tables(site)}\nadd chain ${versionChain(site)}\n`;
+}
+
+/**
+ * Like `createTables`, but keeps the chains and sets themselves, because a packet that passes while
+ * they are replaced may be refused. The commands fail if the tables have another version.
+ */
+export function renewTables(site: Site): string {
+  const { table } = kernelNames(site.tag);
+  return [
+    `flush chain ${versionChain(site)}`,
+    ...["inet", "bridge"].map((family) => `flush table ${family} ${table}`),
+    ...Object.entries(SETS).map(
+      ([name, [family, kind]]) => `flush ${kind} ${family} ${table} ${name}`,
+    ),
+    tables(site),
+  ].join("\n");
+}
+
+/** An empty chain whose name stands for the text of the rules. */
+function versionChain(site: Site): string {
+  const hash = createHash("sha256").update(tables(site)).digest("hex").slice(0, 16);
+  return `inet ${kernelNames(site.tag).table} version_${hash}`;
+}
+
+function tables(site: Site): string {
   const words = wordsOf(site);
   const chains = [guard, translation, detours, forwarding, ownTraffic].map((part) => part(words));
-  return `${deleteTables(site.tag)}
+  return `
     table inet ${words.table} { ${sets("inet")} ${chains.join("")} }
     table bridge ${words.table} { ${sets("bridge")} ${links(words)} }
   `;
@@ -236,10 +263,14 @@ function ownTraffic(words: Words): string {
   `;
 }
 
-/** A container may use only its own addresses. An unknown one may not use those of others. */
+/**
+ * A container may use only its own addresses. An unknown one may not use those of others. None may
+ * tag a frame with VLAN 0, because the other rules overlook such a frame and Linux accepts it.
+ */
 function links({ gateway, own }: Words): string {
   return `
     chain known {
+      ether type != { ip, arp } drop
       iifname . ether saddr != @link_macs drop
       iifname . ip saddr @link_addresses accept
       iifname . arp saddr ip @link_addresses accept
@@ -248,6 +279,7 @@ function links({ gateway, own }: Words): string {
     chain guard {
       type filter hook prerouting priority -310
       iifname @links goto known
+      iifname "veth*" ether type { 0x8100, 0x88a8 } @ll,112,16 & 0xfff == 0 drop
       ip saddr @taken drop
       arp saddr ip @taken drop
       arp saddr ip { ${gateway}, ${own} } drop

@@ -1,5 +1,11 @@
+import { networkInterfaces } from "node:os";
+import { blockText, overlap } from "../../../lib/ip-range.ts";
+import { serviceBlock } from "../../../state/overlay/addresses.ts";
 import { hasProgram, run } from "../command.ts";
-import type { Retired } from "./elements.ts";
+import type { Elements, Retired } from "./elements.ts";
+
+/** In a line of `conntrack -L`: the address and port that were called, and who answers. */
+const FLOW = /dst=(\S+) sport=\d+ dport=(\d+) .*?src=(\S+)/g;
 
 /**
  * Deletes entries of the kernel's connection table that lead to the wrong place. The next packet of
@@ -12,14 +18,33 @@ export class StaleFlows {
   readonly #others: Set<string> = new Set();
   #isWorking = false;
 
-  /** `newUdpPorts`: a client may have sent to such a port before it was published. */
-  forget(retired: readonly Retired[], newUdpPorts: readonly string[]): void {
-    if (retired.length + newUdpPorts.length === 0 || !hasProgram("conntrack")) return;
+  /**
+   * Looks at all UDP flows. One that began before its rule existed, as after a reboot, would miss
+   * its task for as long as the client keeps sending.
+   */
+  review(range: string, elements: Elements): void {
+    if (hasProgram("conntrack")) void this.#review(range, elements).catch(() => undefined);
+  }
+
+  async #review(range: string, elements: Elements): Promise<void> {
+    const listing = await run("conntrack", ["-L", "-f", "ipv4", "-p", "udp"]);
+    const interfaces = Object.values(networkInterfaces()).flat();
+    const own = new Set(interfaces.map((each) => each?.address));
+    const [services, targets] = [blockText(serviceBlock(range)), elements.targetAddresses()];
+    for (const [, called, port, answering = ""] of listing.matchAll(FLOW)) {
+      const isPublished = own.has(called) && elements.store.has("ports", `udp . ${port}`);
+      if (!targets.has(answering) && (isPublished || overlap(`${called}/32`, services)))
+        this.#others.add(`-p udp --orig-port-dst ${port} --reply-src ${answering}`);
+    }
+    if (!this.#isWorking) await this.#work();
+  }
+
+  forget(retired: readonly Retired[]): void {
+    if (retired.length === 0 || !hasProgram("conntrack")) return;
     for (const { address, mayAnswer } of retired) {
       if (!mayAnswer) this.#handshakes.add(`-p tcp --state SYN_SENT --reply-src ${address}`);
       this.#others.add(`-p udp --reply-src ${address}`);
     }
-    for (const port of newUdpPorts) this.#others.add(`-p udp --orig-port-dst ${port}`);
     if (!this.#isWorking) void this.#work();
   }
 

@@ -1,0 +1,165 @@
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { nodeId } from "../../state/ids.ts";
+import { FirewallLab, macOf, NAMES } from "../fixtures/firewall-lab.ts";
+import { service, task } from "../fixtures/named-rows.ts";
+import { Nat } from "../fixtures/nat.ts";
+
+const [WEB, DB, STRANGER, API] = ["10.65.0.3", "10.65.0.4", "10.65.0.5", "10.65.2.3"];
+const [TO_DB, TO_API] = ["10.64.0.1", "10.64.0.2"];
+const ports = (["tcp", "udp"] as const).map((protocol) => ({ host: 81, container: 80, protocol }));
+const node = nodeId("n0");
+const TASKS = [
+  task("shop.web", WEB, { node }),
+  task("shop.db", DB, { node, isInternal: true }),
+  task("other.web", STRANGER, { node }),
+  task("shop.api", API, { node: nodeId("n1"), ports }),
+];
+const ROWS = [service("shop.db", TO_DB), service("shop.api", TO_API, { ports }), ...TASKS];
+const lab = new FirewallLab();
+const cannotRun = Nat.lacks() !== null;
+
+beforeAll(async () => (cannotRun ? undefined : lab.build(TASKS)), 120_000);
+beforeEach(() => lab.start(ROWS));
+afterAll(() => lab.remove());
+
+async function answers(from: string, to: string, caller: string = from): Promise<void> {
+  await expect.poll(() => lab.call(from, to), { message: `${from} to ${to}` }).toBe(caller);
+}
+
+/** Counts the packets that arrive at a place from now on, even those that it cannot answer. */
+async function counter(place: string, match: string): Promise<() => Promise<number>> {
+  const chain = `chain c { type filter hook prerouting priority 0; ${match} counter; }`;
+  await lab.sh(place, `nft 'flush ruleset; table inet count { ${chain}; }'`);
+  return async () => Number(/packets (\d+)/.exec(await lab.sh(place, "nft list ruleset"))?.[1]);
+}
+
+/** Sends a UDP packet to port 9 of the database in a handmade frame. `tags` is hexadecimal. */
+async function sendFrame(from: string, source: string, tags: string): Promise<void> {
+  const addresses = macOf(source).slice(6) + macOf(DB).slice(6);
+  const header = bytes(`4500001c0000000040110000${addresses}`);
+  let sum = 0;
+  for (let at = 0; at < header.length; at += 2) sum += header.readUInt16BE(at);
+  header.writeUInt16BE(0xffff - (sum % 0xffff), 10);
+  const ethernet = bytes(`${macOf(DB)}${macOf(from)}${tags}0800`);
+  const frame = Buffer.concat([ethernet, header, bytes("0009000900080000")]);
+  await lab.sh(from, `echo ${frame.toString("base64")} | base64 -d | socat -u - INTERFACE:eth0`);
+}
+
+function bytes(hex: string): Buffer {
+  return Buffer.from(hex.replaceAll(":", ""), "hex");
+}
+
+describe.skipIf(cannotRun)("paths", () => {
+  test.for(["TCP", "UDP"])("%s arrives with the right source", async (kind) => {
+    await Promise.all([
+      ...[DB, TO_DB, API, TO_API].map((to) => answers(WEB, `${kind}:${to}:80`)),
+      answers(DB, `${kind}:${TO_DB}:80`, "10.65.0.1"),
+      answers(DB, `${kind}:10.65.0.2:53`),
+      answers(WEB, `${kind}:192.168.0.2:80`, "192.168.0.1"),
+      answers(STRANGER, `${kind}:192.168.0.1:81`),
+      ...[TO_DB, TO_API].map((to) => answers("n0", `${kind}:${to}:80`, "10.65.0.2")),
+      ...[0, 1].map((n) => answers("lan", `${kind}:192.168.${n}.1:81`, `192.168.${n}.2`)),
+      ...[0, 1].map((n) => answers(`n${n}`, `${kind}:192.168.${n}.1:81`, `192.168.${n}.1`)),
+    ]);
+    expect(await lab.order("n0", "repair")).toBeNull();
+  });
+
+  // wg-quick sets the first, and systemd sets the second on each new interface.
+  test.for(["all.src_valid_mark", `${NAMES.ingress}.rp_filter`])(
+    "a published port works with %s",
+    async (name) => {
+      for (const each of ["n0", "n1"]) {
+        onTestFinished(async () => void (await lab.sh(each, `sysctl -w net.ipv4.conf.${name}=0`)));
+        await lab.sh(each, `sysctl -w net.ipv4.conf.${name}=1`);
+        expect(await lab.order(each, "repair")).toBeNull();
+      }
+      await answers("lan", "TCP:192.168.0.1:81", "192.168.0.2");
+    },
+  );
+});
+
+describe.skipIf(cannotRun)("isolation", () => {
+  test("no packet gets into another network, or out of an internal one", async () => {
+    const counts = await Promise.all([DB, API, "lan"].map((at) => counter(at, "udp dport 9")));
+    await lab.sh(STRANGER, "ip address add fe80::5/64 dev eth0 nodad");
+    const everybody = ["10.65.1.255", "255.255.255.255", "224.0.0.1", "[ff02::1]"];
+    await Promise.all([
+      ...[DB, TO_DB, API, TO_API, ...everybody].map((to) =>
+        lab.sh(STRANGER, `echo | socat -u - 'UDP-DATAGRAM:${to}:9,broadcast,if=eth0'`),
+      ),
+      lab.call("lan", `UDP:${DB}:9`),
+      lab.call(DB, "UDP:192.168.0.2:9"),
+    ]);
+    expect(await Promise.all(counts.map((count) => count()))).toEqual([0, 0, 0]);
+  });
+
+  test.for([
+    ["a forged source", WEB, ""],
+    ["the tag of VLAN 0", STRANGER, "81000000"],
+    ["the outer tag of VLAN 0", STRANGER, "88a80000"],
+    ["a tag and a forged source", WEB, "81000000"],
+    ["two tags", STRANGER, "8100000081000000"],
+  ] as const)("a frame with %s is dropped", async ([, source, tags]) => {
+    const count = await counter(DB, "udp dport 9");
+    await sendFrame(STRANGER, source, tags);
+    // For a moment after its start, the node does not know the link of a container.
+    await lab.sh("n0", `nft delete element bridge ${NAMES.table} links '{ veth2 }'`);
+    await sendFrame(STRANGER, source, tags);
+    await sendFrame(WEB, WEB, "");
+    await expect.poll(count).toBeGreaterThan(0);
+    expect(await count()).toBe(1);
+  });
+
+  test.for([
+    [0, "DROP"],
+    [1, "ACCEPT"],
+  ])("a machine with ip_forward=%s routes for others as before", async ([was, policy]) => {
+    onTestFinished(async () => void (await lab.sh("n0", "iptables -w -P FORWARD DROP")));
+    await lab.sh("n0", `iptables -w -P FORWARD ACCEPT; sysctl -w net.ipv4.ip_forward=${was}`);
+    await lab.start(ROWS);
+    expect(await lab.sh("n0", "iptables -w -S")).toContain(`-P FORWARD ${policy}`);
+  });
+});
+
+describe.skipIf(cannotRun)("building anew", () => {
+  test("a busy connection survives restarts", async () => {
+    const handle = (): Promise<string> => lab.sh("n0", "nft -a list ruleset | grep ^table");
+    const before = await handle();
+    const count = await counter(API, "tcp dport 82");
+    lab.spawn(API, "socat", "-u", "TCP-LISTEN:82", "/dev/null");
+    const to = `TCP:${TO_API}:82,nodelay,retry=60`;
+    const sender = lab.spawn(WEB, "socat", "-u", "-b1", "/dev/zero", to);
+    onTestFinished(() => void sender.kill());
+    await expect.poll(count).toBeGreaterThan(100);
+    for (let n = 0; n < 5; n += 1) await lab.start(ROWS);
+    expect(sender.exitCode).toBeNull();
+    // Only few replacements of a table hit a packet.
+    expect(await handle()).toBe(before);
+  });
+
+  test("a deleted VXLAN interface comes back", async () => {
+    await lab.sh("n0", `ip link del ${NAMES.ingress}`);
+    expect(await lab.order("n0", "repair")).toContain("routing rules");
+    await answers("lan", "TCP:192.168.0.1:81", "192.168.0.2");
+  });
+
+  test("UDP flows that began without the rules find their task", async () => {
+    await lab.sh(
+      "n0",
+      `nft delete table inet ${NAMES.table}; iptables -w -A INPUT -p udp --dport 81 -j ACCEPT`,
+    );
+    const [port, address] = ["UDP:192.168.0.1:81,sp=999", `UDP:${TO_DB}:80,sp=999`];
+    await Promise.all([lab.call("lan", port), lab.call(WEB, address)]);
+    expect(await lab.order("n0", "repair")).toContain("nftables");
+    await Promise.all([answers("lan", port, "192.168.0.2"), answers(WEB, address)]);
+  });
+
+  test("UDP flows leave a task that ended while the node was away, and others stay", async () => {
+    const flow = `UDP:${TO_DB}:80,sp=998`;
+    await Promise.all([answers(WEB, flow), lab.call(WEB, "UDP:192.168.0.2:81")]);
+    const rest = ROWS.filter(({ address }) => address !== DB && address !== STRANGER);
+    await lab.start([...rest, task("shop.db", STRANGER, { node })]);
+    await answers(WEB, flow);
+    expect(await lab.sh("n0", `conntrack -L -s ${WEB} -d 192.168.0.2`)).toContain("dport=81");
+  });
+});
