@@ -3,6 +3,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { slotName } from "../../state/ids.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
+import { withHostname } from "../../state/overlay/hostname.ts";
 import { ingressHost, mainPort } from "../../state/overlay/membership.ts";
 import { containerPartSchema } from "../../state/schemas/task.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
@@ -33,7 +34,11 @@ function assignmentOf(task: Task, node: NodeRecord, { volumes, jobs }: Known): A
   ]);
   const job = jobs.get(task.job);
   const part = containerPartOf(spec);
-  const filled = fillTemplates({ ...part, usedVolumes: task.usedVolumes }, task, node);
+  const filled = fillTemplates(
+    { ...part, options: withHostname(task), usedVolumes: task.usedVolumes },
+    task,
+    node,
+  );
   return {
     task: task.id,
     desired: desiredOf(task),

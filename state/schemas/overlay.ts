@@ -99,7 +99,7 @@ export const endpointRowSchema = z.object({
   ports: z.array(ingressPortSchema),
   /** Whether all its networks are internal, so that it has no way out of the overlay. */
   isInternal: z.boolean(),
-  /** Its `hostname` with the templates filled in. Null if the file names none. */
+  /** Its `hostname` with the templates filled in. Null if the engine chooses it. */
   hostname: z.string().nullable(),
   /** The name servers that the file asks for. Empty means those of the machine. */
   resolvers: z.array(z.string()),

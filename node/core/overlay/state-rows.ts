@@ -4,6 +4,7 @@ import { isUnknown } from "../../../state/engine.ts";
 import type { Job } from "../../../state/job.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
 import { carries, ingressPorts } from "../../../state/overlay/membership.ts";
+import { withHostname } from "../../../state/overlay/hostname.ts";
 import { networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { isTerminal, type Task } from "../../../state/task.ts";
@@ -53,7 +54,7 @@ export function endpointRow(task: Task | undefined, cluster: ClusterState): Endp
   const { job, spec } = task;
   const networks = networksOf(spec);
   const { dnsSearch, externalLinks } = spec.options;
-  const texts = { options: spec.options, environment: {}, volumes: [], usedVolumes: [] };
+  const texts = { options: withHostname(task), environment: {}, volumes: [], usedVolumes: [] };
   return {
     task: task.id,
     job,
