@@ -6,9 +6,10 @@ import { say } from "../runtime/machine.ts";
 import { API, POSTGRES, PROXY } from "./image.ts";
 import { heading, row } from "./table.ts";
 
-const PACE = { everyMs: 100, timeoutMs: 10_000 };
-const REQUESTS_WHILE_OFF = 70;
-const REQUESTS_BETWEEN = 20;
+/** Each request starts several processes. At a higher rate, two processors would be the limit. */
+const PACE = { everyMs: 200, timeoutMs: 10_000 };
+const REQUESTS_WHILE_OFF = 35;
+const REQUESTS_BETWEEN = 10;
 
 const ABOUT = `
 Each of three machines runs nginx, an API, and Postgres with its own read-only copy of the data.
@@ -17,7 +18,7 @@ The client sends ${1_000 / PACE.everyMs} requests a second to the machines in tu
 Like a perfect load balancer, it leaves out a machine from its loss until its tasks run again.`;
 
 function healthy(test: string): object {
-  return { healthcheck: { test, interval: "2s", start_period: "60s" } };
+  return { healthcheck: { test, interval: "5s", start_period: "60s" } };
 }
 
 const STACK = {
