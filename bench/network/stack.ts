@@ -1,3 +1,4 @@
+import { setTimeout as delay } from "node:timers/promises";
 import { server, serverOnEach } from "../../test/fixtures/machine-image.ts";
 import type { Machine } from "../../test/fixtures/machine.ts";
 import type { Machines } from "../../test/fixtures/machines.ts";
@@ -15,7 +16,8 @@ const ABOUT = `
 Each of three machines runs nginx, an API, and Postgres with its own read-only copy of the data.
 Each request passes all three, with new connections to service addresses. No part repeats a request.
 The client sends ${1_000 / PACE.everyMs} requests a second to the machines in turn, and waits ${PACE.timeoutMs / 1_000} s for each answer.
-Like a perfect load balancer, it leaves out a machine from its loss until its tasks run again.`;
+Like a perfect load balancer, it leaves out a machine from its loss until its tasks run again.
+A request that the machine is working on at its loss fails. It counts in the row before the loss.`;
 
 function healthy(test: string): object {
   return { healthcheck: { test, interval: "5s", start_period: "60s" } };
@@ -56,6 +58,8 @@ export async function measureStack(machines: Machines, rounds: number): Promise<
   const phases = [{ label: "all machines are on", fromMs: Date.now() }];
   await traffic.next(REQUESTS_BETWEEN);
   for (const machine of Array.from({ length: rounds }, () => members).flat()) {
+    // Otherwise the loss would always come just after an answer, when no request is under way.
+    await delay(Math.random() * PACE.everyMs);
     phases.push({ label: `${machine.name} is off`, fromMs: Date.now() });
     traffic.aim(without(machine));
     await machine.powerOff();
