@@ -5,7 +5,7 @@ import type { Attachment, ContainerSpec } from "../../runtime/engine.ts";
 import { gatewayAddress, nodeAddress } from "../../state/overlay/addresses.ts";
 import type { EndpointRow } from "../../state/overlay/rows.ts";
 import { run } from "./command.ts";
-import { claimLink, type Link, readLinks } from "./links.ts";
+import { claimLink, hasDevice, type Link, readLinks } from "./links.ts";
 import { resolvConf } from "./resolv-conf.ts";
 import { kernelNames, type Site } from "./site.ts";
 
@@ -34,8 +34,7 @@ export class Attachments {
 
   async #ensure(bridges: Bridges): Promise<boolean> {
     // The engine does not notice if somebody deletes the interface of a network.
-    const devices = await readFile("/proc/self/net/dev", "utf8");
-    if (!devices.includes(`${this.#bridge.device}:`)) await bridges.remove(this.#bridge.network);
+    if (!(await hasDevice(this.#bridge.device))) await bridges.remove(this.#bridge.network);
     return bridges.ensure(this.#bridge);
   }
 

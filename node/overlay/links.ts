@@ -1,3 +1,4 @@
+import { readFile } from "node:fs/promises";
 import { z } from "zod";
 import { run } from "./command.ts";
 
@@ -22,9 +23,14 @@ const linksSchema = z.array(
   z.object({ ifindex: z.int(), ifname: z.string(), ifalias: z.string().default("") }),
 );
 
+export async function hasDevice(name: string): Promise<boolean> {
+  return (await readFile("/proc/self/net/dev", "utf8")).includes(`${name}:`);
+}
+
 /** Empty if the bridge does not exist. */
 export async function readLinks(bridge: string): Promise<readonly Link[]> {
-  const json = await run("ip", ["-json", "link", "show", "master", bridge]).catch(() => "[]");
+  if (!(await hasDevice(bridge))) return [];
+  const json = await run("ip", ["-json", "link", "show", "master", bridge]);
   return linksSchema.parse(JSON.parse(json)).map(({ ifindex, ifname, ifalias }) => {
     const [, address, mac] = /^([\d.]+),([0-9a-f:]{17})$/.exec(ifalias) ?? [];
     const owner = address === undefined || mac === undefined ? null : { address, mac };

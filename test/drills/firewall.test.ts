@@ -93,6 +93,11 @@ describe.skipIf(cannotRun)("isolation", () => {
     expect(await Promise.all(counts.map((count) => count()))).toEqual([0, 0, 0]);
   });
 
+  test("another node cannot use the tunnel to bypass a machine's own firewall", async () => {
+    await answers("n0", "TCP:10.65.0.2:7353", "10.65.0.2");
+    expect(await lab.call("n1", "TCP:10.65.0.2:7353")).not.toBe("10.65.2.2");
+  });
+
   test.for([
     ["a forged source", WEB, ""],
     ["the tag of VLAN 0", STRANGER, "81000000"],

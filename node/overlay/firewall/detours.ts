@@ -2,6 +2,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { same } from "../../../state/equal.ts";
 import { nodeAddress } from "../../../state/overlay/addresses.ts";
 import { run } from "../command.ts";
+import { hasDevice } from "../links.ts";
 import { kernelNames, type Site } from "../site.ts";
 import { CLUSTER_MASK, clusterMark, peerMark, rulePreference, vxlanPort } from "./marks.ts";
 
@@ -91,7 +92,7 @@ export class Detours {
   async #openDevice(): Promise<void> {
     const { range, subnet } = this.#site;
     const device = this.#device;
-    const isThere = (await readFile("/proc/self/net/dev", "utf8")).includes(`${device}:`);
+    const isThere = await hasDevice(device);
     const commands = [
       ...(isThere
         ? []

@@ -10,8 +10,9 @@ import { kernelNames, type Site } from "../site.ts";
 
 /** Makes iptables let the overlay pass. Returns whether rules were missing. */
 export async function passIptables(site: Site): Promise<boolean> {
-  if (!hasProgram("iptables")) return false;
-  const { commands, wasMissing } = passCommands(site, await run("iptables", ["-w", "-S"]));
+  const listing = await list();
+  if (listing === null) return false;
+  const { commands, wasMissing } = passCommands(site, listing);
   await commit(commands);
   return wasMissing;
 }
@@ -22,7 +23,7 @@ export async function dropForwarded(): Promise<void> {
 }
 
 export async function removeFromIptables(tag: string): Promise<void> {
-  if (hasProgram("iptables")) await commit(deletions(tag, await run("iptables", ["-w", "-S"])));
+  await commit(deletions(tag, (await list()) ?? ""));
 }
 
 /** `listing`: the output of `iptables -S`. */
@@ -69,4 +70,9 @@ function deletions(tag: string, listing: string): readonly string[] {
 async function commit(commands: readonly string[]): Promise<void> {
   if (commands.length === 0) return;
   await run("iptables-restore", ["-w", "--noflush"], `*filter\n${commands.join("\n")}\nCOMMIT\n`);
+}
+
+/** Null if iptables is missing, or cannot read a table that somebody has written with `nft`. */
+function list(): Promise<string | null> {
+  return run("iptables", ["-w", "-S"]).catch(() => null);
 }

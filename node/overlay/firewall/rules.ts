@@ -248,6 +248,7 @@ function ownTraffic(words: Words): string {
       ct state established, related accept
       ip daddr ${own} tcp dport ${PROBE_PORT} goto refuse
       iifname ${bridge} ip daddr ${own} meta l4proto { tcp, udp } th dport != ${open} goto refuse
+      iifname ${tunnel} ip daddr ${own} meta l4proto { tcp, udp } th dport != { ${PROBE_PORT}, ${vxlan} } goto refuse
       iifname ${ingress} drop
       ${published} goto refuse
     }
