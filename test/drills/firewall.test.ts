@@ -94,7 +94,7 @@ describe.skipIf(cannotRun)("isolation", () => {
   });
 
   test("another node cannot use the tunnel to bypass a machine's own firewall", async () => {
-    await answers("n0", "TCP:10.65.0.2:7353", "10.65.0.2");
+    await answers(WEB, "TCP:10.65.0.2:7353");
     expect(await lab.call("n1", "TCP:10.65.0.2:7353")).not.toBe("10.65.2.2");
   });
 
