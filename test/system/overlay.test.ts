@@ -1,4 +1,3 @@
-import { readFileSync } from "node:fs";
 import { beforeAll, expect, test } from "vitest";
 import { server } from "../fixtures/machine-image.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
@@ -31,7 +30,7 @@ test("a service has one address, and its tasks have their own", async () => {
   expect(address).not.toBe(db.address);
   for (const name of ["db.shop", "shop_db"]) expect(await web.lookup(name)).toEqual([address]);
   for (const name of ["tasks.db", "1.db"]) expect(await web.lookup(name)).toEqual([db.address]);
-  const hostname = readFileSync(`/proc/${db.pid}/root/etc/hostname`, "utf8").trim();
+  const hostname = await db.sh("hostname");
   expect(await web.lookup(hostname)).toEqual([db.address]);
   for (const caller of [web, db, one, two])
     await expect.poll(() => caller.fetch(address)).toContain("shop.db on m2");
