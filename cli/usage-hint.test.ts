@@ -20,6 +20,10 @@ test.each([
   ["pss", "Did you mean `orch ps`?"],
   ["lgos hello", "Did you mean `orch logs`?"],
   ["delete hello", "Did you mean `orch stop`?"],
+  [
+    "network create public",
+    "You need not create a network. In the overlay, it exists as soon as a job names it, also with `external: true`.",
+  ],
   ["top", "Did you mean `orch node ls`?"],
   ["status", "Did you mean `orch job status` or `orch cluster status`?"],
   ["frobnicate", "Run `orch --help` to see the commands and options."],

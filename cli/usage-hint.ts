@@ -41,6 +41,11 @@ const INSTEAD: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     rm: `Did you mean \`orch job rm\`, \`orch config rm\` or \`orch node rm\`? To remove one service of a job, ${RUN_AGAIN}.`,
   },
   job: CHANGES,
+  network: {
+    create:
+      "You need not create a network. In the overlay, it exists as soon as a job names it, also with `external: true`.",
+    rm: "You need not remove a network. It ends with the last job that names it.",
+  },
   node: {
     stop: "To stop this machine's node, press Ctrl-C in its terminal, or run `kill PID`. Its tasks keep running. To end them as well and remove the node, run `orch node leave`.",
   },

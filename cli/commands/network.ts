@@ -19,13 +19,18 @@ export async function serviceLs(context: CommandContext): Promise<void> {
   if (context.quiet) return printNames(services);
   printTable(
     ["NAME", "ADDRESS", "HEALTHY", "PORTS", "NETWORKS"],
-    services.map(({ name, address, endpointMode, healthy, desired, ports, networks }) => [
-      name,
-      endpointMode === "dnsrr" ? "dnsrr" : (address ?? "-"),
-      `${healthy}/${desired}`,
-      ports.map((port) => portText("*", port)).join(", ") || "-",
-      networks.join(", ") || "-",
-    ]),
+    services.map(
+      ({ name, address, endpointMode, healthy, desired, ports, nodePorts, networks }) => [
+        name,
+        endpointMode === "dnsrr" ? "dnsrr" : (address ?? "-"),
+        `${healthy}/${desired}`,
+        [
+          ...ports.map((port) => portText("*", port)),
+          ...nodePorts.map((port) => portText("host", port)),
+        ].join(", ") || "-",
+        networks.join(", ") || "-",
+      ],
+    ),
   );
 }
 

@@ -1,3 +1,4 @@
+import { editDistance } from "../../lib/suggest.ts";
 import { problemOf } from "../../state/schemas/data.ts";
 import { INTERFACE_OPTION, networkSchema } from "../../state/schemas/network.ts";
 import { MAX_NETWORKS } from "../../state/schemas/service.ts";
@@ -37,6 +38,7 @@ export type TopNetworks = ReadonlyMap<string, Draft<NetworkSpec>>;
 const DEFAULT_NETWORK = "default";
 /** Names that stand for the default driver. Files of Docker Swarm ask for `overlay`. */
 const USUAL_DRIVERS = ["bridge", "overlay", "default"];
+const KNOWN_DRIVERS = [...USUAL_DRIVERS, "host", "none", "macvlan", "ipvlan"];
 /** Networks that every engine has. */
 const BUILT_IN = ["host", "none", "bridge"] as const;
 const PRIORITIES = { min: -1_000_000, max: 1_000_000 };
@@ -111,7 +113,7 @@ function readTopNetwork(reading: Reading, key: string, fields: Fields): Draft<Ne
     return { engineName: name ?? key, isExternal: true };
   }
   const network: Draft<NetworkSpec> = {};
-  const driver = at("driver", readWord);
+  const driver = at("driver", readDriver);
   if (isExclusive(driver)) return { engineName: driver, isExternal: true };
   put(network, "engineName", name);
   put(network, "isInternal", at("internal", readYes));
@@ -123,6 +125,21 @@ function readTopNetwork(reading: Reading, key: string, fields: Fields): Draft<Ne
   put(network, "hasIpv6", at("enable_ipv6", readBoolean));
   put(network, "ipam", at("ipam", readIpam));
   return network;
+}
+
+/** Refuses a name that is one typo away from a known driver. Any other name may be a plugin. */
+function readDriver(reading: Reading, field: Field): string | null {
+  const driver = readWord(reading, field);
+  if (driver === null || KNOWN_DRIVERS.includes(driver)) return driver;
+  const meant = KNOWN_DRIVERS.find((known) => editDistance(driver.toLowerCase(), known) <= 1);
+  if (meant !== undefined)
+    refuse(
+      reading,
+      field,
+      `there is no network driver ${quote(driver)}`,
+      `Did you mean ${quote(meant)}?`,
+    );
+  return driver;
 }
 
 /** Whether this is a network of the engine beside which a container can have no other. */

@@ -71,3 +71,14 @@ test.each([
   ]);
   expect(servicesOf(withSubnet("bridge", line))[0]?.networks?.[0]?.ipam).toBeDefined();
 });
+
+test.each([
+  ["overlya", "invalid"],
+  ["Bridge", "invalid"],
+  ["macvlam", "invalid"],
+  ["ipvlan", "valid"],
+  ["weave", "valid"],
+])("the network driver %s is %s", (driver, verdict) => {
+  const { kind } = parseText(webFile("image: a", `networks: {default: {driver: ${driver}}}`));
+  expect(kind === "invalid").toBe(verdict === "invalid");
+});

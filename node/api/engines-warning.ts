@@ -53,7 +53,9 @@ export async function enginesWarning(
   const hint = [
     "The job runs without the overlay.",
     ...reasons.slice(0, MAX_REASONS),
-    "`orch node inspect` says what a node needs. Then run the job again.",
+    "It stays outside while it has a task or a volume on such a node.",
+    "Give these nodes what `orch node inspect` asks for, and run the job again.",
+    `If other nodes have the overlay and no volume holds the job, \`orch stop ${job}\` and then \`orch run\` move it there.`,
   ].join(" ");
   return messages.map((message) => ({ path: "", file: "", line: 0, column: 0, message, hint }));
 }

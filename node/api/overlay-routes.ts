@@ -8,6 +8,7 @@ import { portNumberSchema } from "../../state/schemas/service.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import type { ProblemView } from "../core/views/types.ts";
 import { json, NO_BODY, type Route, route, type Cluster } from "./call.ts";
+import { checkPaths, externalWarnings } from "./network-checks.ts";
 import { pathSchema, proxiedSchema } from "./overlay-schemas.ts";
 import { NAME_SCHEMA, NO_PARAMS, READ_QUERY, readRoute } from "./plain-routes.ts";
 import { nodeSchema } from "./schemas.ts";
@@ -62,12 +63,11 @@ export const OVERLAY_ROUTES: readonly Route[] = [
     faults: ["not-found", "no-manager", "unreachable"],
     run: async ({ cluster, params, query: { port = null } }) => {
       const read = await cluster.read({ kind: "path", from: params.id, to: params.name, port });
-      const { steps: first, trial } = pathSchema.parse(read.body);
-      const steps = [
-        ...first,
-        ...(trial === null ? [] : await cluster.inspector.tryPath(trial, cluster.left())),
-      ];
-      return json({ ok: steps.every(({ result }) => result !== "failed"), steps }, read.headers);
+      const paths = z.array(pathSchema).parse(read.body);
+      const check = await checkPaths(paths, (trial) =>
+        cluster.inspector.tryPath(trial, cluster.left()),
+      );
+      return json(check, read.headers);
     },
   }),
   route({
@@ -121,12 +121,13 @@ export async function checkNetworking(
   cluster: Cluster,
 ): Promise<readonly ProblemView[]> {
   const silent = await cluster.inspector.requireFreePorts(spec, () => true, cluster.left());
-  if (silent.length === 0) return traefikWarnings(spec);
+  const warnings = [...(await externalWarnings(spec, cluster)), ...traefikWarnings(spec)];
+  if (silent.length === 0) return warnings;
   const names = silent.length > 5 ? `${silent.length} nodes` : listInWords(silent);
   const message = `the check for programs on the published ports got no answer from ${names}`;
   const hint =
     "Such a program keeps its port. `orch node inspect` shows the ports that a node does not answer.";
-  return [...traefikWarnings(spec), { file: "", line: 0, column: 0, path: "", message, hint }];
+  return [...warnings, { file: "", line: 0, column: 0, path: "", message, hint }];
 }
 
 function traefikWarnings({ name, services }: JobSpec): readonly ProblemView[] {

@@ -52,6 +52,9 @@ const serviceAddressSchema: z.ZodType<ServiceAddressView> = z.object({
   healthy: z.int(),
   desired: z.int(),
   ports: z.array(ingressPortSchema).describe("The ports that every node answers"),
+  nodePorts: z
+    .array(ingressPortSchema)
+    .describe("The ports that only the nodes of its tasks answer"),
   networks: texts,
 });
 
@@ -62,7 +65,7 @@ const endpoint = z.object({
   state: endpointRowSchema.shape.state,
 });
 
-const networkSchema: z.ZodType<NetworkView> = z.object({
+export const networkSchema: z.ZodType<NetworkView> = z.object({
   name: text,
   driver: text.describe("Any driver but overlay means a network of each node's engine"),
   internal: z.boolean(),

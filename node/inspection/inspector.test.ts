@@ -61,3 +61,11 @@ test("nobody is asked about a port that is published already, or only on one nod
   expect(await submit(tcpPort(8080))).toEqual([]);
   expect(await submit({ ...tcpPort(22), mode: "host" })).toEqual([]);
 });
+
+test.each([
+  [0, "orch itself"],
+  [1, "a Node.js program"],
+])("the process %i after this one is called %s", (offset, name) => {
+  const line = `tcp LISTEN 0 511 *:7400 *:* users:(("MainThread",pid=${process.pid + offset},fd=4))`;
+  expect(parseListeners(line, null)[0]?.program).toContain(name);
+});

@@ -28,7 +28,10 @@ export function parseListeners(output: string, publish: string | null): readonly
     const address = host.replaceAll(/%.*|[[\]]|::ffff:/g, "");
     if (port === undefined || (publish !== null && address !== publish && !WILDCARDS.has(address)))
       return [];
-    const [, name, pid] = /\("(.*?)",pid=(\d+)/.exec(line) ?? [];
+    const [, thread, pid] = /\("(.*?)",pid=(\d+)/.exec(line) ?? [];
+    // Every Node.js program has the name of its first thread.
+    const other = thread === "MainThread" ? "a Node.js program" : thread;
+    const name = Number(pid) === process.pid ? "orch itself" : other;
     return {
       port: `${port}/${protocol}`,
       program: name === undefined ? "the kernel or an unknown program" : `${name} (pid ${pid})`,

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { taskId } from "../../state/ids.ts";
 import { specOf } from "../../test/compliance/engine.ts";
 import { endpointSettings, networkRefused, withEndpoints } from "./network-options.ts";
+import { refusal } from "./spec.ts";
 
 const spec = specOf({ image: "a", commands: { forever: [] } }, taskId("1-0"));
 
@@ -29,4 +30,12 @@ test("the MAC address of a container is also that of its first endpoint", () => 
   const endpoints = ["a", "b"].map((network) => ({ network, settings: {} }));
   const { NetworkingConfig } = withEndpoints(mac, endpoints);
   expect(NetworkingConfig).toEqual({ EndpointsConfig: { a: mac, b: {} } });
+});
+
+test.each([
+  "Failed to Setup IP tables: Unable to enable SKIP DNAT rule",
+  "iptables: No chain/target/match by that name.",
+])("an engine without its chains must restart: %s", (text) => {
+  for (const { hint } of [networkRefused("n", text, spec), refusal("start", text, spec.task)])
+    expect(hint).toContain("Restart the engine");
 });

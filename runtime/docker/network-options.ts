@@ -2,6 +2,7 @@ import type { ContainerCreateOptions, EndpointSettings, NetworkCreateOptions } f
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { NetworkSpec } from "../../state/spec.ts";
 import type { Attachment, ContainerSpec } from "../engine.ts";
+import { lostChainsHint } from "./lost-chains.ts";
 
 /** Translates networks into the fields of the Engine API. */
 
@@ -141,6 +142,7 @@ export function networkRefused(name: string, text: string, spec: ContainerSpec):
     : `The engine cannot create the network ${name} of ${slot}: ${text}`;
   const hint = isFull
     ? "Remove unused networks with `docker network prune`, or add smaller `default-address-pools` to the engine's settings."
-    : "Correct the network at the top of the file, then run the job again.";
+    : (lostChainsHint(text) ??
+      "Correct the network at the top of the file, then run the job again.");
   return fault("engine-refused", message, hint, { task });
 }

@@ -5,6 +5,7 @@ import { fault } from "../../lib/errors.ts";
 import { type TaskId, taskId } from "../../state/ids.ts";
 import type { HealthCheck } from "../../state/spec.ts";
 import type { ContainerSpec, ContainerStatus } from "../engine.ts";
+import { lostChainsHint } from "./lost-chains.ts";
 import { checkOutput } from "../health-check.ts";
 import { exitMessage } from "../exit-message.ts";
 import { mountFields } from "./mounts.ts";
@@ -258,7 +259,8 @@ export function refusal(what: string, text: string, task: TaskId): Fault {
     `${what}: ${text}`,
     /bind source path does not exist/u.test(text)
       ? "Create the path on that node. Configs and secrets are only there if the engine runs on the node's own machine."
-      : "Correct the command, volumes or ports of the service, then run the job again.",
+      : (lostChainsHint(text) ??
+          "Correct the command, volumes or ports of the service, then run the job again."),
     { task },
   );
 }

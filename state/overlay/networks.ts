@@ -1,4 +1,4 @@
-import type { NetworkSpec, PortSpec, ServiceSpec } from "../spec.ts";
+import type { JobSpec, NetworkSpec, PortSpec, ServiceSpec } from "../spec.ts";
 import { portName } from "./rows.ts";
 
 const USUAL: readonly NetworkSpec[] = [{ name: "default" }];
@@ -51,4 +51,18 @@ export function networkKeys(job: string, service: Joining): readonly string[] {
 export function fixedIngressPorts(service: ServiceSpec): readonly string[] {
   const ports = mayJoinOverlay(service) ? service.ports.filter(isIngress) : [];
   return ports.flatMap(({ host, protocol }) => (host === null ? [] : portName({ host, protocol })));
+}
+
+/** The keys of the networks that a job declares as internal. They are so for all other jobs too. */
+export function internalKeys({ name, services }: JobSpec): readonly string[] {
+  const internal = services.flatMap(networksOf).filter(({ isInternal }) => isInternal === true);
+  return [...new Set(internal.map((network) => networkKey(name, network)))];
+}
+
+/** The further names of a service in one network, with its `container_name` and `hostname`. */
+export function aliasesIn({ aliases = [] }: NetworkSpec, { options }: Joining): readonly string[] {
+  const everywhere = [options.containerName, options.hostname].flatMap((alias) =>
+    alias === undefined || alias.includes("{{") ? [] : alias,
+  );
+  return [...aliases, ...everywhere];
 }

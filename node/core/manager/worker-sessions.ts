@@ -282,7 +282,9 @@ export class SessionTable {
   /** The state as workers see it: a task that is being drained should still run. */
   #source(state: ClusterState): Source {
     const shown = (task: Task): Task =>
-      this.overlay.isDraining(task.id) ? { ...task, desired: "running" } : task;
+      this.overlay.isDraining(task.id) || this.overlay.waitsForPrimary(task)
+        ? { ...task, desired: "running" }
+        : task;
     const { volumes, jobs } = state;
     return { volumes, jobs, tasksOfNode: (node) => state.tasksOfNode(node).map(shown) };
   }

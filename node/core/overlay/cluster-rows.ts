@@ -1,7 +1,9 @@
 import type { ClusterState } from "../../../state/cluster.ts";
+import { same } from "../../../state/equal.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
 import { type Changed, Directory } from "../../../state/overlay/directory.ts";
+import { internalKeys } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { endpointRow, peerRow, serviceRows } from "./state-rows.ts";
 import { type ChangedRow, EVERYWHERE, jobTopic, networkTopic, TopicIndex } from "./topics.ts";
@@ -43,6 +45,9 @@ export class ClusterRows {
   readonly #tasks: Set<TaskId> = new Set();
   /** The keys of each job's service rows. */
   readonly #keys: Map<string, readonly string[]> = new Map();
+  /** The keys of the internal networks, by the job that declares them, and all together. */
+  readonly #declared: Map<string, readonly string[]> = new Map();
+  #internal: ReadonlySet<string> = new Set();
 
   /** Call this after each entry. */
   note(events: readonly StateEvent[]): void {
@@ -51,6 +56,24 @@ export class ClusterRows {
       if (type === "job" && job !== null) this.#jobs.add(job);
       if (type === "node" && node !== null) this.#nodes.add(node);
     }
+  }
+
+  /** Notes the tasks of all jobs in the networks whose `internal` these jobs have changed. */
+  #followInternal(state: ClusterState, jobs: readonly string[]): void {
+    const changed = new Set<string>();
+    for (const job of jobs) {
+      const spec = state.jobs.get(job)?.spec;
+      const before = this.#declared.get(job) ?? [];
+      const after = spec === undefined ? [] : internalKeys(spec);
+      if (same(before, after)) continue;
+      for (const key of [...before, ...after]) changed.add(key);
+      if (after.length === 0) this.#declared.delete(job);
+      else this.#declared.set(job, after);
+    }
+    if (changed.size === 0) return;
+    this.#internal = new Set([...this.#declared.values()].flat());
+    for (const { task, networks } of this.directory.endpoints.values())
+      if (networks.some((key) => changed.has(key))) this.#tasks.add(task);
   }
 
   /** Brings the directory up to date. Returns null if nothing has happened. */
@@ -62,6 +85,7 @@ export class ClusterRows {
     }
     if (this.#nodes.size + this.#jobs.size + this.#tasks.size === 0) return null;
     const [nodes, jobs] = [[...this.#nodes], [...this.#jobs]];
+    this.#followInternal(state, jobs);
     const oldKeys = jobs.flatMap((job) => this.#keys.get(job) ?? []);
     const services = jobs.flatMap((job) => {
       const rows = serviceRows(state.jobs.get(job));
@@ -86,7 +110,9 @@ export class ClusterRows {
     for (const { task } of known) this.#tasks.add(task);
     const tasks = [...this.#tasks];
     for (const noted of [this.#nodes, this.#jobs, this.#tasks]) noted.clear();
-    const endpoints = tasks.flatMap((task) => endpointRow(state.tasks.get(task), state) ?? []);
+    const endpoints = tasks.flatMap(
+      (task) => endpointRow(state.tasks.get(task), state, this.#internal) ?? [],
+    );
     const change = {
       range: state.overlayRange,
       peers: { upsert: nodes.flatMap((id) => peerRow(state.nodes.get(id)) ?? []), remove: nodes },

@@ -263,3 +263,38 @@ test("only one page is under way, and all begin anew if it is lost", () => {
   sessions.sync();
   expect(sessions.rows(B).services.size).toBe(900);
 });
+
+test("a network is internal for all jobs as long as one declares it so", () => {
+  const networks = [{ name: "n", engineName: "shop_back", isExternal: true }] as const;
+  const { cluster, sessions, task } = running({ networks });
+  for (const isInternal of [true, false, true]) {
+    cluster.put(
+      "shop",
+      on("b", "db", { networks: [{ name: "back", ...(isInternal && { isInternal }) }] }),
+    );
+    for (const manager of [sessions, new Sessions(cluster)]) {
+      manager.sync();
+      expect(manager.rows(A).endpoints.get(task)?.isInternal).toBe(isInternal);
+    }
+  }
+});
+
+test.each([
+  ["after", "running"],
+  ["before", "stopped"],
+])("a sidecar that is stopped %s its primary is %s during the drain", (when, desired) => {
+  const { cluster, sessions, task } = running({ ports: PORTS });
+  cluster.put(
+    "j",
+    on("a", "web", { ports: PORTS }),
+    serviceSpec("side", { options: { networkMode: "service:web" } }),
+  );
+  cluster.settle();
+  sessions.sync();
+  sessions.slow.add(B);
+  const side = cluster.task("j", "side", 1).id;
+  for (const id of when === "after" ? [task, side] : [side, task])
+    cluster.apply({ kind: "task-stop", task: id });
+  expect(sessions.desiredAfter(DRAIN_MS - 1, side)).toBe(desired);
+  expect(sessions.desiredAfter(1, side)).toBe("stopped");
+});

@@ -2,6 +2,7 @@ import type { Millis } from "../../../lib/millis.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import type { OverlayUpdate } from "../../../state/overlay/rows.ts";
+import { PRIMARY_SLOT } from "../../../state/sidecar.ts";
 import type { Task } from "../../../state/task.ts";
 import { DRAIN_MS, PROXY_DRAIN_MS } from "../timing.ts";
 import { ClusterRows } from "./cluster-rows.ts";
@@ -10,6 +11,8 @@ import { Subscription } from "./subscription.ts";
 /** A task that is to stop, but whose worker is not told so yet. */
 interface Drain {
   readonly task: Task;
+  /** The tasks that answer at its address too. */
+  readonly sidecars: readonly TaskId[];
   readonly earliestMs: Millis;
   readonly latestMs: Millis;
   /** The nodes that may send it new connections. Drains that begin together share the list. */
@@ -48,6 +51,7 @@ export class OverlayFeed {
       nodes ??= [...this.rows.directory.peers.keys()];
       this.#drains.set(task.id, {
         task,
+        sidecars: sidecarsOf(task, state),
         earliestMs: this.#isProxied(task, state) ? now + PROXY_DRAIN_MS : now,
         latestMs: now + DRAIN_MS,
         nodes,
@@ -103,6 +107,12 @@ export class OverlayFeed {
     return this.#drains.has(task);
   }
 
+  /** Whether the stop of a sidecar must wait, because its primary may still get connections. */
+  waitsForPrimary({ id, desired, spec }: Task): boolean {
+    if (desired !== "stopped" || spec.options.networkMode === undefined) return false;
+    return [...this.#drains.values()].some(({ sidecars }) => sidecars.includes(id));
+  }
+
   /** Ends the drains that are complete or overdue. `isCut`: whether a node's session has broken. */
   endDrains(isCut: (node: NodeId) => boolean, now: Millis): readonly Drained[] {
     const { peers } = this.rows.directory;
@@ -124,4 +134,16 @@ export class OverlayFeed {
     }
     return drained;
   }
+}
+
+/** The running tasks that use the network of this task, and were not told to stop before it. */
+function sidecarsOf(primary: Task, state: ClusterState): readonly TaskId[] {
+  const { job, service, slot, node, modifiedIndex } = primary;
+  if (slot !== PRIMARY_SLOT || node === null) return [];
+  return state
+    .tasksOfNode(node)
+    .filter((task) => task.job === job && task.state === "running")
+    .filter(({ spec }) => spec.options.networkMode === `service:${service}`)
+    .filter((task) => task.desired === "running" || task.modifiedIndex >= modifiedIndex)
+    .map(({ id }) => id);
 }

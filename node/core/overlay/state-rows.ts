@@ -5,7 +5,7 @@ import type { Job } from "../../../state/job.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
 import { carries, ingressPorts } from "../../../state/overlay/membership.ts";
 import { withHostname } from "../../../state/overlay/hostname.ts";
-import { networkKey, networksOf } from "../../../state/overlay/networks.ts";
+import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { isTerminal, type Task } from "../../../state/task.ts";
 
@@ -23,12 +23,9 @@ export function peerRow(node: NodeRecord | undefined): PeerRow | null {
 export function serviceRows(job: Job | undefined): readonly ServiceRow[] {
   const stopped = new Set(job?.stopped);
   return (job?.spec.services ?? []).flatMap((service) => {
-    const { name, options } = service;
+    const { name } = service;
     const address = service.overlay?.address ?? null;
     if (job === undefined || address === null || stopped.has(name)) return [];
-    const everywhere = [options.containerName, options.hostname].flatMap((alias) =>
-      alias === undefined || alias.includes("{{") ? [] : alias,
-    );
     return {
       key: `${job.name}.${name}`,
       job: job.name,
@@ -37,14 +34,19 @@ export function serviceRows(job: Job | undefined): readonly ServiceRow[] {
       isDnsrr: service.endpointMode === "dnsrr",
       networks: networksOf(service).map((network) => ({
         key: networkKey(job.name, network),
-        aliases: [...(network.aliases ?? []), ...everywhere],
+        aliases: aliasesIn(network, service),
       })),
       ports: ingressPorts(service),
     };
   });
 }
 
-export function endpointRow(task: Task | undefined, cluster: ClusterState): EndpointRow | null {
+/** `internal`: the keys of the networks that any job declares as internal. */
+export function endpointRow(
+  task: Task | undefined,
+  cluster: ClusterState,
+  internal?: ReadonlySet<string>,
+): EndpointRow | null {
   if (task === undefined || task.address === null || task.node === null) return null;
   const node = cluster.nodes.get(task.node);
   // No packet reaches a task whose node has lost the overlay.
@@ -65,7 +67,9 @@ export function endpointRow(task: Task | undefined, cluster: ClusterState): Endp
     state,
     networks: networks.map((network) => networkKey(job, network)),
     ports: ingressPorts(spec),
-    isInternal: networks.every(({ isInternal }) => isInternal === true),
+    isInternal: networks.every(
+      (each) => each.isInternal === true || internal?.has(networkKey(job, each)) === true,
+    ),
     hostname: fillTemplates(texts, task, node).options.hostname ?? null,
     resolvers: spec.options.dns ?? [],
     ...(dnsSearch === undefined ? {} : { searchDomains: dnsSearch }),

@@ -54,6 +54,8 @@ export interface ServiceAddressView {
   readonly desired: number;
   /** The ports that every node answers. */
   readonly ports: readonly IngressPort[];
+  /** The ports that only the nodes of its tasks answer. */
+  readonly nodePorts: readonly IngressPort[];
   readonly networks: readonly string[];
 }
 
@@ -112,7 +114,7 @@ export interface Trial {
   readonly targets: readonly Readonly<Record<"slot" | "address" | "node" | "nodeName", string>>[];
 }
 
-/** The steps that the state decides. `trial` is null if one of them has failed. */
+/** The steps that the state decides. `trial` is null if one of them has not passed. */
 export interface PathView {
   readonly steps: readonly CheckStepView[];
   readonly trial: Trial | null;

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { overlayShop } from "../../../test/fixtures/overlay-shop.ts";
+import { serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
+import { overlayShop, tcpPort } from "../../../test/fixtures/overlay-shop.ts";
 import { pathSchema } from "../../api/overlay-schemas.ts";
 import type { PathView } from "./overlay-types.ts";
 import { listNetworks, listProxied, listServices } from "./overlay.ts";
@@ -8,15 +9,14 @@ import { findPath } from "./path.ts";
 const cluster = overlayShop();
 const { state } = cluster;
 
-function path(from: string, to: string): PathView {
-  const result = findPath(state, { kind: "path", from, to, port: null });
-  return pathSchema.parse(result.kind === "ok" ? result.body : result);
+function path(from: string, to: string, where = state): PathView {
+  const result = findPath(where, { kind: "path", from, to, port: null });
+  return pathSchema.parse(result.kind === "ok" ? pathSchema.array().parse(result.body)[0] : result);
 }
 
 test.each([
   ["db", 2],
   ["DB.shop", 2],
-  ["shop.db", 2],
   ["shop_db", 2],
   ["sql", 2],
   ["tasks.db", 2],
@@ -27,6 +27,9 @@ test.each([
 });
 
 test.each([
+  ["shop.proxy", "shop.db", "name"],
+  ["shop.proxy", "db.shpo", "service"],
+  ["shop.vault", "example.com", "network"],
   ["shop.proxy", "bd", "service"],
   ["shop.proxy", "script", "service"],
   ["shop.proxy.1", "vault", "network"],
@@ -63,4 +66,25 @@ test("only a proxy reads labels, and only those in its networks", () => {
     fault: { code: "forbidden" },
   });
   expect(listProxied(state, null)).toHaveProperty("body.length", 2);
+});
+
+test.each(["orch.internal", "example.com", "192.0.2.1"])("%s is not tried", (to) => {
+  expect(path("shop.proxy", to).steps.at(-1)?.result).toBe("skipped");
+});
+
+test("a job outside the overlay is not checked, and shows its ports", () => {
+  const plain = new TestCluster();
+  plain.admit("a");
+  plain.put("j", serviceSpec("web", { ports: [tcpPort(81)] }));
+  plain.settle();
+  expect(path("j.web", "web", plain.state).steps).toMatchObject([{ result: "skipped" }]);
+  expect(listServices(plain.state)).toMatchObject([{ ports: [], nodePorts: [tcpPort(81)] }]);
+});
+
+test("a shared network is advised first, and lists container names", () => {
+  const shop = overlayShop();
+  const networks = [{ name: "back" }, { name: "p", engineName: "public" }];
+  shop.put("j", serviceSpec("api", { networks, options: { containerName: "box" } }));
+  expect(path("shop.proxy", "api.j", shop.state).steps.at(-1)?.hint).toContain("join public");
+  expect(listNetworks(shop.state, "public")).toHaveProperty("body.services.0.aliases", ["box"]);
 });

@@ -1,5 +1,6 @@
 import { fault } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
+import { nodePorts } from "../../../state/allocation.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { taskId } from "../../../state/ids.ts";
 import type { Job } from "../../../state/job.ts";
@@ -11,7 +12,9 @@ import {
   whyNoOverlay,
 } from "../../../state/overlay/membership.ts";
 import {
+  aliasesIn,
   fixedIngressPorts,
+  internalKeys,
   networkKey,
   networkKeys,
   networksOf,
@@ -42,6 +45,10 @@ export function allServices(state: ClusterState): readonly JobService[] {
   return [...state.jobs.values()].flatMap((job) =>
     job.spec.services.map((service) => ({ key: `${job.name}.${service.name}`, job, service })),
   );
+}
+
+export function internalNetworks(state: ClusterState): ReadonlySet<string> {
+  return new Set([...state.jobs.values()].flatMap(({ spec }) => internalKeys(spec)));
 }
 
 export function isStopped({ job, service }: JobService): boolean {
@@ -81,10 +88,23 @@ export function listServices(state: ClusterState): readonly ServiceAddressView[]
       healthy: services[i]?.healthy ?? 0,
       desired: services[i]?.desired ?? 0,
       ports: job.stopped.includes(service.name) ? [] : ingressPorts(service),
+      nodePorts: portsOnNodes(state, job.name, service.name),
       networks: networkKeys(job.name, service),
     }));
   });
   return views.toSorted(byName);
+}
+
+function portsOnNodes(
+  state: ClusterState,
+  job: string,
+  service: string,
+): ServiceAddressView["nodePorts"] {
+  const tasks = [...(state.slotsOfJob(job).get(service)?.values() ?? [])].flat();
+  const ports = tasks
+    .flatMap((task) => (isTerminal(task.state) ? [] : nodePorts(task)))
+    .map(({ host, container, protocol }) => ({ host, container, protocol }));
+  return [...new Map(ports.map((port) => [portName(port), port])).values()];
 }
 
 /** Lists the networks of all services that are not stopped, or returns the one with this name. */
@@ -93,13 +113,14 @@ export function listNetworks(state: ClusterState, only: string | null): QueryRes
     isStopped(member) ? [] : networksOf(member.service).map((network) => ({ member, network })),
   );
   const groups = Map.groupBy(joins, ({ member, network }) => networkKey(member.job.name, network));
+  const internal = internalNetworks(state);
   const viewOf = (name: string): NetworkView => {
     const group = groups.get(name) ?? [];
     const usual = group.some(({ member }) => needsAddress(member.service)) ? "overlay" : "bridge";
     const services = group.map(({ member, network }) => ({
       name: member.key,
       address: member.service.overlay?.address ?? null,
-      aliases: network.aliases ?? [],
+      aliases: aliasesIn(network, member.service),
       tasks: endpointsOf(state, member)
         .filter(({ networks }) => networks.includes(name))
         .map((row) => endpointView(state, row)),
@@ -107,7 +128,7 @@ export function listNetworks(state: ClusterState, only: string | null): QueryRes
     return {
       name,
       driver: group.flatMap(({ network }) => network.driver ?? [])[0] ?? usual,
-      internal: group.some(({ network }) => network.isInternal === true),
+      internal: internal.has(name),
       services: services.toSorted(byName),
     };
   };
