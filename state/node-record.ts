@@ -14,3 +14,8 @@ export interface NodeRecord extends DataOf<typeof nodeRecordSchema> {}
 export function isCounted({ mayWork, leaving }: NodeRecord): boolean {
   return mayWork && !leaving;
 }
+
+/** Whether the node's tasks should move to other nodes, because it is drained or leaves. */
+export function isEmptying({ availability, leaving }: NodeRecord): boolean {
+  return leaving || availability === "draining";
+}

@@ -9,6 +9,8 @@ const exclusionSchema = z.discriminatedUnion("filter", [
     filter: z.enum([
       "down",
       "leaving",
+      "cordoned",
+      "draining",
       "takes-no-tasks",
       "port-range",
       "disk-pressure",

@@ -113,6 +113,11 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
    */
   removing: z.boolean(),
   /**
+   * A cordoned node keeps its tasks but gets no new ones. A draining node also gives its tasks to
+   * other nodes. Absent if the node is neither.
+   */
+  availability: z.enum(["cordoned", "draining"]).optional(),
+  /**
    * When the node's Docker engine stopped answering, by the manager's clock. Null if it answers, or
    * if the node never had one.
    */

@@ -14,6 +14,8 @@ export const exclusionSchema = z.discriminatedUnion("filter", [
     filter: z.enum([
       "down",
       "leaving",
+      "cordoned",
+      "draining",
       "takes-no-tasks",
       "port-range",
       "disk-pressure",

@@ -128,6 +128,9 @@ function causeOf(exclusion: Exclusion): string {
       return one ? "is down" : "are down";
     case "leaving":
       return one ? "is leaving" : "are leaving";
+    case "cordoned":
+    case "draining":
+      return `${one ? "is" : "are"} ${exclusion.filter}`;
     case "takes-no-tasks":
       return one ? "takes no tasks" : "take no tasks";
     case "driver":
