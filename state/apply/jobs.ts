@@ -20,6 +20,7 @@ import { settlePaths } from "./relative-paths.ts";
 import { restoreData } from "./volumes.ts";
 import { joinOverlay, portConflict, withoutOverlay } from "./job-overlay.ts";
 import { pinImages } from "./images.ts";
+import { hasSameTasks } from "../service-change.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -189,9 +190,7 @@ function serviceVersions(
   const changed = new Set<string>();
   for (const service of spec.services) {
     const previous = before.get(service.name);
-    const isSame =
-      previous !== undefined &&
-      same({ ...service, replicas: 0, labels: {} }, { ...previous, replicas: 0, labels: {} });
+    const isSame = previous !== undefined && hasSameTasks(service, previous);
     if (!isSame) changed.add(service.name);
   }
   // A set also visits the names that are added during the loop.

@@ -57,6 +57,8 @@ function applyToTask(
     }
     case "stop":
       return stopTask(tables, task, action.reason, change);
+    case "move":
+      return markMoving(tables, task, action.reason, change);
     case "lose":
       return lose(tables, task, action.reason, change);
     case "release": {
@@ -149,6 +151,15 @@ function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: 
   tables.putTask(placed, change, action.reason);
   moveCursor(tables, placed);
   recordData(tables, placed, change);
+  return true;
+}
+
+function markMoving(tables: Tables, task: Task, reason: Reason | null, change: Change): boolean {
+  const { moving = null, ...unmarked } = task;
+  if (isTerminal(task.state) || task.desired === "stopped" || task.node === null) return false;
+  if (same(moving, reason)) return false;
+  const next = reason === null ? unmarked : { ...task, moving: reason };
+  tables.putTask({ ...next, modifiedIndex: change.index }, change, reason ?? "stays on its node");
   return true;
 }
 

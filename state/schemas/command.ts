@@ -58,6 +58,11 @@ export const planActionSchema = z.discriminatedUnion("kind", [
   /** Changes the reason why a task is pending. */
   z.object({ kind: z.literal("explain"), task: taskIdSchema, reason: reasonSchema }),
   z.object({ kind: z.literal("stop"), task: taskIdSchema, reason: reasonSchema }),
+  /**
+   * Marks a task to be replaced on another node, in its own version. The service's update rules say
+   * when and how. The task stays while no other node fits. The `reason` null clears the mark.
+   */
+  z.object({ kind: z.literal("move"), task: taskIdSchema, reason: reasonSchema.nullable() }),
   /** Gives up a task whose engine has stopped answering, so that its slot gets another one. */
   z.object({ kind: z.literal("lose"), task: taskIdSchema, reason: reasonSchema }),
   /** Lets a task start, because the services that it depends on are ready. */

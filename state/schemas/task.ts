@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { ipv4Schema } from "./overlay.ts";
-import { messageSchema } from "./reason.ts";
+import { messageSchema, reasonSchema } from "./reason.ts";
 import {
   addressSchema,
   containerFields,
@@ -94,6 +94,8 @@ export const taskSchema = z.object({
   exitCode: z.int().nullable(),
   /** Explains the task's state, for example why the task is pending or how it ended. */
   message: messageSchema,
+  /** Why the task is to be replaced on another node. Absent if it may stay. */
+  moving: reasonSchema.optional(),
   /** The earlier task of the slot that this one replaces. */
   previous: taskIdSchema.nullable(),
   /**

@@ -1,0 +1,19 @@
+import { same } from "./equal.ts";
+import type { ServiceSpec } from "./spec.ts";
+
+/** The fields of a service whose change restarts nothing, because containers do not have them. */
+const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
+  // How many tasks there are.
+  "replicas",
+  // Metadata for other programs.
+  "labels",
+]);
+
+/** Whether a task of one service can stay when the service becomes the other. */
+export function hasSameTasks(a: ServiceSpec, b: ServiceSpec): boolean {
+  return a === b || same(taskPart(a), taskPart(b));
+}
+
+function taskPart(service: ServiceSpec): unknown {
+  return Object.fromEntries(Object.entries(service).filter(([key]) => !RESTARTS_NOTHING.has(key)));
+}
