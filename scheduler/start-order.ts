@@ -3,6 +3,7 @@ import type { ClusterState } from "../state/cluster.ts";
 import { isUnknown } from "../state/engine.ts";
 import type { Job } from "../state/job.ts";
 import type { Reason } from "../state/reason.ts";
+import { wantedSlots } from "./slots.ts";
 import type { Dependency, ServiceSpec } from "../state/spec.ts";
 import type { Task } from "../state/task.ts";
 import { isTerminal } from "../state/task.ts";
@@ -76,16 +77,17 @@ function waitFor(
   let ready = 0;
   let pending = 0;
   let missing: Task | null = null;
-  for (let slot = 1; slot <= service.replicas; slot++) {
+  const wanted = wantedSlots(state, job, service);
+  for (const slot of wanted) {
     const task = slots?.get(slot)?.at(-1);
     if (task !== undefined && isReady(state, task, condition, version, isSeen)) ready += 1;
     else if (task?.state === "pending") pending += 1;
     else missing ??= task ?? null;
   }
-  if (ready === service.replicas) return null;
+  if (ready === wanted.size) return null;
   // If all other replicas are ready, a replica that fits on no node does not block dependent
   // services.
-  if (condition !== "completed" && ready > 0 && ready + pending === service.replicas) return null;
+  if (condition !== "completed" && ready > 0 && ready + pending === wanted.size) return null;
   if (job.stopped.includes(name)) return { ...wait, trouble: "it was stopped" };
   // Most services restart without a limit, so their tasks never reach the state `failed`.
   if (!isRequired && missing !== null && missing.version >= version && hasJustFailed(missing))

@@ -134,7 +134,7 @@ export const nodeSchema: z.ZodType<NodeView> = z.object({
 
 export const serviceSchema: z.ZodType<ServiceView> = z.object({
   name: z.string(),
-  type: z.literal("service"),
+  type: z.enum(["service", "system", "batch", "system-batch"]),
   image: z.string().nullable(),
   partition: z
     .enum(["at-least-one", "at-most-one"])

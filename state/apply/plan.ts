@@ -8,6 +8,7 @@ import { taskId } from "../ids.ts";
 import type { Job } from "../job.ts";
 import { ingressHost, overlayHasRoom } from "../overlay/membership.ts";
 import type { Reason } from "../reason.ts";
+import { mayHaveSlot } from "../slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
 import type { Task, TaskPort } from "../task.ts";
@@ -89,8 +90,7 @@ function create(
   const job = tables.jobs.rows.get(action.job);
   const service = job?.spec.services.find((candidate) => candidate.name === action.service);
   if (job === undefined || service === undefined || job.version !== action.version) return false;
-  if (job.stopped.includes(service.name) || action.slot < 1 || action.slot > service.replicas)
-    return false;
+  if (job.stopped.includes(service.name) || !mayHaveSlot(service, action.slot)) return false;
   const slot = tables.tasks.ofSlot(job.name, service.name, action.slot);
   if ((slot.at(-1)?.id ?? null) !== action.previous) return false;
   if (slot.some((task) => !isTerminal(task.state) && task.desired === "running")) return false;
@@ -184,7 +184,7 @@ function lose(tables: Tables, task: Task, reason: Reason, change: Change): boole
 function isWanted(job: Job, task: Task): boolean {
   const service = job.spec.services.find((candidate) => candidate.name === task.service);
   if (service === undefined || job.stopped.includes(service.name)) return false;
-  return task.slot <= service.replicas;
+  return mayHaveSlot(service, task.slot);
 }
 
 /** Whether a task still belongs to the current version of its service. */

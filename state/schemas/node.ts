@@ -90,6 +90,8 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
   id: nodeIdSchema,
   /** The node's number in Raft. It is assigned at admission and never reused. */
   raftId: raftIdSchema,
+  /** Absent if the node still has its first raft id. */
+  firstRaftId: raftIdSchema.optional(),
   liveness: z.enum(["ready", "down"]),
   /**
    * When `liveness` last changed, by the manager's clock. If it has never changed, this is the time

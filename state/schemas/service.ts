@@ -334,7 +334,8 @@ export const containerFields = {
 
 const fields = z.strictObject({
   name: serviceNameSchema,
-  type: z.literal("service"),
+  /** In Compose: the modes `replicated`, `global`, `replicated-job` and `global-job`. */
+  type: z.enum(["service", "system", "batch", "system-batch"]),
   ...containerFields,
   /**
    * The driver that the service needs. Null means `docker` if the service has an image, otherwise

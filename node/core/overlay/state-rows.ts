@@ -4,6 +4,7 @@ import { isUnknown } from "../../../state/engine.ts";
 import type { Job } from "../../../state/job.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
 import { carries, ingressPorts } from "../../../state/overlay/membership.ts";
+import { mayHaveSlot } from "../../../state/slots.ts";
 import { withHostname } from "../../../state/overlay/hostname.ts";
 import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
@@ -94,6 +95,6 @@ function mayStillServe(task: Task, node: NodeRecord, job: Job | undefined): bool
   if (node.liveness !== "down" || task.modifiedIndex < node.livenessIndex) return false;
   if (job === undefined || job.stopped.includes(task.service)) return false;
   return job.spec.services.some(
-    ({ name, replicas }) => name === task.service && task.slot <= replicas,
+    (service) => service.name === task.service && mayHaveSlot(service, task.slot),
   );
 }

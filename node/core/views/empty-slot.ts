@@ -1,5 +1,6 @@
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { Task } from "../../../state/task.ts";
+import { wantedSlots } from "../../../scheduler/slots.ts";
 import { isTerminal } from "../../../state/task.ts";
 
 /**
@@ -11,7 +12,8 @@ export function explainsEmptySlot(state: ClusterState, task: Task): boolean {
   const job = state.jobs.get(task.job);
   const service = job?.spec.services.find(({ name }) => name === task.service);
   if (job === undefined || service === undefined) return false;
-  if (job.stopped.includes(service.name) || task.slot > service.replicas) return false;
+  if (job.stopped.includes(service.name) || !wantedSlots(state, job, service).has(task.slot))
+    return false;
   if (task.state === "complete" && service.restart.condition !== "any") return false;
   const tasks = state.tasksOfSlot(task.job, task.service, task.slot);
   return tasks.at(-1)?.id === task.id && tasks.every((other) => isTerminal(other.state));

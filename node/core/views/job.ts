@@ -6,6 +6,7 @@ import { isUnknown } from "../../../state/engine.ts";
 import type { Job } from "../../../state/job.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
+import { firstSlots, type SlotSet, wantedSlots } from "../../../scheduler/slots.ts";
 import type { Task } from "../../../state/task.ts";
 import { isTerminal } from "../../../state/task.ts";
 import { dateOf } from "./date.ts";
@@ -45,10 +46,11 @@ export function jobView(state: ClusterState, job: Job): JobView {
   const total = { desired: 0, healthy: 0, complete: 0, failed: 0, starting: 0, troubled: 0 };
   const services: ServiceView[] = [];
   for (const service of job.spec.services) {
-    const desired = stopped.has(service.name) ? 0 : service.replicas;
+    const wanted = stopped.has(service.name) ? firstSlots(0) : wantedSlots(state, job, service);
+    const desired = wanted.size;
     const version = job.serviceVersions[service.name] ?? job.version;
     const tasks = slots.get(service.name) ?? NO_SLOTS;
-    const tally = tallyOf(state, service, tasks, { desired, version });
+    const tally = tallyOf(state, service, tasks, { wanted, version });
     const wait = tally.outdated === 0 ? null : firstWait(state, job, service);
     if (wait !== null && tally.trouble === "") tally.trouble = messageText(waitReason(wait), state);
     services.push(serviceView(state, service, tally, desired, stopped.has(service.name)));
@@ -95,7 +97,7 @@ function tallyOf(
   state: ClusterState,
   service: ServiceSpec,
   slots: Slots,
-  { desired, version }: { readonly desired: number; readonly version: number },
+  { wanted, version }: { readonly wanted: SlotSet; readonly version: number },
 ): Tally {
   const tally: Tally = {
     running: 0,
@@ -109,7 +111,7 @@ function tallyOf(
     unobserved: [],
     trouble: "",
   };
-  for (let slot = 1; slot <= desired; slot++) {
+  for (const slot of wanted) {
     const tasks = slots.get(slot) ?? [];
     const task = tasks.at(-1);
     const isLost = task !== undefined && isUnknown(task, nodeOf(state, task));
@@ -127,7 +129,7 @@ function tallyOf(
   }
   for (const [slot, tasks] of slots) {
     tally.unobserved.push(...tasks.filter((task) => mayStillRun(state, task)));
-    if (slot > desired) tally.stopping += tasks.filter((task) => !isTerminal(task.state)).length;
+    if (!wanted.has(slot)) tally.stopping += tasks.filter((task) => !isTerminal(task.state)).length;
   }
   return tally;
 }

@@ -96,7 +96,7 @@ export interface NodeView {
 
 export interface ServiceView {
   readonly name: string;
-  readonly type: "service";
+  readonly type: "service" | "system" | "batch" | "system-batch";
   readonly image: string | null;
   readonly partition: "at-least-one" | "at-most-one";
   readonly replicas: number;
