@@ -61,6 +61,10 @@ function taskSection(table: TaskTable): Section {
 
 /** The fields of a task in a snapshot, except its service, which is written as a number. */
 const FIELDS = taskRowSchema.keyof().options;
+/** In a list, JSON writes an absent value as null. */
+const OPTIONAL: ReadonlySet<string> = new Set(
+  FIELDS.filter((field) => taskRowSchema.shape[field].safeParse(undefined).success),
+);
 
 /**
  * Returns a task as a list of values. With the names of the fields, a snapshot of many tasks would
@@ -76,7 +80,8 @@ function taskOf(cells: unknown, shared: SharedParts): Task {
     "a task has a wrong number of fields",
   );
   const row: Record<string, unknown> = {};
-  for (const [i, field] of FIELDS.entries()) row[field] = cells[i + 1];
+  for (const [i, field] of FIELDS.entries())
+    if (cells[i + 1] !== null || !OPTIONAL.has(field)) row[field] = cells[i + 1];
   accept(taskRowSchema, row);
   return {
     ...row,
