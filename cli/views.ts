@@ -29,6 +29,7 @@ export function nodeTable(nodes: readonly NodeView[]): {
   readonly header: readonly string[];
   readonly rows: readonly (readonly string[])[];
 } {
+  const hasGpus = nodes.some(({ resources }) => (resources?.gpus ?? 0) > 0);
   return {
     header: [
       "NAME",
@@ -36,6 +37,7 @@ export function nodeTable(nodes: readonly NodeView[]): {
       "ROLE",
       "CPU",
       "MEM MIB",
+      ...(hasGpus ? ["GPU"] : []),
       "TASKS",
       "USED CPU",
       "USED MIB",
@@ -49,6 +51,7 @@ export function nodeTable(nodes: readonly NodeView[]): {
       roleText(node),
       share(node, (resources) => resources.cpuMilli / 1_000),
       share(node, (resources) => resources.memoryMib),
+      ...(hasGpus ? [share(node, (resources) => resources.gpus)] : []),
       String(node.tasks ?? "-"),
       ...usedTexts(node),
       driverText(node),

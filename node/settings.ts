@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { parse } from "yaml";
 import { parseDurationMs } from "../lib/duration.ts";
 import type { DriverName } from "../state/spec.ts";
+import { DEVICE_SETTINGS, type DeviceSettings, readDeviceSettings } from "./device-settings.ts";
 import { fault, messageOf, OrchError } from "../lib/errors.ts";
 import { isLoopbackHost } from "../lib/loopback.ts";
 import { MASS_FAILURE_PERCENT, REPLACE_AFTER_MS } from "./core/timing.ts";
@@ -44,6 +45,7 @@ export interface NodeSettings {
   readonly massFailurePercent: number;
   readonly reserveCpuMilli: number;
   readonly reserveMemoryMib: number;
+  readonly devices: DeviceSettings;
   /** Null means that the limit depends on the size of the disk. */
   readonly minFreeDiskMib: number | null;
   readonly ephemeral: boolean;
@@ -225,6 +227,7 @@ export const SETTINGS = [
     help: "memory to keep free for the operating system and orch, e.g. 512m (default: 256m)",
     fallback: () => "256m",
   },
+  ...DEVICE_SETTINGS,
   {
     flag: "min-free-disk",
     value: "SIZE",
@@ -327,6 +330,7 @@ function settingsOf(raw: Raw): Omit<NodeSettings, "explicit"> {
     massFailurePercent: massFailurePercent(one("mass-failure-percent")),
     reserveCpuMilli: cpus(one("reserve-cpus")),
     reserveMemoryMib: memory(one("reserve-memory")),
+    devices: readDeviceSettings(one("gpus"), all("generic-resource")),
     minFreeDiskMib: minFreeDisk(one("min-free-disk")),
     ephemeral: isOn("ephemeral", one("ephemeral")),
   };

@@ -1,5 +1,6 @@
 import { ingressHost } from "./overlay/membership.ts";
 import type { PortSpec, Resources } from "./spec.ts";
+import { type DeviceUse, withGrants } from "./devices.ts";
 import type { Task } from "./task.ts";
 
 /**
@@ -8,6 +9,7 @@ import type { Task } from "./task.ts";
  */
 export interface Allocation {
   readonly resources: Resources;
+  readonly devices: DeviceUse;
   /**
    * The host ports that are taken, as `portKey` writes them. Do not iterate over the set, because
    * its order differs between nodes.
@@ -45,6 +47,7 @@ export class NodeAllocation implements Allocation {
   readonly addresses: Set<string> = new Set();
   resources: Resources = { cpuMilli: 0, memoryMib: 0, diskMib: 0 };
   unreserved: { readonly cpu: number; readonly memory: number } = { cpu: 0, memory: 0 };
+  devices: DeviceUse = new Map();
   tasks = 0;
   portCursor = 0;
 
@@ -63,6 +66,7 @@ export class NodeAllocation implements Allocation {
   #count(task: Task, sign: 1 | -1): void {
     const ask = task.spec.reservations;
     this.tasks += sign;
+    if (task.devices !== undefined) this.devices = withGrants(this.devices, task.devices, sign);
     this.resources = {
       cpuMilli: this.resources.cpuMilli + sign * ask.cpuMilli,
       memoryMib: this.resources.memoryMib + sign * ask.memoryMib,

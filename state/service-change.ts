@@ -5,6 +5,9 @@ import type { ServiceSpec } from "./spec.ts";
 const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   // How many tasks there are.
   "replicas",
+  // How tasks compete for room.
+  "priority",
+  "strategy",
   // Metadata for other programs.
   "labels",
 ]);

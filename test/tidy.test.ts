@@ -75,7 +75,14 @@ const ROOMS: Readonly<Record<string, Room>> = {
   "runtime/worker/": { imports: ["lib/", "state/", ...ENGINE] },
   "compose/document/": { imports: ["lib/", "state/names.ts"] },
   "compose/job/": {
-    imports: ["lib/", "compose/document/", "state/names.ts", "state/sidecar.ts", SCHEMAS],
+    imports: [
+      "lib/",
+      "compose/document/",
+      "state/devices.ts",
+      "state/names.ts",
+      "state/sidecar.ts",
+      SCHEMAS,
+    ],
     types: ["state/spec.ts"],
   },
   "compose/export/": {

@@ -86,6 +86,10 @@ const KEYS: readonly (readonly string[])[] = [
 
 const REST = `
   once: {command: [migrate]}
+  train:
+    image: train
+    deploy: {resources: {reservations: {generic_resources: [{discrete_resource_spec: {kind: GPU, value: 2}}]}}}
+    x-orch: {gpu: {share: 0.25, models: [T4]}, priority: 7, strategy: pack}
   db:
     image: db
     networks: {back: {ipv4_address: 10.5.0.2, ipv6_address: 'fd00::2', mac_address: '02:00:00:00:00:02'}}

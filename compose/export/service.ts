@@ -46,6 +46,11 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
         driver: image === null ? null : service.driver,
         partition: unless(DEFAULTS.partition, service.partition),
         disk: sizeText(service.reservations.diskMib),
+        gpu:
+          service.gpu &&
+          section({ share: service.gpu.shareMilli / 1000, models: service.gpu.models }),
+        priority: service.priority,
+        strategy: service.strategy,
       }),
     }),
   };
@@ -101,7 +106,14 @@ function deployEntry(service: ServiceSpec): Section {
     const which = deviceIds.length > 0 ? { device_ids: deviceIds } : { count };
     return section({ driver: unless("", driver), ...which, ...rest });
   });
-  const reservations = { ...amounts(service.reservations), ...(devices && { devices }) };
+  const generic = service.genericResources?.map(({ kind, units }) => ({
+    discrete_resource_spec: { kind, value: units },
+  }));
+  const reservations = {
+    ...amounts(service.reservations),
+    ...section({ generic_resources: generic }),
+    ...(devices && { devices }),
+  };
   const constraints = service.constraints.map(
     ({ attribute, operator, value }) => `${attribute} ${operator} ${value}`,
   );

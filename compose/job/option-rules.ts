@@ -19,7 +19,7 @@ export function refuseForProcess(
     ...Object.values(OPTION_KEYS).map(([name]) => name),
   ]) {
     const field = fields.get(key);
-    if (key !== "user" && field !== undefined && !asksForNothing(field.tree))
+    if (key !== "user" && key !== "gpus" && field !== undefined && !asksForNothing(field.tree))
       refuse(reading, field, `a process cannot have ${key}, because it has no container`, hint);
   }
   const portsField = fields.get("ports");

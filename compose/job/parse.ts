@@ -9,6 +9,7 @@ import { ProblemList, type Problem } from "../document/problem.ts";
 import { readTopNetworks } from "./networks.ts";
 import { keyOf, settleDependencies } from "./depends-on.ts";
 import { settleLinks } from "./links.ts";
+import { readStanding, withDemand } from "./demand.ts";
 import {
   asksForNothing,
   isNothing,
@@ -87,6 +88,7 @@ export function parseDocument(
     files: readTopFiles(reading, fields),
     volumes: volumes === undefined ? new Map() : readTopVolumes(reading, volumes),
     ports: new Map(),
+    standing: readStanding(reading, root),
   };
   const name = readJobName(reading, root, fields.get("name"), options.defaultName);
   const services = fields.get("services");
@@ -123,7 +125,7 @@ function readServices(reading: Reading, field: Field, scope: JobScope): readonly
   const specs = entries.slice(0, MAX_SERVICES).map(([name, { keyAt, field: service }]) => {
     const message = problemOfName(name, taken);
     if (message !== null) reading.problems.add(service.path, keyAt, message, NAME_HINT);
-    return readService(reading, name, service, scope);
+    return withDemand(reading, service, scope.standing, readService(reading, name, service, scope));
   });
   const fields = entries.map(([, entry]) => entry.field);
   const linked = settleSidecars(reading, settleLinks(reading, specs, fields), fields);

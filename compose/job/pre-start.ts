@@ -5,6 +5,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { DEFAULT_RESTART } from "./deploy.ts";
 import { keyOf } from "./depends-on.ts";
+import { asksOf } from "../../state/devices.ts";
 import { NO_CHECK } from "./health.ts";
 import { MAX_HOOKS, readHook } from "./hooks.ts";
 import { readImage } from "./program.ts";
@@ -84,7 +85,7 @@ function readStep(reading: Reading, item: Field, service: ServiceSpec): ServiceS
     without(network, ["aliases", "ipv4Address", "ipv6Address", "linkLocalAddresses", "macAddress"]),
   );
   return {
-    ...without(service, ["labels"]),
+    ...without(service, ["genericResources", "gpu", "labels"]),
     ...(image === undefined
       ? {}
       : { image: readImage(reading, image), entrypoint: null, driver: null }),
@@ -98,6 +99,9 @@ function readStep(reading: Reading, item: Field, service: ServiceSpec): ServiceS
     // A step reserves nothing, because the service's tasks keep their reservations while they wait
     // for it.
     reservations: { cpuMilli: 0, memoryMib: 0, diskMib: 0 },
+    ...(asksOf(service).some(({ source }) => typeof source !== "string")
+      ? { gpu: { shareMilli: 0, models: service.gpu?.models ?? [] } }
+      : {}),
     restart: { ...DEFAULT_RESTART, condition: "none" },
     // The image's own check is for the service, and would end a step that takes long.
     health: NO_CHECK,

@@ -406,8 +406,8 @@ services: {a: {image: a, ports: ['1:1']}, b: {image: b, ports: ['1:2']}}
 => 1:65 services.b.ports[0]: the host port 1/tcp is already used by services.a.ports[0]
 
 services: {a: {image: a}}
-x-orch: {priority: 3, foo: 1}
-=> 2:10 x-orch.priority: priority is not supported by this version of orch
+x-orch: {priority: 0, foo: 1}
+=> 2:20 x-orch.priority: must be at least 1, not 0
 => 2:23 x-orch.foo: unknown key "foo"
 
 services: {a: {image: a}}

@@ -30,8 +30,8 @@ export const TOP: SectionKeys = {
 };
 
 export const TOP_X_ORCH: SectionKeys = {
-  supported: [],
-  refused: refused("datacenters priority rebalance"),
+  supported: ["priority", "strategy"],
+  refused: refused("datacenters rebalance"),
 };
 
 const WINDOWS = "Only containers of Windows have it.";
@@ -108,8 +108,8 @@ export const DEPENDENCY: SectionKeys = {
 };
 
 export const SERVICE_X_ORCH: SectionKeys = {
-  supported: ["driver", "disk", "partition"],
-  refused: refused("type datacenters priority affinity schedule progress_deadline canary shared"),
+  supported: ["driver", "disk", "partition", "gpu", "priority", "strategy"],
+  refused: refused("type datacenters affinity schedule progress_deadline canary shared"),
 };
 
 export const LOGGING: SectionKeys = { supported: ["driver", "options"], refused: {} };
@@ -157,12 +157,14 @@ export const RESOURCE_LIMITS: SectionKeys = {
   refused: {},
 };
 export const RESERVATIONS: SectionKeys = {
-  supported: ["cpus", "memory", "devices"],
+  supported: ["cpus", "memory", "devices", "generic_resources"],
   refused: refused("", {
-    generic_resources: "Give the nodes a label, and use a constraint.",
     pids: "Write deploy.resources.limits.pids.",
   }),
 };
+export const GENERIC_RESOURCE: SectionKeys = { supported: ["discrete_resource_spec"], refused: {} };
+export const DISCRETE_RESOURCE: SectionKeys = { supported: ["kind", "value"], refused: {} };
+export const X_ORCH_GPU: SectionKeys = { supported: ["share", "models"], refused: {} };
 export const RESTART_POLICY: SectionKeys = {
   supported: ["condition", "delay", "max_attempts", "window"],
   refused: {},

@@ -8,6 +8,7 @@ import { readHealth } from "./health.ts";
 import { readNetworks, type TopNetworks } from "./networks.ts";
 import { checkOptions, refuseForProcess } from "./option-rules.ts";
 import { OPTION_KEYS, readOptions } from "./options.ts";
+import type { Standing } from "./demand.ts";
 import { readPorts, type TakenPorts } from "./ports.ts";
 import { parseComposeDurationMs, parseSizeMib } from "./quantities.ts";
 import {
@@ -41,6 +42,7 @@ export interface JobScope {
   readonly volumes: ReadonlyMap<string, TopVolume>;
   readonly networks: TopNetworks;
   readonly ports: TakenPorts;
+  readonly standing: Standing;
 }
 
 const KEYS: SectionKeys = {

@@ -6,13 +6,10 @@ const REFUSED: readonly (readonly [string, string])[] = [
   ["services.web", "build"],
   ["services.web", "models provider"],
   ["services.web", "cpu_count cpu_percent credential_spec isolation"],
-  ["services.web.deploy.resources.reservations", "generic_resources pids"],
-  [
-    "services.web.x-orch",
-    "type datacenters priority affinity schedule progress_deadline canary shared",
-  ],
+  ["services.web.deploy.resources.reservations", "pids"],
+  ["services.web.x-orch", "type datacenters affinity schedule progress_deadline canary shared"],
   ["", "models"],
-  ["x-orch", "datacenters priority rebalance"],
+  ["x-orch", "datacenters rebalance"],
 ];
 
 /** A file that has the key `path` with this value. */

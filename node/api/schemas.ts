@@ -53,7 +53,13 @@ export const resourcesSchema: z.ZodType<ResourcesView> = z.object({
   cpuMilli: count,
   memoryMib: count,
   diskMib: count,
-  gpus: count,
+  gpus: z.number().describe("Shares of a GPU count as fractions"),
+});
+
+const device = z.object({
+  kind: z.string(),
+  id: z.string().nullable().describe("Null for a resource that is only counted"),
+  units: z.number(),
 });
 
 const bytesPerS = z
@@ -98,6 +104,10 @@ export const nodeSchema: z.ZodType<NodeView> = z.object({
   publishAddress: z.string().nullable().describe(UNKNOWN),
   resources: resourcesSchema.nullable().describe(UNKNOWN),
   allocated: resourcesSchema.nullable().describe(UNKNOWN),
+  devices: z
+    .array(device.extend({ model: z.string().nullable(), allocated: z.number() }))
+    .nullable()
+    .describe(UNKNOWN),
   usage: usageSchema.nullable(),
   rttMs: z
     .number()
@@ -200,6 +210,7 @@ export const taskSchema: z.ZodType<TaskView> = z.object({
       mode: z.enum(["ingress", "host"]).describe("ingress: every node answers the port"),
     }),
   ),
+  devices: z.array(device).describe("The GPUs and generic resources that the task has"),
   exitCode: z.int().nullable(),
   message: z
     .string()

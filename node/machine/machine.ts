@@ -3,6 +3,7 @@ import { arch, availableParallelism, networkInterfaces, platform, totalmem } fro
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
 import { MAX_ADDRESSES } from "../../state/schemas/node.ts";
+import { deviceFacts, searchGpus } from "./devices.ts";
 import type { Resources } from "../../state/spec.ts";
 import type { NodeSettings } from "../settings.ts";
 import { figureOf } from "./figure.ts";
@@ -38,6 +39,7 @@ export function nodeFacts(
     os: platform(),
     arch: arch(),
     resources: capacity(settings),
+    ...deviceFacts(settings.devices, searchGpus),
     ...engines,
     diskPressure: null,
     publishAddress: settings.publish,

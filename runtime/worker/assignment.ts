@@ -5,6 +5,7 @@ import { slotName } from "../../state/ids.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import { withHostname } from "../../state/overlay/hostname.ts";
 import { ingressHost, mainPort } from "../../state/overlay/membership.ts";
+import { deviceVariables, withDeviceIds } from "./devices.ts";
 import { containerPartSchema } from "../../state/schemas/task.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { type Task, isTerminal } from "../../state/task.ts";
@@ -35,7 +36,7 @@ function assignmentOf(task: Task, node: NodeRecord, { volumes, jobs }: Known): A
   const job = jobs.get(task.job);
   const part = containerPartOf(spec);
   const filled = fillTemplates(
-    { ...part, options: withHostname(task), usedVolumes: task.usedVolumes },
+    { ...part, options: withDeviceIds(withHostname(task), task), usedVolumes: task.usedVolumes },
     task,
     node,
   );
@@ -52,6 +53,7 @@ function assignmentOf(task: Task, node: NodeRecord, { volumes, jobs }: Known): A
       environment: {
         ...(isProcess ? serviceVariables(job?.spec.services ?? []) : {}),
         ...filled.environment,
+        ...deviceVariables(task),
         ...Object.fromEntries(ports),
         ORCH_JOB: task.job,
         ORCH_SERVICE: task.service,

@@ -8,6 +8,7 @@ import { taskId } from "../ids.ts";
 import type { Job } from "../job.ts";
 import { ingressHost, overlayHasRoom } from "../overlay/membership.ts";
 import type { Reason } from "../reason.ts";
+import { chooseDevices, grantsOn } from "../devices.ts";
 import { mayHaveSlot } from "../slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
@@ -109,6 +110,7 @@ function create(
     node: action.node,
     ports: action.node === null ? [] : action.ports,
     address: action.node === null ? null : taskAddress(tables, action.node, service),
+    ...taskDevices(tables, action.node, service),
     usedVolumes: action.node === null ? [] : usedVolumes(tables, job.name, service, action.slot),
     state: action.node === null ? "pending" : "assigned",
     desired: "running",
@@ -144,6 +146,7 @@ function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: 
     node: action.node,
     ports: action.ports,
     address: taskAddress(tables, action.node, task.spec),
+    ...taskDevices(tables, action.node, task.spec),
     usedVolumes: usedVolumes(tables, task.job, task.spec, task.slot),
     message: action.reason,
     modifiedIndex: change.index,
@@ -207,6 +210,7 @@ export function hasRoom(
   if (held.resources.cpuMilli + ask.cpuMilli > node.resources.cpuMilli) return false;
   if (held.resources.memoryMib + ask.memoryMib > node.resources.memoryMib) return false;
   if (held.resources.diskMib + ask.diskMib > node.resources.diskMib) return false;
+  if ("kind" in chooseDevices(node, held.devices, service)) return false;
   if (ports.length !== service.ports.length) return false;
   if (!overlayHasRoom(node, held.addresses.size, service)) return false;
   return service.ports.every((wanted, i) => {
@@ -219,6 +223,13 @@ export function hasRoom(
     const { first, last } = wanted.hostRange ?? node.portRange;
     return port.host >= first && port.host <= last;
   });
+}
+
+function taskDevices(tables: Tables, id: NodeId | null, spec: ServiceSpec): Pick<Task, "devices"> {
+  const node = id === null ? undefined : tables.nodes.rows.get(id);
+  if (node === undefined) return {};
+  const devices = grantsOn(node, tables.tasks.allocated(node.id).devices, spec);
+  return devices.length === 0 ? {} : { devices };
 }
 
 function moveCursor(tables: Tables, task: Task): void {

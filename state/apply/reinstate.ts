@@ -3,6 +3,7 @@ import type { NodeRecord } from "../node-record.ts";
 import type { Change, Tables } from "../tables.ts";
 import { isTerminal, type Task } from "../task.ts";
 import { compareCreation } from "../task-table.ts";
+import { areFree, asksOf } from "../devices.ts";
 import { stopTask } from "./jobs.ts";
 import { hasRoom, isCurrent } from "./plan.ts";
 import { dataElsewhere } from "./volumes.ts";
@@ -112,9 +113,19 @@ function refusalReason(tables: Tables, task: Task): string | null {
   const data = dataElsewhere(tables, task.job, task.spec, task.slot, task.node);
   if (data !== null) return `its volume ${data.name} is on ${data.nodeName} now`;
   if (isAddressTaken(tables, task)) return "another task has its address now";
+  if (!hasItsDevices(tables, task)) return "its devices are no longer free";
   return hasRoom(tables, task.node, task.spec, task.ports)
     ? null
     : "the node no longer has room for it";
+}
+
+function hasItsDevices(tables: Tables, { node: id, spec, devices = [] }: Task): boolean {
+  const node = id === null ? undefined : tables.nodes.rows.get(id);
+  if (node === undefined) return false;
+  const own = devices.filter(
+    ({ ask }) => node.gpuUse !== "shared" || asksOf(spec)[ask]?.mayShare !== true,
+  );
+  return areFree(node, tables.tasks.allocated(node.id).devices, own);
 }
 
 function isAddressTaken(tables: Tables, { node, address }: Task): boolean {

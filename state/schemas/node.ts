@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { isLine, LABEL_KEY, NODE_NAME, UNIQUE_NODE_NAME } from "../names.ts";
 import { countSchema, nodeIdSchema, raftIdSchema } from "./ids.ts";
+import { deviceSchema, gpuUseSchema, MAX_DEVICES } from "./device.ts";
 import { overlayFactsSchema, subnetSchema } from "./overlay.ts";
 import { driverSchema } from "./service.ts";
 
@@ -59,6 +60,10 @@ export const nodeFactsSchema = z.object({
   arch: line,
   /** The machine's capacity, without the part that is reserved for the system. */
   resources,
+  /** The GPUs and generic resources. Absent if there are none. */
+  devices: z.array(deviceSchema).max(MAX_DEVICES).optional(),
+  /** Absent means that a task waits until enough GPUs are free. */
+  gpuUse: gpuUseSchema.optional(),
   drivers: z.array(driverSchema),
   /** The id that the node's Docker engine gave itself. Null if the node has no such engine. */
   engineId: line.nullable(),

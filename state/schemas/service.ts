@@ -16,6 +16,7 @@ import {
   VOLUME_NAME,
 } from "../names.ts";
 import { networkSchema } from "./network.ts";
+import { demandFields } from "./device.ts";
 import { keySchema, MAX_SIZE_MIB, optionsSchema, textSchema as text } from "./options.ts";
 import { primariesOf } from "../sidecar.ts";
 import { imagePinSchema, pullPolicySchema } from "./image.ts";
@@ -358,6 +359,7 @@ const fields = z.strictObject({
   replicas: z.int().min(0).max(MAX_REPLICAS),
   /** The resources that the scheduler subtracts from a node's capacity for each task. */
   reservations: resourcesSchema,
+  ...demandFields,
   restart: restartSchema,
   /** A node gets tasks of the service only if it meets all constraints. */
   constraints: z.array(constraintSchema).max(MAX_CONSTRAINTS),
@@ -390,7 +392,9 @@ function* problemsOf(
     if (words === 0) yield [["image"], "must be given unless there is a command"];
     if (driver === "docker") yield [["driver"], "must not be docker without an image"];
     if (volumes.length > 0) yield [["volumes"], "must be empty without an image"];
-    const [option] = Object.keys(service.options).filter((name) => name !== "user");
+    const [option] = Object.keys(service.options).filter(
+      (name) => name !== "user" && name !== "deviceRequests",
+    );
     if (option !== undefined) yield [["options", option], "must not be given without an image"];
     if (service.networks !== undefined) yield [["networks"], "must not be given without an image"];
   } else if (driver === "process") {

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { ipv4Schema } from "./overlay.ts";
+import { grantSchema } from "./device.ts";
 import { messageSchema, reasonSchema } from "./reason.ts";
 import {
   addressSchema,
@@ -66,6 +67,8 @@ export const taskSchema = z.object({
   ports: z.array(taskPortSchema),
   /** The address in the overlay. Null if the task needs none, or has no node. */
   address: ipv4Schema.nullable(),
+  /** The GPUs and generic resources that the task has on its node. Absent if it has none. */
+  devices: z.array(grantSchema).optional(),
   /**
    * The engine's names of the volumes that had data when the task was placed. If such a volume is
    * now missing on the node, the task must not start with an empty replacement.

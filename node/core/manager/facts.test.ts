@@ -14,6 +14,8 @@ const OTHER = {
   drivers: ["process"],
   engineId: "another",
   volumes: [],
+  devices: [{ kind: "gpu", id: "0", units: 1, model: null }],
+  gpuUse: "shared",
   diskPressure: { disk: "data", lacks: "inodes" },
   publishAddress: "10.0.0.2",
   portRange: { first: 20_000, last: 20_001 },

@@ -8,6 +8,7 @@ export function sameFacts(record: NodeFacts, facts: NodeFacts): boolean {
   const volumes = facts.volumes ?? record.volumes;
   return (
     same(volumes, record.volumes) &&
+    same(facts.devices, record.devices) &&
     same(facts.overlay, record.overlay) &&
     outline({ ...record, name: "" }) === outline({ ...facts, name: "", engineId }) &&
     sameName(record.name, facts.name)
@@ -34,6 +35,7 @@ function outline(facts: NodeFacts): string {
     facts.os,
     facts.arch,
     facts.resources,
+    facts.gpuUse,
     facts.drivers,
     facts.engineId,
     facts.diskPressure?.disk,

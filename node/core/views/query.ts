@@ -14,6 +14,7 @@ import { ingressHost } from "../../../state/overlay/membership.ts";
 import type { Resources } from "../../../state/spec.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { Task } from "../../../state/task.ts";
+import { countGpus, deviceViews, grantViews } from "./devices.ts";
 import { isTerminal } from "../../../state/task.ts";
 import type { Suspicion } from "../failure-detector/alerts.ts";
 import type { Measured } from "../membership/gossip.ts";
@@ -142,6 +143,7 @@ export function answerQuery(
 
 export function nodeView(state: ClusterState, node: NodeRecord, context: ViewContext): NodeView {
   const allocated = state.allocated(node.id);
+  const devices = deviceViews(node, allocated.devices);
   const suspectedBy = suspicionsOf(state, node, context);
   const role = roleOf(node, context);
   return {
@@ -156,8 +158,9 @@ export function nodeView(state: ClusterState, node: NodeRecord, context: ViewCon
     labels: node.labels,
     addresses: node.addresses,
     publishAddress: node.publishAddress,
-    resources: resourcesView(node.resources),
-    allocated: resourcesView(allocated.resources),
+    resources: resourcesView(node.resources, countGpus(devices, "units")),
+    allocated: resourcesView(allocated.resources, countGpus(devices, "allocated")),
+    devices,
     usage: usageView(context.usage(node.id), context.nowMs),
     rttMs: roundedRtt(context.rttMs(node.id)),
     suspectedBy: suspectedBy.map((suspicion) =>
@@ -269,6 +272,7 @@ export function taskView(state: ClusterState, task: Task): TaskView {
       address: task.spec.ports[i]?.address ?? address,
       mode: ingressHost(task.spec, i) === null ? "host" : "ingress",
     })),
+    devices: grantViews(task),
     exitCode: task.exitCode,
     message: isUnknown(task, node)
       ? `the Docker engine of ${node?.name ?? "its node"} has stopped answering`
@@ -394,9 +398,9 @@ function newestOfSlot(state: ClusterState, name: string): Task | undefined {
   return state.tasksOfSlot(job, service, Number(slot)).at(-1);
 }
 
-function resourcesView(resources: Resources): ResourcesView {
+function resourcesView(resources: Resources, gpus: number): ResourcesView {
   const { cpuMilli, memoryMib, diskMib } = resources;
-  return { cpuMilli, memoryMib, diskMib, gpus: 0 };
+  return { cpuMilli, memoryMib, diskMib, gpus };
 }
 
 function ok(body: unknown): QueryResult {

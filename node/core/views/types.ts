@@ -17,6 +17,15 @@ export interface ResourcesView {
   readonly gpus: number;
 }
 
+/** A GPU or a generic resource. `id` is null for a resource that is only counted. */
+export interface DeviceView {
+  readonly kind: string;
+  readonly id: string | null;
+  readonly model: string | null;
+  readonly units: number;
+  readonly allocated: number;
+}
+
 export interface UsageView {
   readonly cpuMilli: number;
   readonly memoryMib: number;
@@ -68,6 +77,7 @@ export interface NodeView {
   readonly publishAddress: string | null;
   readonly resources: ResourcesView | null;
   readonly allocated: ResourcesView | null;
+  readonly devices: readonly DeviceView[] | null;
   readonly usage: UsageView | null;
   /**
    * The smoothed round trip time from the answering node to this node; null if the answering node
@@ -219,6 +229,7 @@ export interface TaskView {
   /** The task's address in the overlay. */
   readonly address: string | null;
   readonly ports: readonly TaskPortView[];
+  readonly devices: readonly Pick<DeviceView, "kind" | "id" | "units">[];
   readonly exitCode: number | null;
   readonly message: string;
   /**

@@ -65,6 +65,7 @@ function knownNode({ id, name, addresses, holdsLog }: Member, knowledge: LocalKn
     tasks: digest?.tasks ?? null,
     version: digest?.orchVersion ?? null,
     driver: null,
+    devices: null,
     diskPressure: null,
     engineId: null,
     engineLostAt: null,

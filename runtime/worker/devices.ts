@@ -1,0 +1,36 @@
+import { asksOf, GPU } from "../../state/devices.ts";
+import { WHOLE_MILLI } from "../../state/schemas/device.ts";
+import type { Options } from "../../state/spec.ts";
+import type { Task } from "../../state/task.ts";
+
+/** Returns the options with requests that name exactly the GPUs that the task has got. */
+export function withDeviceIds(options: Options, { spec, devices }: Task): Options {
+  const requests = spec.options.deviceRequests;
+  if (devices === undefined || requests === undefined) return options;
+  const asks = asksOf(spec);
+  const deviceRequests = requests.map((request) => {
+    const own = devices.filter(({ ask }) => asks[ask]?.source === request);
+    const deviceIds = own.flatMap(({ id }) => id ?? []);
+    return deviceIds.length === 0 ? request : { ...request, count: 0, deviceIds };
+  });
+  return { ...options, deviceRequests };
+}
+
+/** Returns the variables that tell a task its devices. Generic resources have those of Swarm. */
+export function deviceVariables({ spec, devices }: Task): Readonly<Record<string, string>> {
+  const variables: Record<string, string> = {};
+  const add = (name: string, value: string): void => {
+    const before = variables[name];
+    variables[name] = before === undefined ? value : `${before},${value}`;
+  };
+  for (const { kind, id, milli, ask } of devices ?? []) {
+    const source = asksOf(spec)[ask]?.source;
+    const value = id ?? String(milli / WHOLE_MILLI);
+    if (typeof source === "string") add(`DOCKER_RESOURCE_${source.toUpperCase()}`, value);
+    if (kind !== GPU) continue;
+    // Many images set NVIDIA_VISIBLE_DEVICES to `all`, which would show them every GPU.
+    add(spec.image === null ? "CUDA_VISIBLE_DEVICES" : "NVIDIA_VISIBLE_DEVICES", value);
+    variables["ORCH_GPU_SHARE"] = String(milli / WHOLE_MILLI);
+  }
+  return variables;
+}
