@@ -11,7 +11,9 @@ import type { ServiceSpec } from "../state/spec.ts";
 import type { Task } from "../state/task.ts";
 import type { BusyNodes } from "./busy-nodes.ts";
 import { type MassFailureHold, massFailureHold, holdsReplacement } from "./mass-failure.ts";
-import type { Placement, ServicePlacer } from "./placement/place.ts";
+import type { Placement } from "./placement/choice.ts";
+import { NodePool } from "./placement/node-pool.ts";
+import type { ServicePlacer } from "./placement/place.ts";
 import { Placer } from "./placement/place.ts";
 import { forgetUnderPressure } from "./disk-pressure.ts";
 import { failedNodes } from "./failed-nodes.ts";
@@ -229,7 +231,7 @@ class Pass {
     const reason: Reason = { code: "engine-lost", nodeName: node.name };
     const lose: PlanAction = { kind: "lose", task: task.id, reason };
     if (task.desired === "stopped" || service === undefined) return this.#add(lose);
-    this.#placer ??= new Placer(this.#state, this.#busyNodes);
+    this.#placer ??= new Placer(this.#state, new NodePool(this.#state, this.#busyNodes));
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     const version = job.serviceVersions[service.name] ?? job.version;
     const failed = failedNodes(slots.values(), version, this.#now);
@@ -286,7 +288,7 @@ class Pass {
   }
 
   #place(job: Job, service: ServiceSpec, diff: ServiceDiff): void {
-    this.#placer ??= new Placer(this.#state, this.#busyNodes);
+    this.#placer ??= new Placer(this.#state, new NodePool(this.#state, this.#busyNodes));
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     const placer = this.#placer.for(job, service, slots.values());
     const { failedNodes: failed } = diff;
@@ -314,9 +316,9 @@ class Pass {
         if (!hasReasonChanged(pending.message, place)) continue;
         this.#later.push({ kind: "explain", task: pending.id, reason: place });
       } else {
-        const { node, nodeName, ports } = place;
+        const { node, nodeName, ports, decision } = place;
         const reason: Reason = { code: "placed", nodeName, previous: null };
-        this.#add({ kind: "assign", task: pending.id, node, ports, reason });
+        this.#add({ kind: "assign", task: pending.id, node, ports, reason, decision });
       }
     }
     this.#move(placer, diff);
@@ -397,6 +399,7 @@ function create(
     rejections,
     node: placement?.node ?? null,
     ports: placement?.ports ?? [],
+    ...(placement && { decision: placement.decision }),
     reason: "code" in place ? place : { code: "placed", nodeName: place.nodeName, previous },
   };
 }

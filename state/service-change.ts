@@ -8,6 +8,9 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   // How tasks compete for room.
   "priority",
   "strategy",
+  // Where new tasks prefer to run.
+  "spread",
+  "affinity",
   // Metadata for other programs.
   "labels",
 ]);

@@ -3,8 +3,8 @@ import type { DataOf } from "./schemas/data.ts";
 import type { jobSpecSchema } from "./schemas/job.ts";
 import type { networkSchema } from "./schemas/network.ts";
 import type { optionsSchema } from "./schemas/options.ts";
+import type { constraintSchema } from "./schemas/placement.ts";
 import type {
-  constraintSchema,
   dependencySchema,
   driverSchema,
   fileSchema,

@@ -1,6 +1,6 @@
 import { nodeArchitecture } from "../../lib/architecture.ts";
 import { LABEL_KEY } from "../../state/names.ts";
-import { constraintSchema } from "../../state/schemas/service.ts";
+import { constraintSchema } from "../../state/schemas/placement.ts";
 import type { Constraint } from "../../state/spec.ts";
 import { MAX_CONSTRAINT_CHARACTERS } from "../document/limits.ts";
 import type { Reading } from "../document/problem.ts";

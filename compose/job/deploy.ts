@@ -1,9 +1,5 @@
-import {
-  MAX_CONSTRAINTS,
-  MAX_REPLICAS,
-  MAX_RESTARTS,
-  MIN_MEMORY_LIMIT_MIB,
-} from "../../state/schemas/service.ts";
+import { MAX_CONSTRAINTS } from "../../state/schemas/placement.ts";
+import { MAX_REPLICAS, MAX_RESTARTS, MIN_MEMORY_LIMIT_MIB } from "../../state/schemas/service.ts";
 import type {
   Constraint,
   Options,

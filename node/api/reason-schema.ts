@@ -13,6 +13,7 @@ const exclusionSchema = z.discriminatedUnion("filter", [
       "draining",
       "takes-no-tasks",
       "port-range",
+      "max-replicas",
       "disk-pressure",
       "overlay",
       "addresses",

@@ -4,11 +4,33 @@ import type { NodeRecord } from "../../state/node-record.ts";
 import { ingressHost, needsAddress } from "../../state/overlay/membership.ts";
 import type { Resources, ServiceSpec } from "../../state/spec.ts";
 import type { TaskPort } from "../../state/task.ts";
-import { DEFAULT_ASK } from "./score.ts";
+import type { NodeLoad } from "../busy-nodes.ts";
+
+/**
+ * The CPU and memory that the score counts for a task that reserves none. If such tasks counted as
+ * nothing, they would all go to the same node.
+ */
+export const DEFAULT_ASK = { cpuMilli: 100, memoryMib: 64 } as const;
+
+/** The pool to which a draft belongs. */
+export interface DraftOwner {
+  /** Whether some service publishes this port on every node. */
+  readonly isIngress: (key: string) => boolean;
+  readonly changed: (index: number) => void;
+}
+
+interface InPool {
+  readonly owner: DraftOwner;
+  readonly index: number;
+  readonly load: NodeLoad;
+}
 
 /** A node as it will be after the steps that this scheduler pass has planned so far. */
 export class NodeDraft {
   readonly record: NodeRecord;
+  /** The position in the pool. */
+  readonly index: number;
+  readonly load: NodeLoad;
   /** How many tasks are placed here and have not ended. */
   tasks: number;
   /** How many of them have an address in the overlay. */
@@ -24,17 +46,21 @@ export class NodeDraft {
    */
   weight: Resources;
   readonly #portsBefore: Allocation["hostPorts"];
-  readonly #portsAdded = new Set<string>();
-  readonly #isIngress: (key: string) => boolean;
+  #portsAdded: Set<string> | null = null;
+  readonly #owner: DraftOwner;
+  /** The resources of the allocation. Null after a change of the draft. */
+  #source: Resources | null;
   #cursor: number;
 
-  /** `isIngress`: whether some service publishes a port on every node. */
-  constructor(record: NodeRecord, allocation: Allocation, isIngress: (key: string) => boolean) {
+  constructor(record: NodeRecord, allocation: Allocation, { owner, index, load }: InPool) {
     const { resources, unreserved } = allocation;
     this.record = record;
     this.tasks = allocation.tasks;
     this.addresses = allocation.addresses.size;
-    this.#isIngress = isIngress;
+    this.#owner = owner;
+    this.index = index;
+    this.load = load;
+    this.#source = resources;
     this.free = minus(record.resources, resources);
     this.weight = {
       cpuMilli: resources.cpuMilli + unreserved.cpu * DEFAULT_ASK.cpuMilli,
@@ -45,9 +71,21 @@ export class NodeDraft {
     this.#cursor = allocation.portCursor;
   }
 
+  /** Whether a new draft with this allocation and load would be the same. */
+  shows({ resources }: Allocation, { lacks, points }: NodeLoad): boolean {
+    // An allocation gets a new object for its resources with every change.
+    return resources === this.#source && lacks === this.load.lacks && points === this.load.points;
+  }
+
+  /** Every change of the draft must call this, so that the rankings follow it. */
+  #changed(): void {
+    this.#source = null;
+    this.#owner.changed(this.index);
+  }
+
   hasPortTaken(port: { readonly host: number; readonly protocol: string }): boolean {
     const key = portKey(port);
-    return this.#portsBefore.has(key) || this.#portsAdded.has(key);
+    return this.#portsBefore.has(key) || this.#portsAdded?.has(key) === true;
   }
 
   /**
@@ -57,6 +95,7 @@ export class NodeDraft {
    * task may still be open.
    */
   choosePorts(service: ServiceSpec): readonly TaskPort[] | null {
+    if (service.ports.length === 0) return [];
     const taken = new Set<string>();
     for (const [i, { host, protocol }] of service.ports.entries()) {
       if (host === null || ingressHost(service, i) !== null) continue;
@@ -83,6 +122,7 @@ export class NodeDraft {
   /** Places one task of the service on this node. `ports` must come from `choosePorts`. */
   take(service: ServiceSpec, ports: readonly TaskPort[]): void {
     const ask = service.reservations;
+    this.#changed();
     this.tasks += 1;
     if (needsAddress(service)) this.addresses += 1;
     this.free = minus(this.free, ask);
@@ -93,7 +133,7 @@ export class NodeDraft {
     };
     for (const [i, port] of ports.entries()) {
       if (ingressHost(service, i) !== null) continue;
-      this.#portsAdded.add(portKey(port));
+      (this.#portsAdded ??= new Set()).add(portKey(port));
       const wanted = service.ports[i];
       if (wanted !== undefined && isFromNodeRange(wanted)) this.#cursor = port.host;
     }
@@ -110,7 +150,7 @@ export class NodeDraft {
     for (let i = 0; i < size; i++) {
       const host = first + ((start - first + i) % size);
       const key = portKey({ host, protocol });
-      if (!this.hasPortTaken({ host, protocol }) && !taken.has(key) && !this.#isIngress(key))
+      if (!this.hasPortTaken({ host, protocol }) && !taken.has(key) && !this.#owner.isIngress(key))
         return host;
     }
     return null;

@@ -1,29 +1,66 @@
-import type { Resources } from "../../state/spec.ts";
+import { holds } from "../../state/constraint.ts";
+import type { Resources, ServiceSpec } from "../../state/spec.ts";
+import { DEFAULT_ASK, type NodeDraft } from "./node-draft.ts";
 
-/**
- * The CPU and memory that the score counts for a task that reserves none. If such tasks counted as
- * nothing, they would all go to the same node.
- */
-export const DEFAULT_ASK = { cpuMilli: 100, memoryMib: 64 } as const;
+/** Measures a node as a 32-bit integer. `replicas`: how many tasks of the service stay there. */
+type Measure = (draft: NodeDraft, replicas: number) => number;
 
-/**
- * Rates a node for a new task. The emptier the node would be with the task on it, the higher the
- * score, so that tasks spread over the nodes. CPU, memory and disk give up to 1000 points each, in
- * proportion to the share that is free. `used` is what the node's tasks reserve, with DEFAULT_ASK
- * for those that reserve nothing.
- */
-export function spreadScore(capacity: Resources, used: Resources, ask: Resources): number {
-  return (
-    freeShare(capacity.cpuMilli, used.cpuMilli + (ask.cpuMilli || DEFAULT_ASK.cpuMilli)) +
-    freeShare(capacity.memoryMib, used.memoryMib + (ask.memoryMib || DEFAULT_ASK.memoryMib)) +
-    freeShare(capacity.diskMib, used.diskMib + ask.diskMib)
-  );
+/** One figure by which the nodes that fit are compared. */
+interface Term {
+  /** Names the term in decisions. */
+  readonly name: string;
+  readonly prefers: "more" | "less";
+  /** Null if the term does not apply. It may read only those fields that `classOf` lists. */
+  readonly of: (service: ServiceSpec) => Measure | null;
 }
 
 /**
- * Returns the free share of a resource in thousandths. It is 0 if the node does not have the
- * resource.
+ * The terms of the score. The first one in which two nodes differ decides. Spread preferences come
+ * before all terms, and the lower id wins if all are equal.
  */
+const TERMS: readonly Term[] = [
+  { name: "affinity", prefers: "more", of: affinityOf },
+  { name: "replicas", prefers: "less", of: () => (_, replicas) => replicas },
+  { name: "busy", prefers: "less", of: () => (draft) => (draft.load.lacks === null ? 0 : 1) },
+  { name: "room", prefers: "more", of: (service) => (draft) => room(draft, service.reservations) },
+  { name: "tasks", prefers: "less", of: () => (draft) => draft.tasks },
+];
+
+/** A term for one service. The measure times `sign` is lower for the better node. */
+export interface ServiceTerm {
+  readonly name: string;
+  readonly sign: 1 | -1;
+  readonly measure: Measure;
+}
+
+/** Returns the terms that apply to a service, the most important one first. */
+export function termsOf(service: ServiceSpec): readonly ServiceTerm[] {
+  return TERMS.flatMap(({ name, prefers, of }) => {
+    const measure = of(service);
+    return measure === null ? [] : { name, sign: prefers === "less" ? 1 : -1, measure };
+  });
+}
+
+function affinityOf({ affinity }: ServiceSpec): Measure | null {
+  if (affinity === undefined) return null;
+  return ({ record }) =>
+    affinity.reduce((sum, each) => sum + (holds(each, record) ? each.weight : 0), 0);
+}
+
+/**
+ * Rates how empty a node would be with one more task. CPU, memory and disk give up to 1000 points
+ * each, in proportion to the share that is not reserved. Measured load takes some points away.
+ */
+function room({ record: { resources }, weight, load }: NodeDraft, ask: Resources): number {
+  return (
+    freeShare(resources.cpuMilli, weight.cpuMilli + (ask.cpuMilli || DEFAULT_ASK.cpuMilli)) +
+    freeShare(resources.memoryMib, weight.memoryMib + (ask.memoryMib || DEFAULT_ASK.memoryMib)) +
+    freeShare(resources.diskMib, weight.diskMib + ask.diskMib) -
+    load.points
+  );
+}
+
+/** Returns the free share of a resource in thousandths, or 0 if the node does not have it. */
 function freeShare(capacity: number, used: number): number {
   if (capacity <= 0) return 0;
   return Math.max(0, Math.floor(((capacity - used) * 1000) / capacity));

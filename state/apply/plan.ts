@@ -128,6 +128,7 @@ function create(
     startedAtMs: null,
     finishedAtMs: null,
     modifiedIndex: change.index,
+    ...(action.decision && { decision: action.decision }),
   };
   tables.putTask(task, change, action.reason);
   moveCursor(tables, task);
@@ -142,6 +143,7 @@ function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: 
   if (dataElsewhere(tables, task.job, task.spec, task.slot, action.node) !== null) return false;
   const placed: Task = {
     ...task,
+    ...(action.decision && { decision: action.decision }),
     state: "assigned",
     node: action.node,
     ports: action.ports,

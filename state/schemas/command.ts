@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
 import { nodeFactsSchema } from "./node.ts";
@@ -43,6 +44,7 @@ export const planActionSchema = z.discriminatedUnion("kind", [
     version: countSchema,
     previous: taskIdSchema.nullable(),
     rejections: countSchema,
+    decision: decisionOrTieSchema.optional(),
     node: nodeIdSchema.nullable(),
     ports: z.array(taskPortSchema),
     reason: reasonSchema,
@@ -50,6 +52,7 @@ export const planActionSchema = z.discriminatedUnion("kind", [
   /** Places a pending task. */
   z.object({
     kind: z.literal("assign"),
+    decision: decisionOrTieSchema.optional(),
     task: taskIdSchema,
     node: nodeIdSchema,
     ports: z.array(taskPortSchema),

@@ -18,6 +18,7 @@ export const exclusionSchema = z.discriminatedUnion("filter", [
       "draining",
       "takes-no-tasks",
       "port-range",
+      "max-replicas",
       "disk-pressure",
       "overlay",
       "addresses",

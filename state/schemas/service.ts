@@ -1,12 +1,11 @@
 import { z } from "zod";
-import { isPlain } from "../../lib/plain.ts";
+import { placementFields } from "./placement.ts";
 import { countSchema } from "./ids.ts";
 import {
   CONFIG_NAME,
   CONFIG_NAME_RULE,
   isLoginName,
   isServiceName,
-  LABEL_KEY,
   NAME,
   NAME_RULE,
   SERVICE_NAME,
@@ -36,7 +35,6 @@ export const MAX_VOLUMES = 100;
 export const MAX_FILES = 100;
 /** The largest id of a user or group that Linux has. */
 export const MAX_OWNER_ID = 4_294_967_294;
-export const MAX_CONSTRAINTS = 100;
 export const MAX_DEPENDENCIES = 100;
 export const MAX_NETWORKS = 100;
 export const MAX_REPLICAS = 100_000;
@@ -64,9 +62,6 @@ const IP_ADDRESS =
 /** Matches the name of an image, such as `host:5000/team/app:1.2@sha256:…`. */
 const IMAGE =
   /^(?:[A-Za-z0-9.-]+(?::\d{1,5})?\/|\[[0-9a-fA-F:]+\](?::\d{1,5})?\/)?[a-z0-9]+(?:[._-]+[a-z0-9]+)*(?:\/[a-z0-9]+(?:[._-]+[a-z0-9]+)*)*(?::\w[\w.-]{0,127})?(?:@[A-Za-z][A-Za-z0-9+._-]*:[0-9a-fA-F]{32,})?$/;
-const ATTRIBUTE = new RegExp(
-  String.raw`^node\.(?:id|name|datacenter|ip|platform\.(?:os|arch)|labels\.${LABEL_KEY.source.slice(1, -1)})$`,
-);
 
 /** The name of a job or a config. */
 export const nameSchema = z.string().regex(NAME, NAME_RULE);
@@ -240,17 +235,6 @@ export const restartSchema = z.strictObject({
   windowMs: durationSchema,
 });
 
-export const constraintSchema = z.strictObject({
-  attribute: z
-    .string()
-    .regex(
-      ATTRIBUTE,
-      "must be node.id, node.name, node.ip, node.datacenter, node.platform.os, node.platform.arch or node.labels.<name>",
-    ),
-  operator: z.enum(["==", "!="]),
-  value: z.string().min(1).max(256).refine(isPlain, "must be a single line"),
-});
-
 /**
  * What happens when a task's node cannot be reached, although the task may still run there.
  *
@@ -361,8 +345,7 @@ const fields = z.strictObject({
   reservations: resourcesSchema,
   ...demandFields,
   restart: restartSchema,
-  /** A node gets tasks of the service only if it meets all constraints. */
-  constraints: z.array(constraintSchema).max(MAX_CONSTRAINTS),
+  ...placementFields,
   partition: partitionSchema,
   /**
    * Metadata about the service for other programs, such as a proxy. Absent if there are no labels.

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { ipv4Schema } from "./overlay.ts";
 import { grantSchema } from "./device.ts";
@@ -62,6 +63,8 @@ export const taskSchema = z.object({
   version: countSchema,
   /** The service as it was in that version of the job. */
   spec: serviceSchema,
+  /** Why the task has its node. Absent if it has none. */
+  decision: decisionOrTieSchema.optional(),
   /** Null while the task is pending, or if it was stopped before it was placed. */
   node: nodeIdSchema.nullable(),
   ports: z.array(taskPortSchema),

@@ -143,6 +143,8 @@ function causeOf(exclusion: Exclusion): string {
     }
     case "host-port":
       return `${one ? "already uses" : "already use"} host port ${exclusion.port}/${exclusion.protocol}`;
+    case "max-replicas":
+      return `${one ? "has" : "have"} reached max_replicas_per_node`;
     case "other-replica":
       return `${one ? "has" : "have"} the data of another replica`;
     case "primary":

@@ -1,0 +1,105 @@
+import type { NodeId } from "../../state/ids.ts";
+import type { Decision, Exclusion, Tie } from "../../state/reason.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import type { Task, TaskPort } from "../../state/task.ts";
+import { exclusionOf, fits, type NoNodeFits } from "./filter.ts";
+import type { NodeDraft } from "./node-draft.ts";
+import type { NodePool } from "./node-pool.ts";
+import type { Ranking } from "./ranking.ts";
+import { Replicas } from "./replicas.ts";
+
+export interface Placement {
+  readonly node: NodeId;
+  readonly nodeName: string;
+  readonly ports: readonly TaskPort[];
+  readonly decision: Decision | Tie;
+}
+
+/**
+ * The rating of a node that fits. The lowest wins. If the service has failed on the node, the
+ * rating is the time of that failure. Null means that the task must not be placed there.
+ */
+export type Rating = number | null;
+export const BEST = -2;
+export const SPARE = -1;
+
+/** How many nodes a decision lists with their scores. */
+const DECISION_NODES = 3;
+
+/** Chooses nodes for one service by filters and scores alone. */
+export class NodeChoice {
+  readonly replicas: Replicas;
+  readonly #pool: NodePool;
+  readonly #service: ServiceSpec;
+  #ranking: Ranking | null = null;
+
+  constructor(pool: NodePool, service: ServiceSpec, slots: Iterable<readonly Task[]>) {
+    this.#pool = pool;
+    this.#service = service;
+    this.replicas = new Replicas(slots);
+  }
+
+  /** The ranking as it is now. Do not keep it. */
+  get ranking(): Ranking {
+    this.#ranking ??= this.#pool.rankingOf(this.#service);
+    this.#ranking.update(this.replicas);
+    return this.#ranking;
+  }
+
+  fits(draft: NodeDraft): boolean {
+    return fits(draft, this.#service, this.replicas.live.get(draft.record.id));
+  }
+
+  /** Returns why the node cannot take a task that is tied to it, or null if it can. */
+  exclusionOf(draft: NodeDraft): Exclusion | null {
+    return exclusionOf(draft, this.#service, this.replicas.live.get(draft.record.id));
+  }
+
+  explainNoFit(): NoNodeFits {
+    return this.ranking.explainNoFit();
+  }
+
+  /** Whether the node fits, and no other one is better by spread, affinity or replicas. */
+  isAmongBest(draft: NodeDraft): boolean {
+    if (!this.fits(draft)) return false;
+    const { ranking } = this;
+    const own = ranking.figuresOf(draft).slice(0, ranking.termNames.indexOf("replicas") + 1);
+    let best: readonly number[] = [];
+    ranking.inOrder((each) => {
+      best = ranking.figuresOf(each);
+      return false;
+    });
+    return own.every((figure, i) => figure === best[i]);
+  }
+
+  /** Places a task on the best of the nodes with the lowest rating. Null if there is none. */
+  takeBest(rate: (draft: NodeDraft) => Rating): Placement | null {
+    const { ranking } = this;
+    const seen: NodeDraft[] = [];
+    let lowest = Infinity;
+    let avoided = -1;
+    ranking.inOrder((draft) => {
+      const rating = lowest === BEST ? null : rate(draft);
+      if (rating !== null && rating < lowest) {
+        lowest = rating;
+        avoided = seen.length;
+      }
+      seen.push(draft);
+      return lowest !== BEST || seen.length < DECISION_NODES;
+    });
+    const chosen = seen[avoided];
+    if (chosen === undefined) return null;
+    const others = seen.filter((draft) => draft !== chosen).slice(0, DECISION_NODES - 1);
+    const decision = ranking.decision([chosen, ...others]);
+    return this.take(chosen, avoided === 0 ? decision : { ...decision, avoided });
+  }
+
+  /** Reserves on a node what one more task needs. */
+  take(draft: NodeDraft, decision: Decision | Tie): Placement {
+    const { id, name } = draft.record;
+    const ports = draft.choosePorts(this.#service) ?? [];
+    draft.take(this.#service, ports);
+    this.replicas.add(id);
+    return { node: id, nodeName: name, ports, decision };
+  }
+}
