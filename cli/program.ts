@@ -15,6 +15,7 @@ import { addStreams } from "./stream-commands.ts";
 import { usageFault } from "./usage-hint.ts";
 import { addNetwork } from "./network-commands.ts";
 import { addVolume } from "./volume-commands.ts";
+import { addWhy } from "./why-commands.ts";
 import { addRegistry } from "./registry-commands.ts";
 
 // The module of a command is imported only when the command runs, so that `orch ps` starts quickly.
@@ -94,6 +95,7 @@ export function buildProgram(): Command {
   addStreams(program);
   addJob(program);
   addVolume(program);
+  addWhy(program);
   addNetwork(program);
   addConfig(program);
   addSecret(program);

@@ -19,7 +19,11 @@ interface Room {
  * 0030.
  */
 const SCHEMAS = "state/schemas/";
-const VIEWS = ["node/core/views/types.ts", "node/core/views/overlay-types.ts"];
+const VIEWS = [
+  "node/core/views/types.ts",
+  "node/core/views/overlay-types.ts",
+  "node/core/views/why-types.ts",
+];
 const ENGINE = [
   "runtime/engine.ts",
   "runtime/owner.ts",

@@ -86,6 +86,10 @@ const KEYS: readonly (readonly string[])[] = [
 
 const REST = `
   once: {command: [migrate]}
+  placed:
+    image: placed
+    deploy: {placement: {constraints: [node.labels.a >= 2], preferences: [{spread: node.labels.z}], max_replicas_per_node: 2}}
+    x-orch: {datacenters: [b, a], affinity: [{expr: 'node.name not in (a, b)', weight: -5}]}
   train:
     image: train
     deploy: {resources: {reservations: {generic_resources: [{discrete_resource_spec: {kind: GPU, value: 2}}]}}}

@@ -45,6 +45,10 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
       "x-orch": section({
         driver: image === null ? null : service.driver,
         partition: unless(DEFAULTS.partition, service.partition),
+        affinity: service.affinity?.map(({ attribute, operator, value, weight }) => ({
+          expr: `${attribute} ${operator} ${value}`,
+          weight,
+        })),
         disk: sizeText(service.reservations.diskMib),
         gpu:
           service.gpu &&
@@ -128,7 +132,11 @@ function deployEntry(service: ServiceSpec): Section {
       max_attempts: restart.maxAttempts,
       window: durationText(unless(DEFAULTS.restartWindowMs, restart.windowMs)),
     }),
-    placement: section({ constraints }),
+    placement: section({
+      constraints,
+      preferences: service.spread?.map((spread) => ({ spread })),
+      max_replicas_per_node: service.maxPerNode,
+    }),
   });
 }
 

@@ -1,4 +1,5 @@
 import { nodeArchitecture } from "../../lib/architecture.ts";
+import { isOrdered, takesList } from "../../state/constraint.ts";
 import { LABEL_KEY } from "../../state/names.ts";
 import { constraintSchema } from "../../state/schemas/placement.ts";
 import type { Constraint } from "../../state/spec.ts";
@@ -29,13 +30,6 @@ const ENGINE_LABEL = "engine.labels.";
 const CONSTRAINT_HINT =
   "Write `attribute == value` or `attribute != value`, such as `node.labels.zone == eu`.";
 
-/** A constraint as it is written. */
-interface Comparison {
-  readonly attribute: string;
-  readonly operator: "==" | "!=";
-  readonly value: string;
-}
-
 /** Reads `deploy.placement.constraints`, in the syntax of Docker Swarm or of orch. */
 export function readConstraints(reading: Reading, items: readonly Field[]): readonly Constraint[] {
   const constraints: Constraint[] = [];
@@ -50,19 +44,18 @@ export function readConstraints(reading: Reading, items: readonly Field[]): read
   return constraints;
 }
 
-function parseComparison(text: string): Parsed<Comparison> {
+function parseComparison(text: string): Parsed<Constraint> {
   if (text.length > MAX_CONSTRAINT_CHARACTERS) {
     return bad(`the constraint ${quote(text)} is too long`, "Use a shorter value.");
   }
   const match = /^\s*([^\s=!<>]+)\s*(==|!=|<=|>=|<|>|=|\s(?:not\s+)?in\s)\s*(.*?)\s*$/s.exec(text);
   if (match === null) return bad(`${quote(text)} is not a constraint`, CONSTRAINT_HINT);
-  const [, attribute = "", operator = "", value = ""] = match;
-  if (operator !== "==" && operator !== "!=") {
-    return bad(
-      `the operator ${quote(operator.trim())} is not supported by this version of orch`,
-      CONSTRAINT_HINT,
-    );
-  }
+  const [, attribute = "", written = "", value = ""] = match;
+  const words = written.trim().replace(/\s+/, " ");
+  const { options } = constraintSchema.shape.operator;
+  const operator = options.find((each) => each === words);
+  if (operator === undefined)
+    return bad(`there is no operator ${quote(words)}`, `Valid operators: ${options.join(", ")}.`);
   if (value === "") return bad(`the constraint ${quote(text)} needs a value`, CONSTRAINT_HINT);
   return ok({ attribute, operator, value });
 }
@@ -71,28 +64,48 @@ function parseComparison(text: string): Parsed<Comparison> {
 function translate(
   reading: Reading,
   item: Field,
-  { attribute, operator, value }: Comparison,
+  { attribute, operator, value }: Constraint,
 ): Parsed<Constraint | null> {
   if (attribute === "node.role") {
-    if (!/^(?:manager|worker)$/i.test(value))
+    if (!valuesOf(operator, value).every((role) => /^(?:manager|worker)$/i.test(role)))
       return bad(`there is no role ${quote(value)}`, "Valid values: manager, worker.");
     const message = "this constraint is ignored, because every node of orch can be the manager";
     const hint = "If the data is on one node, name that node, such as `node.hostname == n1`.";
     warn(reading, item, message, hint);
     return ok(null);
   }
-  if (attribute === "node.platform.arch") {
-    return ok({ attribute, operator, value: nodeArchitecture(value) });
+  const named = parseAttribute(reading, item, attribute);
+  return named.kind === "bad" ? named : checkValue({ attribute: named.value, operator, value });
+}
+
+/** Checks the value of a constraint, and writes it in its shortest form. */
+export function checkValue({ attribute, operator, value }: Constraint): Parsed<Constraint> {
+  const values = valuesOf(operator, value);
+  if (values.includes(""))
+    return bad(`the list ${quote(value)} has an empty value`, "Write a list such as `eu, us`.");
+  if (/^[<>]/.test(operator) && !isOrdered(value)) {
+    const hint = "Compare with a number such as 16, or with a version such as v1.10.";
+    return bad(`${operator} cannot compare with ${quote(value)}`, hint);
   }
+  const own = attribute === "node.platform.arch" ? values.map(nodeArchitecture) : values;
+  const hint = "Use a shorter value in one line.";
+  const checked = parseWith(constraintSchema.shape.value, own.join(","), hint);
+  return checked.kind === "bad" ? checked : ok({ attribute, operator, value: checked.value });
+}
+
+/** A list may be in brackets, and its values may be in quotes. */
+function valuesOf(operator: Constraint["operator"], value: string): readonly string[] {
+  if (!takesList(operator)) return [value];
+  return value.split(",").map((each) => each.replaceAll(/^[\s[("']+|[\s\])"']+$/g, ""));
+}
+
+/** Returns an attribute of a node in orch's own words. */
+export function parseAttribute(reading: Reading, item: Field, attribute: string): Parsed<string> {
   const named = ownAttribute(reading, item, attribute);
   const isLabel = named.startsWith(LABEL) && LABEL_KEY.test(named.slice(LABEL.length));
-  if (!ATTRIBUTES.includes(named) && !isLabel) {
-    const hint = `Valid attributes: ${[...ATTRIBUTES, "node.hostname", "node.labels.<name>"].join(", ")}.`;
-    return bad(`${quote(attribute)} is not an attribute of a node`, hint);
-  }
-  const hint = "Use a shorter value in one line.";
-  const checked = parseWith(constraintSchema.shape.value, value, hint);
-  return checked.kind === "bad" ? checked : ok({ attribute: named, operator, value });
+  if (ATTRIBUTES.includes(named) || isLabel) return ok(named);
+  const hint = `Valid attributes: ${[...ATTRIBUTES, "node.hostname", "node.labels.<name>"].join(", ")}.`;
+  return bad(`${quote(attribute)} is not an attribute of a node`, hint);
 }
 
 function ownAttribute(reading: Reading, item: Field, attribute: string): string {

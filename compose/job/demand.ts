@@ -71,7 +71,7 @@ export function withDemand(
 }
 
 /** Returns the value at a path, or null. The readers of the sections report a wrong shape. */
-function below(field: Field, ...[key, ...rest]: readonly string[]): Field | null {
+export function below(field: Field, ...[key, ...rest]: readonly string[]): Field | null {
   if (key === undefined) return isNothing(field) ? null : field;
   const tree = field.tree.kind === "map" ? field.tree.entries.get(key)?.value : undefined;
   const path = field.path === "" ? key : `${field.path}.${key}`;

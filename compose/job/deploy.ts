@@ -1,16 +1,8 @@
-import { MAX_CONSTRAINTS } from "../../state/schemas/placement.ts";
 import { MAX_REPLICAS, MAX_RESTARTS, MIN_MEMORY_LIMIT_MIB } from "../../state/schemas/service.ts";
-import type {
-  Constraint,
-  Options,
-  Resources,
-  RestartPolicy,
-  ServiceSpec,
-} from "../../state/spec.ts";
+import type { Options, Resources, RestartPolicy, ServiceSpec } from "../../state/spec.ts";
 import { DEFAULTS } from "../document/limits.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
-import { readConstraints } from "./constraints.ts";
 import { readDeviceRequests } from "./devices.ts";
 import { parseCpuMilli, parseComposeDurationMs, parseSizeMib } from "./quantities.ts";
 import {
@@ -18,8 +10,6 @@ import {
   type Field,
   type Fields,
   isNothing,
-  listItems,
-  notSupported,
   ok,
   type Parsed,
   readChoice,
@@ -27,7 +17,6 @@ import {
   readParsed,
   readRecord,
   readSection,
-  readString,
   refuse,
   warn,
   writtenText,
@@ -35,8 +24,6 @@ import {
 import { readRollout } from "./rollout.ts";
 import {
   DEPLOY,
-  PLACEMENT,
-  PREFERENCE,
   RESERVATIONS,
   RESOURCE_LIMITS,
   RESOURCES,
@@ -55,7 +42,6 @@ export interface Deploy {
   readonly options: Pick<Options, "pidsLimit" | "deviceRequests">;
   readonly isDnsrr: boolean;
   readonly restart: RestartPolicy | null;
-  readonly constraints: readonly Constraint[];
   /** Null if there are none. */
   readonly labels: Readonly<Record<string, string>> | null;
 }
@@ -77,7 +63,6 @@ export function readDeploy(reading: Reading, service: Fields): Deploy {
     ...readResources(reading, fields.get("resources"), service),
     isDnsrr,
     restart: at("restart_policy", readRestartPolicy),
-    constraints: at("placement", readPlacement) ?? [],
     labels: labels !== null && Object.keys(labels).length > 0 ? labels : null,
   };
 }
@@ -113,28 +98,6 @@ function readMode(reading: Reading, field: Field): void {
 
 function readEndpointMode(reading: Reading, field: Field): string | null {
   return readChoice(reading, field, ["vip", "dnsrr"]);
-}
-
-function readPlacement(reading: Reading, field: Field): readonly Constraint[] {
-  const fields = readSection(reading, field, PLACEMENT);
-  const preferences = fields.get("preferences");
-  if (preferences !== undefined) readPreferences(reading, preferences);
-  const most = fields.get("max_replicas_per_node");
-  if (most !== undefined && readInteger(reading, most, { min: 0, max: MAX_REPLICAS }) !== 0)
-    notSupported(reading, most, "max_replicas_per_node");
-  const constraints = fields.get("constraints");
-  return constraints === undefined
-    ? []
-    : readConstraints(reading, listItems(reading, constraints, MAX_CONSTRAINTS));
-}
-
-function readPreferences(reading: Reading, field: Field): void {
-  const items = listItems(reading, field, MAX_CONSTRAINTS);
-  for (const item of items) {
-    const spread = readSection(reading, item, PREFERENCE).get("spread");
-    if (spread !== undefined) readString(reading, spread);
-  }
-  if (items.length > 0) notSupported(reading, field, "preferences");
 }
 
 export function readReplicas(reading: Reading, field: Field | undefined): number {

@@ -10,6 +10,7 @@ import { readTopNetworks } from "./networks.ts";
 import { keyOf, settleDependencies } from "./depends-on.ts";
 import { settleLinks } from "./links.ts";
 import { readStanding, withDemand } from "./demand.ts";
+import { readDatacenters } from "./placement.ts";
 import {
   asksForNothing,
   isNothing,
@@ -88,6 +89,7 @@ export function parseDocument(
     files: readTopFiles(reading, fields),
     volumes: volumes === undefined ? new Map() : readTopVolumes(reading, volumes),
     ports: new Map(),
+    datacenters: readDatacenters(reading, root) ?? [],
     standing: readStanding(reading, root),
   };
   const name = readJobName(reading, root, fields.get("name"), options.defaultName);

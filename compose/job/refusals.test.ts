@@ -316,8 +316,8 @@ deploy: {placement: {constraints: [node.role == leader]}}
 => 4:40 services.web.deploy.placement.constraints[0]: there is no role "leader"
 
 image: a
-deploy: {placement: {constraints: [node.labels.a in b]}}
-=> 4:40 services.web.deploy.placement.constraints[0]: the operator "in" is not supported by this version of orch
+deploy: {placement: {constraints: [node.labels.a = b]}}
+=> 4:40 services.web.deploy.placement.constraints[0]: there is no operator "="
 
 image: a
 deploy: {placement: {constraints: [node.zone == b]}}

@@ -30,8 +30,8 @@ export const TOP: SectionKeys = {
 };
 
 export const TOP_X_ORCH: SectionKeys = {
-  supported: ["priority", "strategy"],
-  refused: refused("datacenters rebalance"),
+  supported: ["datacenters", "priority", "strategy"],
+  refused: refused("rebalance"),
 };
 
 const WINDOWS = "Only containers of Windows have it.";
@@ -108,8 +108,17 @@ export const DEPENDENCY: SectionKeys = {
 };
 
 export const SERVICE_X_ORCH: SectionKeys = {
-  supported: ["driver", "disk", "partition", "gpu", "priority", "strategy"],
-  refused: refused("type datacenters affinity schedule progress_deadline canary shared"),
+  supported: [
+    "driver",
+    "disk",
+    "partition",
+    "datacenters",
+    "affinity",
+    "gpu",
+    "priority",
+    "strategy",
+  ],
+  refused: refused("type schedule progress_deadline canary shared"),
 };
 
 export const LOGGING: SectionKeys = { supported: ["driver", "options"], refused: {} };
@@ -173,6 +182,7 @@ export const PLACEMENT: SectionKeys = {
   supported: ["constraints", "preferences", "max_replicas_per_node"],
   refused: {},
 };
+export const AFFINITY: SectionKeys = { supported: ["expr", "weight"], refused: {} };
 export const PREFERENCE: SectionKeys = { supported: ["spread"], refused: {} };
 export const ROLLOUT: SectionKeys = {
   supported: ["parallelism", "delay", "failure_action", "monitor", "max_failure_ratio", "order"],

@@ -9,6 +9,7 @@ import { readNetworks, type TopNetworks } from "./networks.ts";
 import { checkOptions, refuseForProcess } from "./option-rules.ts";
 import { OPTION_KEYS, readOptions } from "./options.ts";
 import type { Standing } from "./demand.ts";
+import { readPlacement } from "./placement.ts";
 import { readPorts, type TakenPorts } from "./ports.ts";
 import { parseComposeDurationMs, parseSizeMib } from "./quantities.ts";
 import {
@@ -42,6 +43,7 @@ export interface JobScope {
   readonly volumes: ReadonlyMap<string, TopVolume>;
   readonly networks: TopNetworks;
   readonly ports: TakenPorts;
+  readonly datacenters: ServiceSpec["constraints"];
   readonly standing: Standing;
 }
 
@@ -96,7 +98,7 @@ export function readService(
     reservations: { ...deploy.reservations, diskMib: orch.diskMib },
     limits: deploy.limits,
     restart: chooseRestart(reading, fields, deploy.restart),
-    constraints: deploy.constraints,
+    ...readPlacement(reading, field, scope.datacenters),
     stopGraceMs:
       at("stop_grace_period", (value) => readParsed(reading, value, parseComposeDurationMs)) ??
       DEFAULTS.stopGraceMs,

@@ -7,9 +7,9 @@ const REFUSED: readonly (readonly [string, string])[] = [
   ["services.web", "models provider"],
   ["services.web", "cpu_count cpu_percent credential_spec isolation"],
   ["services.web.deploy.resources.reservations", "pids"],
-  ["services.web.x-orch", "type datacenters affinity schedule progress_deadline canary shared"],
+  ["services.web.x-orch", "type schedule progress_deadline canary shared"],
   ["", "models"],
-  ["x-orch", "datacenters rebalance"],
+  ["x-orch", "rebalance"],
 ];
 
 /** A file that has the key `path` with this value. */

@@ -22,6 +22,7 @@ import { callerOf } from "./relative-paths.ts";
 import { taskSchema, writeSchema } from "./schemas.ts";
 import { sealContents } from "./sealed.ts";
 import { SECRET_ROUTES } from "./secret-routes.ts";
+import { WHY_ROUTES } from "./why-routes.ts";
 import { nameSchema } from "../../state/schemas/service.ts";
 import { eventStream, logStream } from "./streams.ts";
 import { submissionOf, submissionSchema } from "./submission.ts";
@@ -480,6 +481,7 @@ export const ROUTES: readonly Route[] = [
   ...OVERLAY_ROUTES,
   ...jobRoutes,
   ...taskRoutes,
+  ...WHY_ROUTES,
   ...statsRoutes,
   ...CHANNEL_ROUTES,
   ...volumeRoutes,

@@ -33,6 +33,7 @@ import type {
 import { attachSchema, connectSchema, copySchema, execSchema } from "./channel-request.ts";
 import { reasonSchema } from "./reason-schema.ts";
 import { nodeOverlaySchema, OVERLAY_SHAPES } from "./overlay-schemas.ts";
+import { WHY_SHAPES } from "./why-schemas.ts";
 
 /**
  * The schemas of the API's answers. The OpenAPI document is built from them, and the tests check
@@ -476,6 +477,7 @@ export const SHAPES: Readonly<Record<string, z.ZodType>> = {
   Reason: reasonSchema,
   Volume: volumeSchema,
   ...OVERLAY_SHAPES,
+  ...WHY_SHAPES,
   Config: configSchema,
   ConfigContent: configContentSchema,
   Event: eventSchema,

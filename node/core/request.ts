@@ -56,6 +56,8 @@ export type Query =
     }
   /** Asks for the services with labels for Traefik that a task may see. Null: for all. */
   | { readonly kind: "proxied"; readonly task: string | null }
+  /** Why a task is where it is, or why it is not on `node`. */
+  | { readonly kind: "why"; readonly task: string; readonly node: string | null }
   /** Asks which ports a job would newly take on every node. */
   | { readonly kind: "new-ports"; readonly spec: JobSpec }
   | { readonly kind: "configs" }

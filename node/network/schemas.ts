@@ -70,6 +70,7 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("networks"), network: text.nullable() }),
   z.object({ kind: z.literal("path"), from: text, to: text, port: count.nullable() }),
   z.object({ kind: z.literal("proxied"), task: text.nullable() }),
+  z.object({ kind: z.literal("why"), task: text, node: text.nullable() }),
   z.object({ kind: z.literal("new-ports"), spec: jobSpecSchema }),
   z.object({ kind: z.literal("task"), task: text }),
   z.object({

@@ -64,11 +64,7 @@ export class NodeChoice {
     if (!this.fits(draft)) return false;
     const { ranking } = this;
     const own = ranking.figuresOf(draft).slice(0, ranking.termNames.indexOf("replicas") + 1);
-    let best: readonly number[] = [];
-    ranking.inOrder((each) => {
-      best = ranking.figuresOf(each);
-      return false;
-    });
+    const best = ranking.figuresOf(ranking.best ?? draft);
     return own.every((figure, i) => figure === best[i]);
   }
 

@@ -94,6 +94,11 @@ export class Ranking {
     this.#seenReplicaChanges = replicas.changes.length;
   }
 
+  /** The best node. Undefined if none fits. */
+  get best(): NodeDraft | undefined {
+    return this.#nodes.drafts[this.#indexes[this.#tournament.winner] ?? -1];
+  }
+
   /** Calls `visit` with each node that fits, the best one first, for as long as it returns true. */
   inOrder(visit: (draft: NodeDraft) => boolean): void {
     this.#tournament.inOrder((at) => visit(this.#draftAt(at)));

@@ -27,6 +27,8 @@ import { listNetworks, listProxied, listServices, newPorts, nodeOverlayView } fr
 import { findPath } from "./path.ts";
 import { messageText, reasonView } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
+import { whyNotView } from "./why-not.ts";
+import { whyView } from "./why.ts";
 import { listVolumes } from "./volumes.ts";
 import type {
   MassFailureHoldView,
@@ -107,6 +109,8 @@ export function answerQuery(
       const task = state.tasks.get(taskId(query.task)) ?? newestOfSlot(state, query.task);
       return task === undefined ? noSuchTask(query.task) : ok(taskView(state, task));
     }
+    case "why":
+      return explain(state, query, context);
     case "volumes":
       return listVolumes(state, query.volume);
     case "services":
@@ -139,6 +143,18 @@ export function answerQuery(
     default:
       return unreachable(query);
   }
+}
+
+function explain(
+  state: ClusterState,
+  query: Extract<Query, { kind: "why" }>,
+  context: ViewContext,
+): QueryResult {
+  const task = state.tasks.get(taskId(query.task)) ?? newestOfSlot(state, query.task);
+  if (task === undefined) return noSuchTask(query.task);
+  if (query.node === null) return ok(whyView(state, task));
+  const node = state.findNode(query.node);
+  return node ? ok(whyNotView(state, task, node, context)) : noSuchNode(state, query.node);
 }
 
 export function nodeView(state: ClusterState, node: NodeRecord, context: ViewContext): NodeView {

@@ -121,7 +121,7 @@ const RESOURCES = {
 } as const;
 
 /** The text after the number of nodes, such as "are down" in "2 are down". */
-function causeOf(exclusion: Exclusion): string {
+export function causeOf(exclusion: Exclusion): string {
   const one = exclusion.nodes === 1;
   switch (exclusion.filter) {
     case "down":
