@@ -6,6 +6,7 @@ import type { ComposeSubmission } from "./submission.ts";
 export interface ImageJob {
   readonly image: string;
   readonly name: string | null;
+  readonly type?: string | undefined;
   readonly replicas: string | null;
   readonly publish: readonly string[];
   readonly env: readonly string[];
@@ -33,7 +34,8 @@ export function imageSubmission(job: ImageJob): ComposeSubmission {
     image: job.image,
     // Set this explicitly. Otherwise the replicas and limits below would decide whether a finished
     // program is restarted.
-    restart: "on-failure",
+    restart: job.type?.endsWith("batch") === true ? "on-failure:2" : "on-failure",
+    ...(job.type === undefined ? {} : { "x-orch": { type: job.type } }),
     ...(job.command.length === 0 ? {} : { command: job.command }),
     ...(job.publish.length === 0 ? {} : { ports: job.publish }),
     ...(job.env.length === 0 ? {} : { environment: job.env.map(withValue) }),

@@ -1,5 +1,7 @@
 import { isOver, stateWord } from "./boundary.ts";
 import type { JobView, TaskView } from "../node/core/views/types.ts";
+import { isBatchTask, withoutSchedules } from "./batch.ts";
+import { isBatch } from "../state/slots.ts";
 import { PULLS } from "../state/image.ts";
 
 /** How far a job has come. */
@@ -19,7 +21,15 @@ const MAX_FAILURES = 3;
  * Assesses a job by all its tasks, including those that have ended. Failed tasks count only if they
  * belong to the current version of the job.
  */
-export function assess(job: JobView, tasks: readonly TaskView[]): Assessment {
+export function assess(whole: JobView, allTasks: readonly TaskView[]): Assessment {
+  const [job, tasks] = withoutSchedules(whole, allTasks);
+  const batch = job.services.find(({ failed = 0 }) => failed > 0);
+  if (batch !== undefined) {
+    const failedTasks = newestOfSlots(tasks).filter(
+      ({ service, state }) => service === batch.name && state !== "complete",
+    );
+    return { kind: "failed", failedTasks, reason: `${batch.name} has failed` };
+  }
   if (["failed", "stopped", "removing"].includes(job.status)) {
     return {
       kind: "failed",
@@ -30,7 +40,8 @@ export function assess(job: JobView, tasks: readonly TaskView[]): Assessment {
   if (job.status === "complete") return { kind: "running" };
   const live = tasks.filter((task) => !isOver(task));
   const looping = live.filter(
-    (task) => task.attempts >= MAX_FAILURES && task.version === job.version,
+    (task) =>
+      task.attempts >= MAX_FAILURES && task.version === job.version && !isBatchTask(job, task),
   );
   if (looping.length > 0)
     return {
@@ -51,7 +62,9 @@ export function assess(job: JobView, tasks: readonly TaskView[]): Assessment {
   const steady = live.every(
     (task) => task.state === "running" && task.healthy !== false && task.desired === "running",
   );
-  return complete && steady
+  return complete &&
+    steady &&
+    !job.services.some((each) => isBatch(each) && each.complete < each.desired)
     ? { kind: "running" }
     : { kind: "waiting", summary: summary(job, live) };
 }

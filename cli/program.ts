@@ -170,6 +170,10 @@ function addRun(program: Command): void {
     )
     .option("--no-wait", "do not wait until the job runs")
     .option("--image <image>", "run this image instead of a file")
+    .option(
+      "--type <type>",
+      "service; batch: run until complete; system or system-batch: on each node (with --image)",
+    )
     .option("--replicas <n>", "how many tasks to run (with --image)")
     .option("-p, --publish <[host:]port>", "publish a port (with --image, repeatable)", collect)
     .option(

@@ -44,14 +44,16 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
   const { name, timeoutMs, signal } = options;
   const deadlineMs = performance.now() + timeoutMs;
   const report = startReport(name, options.progress);
+  let scheduled: readonly (string | null)[] = [];
   const changes = new ChangeWatch(client, {
-    concerns: (event) => event.job === name,
+    concerns: (event) => event.job === name && !scheduled.includes(event.service),
     gatherMs: GATHER_MS,
     signal,
   });
   try {
     for (let isTimeUp = false; ;) {
       const [job, tasks] = await readJob(client, name);
+      scheduled = job.services.flatMap((each) => (each.schedule ? each.name : []));
       const assessment = assess(job, tasks);
       report.look(tasks, assessment);
       if (assessment.kind === "failed") throw failure(name, assessment);
@@ -140,11 +142,12 @@ function failure(
 
 function tooLate(name: string, timeoutMs: number, tasks: readonly TaskView[]): OrchError {
   const waiting = tasks.filter((task) => task.finishedAt === null && task.state !== "running");
+  const goal = waiting.length === 0 ? "ready or complete" : "running";
   const seconds = Math.round(timeoutMs / 1_000);
   return new OrchError(
     fault(
       "cannot-place",
-      [`Job ${name} is not running after ${seconds} s`, ...waiting.slice(0, 10).map(taskLine)].join(
+      [`Job ${name} is not ${goal} after ${seconds} s`, ...waiting.slice(0, 10).map(taskLine)].join(
         "\n",
       ),
       `The cluster keeps trying to start it. \`orch job status ${name}\` shows its state. To stop the job, run \`orch stop ${name}\`.`,

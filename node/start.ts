@@ -22,6 +22,7 @@ import type { NodeSetup } from "./core/node-setup.ts";
 import { LOG_BOUNDS } from "./core/timing.ts";
 import { damaged, type DataDir, KEY_FILE, noNode, openDataDir } from "./storage/data-dir.ts";
 import { openDisk } from "./storage/disk.ts";
+import { nextDate } from "../compose/job/calendar.ts";
 import { followDisks } from "./disk-follower.ts";
 import { engineFacts, followDocker } from "./docker-follower.ts";
 import { NodeLoop } from "./event-loop.ts";
@@ -243,6 +244,7 @@ function setupOf(
     logBounds: LOG_BOUNDS,
     replaceAfterMs,
     massFailurePercent,
+    calendar: nextDate,
     newJoinSecret: newSecret,
   };
 }

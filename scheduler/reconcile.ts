@@ -3,6 +3,7 @@ import type { Millis } from "../lib/millis.ts";
 import type { Job } from "../state/job.ts";
 import type { Reason } from "../state/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
+import { firstSlots, type SlotSet, surplusReason } from "./slots.ts";
 import type { Task } from "../state/task.ts";
 import { isTerminal } from "../state/task.ts";
 import { failedNodes, type FailedNodes, NO_FAILED_NODES } from "./failed-nodes.ts";
@@ -70,7 +71,7 @@ export function reconcile(
   service: ServiceSpec,
   slots: Slots,
   now: Millis,
-  mayUpdate: boolean = true,
+  { mayUpdate, wanted }: { readonly mayUpdate: boolean; readonly wanted: SlotSet },
 ): ServiceDiff {
   const version = job.serviceVersions[service.name] ?? job.version;
   const diff = newDiff(failedNodes(slots.values(), version, now));
@@ -80,7 +81,7 @@ export function reconcile(
   // until this number is 0.
   let inTransition = 0;
   let seen = 0;
-  for (let slot = 1; slot <= service.replicas; slot++) {
+  for (const slot of wanted) {
     const tasks = slots.get(slot);
     const newest = tasks?.at(-1);
     if (tasks === undefined || newest === undefined) {
@@ -118,8 +119,8 @@ export function reconcile(
   const next = inTransition === 0 && mayUpdate ? firstToReplace(outdated) : undefined;
   if (next !== undefined) diff.stops.push({ task: next, reason: outdatedBy(job) });
   if (slots.size > seen)
-    for (const tasks of surplus(slots, service.replicas)) {
-      stopAll(diff, tasks, { code: "scaled-down", replicas: service.replicas });
+    for (const tasks of surplus(slots, wanted)) {
+      stopAll(diff, tasks, surplusReason(service));
       collectHistory(diff, tasks, NOT_NEEDED_MS, now);
     }
   return diff;
@@ -141,7 +142,7 @@ export function diffStopped(
 ): ServiceDiff {
   const diff = newDiff(NO_FAILED_NODES);
   const mayStart = job.stopped.includes(service);
-  for (const tasks of surplus(slots, 0)) {
+  for (const tasks of surplus(slots, firstSlots(0))) {
     if (!isHeld) stopAll(diff, tasks, reason);
     // The record says that the service has completed, so that it does not run again if its job is
     // started again.
@@ -152,7 +153,7 @@ export function diffStopped(
   return diff;
 }
 
-function newDiff(failed: FailedNodes): ServiceDiff {
+export function newDiff(failed: FailedNodes): ServiceDiff {
   const lists = { stops: [], placements: [], forgets: [], failing: [] };
   return { ...lists, failedNodes: failed, wakeAtMs: null };
 }
@@ -245,9 +246,7 @@ function replaceAt(task: Task, { job, service, version }: DesiredService): Milli
       if (task.isFailing && task.startedAtMs === null) return 0;
       return condition === "none" && task.version >= job.version ? null : 0;
     case "rejected":
-      return (
-        endMs + Math.min(REJECTED_WAIT_MS << Math.min(task.rejections, 6), REJECTED_WAIT_MAX_MS)
-      );
+      return rejectionEndsAt(task);
     case "lost":
     case "orphaned":
       return 0;
@@ -263,15 +262,21 @@ function replaceAt(task: Task, { job, service, version }: DesiredService): Milli
   }
 }
 
-function burstEndsAt(tasks: readonly Task[], newest: Task): Millis {
+/** Returns when the slot of a rejected task may try the same node again. */
+export function rejectionEndsAt({ finishedAtMs, rejections }: Task): Millis {
+  const waitMs = Math.min(REJECTED_WAIT_MS << Math.min(rejections, 6), REJECTED_WAIT_MAX_MS);
+  return (finishedAtMs ?? 0) + waitMs;
+}
+
+export function burstEndsAt(tasks: readonly Task[], newest: Task): Millis {
   const first = tasks.at(-1 - HISTORY_KEPT);
   const isLost = newest.state === "lost" || newest.state === "orphaned";
   return first === undefined || isLost ? 0 : first.createdAtMs + BURST_MS;
 }
 
-/** Returns the tasks of each slot above `replicas`, the highest slot first. */
-function surplus(slots: Slots, replicas: number): readonly (readonly Task[])[] {
-  const found = [...slots].filter(([slot]) => slot > replicas).toSorted(([a], [b]) => b - a);
+/** Returns the tasks of each slot that is not wanted, the highest slot first. */
+function surplus(slots: Slots, wanted: SlotSet): readonly (readonly Task[])[] {
+  const found = [...slots].filter(([slot]) => !wanted.has(slot)).toSorted(([a], [b]) => b - a);
   return found.map(([, tasks]) => tasks);
 }
 
@@ -303,7 +308,7 @@ export function lastStarted(tasks: readonly Task[]): Task | undefined {
   return tasks.findLast(({ startedAtMs }) => startedAtMs !== null);
 }
 
-function collectHistory(
+export function collectHistory(
   diff: ServiceDiff,
   tasks: readonly Task[],
   newestMs: number,

@@ -11,6 +11,10 @@ import type { ServiceSpec } from "../state/spec.ts";
 import type { Task } from "../state/task.ts";
 import type { BusyNodes } from "./busy-nodes.ts";
 import { type MassFailureHold, massFailureHold, holdsReplacement } from "./mass-failure.ts";
+import { isBatch } from "../state/slots.ts";
+import { reconcileBatch } from "./batch/reconcile.ts";
+import { type Calendar, timetableSteps } from "./batch/timetable.ts";
+import { wantedSlots } from "./slots.ts";
 import type { Placement } from "./placement/choice.ts";
 import { NodePool } from "./placement/node-pool.ts";
 import type { ServicePlacer } from "./placement/place.ts";
@@ -49,6 +53,8 @@ export interface PassOptions {
   /** The `sharePercent` of `massFailureHold`. With 100 there is never a mass-failure hold. */
   readonly massFailurePercent: number;
   readonly lostSince: LostSince;
+  /** Absent in a preview, in which no run of a schedule begins. */
+  readonly calendar?: Calendar;
   /**
    * Whether the task's node has told this manager that the task runs. The state is not enough:
    * after a power failure, it still shows tasks as running on nodes that are not back yet.
@@ -74,11 +80,18 @@ export function schedule(
 ): Schedule {
   const pass = new Pass(state, budget, passOptions, now);
   let lastJob: string | null = null;
+  for (const job of state.jobs.values()) {
+    for (const service of job.spec.services) {
+      if (goesFirst(service) && !job.stopped.includes(service.name))
+        pass.fill(job, service, diffOf(state, job, service, now));
+    }
+  }
   for (const job of inTurn([...state.jobs.values()], passOptions.lastJob)) {
     // The other steps for this job follow in the next pass, because they depend on these.
     if (pass.leaveLostEngines(job)) continue;
     for (const [service, diff] of diffsOf(state, job, now)) pass.fill(job, service, diff);
     for (const service of job.spec.services) pass.release(job, service);
+    pass.advanceTimetables(job, passOptions.calendar);
     pass.fillLater();
     lastJob = job.name;
     if (pass.full) break;
@@ -124,18 +137,36 @@ function* diffsOf(
   // A waiting task keeps its reservation. So place each service before the services that wait for
   // it.
   for (const service of inStartOrder(job.spec.services)) {
-    if (!wanted.has(service.name)) continue;
-    const wait = service.dependsOn.length === 0 ? null : firstWait(state, job, service);
-    const updateMs = updatedAt(job, wait);
-    const mayUpdate = updateMs !== null && updateMs <= now;
-    const diff = reconcile(job, service, slots.get(service.name) ?? NO_SLOTS, now, mayUpdate);
-    if (updateMs !== null && !mayUpdate) {
-      diff.wakeAtMs = Math.min(diff.wakeAtMs ?? updateMs, updateMs);
-    }
-    stopLeftBehind(state, job, service, diff);
-    forgetUnderPressure(diff, slots.get(service.name)?.values() ?? [], state.nodes, now);
-    yield [service, diff];
+    if (wanted.has(service.name) && !goesFirst(service))
+      yield [service, diffOf(state, job, service, now)];
   }
+}
+
+/**
+ * Global services are placed before all others, because they cannot choose another node. One that
+ * waits for other services must not take their room.
+ */
+function goesFirst({ type, dependsOn }: ServiceSpec): boolean {
+  return type === "system" && dependsOn.length === 0;
+}
+
+function diffOf(state: ClusterState, job: Job, service: ServiceSpec, now: Millis): ServiceDiff {
+  const slots = state.slotsOfJob(job.name);
+  const wait = service.dependsOn.length === 0 ? null : firstWait(state, job, service);
+  const updateMs = updatedAt(job, wait);
+  const mayUpdate = updateMs !== null && updateMs <= now;
+  const diff = isBatch(service)
+    ? reconcileBatch(state, job, service, now)
+    : reconcile(job, service, slots.get(service.name) ?? NO_SLOTS, now, {
+        mayUpdate,
+        wanted: wantedSlots(state, job, service),
+      });
+  if (updateMs !== null && !mayUpdate) {
+    diff.wakeAtMs = Math.min(diff.wakeAtMs ?? updateMs, updateMs);
+  }
+  stopLeftBehind(state, job, service, diff);
+  forgetUnderPressure(diff, slots.get(service.name)?.values() ?? [], state.nodes, now);
+  return diff;
 }
 
 /**
@@ -264,6 +295,14 @@ class Pass {
         const reason: Reason = { code: "released", isLate: wait !== null };
         this.#add({ kind: "release", task: task.id, reason });
       } else if (dueMs !== null) this.#wakeAt(dueMs);
+    }
+  }
+
+  /** Begins and ends the runs of the job's schedules. Their tasks follow in the next pass. */
+  advanceTimetables(job: Job, calendar: Calendar | undefined): void {
+    for (const next of timetableSteps(this.#state, job, calendar, this.#now)) {
+      if (typeof next === "number") this.#wakeAt(next);
+      else this.#add(next);
     }
   }
 

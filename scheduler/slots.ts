@@ -1,7 +1,11 @@
 import type { ClusterState } from "../state/cluster.ts";
 import type { Job } from "../state/job.ts";
-import { isGlobal, slotOfNode } from "../state/slots.ts";
+import { isBatch, isGlobal, slotOfNode } from "../state/slots.ts";
+import { openRuns, type Run } from "../state/timetable.ts";
+import { isTerminal, type Task } from "../state/task.ts";
+import { isEmptying } from "../state/node-record.ts";
 import type { ServiceSpec } from "../state/spec.ts";
+import type { Reason } from "../state/reason.ts";
 import { isEligible } from "./placement/filter.ts";
 
 /** Slot numbers in rising order. There may be gaps between them. */
@@ -11,10 +15,53 @@ export interface SlotSet extends Iterable<number> {
 }
 
 /** Returns the slots that a service should have now, unless it is stopped. */
-export function wantedSlots(state: ClusterState, _job: Job, service: ServiceSpec): SlotSet {
-  if (!isGlobal(service)) return firstSlots(service.replicas);
-  const nodes = [...state.nodes.values()].filter((node) => isEligible(node, service));
-  return new Set(nodes.map(slotOfNode).toSorted((a, b) => a - b));
+export function wantedSlots(state: ClusterState, job: Job, service: ServiceSpec): SlotSet {
+  if (service.schedule !== undefined) {
+    const open = openRuns(state.timetable(job.name, service.name));
+    return sorted(open.flatMap((run) => [...slotsOfRun(state, job, service, run)]));
+  }
+  return isGlobal(service) ? nodeSlots(state, job, service) : firstSlots(service.replicas);
+}
+
+/** Returns the slots whose tasks must complete for a run to be complete. */
+export function slotsOfRun(
+  state: ClusterState,
+  job: Job,
+  service: ServiceSpec,
+  { firstSlot, lastSlot }: Run,
+): SlotSet {
+  if (isGlobal(service)) return nodeSlots(state, job, service);
+  return new Set(Array.from({ length: lastSlot - firstSlot + 1 }, (_, i) => firstSlot + i));
+}
+
+/** Returns why a task is stopped whose slot the service should no longer have. */
+export function surplusReason(service: ServiceSpec): Reason {
+  if (service.schedule !== undefined) return { code: "run-ended" };
+  return isGlobal(service)
+    ? { code: "node-excluded" }
+    : { code: "scaled-down", replicas: service.replicas };
+}
+
+function nodeSlots(state: ClusterState, job: Job, service: ServiceSpec): SlotSet {
+  const nodes = [...state.nodes.values()].filter((node) => {
+    if (node.liveness !== "ready") return false;
+    if (!isEmptying(node)) return isEligible(node, service);
+    if (!isEligible({ ...node, leaving: false }, service)) return false;
+    const own = state.tasksOfSlot(job.name, service.name, slotOfNode(node));
+    const runs = own.some((task) => task.node === node.id && !isTerminal(task.state));
+    if (isBatch(service)) return runs;
+    // A global service stops last, because it may collect the logs or carry the traffic of others.
+    return (runs || !node.leaving) && state.tasksOfNode(node.id).some(needsGlobals);
+  });
+  return sorted(nodes.map(slotOfNode));
+}
+
+function needsGlobals({ spec, state }: Task): boolean {
+  return spec.type !== "system" && !isTerminal(state);
+}
+
+function sorted(slots: readonly number[]): SlotSet {
+  return new Set(slots.toSorted((a, b) => a - b));
 }
 
 /** Returns the slots 1 to `size`. */

@@ -126,6 +126,7 @@ function troubleOf(
 ): string {
   const why = typeof task.message === "string" && task.message !== "" ? `: ${task.message}` : "";
   if (task.state === "failed") return task.version < job.version ? "" : `it has failed${why}`;
+  if (task.isOverdue === true) return task.version < job.version ? "" : "its deadline has passed";
   if (condition !== "healthy") return "";
   if (task.state === "complete" && service.restart.condition !== "any") return "it has ended";
   const lacksCheck = task.state === "running" && task.pause === null && task.healthy === null;

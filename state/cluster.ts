@@ -25,6 +25,7 @@ import { applyPlan } from "./apply/plan.ts";
 import { applyReports } from "./apply/reports.ts";
 import { applyVolumeForget } from "./apply/volumes.ts";
 import type { Command, Envelope } from "./command.ts";
+import { type Timetable, timetableKey } from "./timetable.ts";
 import type { Config } from "./config.ts";
 import { assertEnvelope } from "./envelope-outline.ts";
 import type { Index, NodeId, TaskId } from "./ids.ts";
@@ -143,6 +144,11 @@ export class ClusterState {
   /** Where the data of each slot is, by `volumeKey`. */
   get volumes(): ReadonlyMap<string, VolumeRecord> {
     return this.#tables.volumes.rows;
+  }
+
+  /** The runs of a service with a schedule. Undefined until the scheduler has seen it. */
+  timetable(job: string, service: string): Timetable | undefined {
+    return this.#tables.timetables.rows.get(timetableKey(job, service));
   }
 
   /** By `configKey`. */

@@ -5,6 +5,8 @@ import type { ServiceSpec } from "./spec.ts";
 const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   // How many tasks there are.
   "replicas",
+  // Only later tasks get it.
+  "deadlineMs",
   // How tasks compete for room.
   "priority",
   "strategy",

@@ -23,7 +23,12 @@ export function slotOfNode({ firstRaftId, raftId }: NodeRecord): number {
   return firstRaftId ?? raftId;
 }
 
-/** Whether the service can have this slot. For a global service, the scheduler decides the rest. */
+/** Whether the slots depend on the nodes or on the runs of a schedule. */
+export function hasChangingSlots(service: ServiceSpec): boolean {
+  return isGlobal(service) || service.schedule !== undefined;
+}
+
+/** Whether the service can have this slot. If its slots change, the scheduler decides the rest. */
 export function mayHaveSlot(service: ServiceSpec, slot: number): boolean {
-  return slot >= 1 && (isGlobal(service) || slot <= service.replicas);
+  return slot >= 1 && (hasChangingSlots(service) || slot <= service.replicas);
 }

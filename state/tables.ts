@@ -11,6 +11,7 @@ import type { TaskMessage } from "./reason.ts";
 import { cachedOutcomeSchema, type clusterRecordSchema, configSchema } from "./schemas/cluster.ts";
 import type { DataOf } from "./schemas/data.ts";
 import { raftIdSchema } from "./schemas/ids.ts";
+import { type Timetable, timetableKey, TIMETABLES } from "./timetable.ts";
 import { jobRowSchema } from "./schemas/job.ts";
 import { nodeRecordSchema } from "./schemas/node.ts";
 import { addressCursorSchema } from "./schemas/overlay.ts";
@@ -159,6 +160,7 @@ export class Tables {
   readonly retiredRaftIds: Table<number, number> = this.#table(RETIRED_RAFT_IDS);
   readonly jobs: Table<string, Job> = this.#table(JOBS);
   readonly tasks: TaskTable = this.#taskTable();
+  readonly timetables: Table<string, Timetable> = this.#table(TIMETABLES);
   readonly volumes: Table<string, VolumeRecord> = this.#table(VOLUMES);
   readonly addressCursors: Table<string, AddressCursor> = this.#table(ADDRESS_CURSORS);
   readonly configs: Table<string, Config> = this.#table(CONFIGS);
@@ -263,6 +265,7 @@ export class Tables {
   /** `message` is the message of the event, or null if the change needs no event. */
   putJob(job: Job, change: Change, service: string | null, message: string | null): void {
     this.#mayHaveUnused ||= this.jobs.rows.get(job.name)?.spec.services.some(hasFiles) === true;
+    this.#dropTimetables(job.name, job.spec.services);
     this.jobs.put(job);
     if (message === null) return;
     change.events.push({ ...blank(change, "job"), job: job.name, service, message });
@@ -271,10 +274,25 @@ export class Tables {
   /** Removes the record of a job that has no tasks. Another job can then get its name. */
   removeJob(job: Job, change: Change): void {
     this.#mayHaveUnused ||= job.spec.services.some(hasFiles);
+    this.#dropTimetables(job.name, []);
     this.jobs.remove(job.name);
     this.cluster.jobFloor = Math.max(this.cluster.jobFloor, job.version);
     const message = `its last version was ${job.version}`;
     change.events.push({ ...blank(change, "job"), job: job.name, to: "removed", message });
+  }
+
+  putTimetable(timetable: Timetable, change: Change, message: string): void {
+    const { job, service } = timetable;
+    this.timetables.put(timetable);
+    change.events.push({ ...blank(change, "job"), job, service, message });
+  }
+
+  /** Removes the timetables of a job's services that have no schedule in `next`. */
+  #dropTimetables(job: string, next: readonly ServiceSpec[]): void {
+    for (const { name, schedule } of this.jobs.rows.get(job)?.spec.services ?? []) {
+      if (schedule && !next.some((each) => each.name === name && each.schedule !== undefined))
+        this.timetables.remove(timetableKey(job, name));
+    }
   }
 
   putVolume(record: VolumeRecord, change: Change, message: string | null): void {

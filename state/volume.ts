@@ -1,6 +1,7 @@
 import type { NodeRecord } from "./node-record.ts";
 import type { DataOf } from "./schemas/data.ts";
 import type { volumeRecordSchema } from "./schemas/volume.ts";
+import { isGlobal } from "./slots.ts";
 import type { JobSpec, ServiceSpec, VolumeSpec } from "./spec.ts";
 import type { Task } from "./task.ts";
 
@@ -53,6 +54,8 @@ export function dataMounts(job: string, service: ServiceSpec): readonly DataMoun
     const { readOnly } = volume;
     const path = volume.kind === "bind" ? hostPath(volume.source) : null;
     const isRelative = volume.relative !== undefined;
+    // A global service has its own data on each node, and its tasks never move.
+    if (isGlobal(service) && !isRelative) continue;
     if (volume.kind === "bind" && ((readOnly && !isRelative) || path === null)) continue;
     const name =
       volume.kind === "bind" ? pathName(job, volume.source) : engineVolumeName(job, volume);

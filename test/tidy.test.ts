@@ -23,6 +23,7 @@ const VIEWS = [
   "node/core/views/types.ts",
   "node/core/views/overlay-types.ts",
   "node/core/views/why-types.ts",
+  "node/core/views/schedule-types.ts",
 ];
 const ENGINE = [
   "runtime/engine.ts",
@@ -209,7 +210,9 @@ const ROOMS: Readonly<Record<string, Room>> = {
     ],
   },
   "node/rejoin.ts": { imports: ["lib/", "runtime/", "node/"] },
-  "node/start.ts": { imports: ["lib/", "consensus/", "state/", "runtime/", "node/"] },
+  "node/start.ts": {
+    imports: ["compose/job/calendar.ts", "lib/", "consensus/", "state/", "runtime/", "node/"],
+  },
   // The CLI gets everything else over HTTP. Both programs ask for tokens in the same way.
   "cli/": {
     imports: [

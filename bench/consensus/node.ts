@@ -175,6 +175,7 @@ async function run(
       logBounds: LOG_BOUNDS,
       replaceAfterMs: REPLACE_AFTER_MS,
       massFailurePercent: 100,
+      calendar: () => null,
       leaseUntilMs: 0,
       newJoinSecret: newSecret,
     },

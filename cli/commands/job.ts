@@ -2,6 +2,7 @@ import type { JobSpecView, JobView, TaskView } from "../../node/core/views/types
 import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
+import { printSchedules } from "../batch.ts";
 import { paint, print, printJson } from "../output.ts";
 import { bySlot, jobStyle, printJobs, printServices, printTasks } from "../views.ts";
 
@@ -34,6 +35,7 @@ export async function jobStatus(
   );
   print("");
   printServices(job);
+  printSchedules(job, nowMs);
   if (tasks.length === 0) return;
   print("");
   printTasks(tasks.toSorted(bySlot), nowMs);

@@ -4,6 +4,7 @@ import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { imageSubmission } from "../image-job.ts";
 import { note, paint, print, printJson } from "../output.ts";
+import { noteIdle } from "../batch.ts";
 import { readSubmission, submit } from "../submission.ts";
 import type { ComposeSubmission } from "../submission.ts";
 import { requireName } from "../target.ts";
@@ -17,6 +18,7 @@ export interface RunFlags {
   readonly profile?: readonly string[];
   readonly envFile?: readonly string[];
   readonly image?: string;
+  readonly type?: string;
   readonly replicas?: string;
   readonly publish?: readonly string[];
   readonly env?: readonly string[];
@@ -59,7 +61,12 @@ export async function run(
   if (quiet) return print(name);
   const seconds = ((performance.now() - startedMs) / 1_000).toFixed(1);
   const count = `${tasks.length} ${tasks.length === 1 ? "task" : "tasks"}`;
-  note("Job ", paint("green", name), ` runs (version ${job.version}, ${count}, ${seconds} s).`);
+  const outcome =
+    job.status === "complete"
+      ? `is complete (version ${job.version}`
+      : `runs (version ${job.version}, ${count}`;
+  note("Job ", paint("green", name), ` ${outcome}, ${seconds} s).`);
+  noteIdle(job);
   for (const line of urlLines(tasks.toSorted(bySlot))) print(line);
 }
 
@@ -70,6 +77,7 @@ async function submissionOf(words: readonly string[], flags: RunFlags): Promise<
     return imageSubmission({
       image: flags.image,
       name: flags.name ?? null,
+      type: flags.type,
       replicas: flags.replicas ?? null,
       publish: flags.publish ?? [],
       env: flags.env ?? [],
@@ -101,6 +109,7 @@ function fileOnlyFlag(flags: RunFlags): string | null {
 }
 
 function imageOnlyFlag(flags: RunFlags): string | null {
+  if (flags.type !== undefined) return "--type";
   if (flags.replicas !== undefined) return "--replicas";
   if (flags.publish !== undefined) return "--publish";
   if (flags.env !== undefined) return "--env";

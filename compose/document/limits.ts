@@ -56,3 +56,11 @@ export const DEFAULTS = {
   stopGraceMs: 10_000,
   partition: "at-least-one",
 } as const;
+
+/** The value of `deploy.mode` for each type of service. */
+export const MODES = {
+  service: "replicated",
+  system: "global",
+  batch: "replicated-job",
+  "system-batch": "global-job",
+} as const;

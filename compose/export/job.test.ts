@@ -90,6 +90,8 @@ const REST = `
     image: placed
     deploy: {placement: {constraints: [node.labels.a >= 2], preferences: [{spread: node.labels.z}], max_replicas_per_node: 2}}
     x-orch: {datacenters: [b, a], affinity: [{expr: 'node.name not in (a, b)', weight: -5}]}
+  agent: {image: agent, deploy: {mode: global}}
+  backup: {image: backup, x-orch: {schedule: {cron: '@daily', time_zone: Asia/Tokyo, overlap: wait}, deadline: 1h, retries: 2}}
   train:
     image: train
     deploy: {resources: {reservations: {generic_resources: [{discrete_resource_spec: {kind: GPU, value: 2}}]}}}

@@ -7,9 +7,10 @@ import type {
   ServiceFile,
   ServiceSpec,
 } from "../../state/spec.ts";
-import { DEFAULTS } from "../document/limits.ts";
+import { DEFAULTS, MODES } from "../document/limits.ts";
 import { OPTION_KEYS } from "../job/options.ts";
 import { fileEntry, mountEntry } from "./mounts.ts";
+import { batchEntries } from "./kind.ts";
 import { networkEntries } from "./networks.ts";
 import { durationText, type Section, section, sizeText, unless } from "./values.ts";
 
@@ -43,6 +44,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
     ...section({
       deploy: deployEntry(service),
       "x-orch": section({
+        ...batchEntries(service),
         driver: image === null ? null : service.driver,
         partition: unless(DEFAULTS.partition, service.partition),
         affinity: service.affinity?.map(({ attribute, operator, value, weight }) => ({
@@ -122,6 +124,7 @@ function deployEntry(service: ServiceSpec): Section {
     ({ attribute, operator, value }) => `${attribute} ${operator} ${value}`,
   );
   return section({
+    mode: unless<string>(MODES.service, MODES[service.type]),
     replicas: unless(DEFAULTS.replicas, service.replicas),
     endpoint_mode: service.endpointMode,
     labels: service.labels,
@@ -130,7 +133,11 @@ function deployEntry(service: ServiceSpec): Section {
       condition: restart.condition,
       delay: durationText(unless(DEFAULTS.restartDelayMs, restart.delayMs)),
       max_attempts: restart.maxAttempts,
-      window: durationText(unless(DEFAULTS.restartWindowMs, restart.windowMs)),
+      window: durationText(
+        service.type.endsWith("batch")
+          ? restart.windowMs
+          : unless(DEFAULTS.restartWindowMs, restart.windowMs),
+      ),
     }),
     placement: section({
       constraints,

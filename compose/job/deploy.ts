@@ -54,7 +54,6 @@ export function readDeploy(reading: Reading, service: Fields): Deploy {
     const value = fields.get(key);
     return value === undefined || isNothing(value) ? null : read(reading, value);
   };
-  at("mode", readMode);
   const isDnsrr = at("endpoint_mode", readEndpointMode) === "dnsrr";
   for (const key of ["update_config", "rollback_config"]) at(key, readRollout);
   const labels = at("labels", readRecord);
@@ -83,17 +82,6 @@ function oneOf(
     refuse(reading, inService, message, "Remove one of the two.");
   }
   return inDeploy;
-}
-
-function readMode(reading: Reading, field: Field): void {
-  readChoice(reading, field, ["replicated"], (text) =>
-    ["global", "replicated-job", "global-job"].includes(text)
-      ? {
-          message: `the mode ${text} is not supported by this version of orch`,
-          hint: "Write `mode: replicated`.",
-        }
-      : null,
-  );
 }
 
 function readEndpointMode(reading: Reading, field: Field): string | null {

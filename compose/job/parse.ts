@@ -9,6 +9,7 @@ import { ProblemList, type Problem } from "../document/problem.ts";
 import { readTopNetworks } from "./networks.ts";
 import { keyOf, settleDependencies } from "./depends-on.ts";
 import { settleLinks } from "./links.ts";
+import { checkKinds } from "./kind.ts";
 import { readStanding, withDemand } from "./demand.ts";
 import { readDatacenters } from "./placement.ts";
 import {
@@ -131,6 +132,7 @@ function readServices(reading: Reading, field: Field, scope: JobScope): readonly
   });
   const fields = entries.map(([, entry]) => entry.field);
   const linked = settleSidecars(reading, settleLinks(reading, specs, fields), fields);
+  checkKinds(reading, linked, fields);
   const services = withPreStart(reading, settleDependencies(reading, linked, fields), fields);
   // The functions that read the fields find common mistakes and say how to correct them. The
   // schema is the last check, so that no other part of orch refuses what was accepted here.

@@ -288,8 +288,8 @@ deploy: {replicas: }
 => 4:14 services.web.deploy.replicas: must be a whole number, not an empty value
 
 image: a
-deploy: {mode: global}
-=> 4:20 services.web.deploy.mode: the mode global is not supported by this version of orch
+x-orch: {retries: 3}
+=> 4:23 services.web.x-orch.retries: is only for a service that completes
 
 image: a
 deploy: {resources: {limits: {cpus: 0.0001}}}

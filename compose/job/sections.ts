@@ -114,11 +114,15 @@ export const SERVICE_X_ORCH: SectionKeys = {
     "partition",
     "datacenters",
     "affinity",
+    "type",
+    "schedule",
+    "deadline",
+    "retries",
     "gpu",
     "priority",
     "strategy",
   ],
-  refused: refused("type schedule progress_deadline canary shared"),
+  refused: refused("progress_deadline canary shared"),
 };
 
 export const LOGGING: SectionKeys = { supported: ["driver", "options"], refused: {} };

@@ -10,6 +10,7 @@ import { checkOptions, refuseForProcess } from "./option-rules.ts";
 import { OPTION_KEYS, readOptions } from "./options.ts";
 import type { Standing } from "./demand.ts";
 import { readPlacement } from "./placement.ts";
+import { withKind } from "./kind.ts";
 import { readPorts, type TakenPorts } from "./ports.ts";
 import { parseComposeDurationMs, parseSizeMib } from "./quantities.ts";
 import {
@@ -116,7 +117,7 @@ export function readService(
   at("build", (value) => noteBuild(reading, value, service));
   if (isProcess) refuseForProcess(reading, fields, service);
   else checkOptions(reading, fields, service);
-  return withApiSocket(reading, fields, service);
+  return withApiSocket(reading, fields, withKind(reading, fields, service));
 }
 
 function noteBuild(reading: Reading, field: Field, { image, pull }: ServiceSpec): void {

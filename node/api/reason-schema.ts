@@ -51,7 +51,12 @@ const exclusionSchema = z.discriminatedUnion("filter", [
 /** Which fields a reason has depends on its `code`. */
 export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", [
   z
-    .object({ code: z.literal("no-node-fits"), nodes: count, excluded: z.array(exclusionSchema) })
+    .object({
+      code: z.literal("no-node-fits"),
+      nodeName: z.string().optional().describe("The only possible node, if the service is global"),
+      nodes: count,
+      excluded: z.array(exclusionSchema),
+    })
     .describe("Pending: no node can take the task. Each node counts for the first filter it fails"),
   z
     .object({
@@ -127,6 +132,11 @@ export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", 
   z
     .object({ code: z.literal("scaled-down"), replicas: count })
     .describe("Told to stop: the service now has this many replicas"),
+  z.object({ code: z.literal("overdue") }).describe("Told to stop: its deadline has passed"),
+  z.object({ code: z.literal("run-ended") }).describe("Told to stop: its run has ended"),
+  z
+    .object({ code: z.literal("node-excluded") })
+    .describe("Told to stop: its node should no longer run the global service"),
   z
     .object({ code: z.literal("primary-changed"), service: z.string() })
     .describe("Told to stop: it uses the container of this service, which has started again"),

@@ -4,6 +4,7 @@ import { ERRORS } from "../../lib/errors.ts";
 import type { Fault } from "../../lib/errors.ts";
 import { jobSpecSchema, originSchema } from "../../state/schemas/job.ts";
 import { TRANSITIONS } from "../../state/task.ts";
+import { scheduleViewSchema } from "./schedule-schema.ts";
 import type {
   MassFailureHoldView,
   ClusterView,
@@ -146,6 +147,8 @@ export const nodeSchema: z.ZodType<NodeView> = z.object({
 export const serviceSchema: z.ZodType<ServiceView> = z.object({
   name: z.string(),
   type: z.enum(["service", "system", "batch", "system-batch"]),
+  schedule: scheduleViewSchema.optional(),
+  failed: count.optional().describe("How many batch tasks have failed and are not tried again"),
   image: z.string().nullable(),
   partition: z
     .enum(["at-least-one", "at-most-one"])

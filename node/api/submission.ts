@@ -8,6 +8,7 @@ import {
   type DocumentOptions,
   type ParseOutcome,
 } from "../../compose/job/parse.ts";
+import { timingProblem } from "../../compose/job/calendar.ts";
 import { readDocumentData } from "../../compose/document/data.ts";
 import { invalidFault } from "../../compose/document/problem.ts";
 import type { ProblemView } from "../core/views/types.ts";
@@ -61,7 +62,13 @@ export const submissionSchema: z.ZodType<JobSubmission> = z
       .record(z.string(), z.string())
       .nullish()
       .describe("Values for the variables in the file; COMPOSE_PROFILES chooses the profiles"),
-    spec: jobSpecSchema.nullish().describe("The job as data, instead of a Compose file"),
+    spec: jobSpecSchema
+      .refine(
+        ({ services }) => services.every(({ schedule }) => !schedule || !timingProblem(schedule)),
+        "must have valid cron expressions and time zones",
+      )
+      .nullish()
+      .describe("The job as data, instead of a Compose file"),
   })
   .refine(
     ({ compose, document, spec }) =>

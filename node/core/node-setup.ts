@@ -1,3 +1,4 @@
+import type { Calendar } from "../../scheduler/batch/timetable.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
 import type { Identity } from "./ports/disk.ts";
@@ -17,6 +18,7 @@ export interface NodeSetup {
    * The share of nodes that must go down at once for a mass-failure hold: see `massFailureHold`.
    */
   readonly massFailurePercent: number;
+  readonly calendar: Calendar;
   /** When the lease of this node's earlier process ends; 0 if it had none. */
   readonly leaseUntilMs: Millis;
   /** Makes a join secret: 32 random bytes in base64url. The core itself has no randomness. */

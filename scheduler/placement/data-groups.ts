@@ -1,6 +1,7 @@
 import { isOnOneNode, networksOf } from "../../state/overlay/networks.ts";
 import type { JobSpec, ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { dataMounts, type DataMount, engineVolumeName, hostPath } from "../../state/volume.ts";
+import { isGlobal } from "../../state/slots.ts";
 import { primariesOf } from "../../state/sidecar.ts";
 
 /**
@@ -46,6 +47,12 @@ export function dataGroups(job: JobSpec): ReadonlyMap<string, DataGroup> {
     for (const { name } of services)
       groups.set(name, { services, mounts, slots, isOnOneNode: isTied });
   }
+  // A global service joins no group, because its slots are not those of the others.
+  for (const service of job.services.filter(isGlobal)) {
+    const mounts = dataMounts(job.name, service);
+    if (mounts.length > 0)
+      groups.set(service.name, { services: [service], mounts, slots: 1, isOnOneNode: false });
+  }
   return groups;
 }
 
@@ -71,7 +78,7 @@ function sharedKeys({ name: job, services }: JobSpec): ReadonlyMap<ServiceSpec, 
         [...service.volumes.flatMap(keysOf), ...containersOf(service), ...bridgesOf(service)],
       ] as const,
   );
-  return new Map(keys.filter(([, own]) => own.length > 0));
+  return new Map(keys.filter(([service, own]) => own.length > 0 && !isGlobal(service)));
 }
 
 function bridgesOf(service: ServiceSpec): readonly string[] {

@@ -2,6 +2,7 @@ import { constraintText, holds } from "../../state/constraint.ts";
 import { hasDriver, neededDriver } from "../../state/engine.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import { carries, ingressHost, overlayHasRoom } from "../../state/overlay/membership.ts";
+import { isGlobal } from "../../state/slots.ts";
 import type { Exclusion, Reason } from "../../state/reason.ts";
 import type { Resources, ServiceSpec } from "../../state/spec.ts";
 import type { NodeDraft } from "./node-draft.ts";
@@ -23,11 +24,11 @@ type Filter = (service: ServiceSpec) => readonly Rule[];
 
 /** The filters that read only the record of a node. They run first, in this order. */
 const NODE_FILTERS: readonly Filter[] = [
-  () => [
+  (service) => [
     plain("down", ({ record }) => record.liveness === "ready"),
     plain("leaving", ({ record }) => !record.leaving),
-    plain("draining", ({ record }) => record.availability !== "draining"),
-    plain("cordoned", ({ record }) => record.availability !== "cordoned"),
+    plain("draining", ({ record }) => record.availability !== "draining" || isGlobal(service)),
+    plain("cordoned", ({ record }) => record.availability !== "cordoned" || isGlobal(service)),
     plain("takes-no-tasks", ({ record }) => record.mayWork),
   ],
   driverRules,
@@ -54,6 +55,7 @@ const ROOM_FILTERS: readonly Filter[] = [
 export function classOf(service: ServiceSpec): string {
   return JSON.stringify([
     neededDriver(service),
+    isGlobal(service),
     service.overlay && [service.overlay.address === null, service.overlay.ports],
     service.constraints,
     service.reservations,

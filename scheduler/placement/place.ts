@@ -7,6 +7,7 @@ import type { Reason } from "../../state/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/task.ts";
 import { type DataPlace, DataPlaces, type ServiceData } from "./data-places.ts";
+import { isGlobal, slotOfNode } from "../../state/slots.ts";
 import { type FailedNodes, NO_FAILED_NODES } from "../failed-nodes.ts";
 import { BEST, NodeChoice, type Placement, type Rating, SPARE } from "./choice.ts";
 import { apart, chooseFound, type FoundVolume } from "./found-data.ts";
@@ -49,6 +50,8 @@ export class ServicePlacer {
   /** The data that the tasks use. Null if they can run on any node. */
   readonly #data: ServiceData | null;
   readonly #service: ServiceSpec;
+  /** The node of each slot of a global service. Null until it is needed. */
+  #ownNodes: ReadonlyMap<number, NodeDraft> | null = null;
 
   constructor(
     pool: NodePool,
@@ -80,12 +83,30 @@ export class ServicePlacer {
   ): Placement | Reason {
     const { replicas } = this.#choice;
     replicas.countSlot(earlier, -1);
-    const place =
-      this.#data === null
+    const place = isGlobal(this.#service)
+      ? this.#placeOnOwnNode(slot)
+      : this.#data === null
         ? this.#nextAnywhere(slot, failed, before, earlier)
         : this.#nextWithData(this.#data, slot, failed, before, earlier);
     if ("code" in place) replicas.countSlot(earlier, 1);
     return place;
+  }
+
+  #placeOnOwnNode(slot: number): Placement | Reason {
+    this.#ownNodes ??= new Map(this.#drafts.map((draft) => [slotOfNode(draft.record), draft]));
+    const draft = this.#ownNodes.get(slot);
+    if (draft === undefined) return { code: "node-excluded" };
+    const { id, name } = draft.record;
+    const away = this.#data?.ownPlacesOf(slot).find(({ node }) => node !== id);
+    if (away !== undefined) {
+      const exclusion = { filter: "other-replica", nodes: 1 } as const;
+      return { code: "data-elsewhere", volume: away.volume, nodeName: away.nodeName, exclusion };
+    }
+    const exclusion = this.#choice.exclusionOf(draft);
+    if (exclusion !== null)
+      return { code: "no-node-fits", nodes: 1, excluded: [exclusion], nodeName: name };
+    this.#data?.plan(slot, id, name);
+    return this.#choice.take(draft, "global");
   }
 
   #nextAnywhere(
@@ -108,6 +129,7 @@ export class ServicePlacer {
    * node that the task would leave, or null if it has none.
    */
   hasUntried(slot: number, failed: FailedNodes, from: NodeId | null): boolean {
+    if (isGlobal(this.#service)) return false;
     if (this.#isSidecar || this.#data?.group.isOnOneNode === true) return false;
     const data = this.#data;
     const isTied =

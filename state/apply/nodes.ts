@@ -8,6 +8,7 @@ import type { NodeId } from "../ids.ts";
 import type { NodeFacts, NodeRecord } from "../node-record.ts";
 import type { Outcome } from "../outcome.ts";
 import { whyNoOverlay } from "../overlay/membership.ts";
+import { slotOfNode } from "../slots.ts";
 import type { Change, Tables } from "../tables.ts";
 import { isTerminal, type Task } from "../task.ts";
 import { withSubnet } from "./addresses.ts";
@@ -43,6 +44,7 @@ export function applyAdmit(
     name: uniqueName(tables, facts.name, command.node),
     id: command.node,
     raftId: tables.nextRaftId(),
+    ...(old === undefined ? {} : { firstRaftId: slotOfNode(old) }),
     ...since("ready", change),
     downs: old?.downs ?? 0,
     leaving: false,
@@ -112,7 +114,8 @@ export function applyFacts(
   // is still valid.
   const engineId = command.facts.engineId ?? old.engineId;
   const facts = withSubnet(tables, old, { ...command.facts, name, engineId });
-  const lives = { liveness, livenessAtMs, livenessIndex, downs };
+  const first = old.firstRaftId === undefined ? {} : { firstRaftId: old.firstRaftId };
+  const lives = { ...first, liveness, livenessAtMs, livenessIndex, downs };
   const departure = { leaving, removing };
   const times = { ...engineLoss(old, facts, change), joinedAtMs, admittedIndex, modifiedIndex };
   const kept = knownVolumes(old, facts, change);

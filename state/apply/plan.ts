@@ -9,7 +9,8 @@ import type { Job } from "../job.ts";
 import { ingressHost, overlayHasRoom } from "../overlay/membership.ts";
 import type { Reason } from "../reason.ts";
 import { chooseDevices, grantsOn } from "../devices.ts";
-import { mayHaveSlot } from "../slots.ts";
+import { batchFields, putTimetable } from "./batch.ts";
+import { hasChangingSlots, mayHaveSlot } from "../slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
 import type { Task, TaskPort } from "../task.ts";
@@ -34,6 +35,8 @@ export function applyPlan(tables: Tables, command: CommandOf<"plan">, change: Ch
       if (!create(tables, action, change, created)) continue;
       created += 1;
       changed = true;
+    } else if (action.kind === "timetable") {
+      changed = putTimetable(tables, action, change) || changed;
     } else {
       changed = applyToTask(tables, action, change) || changed;
     }
@@ -43,7 +46,7 @@ export function applyPlan(tables: Tables, command: CommandOf<"plan">, change: Ch
 
 function applyToTask(
   tables: Tables,
-  action: Exclude<PlanAction, { kind: "create" }>,
+  action: Exclude<PlanAction, { kind: "create" | "timetable" }>,
   change: Change,
 ): boolean {
   const task = tables.tasks.all.get(action.task);
@@ -58,6 +61,8 @@ function applyToTask(
       return true;
     }
     case "stop":
+      if (action.reason.code === "overdue")
+        return stopTask(tables, { ...task, isOverdue: true }, action.reason, change);
       return stopTask(tables, task, action.reason, change);
     case "move":
       return markMoving(tables, task, action.reason, change);
@@ -100,6 +105,8 @@ function create(
     if (!hasRoom(tables, node, service, ports)) return false;
     if (dataElsewhere(tables, job.name, service, action.slot, node) !== null) return false;
   }
+  const batch = batchFields(tables, job, service, action.slot, change);
+  if (batch === null) return false;
   const task: Task = {
     id: taskId(`${change.index.toString(36)}-${created}`),
     job: job.name,
@@ -124,6 +131,7 @@ function create(
     previous: action.previous,
     reinstatedIndex: null,
     rejections: action.rejections,
+    ...batch,
     createdAtMs: change.timeMs,
     startedAtMs: null,
     finishedAtMs: null,
@@ -254,7 +262,9 @@ function mayForget(tables: Tables, task: Task): boolean {
   const job = tables.jobs.rows.get(task.job);
   if (job?.removing === true) return true;
   const isNewest = tables.tasks.ofSlot(task.job, task.service, task.slot).at(-1) === task;
-  if (isNewest && job !== undefined && isWanted(job, task)) return false;
+  const service = job?.spec.services.find(({ name }) => name === task.service);
+  const isFixed = service !== undefined && !hasChangingSlots(service);
+  if (isNewest && isFixed && job !== undefined && isWanted(job, task)) return false;
   return (
     task.state !== "lost" ||
     task.node === null ||

@@ -4,6 +4,7 @@ import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
 import { nodeFactsSchema } from "./node.ts";
 import { volumeRecordSchema } from "./volume.ts";
+import { timetableSchema } from "./batch.ts";
 import { type Outline, outlineOf } from "./outline.ts";
 import { rangeSchema } from "./overlay.ts";
 import { reasonSchema } from "./reason.ts";
@@ -48,6 +49,13 @@ export const planActionSchema = z.discriminatedUnion("kind", [
     node: nodeIdSchema.nullable(),
     ports: z.array(taskPortSchema),
     reason: reasonSchema,
+  }),
+  /** Begins or ends runs of a schedule. `jobIndex`: the `modifiedIndex` that the job must have. */
+  z.object({
+    kind: z.literal("timetable"),
+    timetable: timetableSchema,
+    jobIndex: countSchema,
+    message: text,
   }),
   /** Places a pending task. */
   z.object({

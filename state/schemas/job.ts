@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { countSchema } from "./ids.ts";
+import { kindProblems } from "./kind-rules.ts";
 import { duplicateOf, nameSchema, serviceNameSchema, serviceSchema } from "./service.ts";
 
 export const MAX_SERVICES = 1000;
@@ -25,6 +26,8 @@ export const jobSpecSchema = z
       const message = "must not publish a host port twice";
       context.addIssue({ code: "custom", path: ["services"], message });
     }
+    for (const [service, message] of kindProblems(services))
+      context.addIssue({ code: "custom", path: ["services", service], message });
     for (const { service, dependency, message } of dependencyProblems(services)) {
       const path = ["services", service, "dependsOn", dependency];
       context.addIssue({ code: "custom", path, message });

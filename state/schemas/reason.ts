@@ -61,6 +61,8 @@ export const reasonSchema = z.discriminatedUnion("code", [
   /** The task is pending because no node can take it. `excluded` is empty if there are no nodes. */
   z.object({
     code: z.literal("no-node-fits"),
+    /** The only possible node, if the service is global. */
+    nodeName: z.string().optional(),
     nodes: countSchema,
     excluded: z.array(exclusionSchema),
   }),
@@ -140,6 +142,11 @@ export const reasonSchema = z.discriminatedUnion("code", [
   /** The sidecar was told to stop because its primary, `service`, has started again. */
   z.object({ code: z.literal("primary-changed"), service: z.string() }),
   z.object({ code: z.literal("scaled-down"), replicas: countSchema }),
+  /** The batch task was told to stop because its deadline has passed, or its run was replaced. */
+  z.object({ code: z.literal("overdue") }),
+  z.object({ code: z.literal("run-ended") }),
+  /** The task of a global service was told to stop because its node should no longer have one. */
+  z.object({ code: z.literal("node-excluded") }),
   z.object({ code: z.literal("service-stopped") }),
   /** The task was told to stop because this `version` of the job no longer has the service. */
   z.object({ code: z.literal("service-removed"), version: countSchema }),

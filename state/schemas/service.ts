@@ -15,6 +15,7 @@ import {
   VOLUME_NAME,
 } from "../names.ts";
 import { networkSchema } from "./network.ts";
+import { scheduleSchema } from "./batch.ts";
 import { demandFields } from "./device.ts";
 import { keySchema, MAX_SIZE_MIB, optionsSchema, textSchema as text } from "./options.ts";
 import { primariesOf } from "../sidecar.ts";
@@ -321,6 +322,9 @@ const fields = z.strictObject({
   name: serviceNameSchema,
   /** In Compose: the modes `replicated`, `global`, `replicated-job` and `global-job`. */
   type: z.enum(["service", "system", "batch", "system-batch"]),
+  schedule: scheduleSchema.optional(),
+  /** How long the work of a batch service may take, with all waits and retries. */
+  deadlineMs: durationSchema.min(1).optional(),
   ...containerFields,
   /**
    * The driver that the service needs. Null means `docker` if the service has an image, otherwise

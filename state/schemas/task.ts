@@ -114,6 +114,11 @@ export const taskSchema = z.object({
    * task grows with this number.
    */
   rejections: countSchema,
+  /** The number of the task's run, if its service has a schedule. */
+  run: countSchema.optional(),
+  deadlineAtMs: countSchema.optional(),
+  /** Whether the task was told to stop because of its deadline. That counts as a failure. */
+  isOverdue: z.literal(true).optional(),
   createdAtMs: z.int(),
   startedAtMs: z.int().nullable(),
   finishedAtMs: z.int().nullable(),

@@ -21,6 +21,7 @@ export const CALM = {
   hasOldData: false,
   hasFiles: false,
   hasOrder: false,
+  hasKinds: false,
   hasSidecars: false,
   hasOverlay: false,
   losesFolder: false,

@@ -4,6 +4,8 @@ import { membersOf } from "../../node/core/membership/connection-plan.ts";
 import type { Member } from "../../node/core/message.ts";
 import type { Replica } from "../../node/core/replica.ts";
 import { type NodeId, slotName } from "../../state/ids.ts";
+import { openRuns } from "../../state/timetable.ts";
+import { slotsToFill, unfinishedWork } from "./kinds.ts";
 import type { Job } from "../../state/job.ts";
 import type { Task } from "../../state/task.ts";
 import type { SimHost } from "./host.ts";
@@ -116,16 +118,19 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
         (name) => state.tasksOfSlot(task.job, name, PRIMARY_SLOT).at(-1)?.node !== host.id,
       );
       if (away !== undefined) return `${slot} runs on ${host.id}, but its primary ${away} does not`;
+      if (
+        openRuns(state.timetable(task.job, task.service)).some(({ number }) => number === task.run)
+      )
+        continue;
       running.set(slot, [...(running.get(slot) ?? []), id]);
     }
   }
   for (const job of state.jobs.values()) {
     if (job.removing) return `${job.name} is still being removed`;
     for (const service of job.spec.services) {
-      const wanted = job.stopped.includes(service.name) ? 0 : service.replicas;
       const isUnhealthy = service.health?.test?.[1] === "fail";
       const fails = service.image === "missing" || service.command?.[0] === "exit" || isUnhealthy;
-      for (let slot = 1; slot <= wanted; slot++) {
+      for (const slot of slotsToFill(state, job, service)) {
         const name = slotName(job.name, service.name, slot);
         const count = running.get(name)?.length ?? 0;
         // The simulator has crashed this task as often as its restart policy allows, so `failed` is
@@ -140,5 +145,5 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
     }
   }
   const [extra] = running.keys();
-  return extra === undefined ? null : `${extra} runs, but should not`;
+  return extra === undefined ? unfinishedWork(state) : `${extra} runs, but should not`;
 }

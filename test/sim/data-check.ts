@@ -2,6 +2,7 @@ import { type NodeId, nodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
 import { checkFiles } from "./files-check.ts";
 import type { SimHost } from "./host.ts";
+import { checkKinds } from "./kinds.ts";
 import type { SimOptions } from "./options.ts";
 import { Violation } from "./violation.ts";
 import { DATA } from "./workload.ts";
@@ -33,6 +34,7 @@ export class DataCheck {
 
   check(hosts: ReadonlyMap<NodeId, SimHost>): void {
     checkFiles(hosts);
+    checkKinds(hosts);
     const running = new Map<string, string>();
     for (const { machineName, machine } of hosts.values()) {
       for (const { spec, status } of machine.containers.values()) {

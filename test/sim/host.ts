@@ -16,6 +16,7 @@ import {
 import type { SnapshotMeta } from "../../consensus/snapshot.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
+import { calendar } from "../fixtures/calendar.ts";
 import { Away } from "./away.ts";
 import { SimClocks } from "./clocks.ts";
 import { SimDisk } from "./disk.ts";
@@ -162,6 +163,7 @@ export class SimHost {
       logBounds: this.#drawBounds(),
       replaceAfterMs: this.#world.options.replaceAfterMs,
       massFailurePercent: MASS_FAILURE_PERCENT,
+      calendar,
       leaseUntilMs: this.clocks.toProcess(this.#watchdog.untilMs),
       newJoinSecret: () => `secret-${this.id}-${this.now()}`,
     };

@@ -73,6 +73,8 @@ export interface SimOptions {
   readonly hasOrder: boolean;
   /** Whether users also submit a job in which one service uses the container of another. */
   readonly hasSidecars: boolean;
+  /** Whether users also run global services, batch services and a schedule. */
+  readonly hasKinds: boolean;
   /** Whether the nodes carry the overlay. */
   readonly hasOverlay: boolean;
   /** Whether users also remove jobs. */
@@ -210,6 +212,7 @@ export function drawOptions(seed: number): SimOptions {
     hasData: prng.chance(600),
     hasOldData: seed % 4 === 3,
     hasFiles: seed % 2 === 0,
+    hasKinds: new Prng(seed ^ 0xc407).chance(150),
     hasSidecars: new Prng(seed ^ 0x51de).chance(200),
     hasOverlay: new Prng(seed ^ 0x0e71).chance(400),
     hasOrder: new Prng(seed ^ 0x0dde).chance(600),

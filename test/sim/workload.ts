@@ -1,6 +1,7 @@
 import type { Prng } from "../../lib/prng.ts";
 import type { Request, Response } from "../../node/core/request.ts";
 import type { JobSpec } from "../../state/spec.ts";
+import { KINDS, withKinds } from "./kinds.ts";
 import type { SimOptions } from "./options.ts";
 import { Violation } from "./violation.ts";
 
@@ -64,7 +65,7 @@ export class Workload {
     mayRemove: () => boolean,
     options: Pick<
       SimOptions,
-      "hasOnce" | "hasData" | "hasFiles" | "hasOrder" | "hasSidecars" | "removesJobs"
+      "hasOnce" | "hasData" | "hasFiles" | "hasOrder" | "hasSidecars" | "hasKinds" | "removesJobs"
     >,
   ) {
     this.#prng = prng;
@@ -76,6 +77,7 @@ export class Workload {
       ...others.flat(),
       ...(hasOrder ? [ORDER] : []),
       ...(options.hasSidecars ? [SIDECARS] : []),
+      ...(options.hasKinds ? [KINDS] : []),
     ];
     this.#removesJobs = removesJobs;
   }
@@ -238,6 +240,7 @@ function jobSpec(prng: Prng, name: string): JobSpec {
   if (name === ONCE) return once(prng);
   if (name === DATA) return withData(prng);
   if (name === SIDECARS) return withSidecars(prng);
+  if (name === KINDS) return withKinds(prng);
   if (name === ORDER) return inOrder(prng);
   const crashing = prng.chance(200);
   return {

@@ -1,3 +1,4 @@
+import type { Calendar } from "../../../scheduler/batch/timetable.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import type { Usage } from "../../../runtime/engine.ts";
 import type { LostSince } from "../../../scheduler/replacement-delay.ts";
@@ -27,6 +28,7 @@ export interface ManagerSettings {
   readonly orchVersion: string;
   readonly replaceAfterMs: number;
   readonly massFailurePercent: number;
+  readonly calendar: Calendar;
   readonly newJoinSecret: () => string;
 }
 

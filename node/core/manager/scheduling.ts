@@ -54,6 +54,7 @@ export class Scheduling implements ManagerPart {
     const busy = busyNodes(replica.state.nodes.values(), this.#known.useOf);
     const passOptions = {
       massFailurePercent,
+      calendar: settings.calendar,
       lostSince,
       busyNodes: busy,
       isSeenRunning: this.#known.isSeenRunning,

@@ -6,6 +6,8 @@ import { isUnknown } from "../../../state/engine.ts";
 import type { Job } from "../../../state/job.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
+import { hasFailedRun, withKind, workOf } from "./schedule.ts";
+import { isBatch } from "../../../state/slots.ts";
 import { firstSlots, type SlotSet, wantedSlots } from "../../../scheduler/slots.ts";
 import type { Task } from "../../../state/task.ts";
 import { isTerminal } from "../../../state/task.ts";
@@ -50,10 +52,22 @@ export function jobView(state: ClusterState, job: Job): JobView {
     const desired = wanted.size;
     const version = job.serviceVersions[service.name] ?? job.version;
     const tasks = slots.get(service.name) ?? NO_SLOTS;
-    const tally = tallyOf(state, service, tasks, { wanted, version });
+    const tally = tallyOf(state, service, tasks, { job, wanted, version });
     const wait = tally.outdated === 0 ? null : firstWait(state, job, service);
     if (wait !== null && tally.trouble === "") tally.trouble = messageText(waitReason(wait), state);
-    services.push(serviceView(state, service, tally, desired, stopped.has(service.name)));
+    const view = withKind(
+      state,
+      job,
+      service,
+      serviceView(state, service, tally, desired, stopped.has(service.name)),
+    );
+    services.push(view);
+    if (view.schedule !== undefined) {
+      // A schedule counts as one slot, whether it has a run now or not.
+      total.desired += 1;
+      total[hasFailedRun(view) ? "troubled" : "healthy"] += 1;
+      continue;
+    }
     total.desired += desired;
     total.healthy += tally.healthy;
     total.complete += tally.complete;
@@ -97,7 +111,11 @@ function tallyOf(
   state: ClusterState,
   service: ServiceSpec,
   slots: Slots,
-  { wanted, version }: { readonly wanted: SlotSet; readonly version: number },
+  {
+    job,
+    wanted,
+    version,
+  }: { readonly job: Job; readonly wanted: SlotSet; readonly version: number },
 ): Tally {
   const tally: Tally = {
     running: 0,
@@ -113,7 +131,7 @@ function tallyOf(
   };
   for (const slot of wanted) {
     const tasks = slots.get(slot) ?? [];
-    const task = tasks.at(-1);
+    const { task, hasFailed } = workOf(state, job, service, tasks.at(-1));
     const isLost = task !== undefined && isUnknown(task, nodeOf(state, task));
     const isSeen = task?.state === "running" && task.pause === null && !isLost;
     if (isSeen && task.version < version) tally.outdated += 1;
@@ -121,7 +139,7 @@ function tallyOf(
     if (isSeen && task.healthy !== false) tally.healthy += 1;
     else if (task?.state === "complete" && service.restart.condition !== "any") tally.complete += 1;
     else {
-      if (task?.state === "failed" || isBlocked(state, task)) tally.failed += 1;
+      if (hasFailed || isBlocked(state, task)) tally.failed += 1;
       else if (task !== undefined && isFirstStart(task)) tally.starting += 1;
       else if (tasks.slice(-2).some(wasReplaced) || isLost) tally.troubled += 1;
       if (tally.trouble === "") tally.trouble = troubleOf(state, slot, task);
@@ -184,6 +202,7 @@ function serviceView(
     running: tally.running,
     healthy: tally.healthy,
     complete: tally.complete,
+    ...(isBatch(service) ? { failed: tally.failed } : {}),
     outdated: tally.outdated,
     desired,
     message: [messageOf(tally, desired, stopped), unobservedText(state, tally.unobserved)]

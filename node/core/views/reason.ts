@@ -30,7 +30,9 @@ export function reasonView(message: TaskMessage, source: ClusterDate): ReasonVie
 function sentence(reason: Reason, source: ClusterDate): string {
   switch (reason.code) {
     case "no-node-fits":
-      return noNodeFits(reason.nodes, reason.excluded);
+      return reason.nodeName !== undefined
+        ? `its node ${reason.nodeName} ${reason.excluded.map(causeOf).join()}`
+        : noNodeFits(reason.nodes, reason.excluded);
     case "mass-failure-hold":
       return `held back until ${clockTime(reason.untilMs, source)}: ${reason.down} of ${reason.nodes} nodes went down within a minute; \`orch cluster release\` places it now`;
     case "replacement-delay":
@@ -61,6 +63,12 @@ function sentence(reason: Reason, source: ClusterDate): string {
       return `told to stop: it uses the container of ${reason.service}, which has started again`;
     case "scaled-down":
       return `told to stop: its service was scaled down to ${reason.replicas}`;
+    case "overdue":
+      return "told to stop: its deadline has passed";
+    case "run-ended":
+      return "told to stop: its run was replaced or stopped";
+    case "node-excluded":
+      return "told to stop: its node is drained, or no longer matches its global service";
     case "service-stopped":
       return "told to stop: its service was stopped";
     case "service-removed":

@@ -8,6 +8,7 @@ import type { Task } from "../../../state/task.ts";
  * scheduler wrote one. Otherwise the reason is derived from the state of other tasks.
  */
 export function taskMessage(state: ClusterState, task: Task): TaskMessage {
+  if (task.isOverdue === true && task.state !== "complete") return { code: "overdue" };
   const isTold = typeof task.message === "string" && task.message !== "";
   const wait = isTold ? null : waitOf(state, task);
   if (wait !== null) return wait;

@@ -1,3 +1,4 @@
+import type { ScheduleView } from "./schedule-types.ts";
 import type { DiskPressure } from "../../../state/disk-pressure.ts";
 import type { Origin } from "../../../state/job.ts";
 import type { Exclusion } from "../../../state/reason.ts";
@@ -107,6 +108,9 @@ export interface NodeView {
 export interface ServiceView {
   readonly name: string;
   readonly type: "service" | "system" | "batch" | "system-batch";
+  readonly schedule?: ScheduleView | undefined;
+  /** Only for a batch service: how many tasks have failed and are not tried again. */
+  readonly failed?: number | undefined;
   readonly image: string | null;
   readonly partition: "at-least-one" | "at-most-one";
   readonly replicas: number;
@@ -157,6 +161,7 @@ export interface JobSpecView extends JobView {
 export type ReasonView =
   | {
       readonly code: "no-node-fits";
+      readonly nodeName?: string | undefined;
       readonly nodes: number;
       readonly excluded: readonly Exclusion[];
     }
@@ -201,6 +206,7 @@ export type ReasonView =
   | { readonly code: "engine-lost"; readonly nodeName: string }
   | { readonly code: "failing"; readonly nodeName: string }
   | { readonly code: "outdated" | "service-removed"; readonly version: number }
+  | { readonly code: "overdue" | "run-ended" | "node-excluded" }
   | { readonly code: "scaled-down"; readonly replicas: number }
   | { readonly code: "primary-changed"; readonly service: string }
   | { readonly code: "service-stopped" };
