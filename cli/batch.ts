@@ -1,8 +1,7 @@
 import type { JobView, TaskView } from "../node/core/views/types.ts";
 import { isBatch } from "../state/slots.ts";
 import { formatAge } from "./duration.ts";
-import { note, print } from "./output.ts";
-import { printTable } from "./table.ts";
+import { note, print, printTable } from "./output.ts";
 
 /** Leaves out the services with a schedule, because no command waits for their runs. */
 export function withoutSchedules(

@@ -14,7 +14,7 @@ test.each([
   ["x-orch: {schedule: '@daily'}", "batch", "none", null],
   ["x-orch: {type: system, schedule: '@daily', retries: 2}", "system-batch", "on-failure", 2],
 ])("%s", (body, type, condition, maxAttempts) => {
-  expect(webOf(body)).toMatchObject({ type, restart: { condition, maxAttempts } });
+  expect(webOf(`image: a\n${body}`)).toMatchObject({ type, restart: { condition, maxAttempts } });
 });
 
 test.each([
@@ -25,5 +25,5 @@ test.each([
   ["x-orch: {schedule: {cron: '@daily', time_zone: Mars}}", "not a time zone"],
   ["volumes: [data:/d]\nx-orch: {schedule: {cron: '@daily', overlap: allow}}", "cannot overlap"],
 ])("%s is refused", (body, words) => {
-  expect(problemsOf(webFile(body)).join()).toContain(words);
+  expect(problemsOf(webFile(`image: a\n${body}`)).join()).toContain(words);
 });
