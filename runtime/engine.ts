@@ -111,6 +111,8 @@ export interface ContainerStatus {
    * The result of the container's health checks. Null if it does not run, or has no health check.
    */
   readonly health: Health | null;
+  /** Set if the container is known to have a writable volume, also one that its image declares. */
+  readonly hasVolumes?: true;
   readonly startedAtMs: number | null;
   readonly finishedAtMs: number | null;
 }

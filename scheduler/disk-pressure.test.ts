@@ -48,13 +48,16 @@ describe("on a node with disk pressure", () => {
   test("an update still obeys the other filters", () => {
     const cluster = pressed();
     run(cluster, { reservations: { cpuMilli: 9000, memoryMib: 0, diskMib: 0 } });
-    expect(cluster.live("shop")).toMatchObject([{ state: "pending" }]);
+    expect(cluster.live("shop")).toMatchObject([{ ...ON_A, version: 1, desired: "running" }]);
   });
 
   test("an update moves to another node, and returns if that node cannot run it", () => {
     const cluster = pressed();
     cluster.admit("b");
-    cluster.put("shop", serviceSpec("web", { image: "nginx:2" }));
+    cluster.put(
+      "shop",
+      serviceSpec("web", { image: "nginx:2", update: { order: "stop-first", monitorMs: 0 } }),
+    );
     cluster.pass();
     cluster.work();
     cluster.pass();

@@ -35,6 +35,12 @@ export function failedNodes(
   return found;
 }
 
+/** Returns `failed`, plus the node that a moving task leaves. That node is the last choice. */
+export function avoiding(failed: FailedNodes, task: Task | null): FailedNodes {
+  if (task?.moving === undefined || task.node === null) return failed;
+  return new Map(failed).set(task.node, { ...task, finishedAtMs: Number.MAX_SAFE_INTEGER });
+}
+
 /** Whether the task has ended because its node could not run it. */
 export function couldNotRun({ state, isFailing }: Task): boolean {
   return state === "rejected" || (isFailing && isTerminal(state));

@@ -57,7 +57,8 @@ function checkSlots(state: ClusterState): void {
       for (const tasks of slots.values()) {
         total += tasks.length;
         const live = tasks.filter((task) => !isTerminal(task.state) && task.desired === "running");
-        expect(live.length, "at most one live task in a slot").toBeLessThanOrEqual(1);
+        const others = live.filter((task) => task !== tasks.at(-1)).map(({ trial }) => trial);
+        expect([[], ["beside"]], "only one successor beside the last task").toContainEqual(others);
       }
     }
     expect(total).toBe(state.tasksOfJob(job).length);

@@ -62,7 +62,10 @@ describe("if the engine of a node stops answering", () => {
   test("a new version of the service does not wait for it", () => {
     const cluster = running();
     engine(cluster, false);
-    cluster.put("shop", serviceSpec("web", { image: "nginx:2" }));
+    cluster.put(
+      "shop",
+      serviceSpec("web", { image: "nginx:2", update: { order: "stop-first", monitorMs: 0 } }),
+    );
     cluster.pass();
     expect(cluster.task("shop", "web", 1)).toMatchObject({ desired: "stopped", state: "running" });
     cluster.now += ENGINE_PATIENCE_MS;

@@ -7,6 +7,7 @@ import { firstSlots, type SlotSet, surplusReason } from "./slots.ts";
 import type { Task } from "../state/task.ts";
 import { isTerminal } from "../state/task.ts";
 import { failedNodes, type FailedNodes, NO_FAILED_NODES } from "./failed-nodes.ts";
+import { hasOldVersion, isSuccessor, openRollout, versionAfter } from "../state/rollout.ts";
 
 /** How many ended tasks a slot keeps besides its newest task. */
 const HISTORY_KEPT = 2;
@@ -50,8 +51,12 @@ export interface PlacementRequest {
 /** The difference between the desired and the actual state of one service. */
 export interface ServiceDiff {
   readonly stops: { readonly task: Task; readonly reason: Reason }[];
-  /** Sorted by slot, but slots with a pending task come first. */
+  /** Sorted by slot, but slots in their turn of a rollout and pending tasks come first. */
   readonly placements: PlacementRequest[];
+  /** The slots that get the old version, because their turn in a rollout has not come. */
+  readonly returns: PlacementRequest[];
+  /** Whether a rollout or a move has work to do. scheduler/rollout/ plans it. */
+  isReplacing: boolean;
   readonly forgets: Task[];
   /** Tasks that fail again and again on their nodes. They should move if another node fits. */
   readonly failing: Task[];
@@ -76,48 +81,32 @@ export function reconcile(
   const version = job.serviceVersions[service.name] ?? job.version;
   const diff = newDiff(failedNodes(slots.values(), version, now));
   const fresh: PlacementRequest[] = [];
-  const outdated: Task[] = [];
-  // The number of slots that are changing for a reason other than the update. The update waits
-  // until this number is 0.
-  let inTransition = 0;
+  const rollout = openRollout(job, service.name);
+  const desired = { job, service, version, now };
+  diff.isReplacing = rollout !== null;
   let seen = 0;
   for (const slot of wanted) {
     const tasks = slots.get(slot);
     const newest = tasks?.at(-1);
     if (tasks === undefined || newest === undefined) {
-      fresh.push({ slot, pending: null, previous: null, rejections: 0, retryAtMs: 0 });
-      inTransition += 1;
+      const list = versionAfter(job, service, undefined).spec === service ? fresh : diff.returns;
+      list.push({ slot, pending: null, previous: null, rejections: 0, retryAtMs: 0 });
       continue;
     }
     seen += 1;
     collectHistory(diff, tasks, NEEDED_MS, now);
-    if (isTerminal(newest.state)) {
-      if (settleEnded(diff, fresh, tasks, newest, { job, service, version, now }))
-        inTransition += 1;
-    } else if (
-      newest.desired === "running" &&
-      newest.version < version &&
-      newest.state !== "pending"
-    ) {
-      if (newest.released === null) {
-        // The task was never started, so replacing it interrupts nothing.
-        diff.stops.push({ task: newest, reason: outdatedBy(job) });
-        inTransition += 1;
-      } else outdated.push(newest);
-    } else if (!isUp(newest)) {
-      // The update doesn't wait for the first task of a new slot. That task may itself be waiting
-      // for resources that the update will free.
-      // Nor does it wait for a task whose data is on a node that may never come back.
-      if (newest.state !== "pending" || (newest.previous !== null && !waitsForData(newest)))
-        inTransition += 1;
-      if (newest.desired === "running" && newest.state === "pending")
-        waitOn(diff, newest, version, job);
-      if (newest.isFailing && newest.desired === "running") diff.failing.push(newest);
+    diff.isReplacing ||= (newest.moving ?? newest.trial) !== undefined || tasks.some(isSuccessor);
+    if (isTerminal(newest.state)) settleEnded(diff, fresh, tasks, newest, desired);
+    else if (newest.desired === "stopped") continue;
+    else if (newest.state === "pending") waitOn(diff, newest, version, job);
+    else if (newest.version >= version) {
+      if (newest.isFailing) diff.failing.push(newest);
+    } else if (newest.released === null || (rollout === null && mayUpdate)) {
+      // The task was never started, or its service needs no rollout.
+      diff.stops.push({ task: newest, reason: outdatedBy(job) });
     }
   }
   diff.placements.push(...fresh);
-  const next = inTransition === 0 && mayUpdate ? firstToReplace(outdated) : undefined;
-  if (next !== undefined) diff.stops.push({ task: next, reason: outdatedBy(job) });
   if (slots.size > seen)
     for (const tasks of surplus(slots, wanted)) {
       stopAll(diff, tasks, surplusReason(service));
@@ -154,25 +143,8 @@ export function diffStopped(
 }
 
 export function newDiff(failed: FailedNodes): ServiceDiff {
-  const lists = { stops: [], placements: [], forgets: [], failing: [] };
-  return { ...lists, failedNodes: failed, wakeAtMs: null };
-}
-
-function waitsForData({ message }: Task): boolean {
-  return typeof message === "object" && message.code === "data-elsewhere";
-}
-
-/** Whether the task should run, does run, and is not unhealthy. */
-export function isUp(task: Task): boolean {
-  return task.desired === "running" && task.state === "running" && task.healthy !== false;
-}
-
-/**
- * Chooses the task that an update replaces next. Tasks that don't run properly come first, so that
- * an update away from a broken version does not stop a task that works.
- */
-function firstToReplace(outdated: readonly Task[]): Task | undefined {
-  return outdated.find((task) => !isUp(task)) ?? outdated[0];
+  const lists = { stops: [], placements: [], returns: [], forgets: [], failing: [] };
+  return { ...lists, failedNodes: failed, isReplacing: false, wakeAtMs: null };
 }
 
 function outdatedBy(job: Job): Reason {
@@ -180,14 +152,15 @@ function outdatedBy(job: Job): Reason {
 }
 
 function waitOn(diff: ServiceDiff, task: Task, version: number, job: Job): void {
-  if (task.version < version) {
-    // The task was never placed, so replacing it interrupts nothing. It need not wait for its turn
-    // in the update.
+  const isOld = hasOldVersion(job, task);
+  if (task.version < version && !isOld) {
+    // The task was never placed, so replacing it interrupts nothing.
     diff.stops.push({ task, reason: outdatedBy(job) });
     return;
   }
   const { slot, rejections } = task;
-  diff.placements.push({ slot, pending: task, previous: null, rejections, retryAtMs: 0 });
+  const list = isOld ? diff.returns : diff.placements;
+  list.push({ slot, pending: task, previous: null, rejections, retryAtMs: 0 });
 }
 
 interface DesiredService {
@@ -198,41 +171,52 @@ interface DesiredService {
   readonly now: Millis;
 }
 
-/** Handles a slot whose newest task has ended. Returns whether an update must wait for the slot. */
+/** Handles a slot whose newest task has ended. */
 function settleEnded(
   diff: ServiceDiff,
   fresh: PlacementRequest[],
   tasks: readonly Task[],
   newest: Task,
   desired: DesiredService,
-): boolean {
-  const wantedMs = replaceAt(newest, desired);
-  if (wantedMs === null) return newest.state !== "complete";
-  const dueMs = Math.max(wantedMs, burstEndsAt(tasks, newest));
-  const mustWait = dueMs > desired.now;
+): void {
+  const { job, service, now } = desired;
+  const next = versionAfter(job, service, newest);
+  const isReturn = next.version < desired.version;
+  const isSame = isReturn ? hasOldVersion(job, newest) : newest.version >= desired.version;
+  const jobVersion = isReturn && newest.state === "failed" ? 0 : job.version;
+  const wantedMs = isSame && newest.hasTurn !== true ? replaceAt(newest, next.spec, jobVersion) : 0;
+  if (wantedMs === null) return;
+  // The way back to a version that worked must not wait for the failures of another one.
+  const isRescue =
+    !isSame &&
+    (isReturn || openRollout(job, service.name)?.failure !== null) &&
+    newest.trial !== undefined;
+  const dueMs = isRescue ? 0 : Math.max(wantedMs, burstEndsAt(tasks, newest));
+  const mustWait = dueMs > now;
   // A rejected task may be replaced immediately on a node that has not been tried yet.
-  const mayTryOthers = newest.state === "rejected" && newest.version >= desired.version;
-  if (mustWait && !mayTryOthers) {
+  const isRetry = newest.state === "rejected" && isSame;
+  if (mustWait && (!isRetry || isReturn)) {
     diff.wakeAtMs = Math.min(diff.wakeAtMs ?? dueMs, dueMs);
-    return true;
+    return;
   }
-  fresh.push({
+  const request = {
     slot: newest.slot,
     pending: null,
     previous: newest,
-    rejections:
-      newest.state === "rejected" && newest.version >= desired.version ? newest.rejections + 1 : 0,
+    rejections: isRetry ? newest.rejections + 1 : 0,
     retryAtMs: mustWait ? dueMs : 0,
-  });
-  return true;
+  };
+  if (isReturn) diff.returns.push(request);
+  // Otherwise a pending task could take the room that this slot has just freed.
+  else if (newest.hasTurn === true) diff.placements.unshift(request);
+  else fresh.push(request);
 }
 
 /**
- * Returns when the slot of this ended task gets a new task. 0 means immediately, and null means
- * never.
+ * Returns when the slot of this ended task gets a new task of the same version. 0 means
+ * immediately, and null means never.
  */
-function replaceAt(task: Task, { job, service, version }: DesiredService): Millis | null {
-  if (task.version < version) return 0;
+function replaceAt(task: Task, service: ServiceSpec, jobVersion: number): Millis | null {
   const { condition, delayMs } = service.restart;
   const endMs = task.finishedAtMs ?? 0;
   switch (task.state) {
@@ -240,11 +224,11 @@ function replaceAt(task: Task, { job, service, version }: DesiredService): Milli
       return condition === "any" ? endMs + Math.max(delayMs, COMPLETE_WAIT_MIN_MS) : null;
     // The worker has used up all restarts. Only a new version of the job replaces the task.
     case "failed":
-      return task.version < job.version ? 0 : null;
+      return task.version < jobVersion ? 0 : null;
     case "stopped":
       // The task was moved before it ever ran, so replacing it does not count as a restart.
       if (task.isFailing && task.startedAtMs === null) return 0;
-      return condition === "none" && task.version >= job.version ? null : 0;
+      return condition === "none" && task.version >= jobVersion ? null : 0;
     case "rejected":
       return rejectionEndsAt(task);
     case "lost":
@@ -268,6 +252,7 @@ export function rejectionEndsAt({ finishedAtMs, rejections }: Task): Millis {
   return (finishedAtMs ?? 0) + waitMs;
 }
 
+/** Returns when a slot may get its next task, because its last few are old enough. */
 export function burstEndsAt(tasks: readonly Task[], newest: Task): Millis {
   const first = tasks.at(-1 - HISTORY_KEPT);
   const isLost = newest.state === "lost" || newest.state === "orphaned";

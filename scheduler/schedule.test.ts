@@ -149,7 +149,8 @@ describe("scaling", () => {
 });
 
 describe("updates", () => {
-  const v2 = { replicas: 3, image: "nginx:2" };
+  const update = { order: "stop-first", monitorMs: 0, failureAction: "pause" } as const;
+  const v2 = { replicas: 3, image: "nginx:2", update };
 
   it("replaces one slot at a time, and waits until its new task is healthy", () => {
     const cluster = running({ replicas: 3 });
@@ -171,7 +172,9 @@ describe("updates", () => {
       cluster.report(newest(cluster, slot), "running", { healthy: false });
       expect(cluster.pass()).toBe(0);
       cluster.report(newest(cluster, slot), "running", { healthy: true });
+      expect(cluster.pass()).toBe(1);
     }
+    expect(cluster.pass()).toBe(1);
     expect(cluster.pass()).toBe(0);
     expect(least).toBe(2);
     expect(cluster.live("j").map((task) => task.spec.image)).toEqual([
@@ -188,11 +191,13 @@ describe("updates", () => {
     cluster.report(newest(cluster), "stopped");
     cluster.pass();
     cluster.report(newest(cluster), "failed");
-    expect(cluster.pass()).toBe(0);
+    cluster.settle();
     expect(cluster.live("j").map((task) => [task.slot, task.version])).toEqual([
       [2, 1],
       [3, 1],
+      [1, 1],
     ]);
+    cluster.now += 60_000;
     cluster.put("j", serviceSpec("s", { ...v2, image: "nginx:3" }));
     cluster.settle();
     expect(cluster.live("j").map((task) => task.version)).toEqual([3, 3, 3]);

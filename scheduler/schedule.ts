@@ -20,7 +20,7 @@ import { NodePool } from "./placement/node-pool.ts";
 import type { ServicePlacer } from "./placement/place.ts";
 import { Placer } from "./placement/place.ts";
 import { forgetUnderPressure } from "./disk-pressure.ts";
-import { failedNodes } from "./failed-nodes.ts";
+import { avoiding, failedNodes } from "./failed-nodes.ts";
 import { hasReasonChanged } from "./reason-change.ts";
 import type { ServiceDiff, PlacementRequest } from "./reconcile.ts";
 import { diffStopped, lastStarted, reconcile } from "./reconcile.ts";
@@ -31,8 +31,18 @@ import {
   mayLackWatchdog,
   replacementDelay,
 } from "./replacement-delay.ts";
-import { firstWait, type IsSeenRunning, isWaiting, releasedAt, updatedAt } from "./start-order.ts";
+import {
+  firstWait,
+  type IsSeenRunning,
+  isWaiting,
+  mayRollOut,
+  releasedAt,
+  updatedAt,
+} from "./start-order.ts";
 import { stopLeftBehind } from "./sidecars.ts";
+import { openRollout, versionAfter } from "../state/rollout.ts";
+import { Room } from "./rollout/room.ts";
+import { planReplacements } from "./rollout/steps.ts";
 
 export interface Schedule {
   readonly actions: readonly PlanAction[];
@@ -198,6 +208,8 @@ class Pass {
   readonly #actions: PlanAction[] = [];
   /** Steps of the current job that can wait until all others are in the plan. */
   #later: PlanAction[] = [];
+  /** A step that may give the current job a new version, so that no other can follow it. */
+  #last: PlanAction | null = null;
   #placer: Placer | null = null;
   /** The nodes whose Docker engine has stopped answering. Null until it is needed. */
   #lostEngines: ReadonlyMap<NodeId, NodeRecord> | null = null;
@@ -220,10 +232,12 @@ class Pass {
   }
 
   fill(job: Job, service: ServiceSpec | null, diff: ServiceDiff): void {
+    const planned = this.#actions.length + this.#later.length;
     if (diff.wakeAtMs !== null) this.#wakeAt(diff.wakeAtMs);
     for (const { task, reason } of diff.stops) this.#add({ kind: "stop", task: task.id, reason });
     if (service !== null && diff.placements.length + diff.failing.length > 0)
       this.#place(job, service, diff);
+    if (service !== null && diff.isReplacing) this.#replace(job, service, diff, planned);
     for (const task of diff.forgets) {
       if (this.#hasEnded(job, task)) this.#later.push({ kind: "forget", task: task.id });
     }
@@ -241,8 +255,10 @@ class Pass {
     for (const [name, slots] of this.#state.slotsOfJob(job.name)) {
       const service = job.spec.services.find((candidate) => candidate.name === name);
       for (const tasks of slots.values()) {
-        const task = tasks.at(-1);
-        if (task !== undefined && this.#leaveLostEngine(job, service, task)) count += 1;
+        // Only the slot's current task needs a replacement.
+        for (const task of tasks)
+          if (this.#leaveLostEngine(job, task === tasks.at(-1) ? service : undefined, task))
+            count += 1;
       }
     }
     return count > 0;
@@ -266,7 +282,8 @@ class Pass {
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     const version = job.serviceVersions[service.name] ?? job.version;
     const failed = failedNodes(slots.values(), version, this.#now);
-    const place = this.#placer.for(job, service, slots.values()).next(task.slot, failed, null, []);
+    const { spec } = versionAfter(job, service, task);
+    const place = this.#placer.for(job, spec, slots.values()).next(task.slot, failed, null, []);
     if ("code" in place || !this.#add(lose)) return false;
     const { slot } = task;
     const request = { slot, pending: null, previous: task, rejections: 0, retryAtMs: 0 };
@@ -309,7 +326,9 @@ class Pass {
   /** Adds the steps of the current job that can wait. */
   fillLater(): void {
     for (const action of this.#later) if (!this.#add(action)) break;
+    if (this.#last !== null) this.#add(this.#last);
     this.#later = [];
+    this.#last = null;
   }
 
   finish(lastJob: string | null): Schedule {
@@ -347,7 +366,7 @@ class Pass {
       const place =
         this.#holdReason(job, service, request) ??
         this.#delayReason(service, earlier) ??
-        placer.next(request.slot, failed, before, earlier);
+        placer.next(request.slot, avoiding(failed, request.previous), before, earlier);
       const { pending } = request;
       if (pending === null) {
         this.#add(create(job, service, request, place));
@@ -361,6 +380,37 @@ class Pass {
       }
     }
     this.#move(placer, diff);
+  }
+
+  /** Plans the service's rollout and moves. `planned`: the number of steps before this service. */
+  #replace(job: Job, service: ServiceSpec, diff: ServiceDiff, planned: number): void {
+    const state = this.#state;
+    const from = openRollout(job, service.name)?.from ?? null;
+    if (from !== null && diff.returns.length > 0)
+      this.#place(job, from.spec, { ...diff, placements: diff.returns, failing: [] });
+    // The slots are about to change, so the next pass decides.
+    if (this.#actions.length + this.#later.length > planned) return;
+    const slots = [...wantedSlots(state, job, service)];
+    planReplacements({
+      job,
+      service,
+      slots: slots.map((slot) => state.tasksOfSlot(job.name, service.name, slot)),
+      now: this.#now,
+      mayUpdate: mayRollOut(state, job, service, this.#now),
+      room: new Room(
+        state,
+        job,
+        diff.failedNodes,
+        () =>
+          (this.#placer ??= new Placer(this.#state, new NodePool(this.#state, this.#busyNodes))),
+      ),
+      isSeen: (task) =>
+        this.#isSeenRunning(task) &&
+        !isUnknown(task, task.node === null ? undefined : state.nodes.get(task.node)),
+      addLast: (action) => (this.#last ??= action),
+      add: (action) => this.#add(action),
+      wakeAt: (atMs) => this.#wakeAt(atMs),
+    });
   }
 
   /** Moves tasks that keep failing, if an untried node can take them. */

@@ -7,6 +7,7 @@ import { PRIMARY_SLOT, primariesOf, type Reference, referencesOf } from "../stat
 import type { ServiceSpec } from "../state/spec.ts";
 import { isTerminal, type Task } from "../state/task.ts";
 import type { ServiceDiff } from "./reconcile.ts";
+import { isOutdated, openRollout } from "../state/rollout.ts";
 
 /** Knows where the primaries of one job are, including those that this pass has placed. */
 export class Primaries {
@@ -93,8 +94,8 @@ function newestOf(state: ClusterState, job: Job, service: string): Task | undefi
 /** Returns the task whose container sidecars can use now, or null. */
 function startedPrimary(state: ClusterState, job: Job, service: string): Task | null {
   const task = newestOf(state, job, service);
-  if (task === undefined || task.version < (job.serviceVersions[service] ?? job.version))
-    return null;
+  if (task === undefined) return null;
+  if (isOutdated(job, task) && openRollout(job, service)?.state !== "paused") return null;
   const runs = task.state === "running" && task.desired === "running";
   return runs || task.state === "complete" ? task : null;
 }

@@ -172,7 +172,11 @@ describe("a task whose service has run before", () => {
   test("is updated after a minute although another service is not healthy", () => {
     const cluster = withHistory("healthy");
     dbReport(cluster, "running", { healthy: false });
-    put(cluster, { condition: "healthy" }, { web: { environment: { V: "2" } } });
+    put(
+      cluster,
+      { condition: "healthy" },
+      { web: { environment: { V: "2" }, update: { order: "stop-first", monitorMs: 0 } } },
+    );
     cluster.now += 59_999;
     cluster.pass();
     expect(webTask(cluster).desired).toBe("running");

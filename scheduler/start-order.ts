@@ -7,6 +7,7 @@ import { wantedSlots } from "./slots.ts";
 import type { Dependency, ServiceSpec } from "../state/spec.ts";
 import type { Task } from "../state/task.ts";
 import { isTerminal } from "../state/task.ts";
+import { openRollout } from "../state/rollout.ts";
 
 /*
  * Services of a job that depend on others (`depends_on`). Their tasks are placed at once, so that
@@ -162,4 +163,22 @@ export function updatedAt(job: Job, wait: Wait | null): Millis | null {
   // If a service waits for room, the update may be what makes room.
   if (wait === null || wait.isPending) return 0;
   return wait.condition === "completed" ? null : job.updatedAtMs + LATE_MS;
+}
+
+/**
+ * Whether the rollout of a service may begin further turns. An update waits for the updates of the
+ * services that it depends on, because it is given up if one of them fails. A rollback never waits.
+ */
+export function mayRollOut(
+  state: ClusterState,
+  job: Job,
+  service: ServiceSpec,
+  now: Millis,
+): boolean {
+  if (openRollout(job, service.name)?.kind === "rollback") return true;
+  const wait = firstWait(state, job, service);
+  const isUpdating = ({ service: name }: Dependency): boolean =>
+    openRollout(job, name)?.kind === "update" && !job.stopped.includes(name);
+  if (wait?.isPending !== true && service.dependsOn.some(isUpdating)) return false;
+  return (updatedAt(job, wait) ?? Infinity) <= now;
 }

@@ -13,6 +13,10 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   // Where new tasks prefer to run.
   "spread",
   "affinity",
+  // How tasks are replaced.
+  "update",
+  "rollback",
+  "progressDeadlineMs",
   // Metadata for other programs.
   "labels",
 ]);

@@ -266,6 +266,7 @@ export class Tables {
   putJob(job: Job, change: Change, service: string | null, message: string | null): void {
     this.#mayHaveUnused ||= this.jobs.rows.get(job.name)?.spec.services.some(hasFiles) === true;
     this.#dropTimetables(job.name, job.spec.services);
+    this.#mayHaveUnused ||= job.rollouts !== undefined;
     this.jobs.put(job);
     if (message === null) return;
     change.events.push({ ...blank(change, "job"), job: job.name, service, message });

@@ -28,7 +28,7 @@ export class TaskTable {
   /**
    * The tasks of a job by service and slot number. The last task of a slot is the current one. The
    * tasks of a slot are in the order of their creation, except that a reinstated task comes after
-   * its replacement.
+   * its replacement, and a successor comes before the current task until it has passed its trial.
    */
   services(job: string): ReadonlyMap<string, ReadonlyMap<number, readonly Task[]>> {
     return this.#jobs.get(job)?.services ?? NO_SERVICES;
@@ -102,7 +102,10 @@ export class TaskTable {
     job.tasks.set(task.id, task);
     const slots = getOrCreate(job.services, task.service, newSlots);
     const slot = slots.get(task.slot) ?? [];
-    const keepsPlace = old !== undefined && old.reinstatedIndex === task.reinstatedIndex;
+    const keepsPlace =
+      old !== undefined &&
+      old.reinstatedIndex === task.reinstatedIndex &&
+      old.currentIndex === task.currentIndex;
     slots.set(
       task.slot,
       keepsPlace
@@ -210,7 +213,9 @@ function inOrder(slot: readonly Task[], task: Task): readonly Task[] {
 }
 
 function placeInSlot(task: Task): number {
-  return task.reinstatedIndex ?? Number.parseInt(task.id.split("-")[0] ?? "", 36);
+  const index = task.reinstatedIndex ?? Number.parseInt(task.id.split("-")[0] ?? "", 36);
+  // The half puts a task after a successor that was created by the same entry.
+  return task.currentIndex === undefined ? index : Math.max(index, task.currentIndex + 0.5);
 }
 
 /** Whether the task takes resources of a node. */

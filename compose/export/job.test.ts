@@ -53,6 +53,10 @@ const KEYS: readonly (readonly string[])[] = [
     "depends_on: {once: {condition: service_completed_successfully}, db: {condition: service_healthy, restart: true, required: false}}",
   ],
   ["restart: 'no'", "restart: always", "restart: on-failure:3"],
+  ...["update_config", "rollback_config"].map((key) => [
+    `deploy: {${key}: {parallelism: 0, delay: 1s, monitor: 0s, order: stop-first, failure_action: pause, max_failure_ratio: 0.25}}`,
+    "x-orch: {progress_deadline: 90s}",
+  ]),
   ["stop_grace_period: 0s", "x-orch: {driver: docker, partition: at-most-one, disk: 2g}"],
   [
     "deploy: {endpoint_mode: dnsrr}",

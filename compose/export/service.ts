@@ -46,6 +46,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
       "x-orch": section({
         ...batchEntries(service),
         driver: image === null ? null : service.driver,
+        progress_deadline: durationText(service.progressDeadlineMs ?? null),
         partition: unless(DEFAULTS.partition, service.partition),
         affinity: service.affinity?.map(({ attribute, operator, value, weight }) => ({
           expr: `${attribute} ${operator} ${value}`,
@@ -128,6 +129,8 @@ function deployEntry(service: ServiceSpec): Section {
     replicas: unless(DEFAULTS.replicas, service.replicas),
     endpoint_mode: service.endpointMode,
     labels: service.labels,
+    update_config: rolloutEntry(service.update),
+    rollback_config: rolloutEntry(service.rollback),
     resources: section({ limits: amounts(service.limits), reservations }),
     restart_policy: section({
       condition: restart.condition,
@@ -144,6 +147,17 @@ function deployEntry(service: ServiceSpec): Section {
       preferences: service.spread?.map((spread) => ({ spread })),
       max_replicas_per_node: service.maxPerNode,
     }),
+  });
+}
+
+function rolloutEntry(config: ServiceSpec["update"] = {}): Section {
+  return section({
+    parallelism: config.parallelism,
+    delay: durationText(config.delayMs ?? null),
+    monitor: durationText(config.monitorMs ?? null),
+    failure_action: config.failureAction,
+    max_failure_ratio: config.maxFailureRatio,
+    order: config.order,
   });
 }
 

@@ -41,6 +41,7 @@ export interface Deploy {
   /** The options of the engine that are set under `deploy`. */
   readonly options: Pick<Options, "pidsLimit" | "deviceRequests">;
   readonly isDnsrr: boolean;
+  readonly rollouts: Pick<ServiceSpec, "update" | "rollback">;
   readonly restart: RestartPolicy | null;
   /** Null if there are none. */
   readonly labels: Readonly<Record<string, string>> | null;
@@ -55,12 +56,14 @@ export function readDeploy(reading: Reading, service: Fields): Deploy {
     return value === undefined || isNothing(value) ? null : read(reading, value);
   };
   const isDnsrr = at("endpoint_mode", readEndpointMode) === "dnsrr";
-  for (const key of ["update_config", "rollback_config"]) at(key, readRollout);
+  const update = at("update_config", readRollout);
+  const rollback = at("rollback_config", readRollout);
   const labels = at("labels", readRecord);
   return {
     replicas: readReplicas(reading, oneOf(reading, fields.get("replicas"), service.get("scale"))),
     ...readResources(reading, fields.get("resources"), service),
     isDnsrr,
+    rollouts: { ...(update && { update }), ...(rollback && { rollback }) },
     restart: at("restart_policy", readRestartPolicy),
     labels: labels !== null && Object.keys(labels).length > 0 ? labels : null,
   };

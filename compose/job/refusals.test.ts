@@ -256,8 +256,8 @@ pull_policy: often
 => 4:18 services.web.pull_policy: "often" is not a pull policy
 
 image: a
-deploy: {update_config: {parallelism: 2}}
-=> 4:29 services.web.deploy.update_config: update_config is not supported by this version of orch
+deploy: {update_config: {max_failure_ratio: 2}}
+=> 4:49 services.web.deploy.update_config.max_failure_ratio: "2" is not a ratio
 
 image: a
 restart: false

@@ -1,3 +1,4 @@
+import type { RolloutConfig } from "../../state/rollout.ts";
 import { MAX_REPLICAS } from "../../state/schemas/service.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
@@ -5,7 +6,6 @@ import { parseComposeDurationMs } from "./quantities.ts";
 import {
   bad,
   type Field,
-  notSupported,
   ok,
   readChoice,
   readInteger,
@@ -14,53 +14,49 @@ import {
 } from "./reading.ts";
 import { ROLLOUT } from "./sections.ts";
 
-/** How a service is updated or rolled back. The defaults are those of Docker Swarm. */
-interface Rollout {
-  /** How many tasks are replaced at the same time. 0 means all. */
-  readonly parallelism: number;
-  readonly delayMs: number;
-  readonly failureAction: "pause" | "continue" | "rollback";
-  readonly monitorMs: number;
-  readonly maxFailureRatio: number;
-  readonly order: "stop-first" | "start-first";
-}
-
-/**
- * Reads all keys of `update_config` or `rollback_config`. This version of orch always updates one
- * task at a time, without a pause, so settings that ask for anything else are refused.
- */
-export function readRollout(reading: Reading, field: Field): Rollout {
+/** Reads `update_config` or `rollback_config`. Returns null if it sets nothing. */
+export function readRollout(reading: Reading, field: Field): RolloutConfig | null {
   const fields = readSection(reading, field, ROLLOUT);
-  const at = <T>(key: string, usual: T, read: (value: Field) => T | null): T => {
+  const at = <T>(key: string, read: (value: Field) => T | null): T | null => {
     const value = fields.get(key);
-    return value === undefined ? usual : (read(value) ?? usual);
+    return value === undefined ? null : read(value);
   };
   const duration = (value: Field): number | null =>
     readParsed(reading, value, parseComposeDurationMs);
-  const rollout: Rollout = {
-    parallelism: at("parallelism", 1, (value) =>
-      readInteger(reading, value, { min: 0, max: MAX_REPLICAS }),
+  const parallelism = at("parallelism", (value) =>
+    readInteger(reading, value, { min: 0, max: MAX_REPLICAS }),
+  );
+  const delayMs = at("delay", duration);
+  const monitorMs = at("monitor", duration);
+  const failureAction = at("failure_action", (value) =>
+    readChoice(reading, value, ["pause", "continue", "rollback"]),
+  );
+  const maxFailureRatio = at("max_failure_ratio", (value) =>
+    readParsed(reading, value, (text) =>
+      /^(?:0|0?\.\d+|1(?:\.0+)?|\d(?:\.\d+)?e-0*[1-9]\d*)$/.test(text)
+        ? ok(Number(text))
+        : bad(`${quote(text)} is not a ratio`, "Write a number from 0 to 1."),
     ),
-    delayMs: at("delay", 0, duration),
-    failureAction: at("failure_action", "pause", (value) =>
-      readChoice(reading, value, ["pause", "continue", "rollback"]),
-    ),
-    monitorMs: at("monitor", 5000, duration),
-    maxFailureRatio: at("max_failure_ratio", 0, (value) =>
-      readParsed(reading, value, (text) =>
-        /^(?:0(?:\.\d+)?|1(?:\.0+)?)$/.test(text)
-          ? ok(Number(text))
-          : bad(`${quote(text)} is not a ratio`, "Write a number from 0 to 1."),
-      ),
-    ),
-    order: at("order", "stop-first", (value) =>
-      readChoice(reading, value, ["stop-first", "start-first"]),
-    ),
+  );
+  const order = at("order", (value) => readChoice(reading, value, ["stop-first", "start-first"]));
+  const config = {
+    ...(parallelism !== null && { parallelism }),
+    ...(delayMs !== null && { delayMs }),
+    ...(monitorMs !== null && { monitorMs }),
+    ...(failureAction !== null && { failureAction }),
+    ...(maxFailureRatio !== null && { maxFailureRatio }),
+    ...(order !== null && { order }),
   };
-  const isUsual = rollout.parallelism === 1 && rollout.delayMs === 0;
-  if (!isUsual || rollout.order !== "stop-first" || rollout.failureAction !== "pause") {
-    const hint = "Remove it. One task is replaced after the other.";
-    notSupported(reading, field, field.path.split(".").at(-1) ?? "", hint);
-  }
-  return rollout;
+  return Object.keys(config).length === 0 ? null : config;
+}
+
+/** Reads `x-orch.progress_deadline`. */
+export function readProgressDeadline(
+  reading: Reading,
+  field: Field | undefined,
+): { readonly progressDeadlineMs?: number } {
+  if (field === undefined) return {};
+  const progressDeadlineMs = readParsed(reading, field, parseComposeDurationMs);
+  // No task could meet a deadline of 0, so 0 means the default.
+  return progressDeadlineMs === null || progressDeadlineMs === 0 ? {} : { progressDeadlineMs };
 }

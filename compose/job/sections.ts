@@ -112,6 +112,7 @@ export const SERVICE_X_ORCH: SectionKeys = {
     "driver",
     "disk",
     "partition",
+    "progress_deadline",
     "datacenters",
     "affinity",
     "type",
@@ -122,7 +123,7 @@ export const SERVICE_X_ORCH: SectionKeys = {
     "priority",
     "strategy",
   ],
-  refused: refused("progress_deadline canary shared"),
+  refused: refused("canary shared"),
 };
 
 export const LOGGING: SectionKeys = { supported: ["driver", "options"], refused: {} };

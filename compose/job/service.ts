@@ -34,6 +34,7 @@ import { readCommand, readEnvironment, readImage, readWorkingDir } from "./progr
 import type { TopVolume } from "./top-volumes.ts";
 import { readVolumes, withApiSocket } from "./volumes.ts";
 import { readPullPolicy } from "./pull-policy.ts";
+import { readProgressDeadline } from "./rollout.ts";
 
 /**
  * What the services of a job have in common: the volumes, networks, configs and secrets that the
@@ -98,6 +99,8 @@ export function readService(
     replicas: deploy.replicas,
     reservations: { ...deploy.reservations, diskMib: orch.diskMib },
     limits: deploy.limits,
+    ...deploy.rollouts,
+    ...orch.progress,
     restart: chooseRestart(reading, fields, deploy.restart),
     ...readPlacement(reading, field, scope.datacenters),
     stopGraceMs:
@@ -131,6 +134,7 @@ function noteBuild(reading: Reading, field: Field, { image, pull }: ServiceSpec)
 
 interface OrchKeys {
   readonly driver: "docker" | "process" | null;
+  readonly progress: Pick<ServiceSpec, "progressDeadlineMs">;
   readonly diskMib: number;
   readonly partition: Partition;
 }
@@ -142,6 +146,7 @@ function readOrch(reading: Reading, field: Field | undefined): OrchKeys {
   const partition = fields?.get("partition");
   return {
     driver: driver === undefined ? null : readChoice(reading, driver, ["docker", "process"]),
+    progress: readProgressDeadline(reading, fields?.get("progress_deadline")),
     diskMib:
       (disk === undefined ? null : readParsed(reading, disk, parseSizeMib)) ??
       DEFAULTS.reservedDiskMib,

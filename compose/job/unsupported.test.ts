@@ -7,7 +7,7 @@ const REFUSED: readonly (readonly [string, string])[] = [
   ["services.web", "models provider"],
   ["services.web", "cpu_count cpu_percent credential_spec isolation"],
   ["services.web.deploy.resources.reservations", "pids"],
-  ["services.web.x-orch", "progress_deadline canary shared"],
+  ["services.web.x-orch", "canary shared"],
   ["", "models"],
   ["x-orch", "rebalance"],
 ];

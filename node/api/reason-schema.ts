@@ -138,6 +138,11 @@ export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", 
     .object({ code: z.literal("node-excluded") })
     .describe("Told to stop: its node should no longer run the global service"),
   z
+    .object({ code: z.literal("trial-ended") })
+    .describe(
+      "The task was told to stop, because the update or move that started it was given up.",
+    ),
+  z
     .object({ code: z.literal("primary-changed"), service: z.string() })
     .describe("Told to stop: it uses the container of this service, which has started again"),
   z.object({ code: z.literal("service-stopped") }).describe("Told to stop with its service"),

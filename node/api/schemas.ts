@@ -35,6 +35,7 @@ import { attachSchema, connectSchema, copySchema, execSchema } from "./channel-r
 import { reasonSchema } from "./reason-schema.ts";
 import { nodeOverlaySchema, OVERLAY_SHAPES } from "./overlay-schemas.ts";
 import { WHY_SHAPES } from "./why-schemas.ts";
+import { rolloutViewSchema } from "./rollout-schema.ts";
 
 /**
  * The schemas of the API's answers. The OpenAPI document is built from them, and the tests check
@@ -157,6 +158,7 @@ export const serviceSchema: z.ZodType<ServiceView> = z.object({
   running: count.describe("How many tasks run, without those that wait for their next attempt"),
   healthy: count.describe("How many of these have passed their last health check, or have none"),
   complete: count.describe("How many tasks have done their work and need not run again"),
+  rollout: rolloutViewSchema.exactOptional(),
   outdated: count.describe("How many tasks run an earlier version and will be replaced"),
   desired: count.describe("How many tasks should run now; 0 if the service is stopped"),
   message: z

@@ -38,6 +38,7 @@ import {
   platformOf,
   refusal,
   statusFrom,
+  volumesFrom,
 } from "./spec.ts";
 import { Images } from "./images.ts";
 import { DockerStorage } from "./storage.ts";
@@ -390,11 +391,11 @@ export class DockerDriver implements Driver {
   async #inspect(containerId: string, task: TaskId): Promise<ContainerStatus | null> {
     try {
       const container = this.#client.getContainer(containerId);
-      const { State, Config } = await withTimeout(CALL_MS, (abortSignal) =>
+      const { Mounts, State, Config } = await withTimeout(CALL_MS, (abortSignal) =>
         container.inspect({ abortSignal }),
       );
       this.#hooks.note(task, Config.Labels);
-      const status = statusFrom(task, State);
+      const status = { ...statusFrom(task, State), ...volumesFrom(Mounts) };
       if (status.health !== null)
         this.#checks.follow(containerId, () => this.#survey.refresh(containerId, task));
       return this.#hooks.explained(status);

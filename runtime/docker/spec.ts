@@ -200,6 +200,15 @@ export function statusFrom(task: TaskId, state: EngineState): ContainerStatus {
   };
 }
 
+const writableVolume = z.object({ Type: z.literal("volume"), RW: z.literal(true) });
+
+/** Reads from the engine's list of a container's mounts whether it writes to a volume. */
+export function volumesFrom(mounts: unknown): Pick<ContainerStatus, "hasVolumes"> {
+  const has =
+    Array.isArray(mounts) && mounts.some((each) => writableVolume.safeParse(each).success);
+  return has ? { hasVolumes: true } : {};
+}
+
 /** Engines without health checks leave this out, and Podman writes an empty status. */
 const engineHealth = z.object({
   Status: z.enum(["starting", "healthy", "unhealthy"]),

@@ -25,6 +25,7 @@ export function recordStart(
   if (isTerminal(report.state)) return;
   task.exitPending = true;
   if (report.state === "stopping") return;
+  if (seen?.hasVolumes === true) updateReport(task, { hasVolumes: true });
   if (report.state === "running" && report.pause === null) {
     updateReport(task, healthOf(task, seen, now));
     return;

@@ -4,6 +4,7 @@ import { present } from "../../lib/assert.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { idOf, jobSpec, nodeFacts, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { ROOM_WAIT_MS } from "../rollout/steps.ts";
 
 const DATA = {
   kind: "named",
@@ -118,7 +119,12 @@ describe("a volume that exists already", () => {
     expect(run(clusterWith({ b: HAS, c: ["shop_logs"] }), both)).toEqual(["data-apart"]);
     const cluster = clusterWith({ c: ["shop_logs"] });
     run(cluster, database());
-    expect(run(cluster, both)).toEqual(["data-apart"]);
+    run(cluster, both);
+    cluster.now += ROOM_WAIT_MS;
+    cluster.settle();
+    expect(cluster.state.jobs.get("shop")?.rollouts).toMatchObject([
+      { kind: "rollback", failure: { detail: { code: "data-apart" } } },
+    ]);
   });
 
   test("keeps its service although the first task is rejected", () => {

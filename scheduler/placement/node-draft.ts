@@ -71,6 +71,12 @@ export class NodeDraft {
     this.#cursor = allocation.portCursor;
   }
 
+  /** Returns the node as it would be with other tasks. The result is not part of the pool. */
+  withOnly(allocation: Allocation): NodeDraft {
+    const { record, index, load } = this;
+    return new NodeDraft(record, allocation, { owner: this.#owner, index, load });
+  }
+
   /** Whether a new draft with this allocation and load would be the same. */
   shows({ resources }: Allocation, { lacks, points }: NodeLoad): boolean {
     // An allocation gets a new object for its resources with every change.

@@ -30,6 +30,10 @@ export class Placer {
     this.#pool = pool;
   }
 
+  draftOf(node: NodeId | null): NodeDraft | undefined {
+    return this.#pool.draftOf(node);
+  }
+
   /**
    * Returns the placer for one service. `slots` are the service's existing tasks, which show on
    * which nodes it already runs.

@@ -21,6 +21,7 @@ import { restoreData } from "./volumes.ts";
 import { joinOverlay, portConflict, withoutOverlay } from "./job-overlay.ts";
 import { pinImages } from "./images.ts";
 import { hasSameTasks } from "../service-change.ts";
+import { startRollouts } from "./rollout-start.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -62,7 +63,9 @@ export function applyJobPut(
       change,
       `the relative path ${record.name} stays on ${record.nodeName}`,
     );
-  if (old !== undefined && old.stopped.length === 0 && same(old.spec, spec)) {
+  // To submit a job again resumes its paused rollouts.
+  const paused = old?.rollouts?.filter(({ state }) => state === "paused") ?? [];
+  if (old !== undefined && old.stopped.length + paused.length === 0 && same(old.spec, spec)) {
     // If a folder was moved, one submission with the job's name is enough. After that, the name can
     // be guessed again.
     const next = { ...old, ...times, origin: origin ?? old.origin };
@@ -79,13 +82,17 @@ export function applyJobPut(
     ...times,
     stopped: [],
     removing: false,
-    serviceVersions: serviceVersions(old, spec, version),
+    serviceVersions: {
+      ...serviceVersions(old, spec, version),
+      ...Object.fromEntries(paused.map(({ service }) => [service, version])),
+    },
     createdAtMs: old?.createdAtMs ?? change.timeMs,
     updatedAtMs: change.timeMs,
     modifiedIndex: change.index,
   };
   putAdded(tables, spec.name, added, change);
-  tables.putJob(job, change, null, `version ${version} was submitted`);
+  const started = startRollouts(tables, old, job, { kind: "update" }, change);
+  tables.putJob(started, change, null, `version ${version} was submitted`);
   return { kind: "done", changed: true, version };
 }
 

@@ -153,6 +153,8 @@ function* specsOf(tables: Tables): Generator<{ readonly job: string; readonly sp
       if (service.files.length > 0) yield { job: name, spec: service };
     }
   }
+  for (const { name, rollouts = [] } of tables.jobs.rows.values())
+    for (const { from } of rollouts) if (from !== null) yield { job: name, spec: from.spec };
   for (const { job, spec, state } of tables.tasks.all.values()) {
     if (spec.files.length === 0 || seen.has(spec)) continue;
     if (isTerminal(state) && state !== "lost") continue;

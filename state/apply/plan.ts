@@ -19,6 +19,15 @@ import { taskAddress } from "./addresses.ts";
 import { finishRemoval } from "./job-removal.ts";
 import { stopTask } from "./jobs.ts";
 import { dataElsewhere, recordData, updateData, usedVolumes } from "./volumes.ts";
+import {
+  hasOldVersion,
+  isLive,
+  isSuccessor,
+  type TaskVersion,
+  versionAfter,
+  versionBeside,
+} from "../rollout.ts";
+import { advanceRollout, promote, retire } from "./rollout-steps.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -37,6 +46,8 @@ export function applyPlan(tables: Tables, command: CommandOf<"plan">, change: Ch
       changed = true;
     } else if (action.kind === "timetable") {
       changed = putTimetable(tables, action, change) || changed;
+    } else if (action.kind === "rollout") {
+      changed = advanceRollout(tables, action, change) || changed;
     } else {
       changed = applyToTask(tables, action, change) || changed;
     }
@@ -46,7 +57,7 @@ export function applyPlan(tables: Tables, command: CommandOf<"plan">, change: Ch
 
 function applyToTask(
   tables: Tables,
-  action: Exclude<PlanAction, { kind: "create" | "timetable" }>,
+  action: Exclude<PlanAction, { kind: "create" | "timetable" | "rollout" }>,
   change: Change,
 ): boolean {
   const task = tables.tasks.all.get(action.task);
@@ -64,6 +75,10 @@ function applyToTask(
       if (action.reason.code === "overdue")
         return stopTask(tables, { ...task, isOverdue: true }, action.reason, change);
       return stopTask(tables, task, action.reason, change);
+    case "promote":
+      return promote(tables, task, action, change);
+    case "retire":
+      return retire(tables, task, action, change);
     case "move":
       return markMoving(tables, task, action.reason, change);
     case "lose":
@@ -94,12 +109,9 @@ function create(
   created: number,
 ): boolean {
   const job = tables.jobs.rows.get(action.job);
-  const service = job?.spec.services.find((candidate) => candidate.name === action.service);
-  if (job === undefined || service === undefined || job.version !== action.version) return false;
-  if (job.stopped.includes(service.name) || !mayHaveSlot(service, action.slot)) return false;
-  const slot = tables.tasks.ofSlot(job.name, service.name, action.slot);
-  if ((slot.at(-1)?.id ?? null) !== action.previous) return false;
-  if (slot.some((task) => !isTerminal(task.state) && task.desired === "running")) return false;
+  const version = job === undefined ? null : versionFor(tables, job, action, change);
+  if (job === undefined || version === null) return false;
+  const service = version.spec;
   if (action.node !== null) {
     const { node, ports } = action;
     if (!hasRoom(tables, node, service, ports)) return false;
@@ -112,8 +124,7 @@ function create(
     job: job.name,
     service: service.name,
     slot: action.slot,
-    version: action.version,
-    spec: service,
+    ...version,
     node: action.node,
     ports: action.node === null ? [] : action.ports,
     address: action.node === null ? null : taskAddress(tables, action.node, service),
@@ -123,7 +134,8 @@ function create(
     desired: "running",
     healthy: null,
     pause: null,
-    released: service.dependsOn.length === 0 ? 0 : null,
+    // An old version has run before, and must not wait for the updates of other services.
+    released: service.dependsOn.length === 0 || version.version < job.version ? 0 : null,
     attempts: 0,
     isFailing: false,
     exitCode: null,
@@ -138,15 +150,40 @@ function create(
     modifiedIndex: change.index,
     ...(action.decision && { decision: action.decision }),
   };
+  const current = action.previous === null ? undefined : tables.tasks.all.get(action.previous);
+  if (task.trial === "beside" && current !== undefined)
+    tables.putTask({ ...current, currentIndex: change.index }, change, null);
   tables.putTask(task, change, action.reason);
   moveCursor(tables, task);
   recordData(tables, task, change);
   return true;
 }
 
+/** Returns the version of the task that an action creates. Null if the slot needs no such task. */
+function versionFor(
+  tables: Tables,
+  job: Job,
+  action: ActionOf<"create">,
+  change: Change,
+): TaskVersion | null {
+  const service = job.spec.services.find((candidate) => candidate.name === action.service);
+  if (service === undefined || job.version !== action.version) return null;
+  if (job.stopped.includes(service.name) || !mayHaveSlot(service, action.slot)) return null;
+  const slot = tables.tasks.ofSlot(job.name, service.name, action.slot);
+  const last = slot.at(-1);
+  if ((last?.id ?? null) !== action.previous || last?.currentIndex === change.index) return null;
+  if (action.isSuccessor === undefined)
+    return slot.some((task) => isLive(task) && !isSuccessor(task))
+      ? null
+      : versionAfter(job, service, last);
+  if (last === undefined || !isLive(last) || action.node === null || slot.some(isSuccessor))
+    return null;
+  return versionBeside(job, service, last);
+}
+
 function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: Change): boolean {
   const job = tables.jobs.rows.get(task.job);
-  if (task.state !== "pending" || job === undefined || !isCurrent(job, task)) return false;
+  if (task.state !== "pending" || job === undefined || !mayRun(job, task)) return false;
   if (!hasRoom(tables, action.node, task.spec, action.ports)) return false;
   if (dataElsewhere(tables, task.job, task.spec, task.slot, action.node) !== null) return false;
   const placed: Task = {
@@ -203,6 +240,11 @@ function isWanted(job: Job, task: Task): boolean {
 /** Whether a task still belongs to the current version of its service. */
 export function isCurrent(job: Job, task: Task): boolean {
   return isWanted(job, task) && task.version >= (job.serviceVersions[task.service] ?? 0);
+}
+
+/** Whether a task is current, or has the version in which its slot waits for a rollout. */
+export function mayRun(job: Job, task: Task): boolean {
+  return isCurrent(job, task) || (isWanted(job, task) && hasOldVersion(job, task));
 }
 
 /** Whether the node can take one more task of the service with exactly these ports. */

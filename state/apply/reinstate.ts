@@ -5,8 +5,9 @@ import { isTerminal, type Task } from "../task.ts";
 import { compareCreation } from "../task-table.ts";
 import { areFree, asksOf } from "../devices.ts";
 import { stopTask } from "./jobs.ts";
-import { hasRoom, isCurrent } from "./plan.ts";
+import { hasRoom, mayRun } from "./plan.ts";
 import { dataElsewhere } from "./volumes.ts";
+import { isOutdated } from "../rollout.ts";
 
 /**
  * Called when a node that was declared down returns and its worker reports lost tasks as still
@@ -97,10 +98,14 @@ function reinstateToStop(tables: Tables, node: NodeRecord, task: Task, change: C
 function refusalReason(tables: Tables, task: Task): string | null {
   const job = tables.jobs.rows.get(task.job);
   if (task.desired === "stopped") return "it was told to stop";
-  if (job === undefined || !isCurrent(job, task)) return "its job no longer needs it";
+  if (job === undefined || !mayRun(job, task)) return "its job no longer needs it";
   const slot = tables.tasks.ofSlot(task.job, task.service, task.slot);
   const active = activeTaskOf(tables, task);
   const last = slot.at(-1);
+  if (task.trial === "beside" || (task.trial === "alone" && last !== task))
+    return "it had not passed its trial";
+  if (last !== undefined && isOutdated(job, task) && !isOutdated(job, last))
+    return "its slot has been updated";
   if (task.spec.partition === "at-most-one") {
     const placed = slot.findLast((other) => isLater(other, task) && other.node !== null) ?? active;
     if (placed !== undefined && placed.node !== null) return `${placed.id} has taken its place`;
@@ -136,7 +141,10 @@ function isAddressTaken(tables: Tables, { node, address }: Task): boolean {
 function activeTaskOf(tables: Tables, { job, service, slot }: Task): Task | undefined {
   return tables.tasks
     .ofSlot(job, service, slot)
-    .find(({ state, desired }) => !isTerminal(state) && desired === "running");
+    .find(
+      ({ state, desired, trial }) =>
+        !isTerminal(state) && desired === "running" && trial !== "beside",
+    );
 }
 
 function isLater(other: Task, task: Task): boolean {

@@ -47,6 +47,7 @@ function merge(task: Task, report: TaskReport, change: Change): Task {
     // A task that was told to stop because it was failing may have started once more.
     isFailing: report.isFailing || (task.isFailing && task.desired === "stopped"),
     exitCode: report.exitCode,
+    ...(report.hasVolumes && { hasVolumes: true }),
     message: plain(report.message).slice(0, MAX_MESSAGE_CHARACTERS),
     startedAtMs,
     finishedAtMs: isTerminal(report.state)
@@ -85,6 +86,7 @@ function isEqual(a: Task, b: Task): boolean {
     a.state === b.state &&
     a.healthy === b.healthy &&
     a.pause === b.pause &&
+    a.hasVolumes === b.hasVolumes &&
     a.attempts === b.attempts &&
     a.isFailing === b.isFailing &&
     a.exitCode === b.exitCode &&

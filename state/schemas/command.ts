@@ -10,6 +10,7 @@ import { rangeSchema } from "./overlay.ts";
 import { reasonSchema } from "./reason.ts";
 import { taskPortSchema, taskReportSchema } from "./task.ts";
 import { resolvedImageSchema } from "./image.ts";
+import { rolloutFailureSchema } from "./rollout.ts";
 
 const text = z.string();
 const slotNumber = z.int();
@@ -45,6 +46,8 @@ export const planActionSchema = z.discriminatedUnion("kind", [
     version: countSchema,
     previous: taskIdSchema.nullable(),
     rejections: countSchema,
+    /** Set if the task starts while `previous` still runs. */
+    isSuccessor: z.literal(true).optional(),
     decision: decisionOrTieSchema.optional(),
     node: nodeIdSchema.nullable(),
     ports: z.array(taskPortSchema),
@@ -74,6 +77,29 @@ export const planActionSchema = z.discriminatedUnion("kind", [
    * when and how. The task stays while no other node fits. The `reason` null clears the mark.
    */
   z.object({ kind: z.literal("move"), task: taskIdSchema, reason: reasonSchema.nullable() }),
+  /** Lets a task on trial count, unless it has restarted, and stops the task that it replaces. */
+  z.object({
+    kind: z.literal("promote"),
+    task: taskIdSchema,
+    version: countSchema,
+    attempts: countSchema,
+  }),
+  /** Stops a task to replace it, if `promised` tasks of its service are still healthy then. */
+  z.object({
+    kind: z.literal("retire"),
+    task: taskIdSchema,
+    version: countSchema,
+    promised: countSchema,
+  }),
+  /** Records a failure in the rollout of a service with this many `slots`, or ends the rollout. */
+  z.object({
+    kind: z.literal("rollout"),
+    job: text,
+    service: text,
+    version: countSchema,
+    slots: countSchema,
+    step: z.union([z.enum(["done", "pause"]), rolloutFailureSchema]),
+  }),
   /** Gives up a task whose engine has stopped answering, so that its slot gets another one. */
   z.object({ kind: z.literal("lose"), task: taskIdSchema, reason: reasonSchema }),
   /** Lets a task start, because the services that it depends on are ready. */

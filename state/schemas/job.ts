@@ -2,6 +2,7 @@ import { z } from "zod";
 import { countSchema } from "./ids.ts";
 import { kindProblems } from "./kind-rules.ts";
 import { duplicateOf, nameSchema, serviceNameSchema, serviceSchema } from "./service.ts";
+import { rolloutSchema } from "./rollout.ts";
 
 export const MAX_SERVICES = 1000;
 
@@ -139,6 +140,8 @@ export const jobSchema = z.object({
    * version are replaced.
    */
   serviceVersions: z.record(serviceNameSchema, countSchema),
+  /** The last rollout of each service that had one. */
+  rollouts: z.array(rolloutSchema).optional(),
   /** When each service with the pull policy `refresh` last took its digest from the registry. */
   refreshed: z.array(z.object({ service: serviceNameSchema, atMs: countSchema })).optional(),
   createdAtMs: countSchema,

@@ -139,6 +139,8 @@ export const reasonSchema = z.discriminatedUnion("code", [
   z.object({ code: z.literal("failing"), nodeName: z.string() }),
   /** The task was told to stop because the service has changed in this `version` of the job. */
   z.object({ code: z.literal("outdated"), version: countSchema }),
+  /** The successor was told to stop because it has failed, or its update or move was given up. */
+  z.object({ code: z.literal("trial-ended") }),
   /** The sidecar was told to stop because its primary, `service`, has started again. */
   z.object({ code: z.literal("primary-changed"), service: z.string() }),
   z.object({ code: z.literal("scaled-down"), replicas: countSchema }),

@@ -20,6 +20,7 @@ import { demandFields } from "./device.ts";
 import { keySchema, MAX_SIZE_MIB, optionsSchema, textSchema as text } from "./options.ts";
 import { primariesOf } from "../sidecar.ts";
 import { imagePinSchema, pullPolicySchema } from "./image.ts";
+import { rolloutFields } from "./rollout-config.ts";
 
 /*
  * These schemas describe what a user may ask for. The Compose reader, the API, the messages between
@@ -349,6 +350,7 @@ const fields = z.strictObject({
   reservations: resourcesSchema,
   ...demandFields,
   restart: restartSchema,
+  ...rolloutFields,
   ...placementFields,
   partition: partitionSchema,
   /**

@@ -59,7 +59,7 @@ export const taskSchema = z.object({
   job: z.string(),
   service: z.string(),
   slot: z.int().min(1),
-  /** The version of the job from which this task was created. */
+  /** The version of the job from which this task was created, or a rollback that kept it. */
   version: countSchema,
   /** The service as it was in that version of the job. */
   spec: serviceSchema,
@@ -100,6 +100,19 @@ export const taskSchema = z.object({
   exitCode: z.int().nullable(),
   /** Explains the task's state, for example why the task is pending or how it ended. */
   message: messageSchema,
+  /**
+   * Set while a new task of a rollout or a move does not count yet. `beside`: it is a successor, so
+   * the task that it replaces is still the slot's current one. `alone`: that task was stopped.
+   */
+  trial: z.enum(["beside", "alone"]).optional(),
+  /** When the task passed its trial. */
+  promotedAtMs: countSchema.optional(),
+  /** The log index at which the task passed its trial or got a successor. It orders the slot. */
+  currentIndex: countSchema.optional(),
+  /** Set if a rollout or a move has stopped the task before its replacement started. */
+  hasTurn: z.literal(true).optional(),
+  /** Set if the container writes to a volume. Its image may declare one that the service lacks. */
+  hasVolumes: z.literal(true).optional(),
   /** Why the task is to be replaced on another node. Absent if it may stay. */
   moving: reasonSchema.optional(),
   /** The earlier task of the slot that this one replaces. */
@@ -151,6 +164,7 @@ export const taskReportSchema = z.object({
   isFailing: z.boolean(),
   exitCode: z.int().nullable(),
   message: z.string(),
+  hasVolumes: z.literal(true).optional(),
   startedAtMs: z.int().nullable(),
   finishedAtMs: z.int().nullable(),
 });

@@ -26,9 +26,11 @@ export class StartOrder {
         this.#readyIndex.setup = index;
     }
     const hasRun = tasks.some(({ service, startedAtMs }) => service === "web" && startedAtMs);
-    for (const { id, service, released } of tasks) {
+    for (const { id, service, released, version } of tasks) {
       if (service !== "web" || released === null || this.#released.has(id)) continue;
       this.#released.add(id);
+      // A slot that waits for its turn in a rollout gets its old version back at once.
+      if (version < (job.serviceVersions[service] ?? 0)) continue;
       // The id begins with the index of the entry that created the task.
       const createdIndex = Number.parseInt(id.split("-")[0] ?? "", 36);
       const isReady = this.#readyIndex.db >= createdIndex || hasRun;

@@ -1,5 +1,5 @@
 import type { Millis } from "../../../lib/millis.ts";
-import { isUp } from "../../../scheduler/reconcile.ts";
+import { isUp } from "../../../state/rollout.ts";
 import type { Usage } from "../../../runtime/engine.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";

@@ -85,13 +85,15 @@ function stateOf(task: Task, node: NodeRecord, job: Job | undefined): EndpointRo
     return "waiting";
   if (task.pause === "unseen") return "unknown";
   if (task.healthy === false) return "unready";
-  return isUnknown(task, node) ? "unknown" : "serving";
+  // A task on trial gets connections only if no other task of its service can take them.
+  return task.trial !== undefined || isUnknown(task, node) ? "unknown" : "serving";
 }
 
 /** Whether a task was lost in its node's present downtime, and its slot should still run. */
 function mayStillServe(task: Task, node: NodeRecord, job: Job | undefined): boolean {
   if (task.state !== "lost" || task.desired === "stopped" || task.startedAtMs === null)
     return false;
+  if (task.trial === "beside") return false;
   if (node.liveness !== "down" || task.modifiedIndex < node.livenessIndex) return false;
   if (job === undefined || job.stopped.includes(task.service)) return false;
   return job.spec.services.some(

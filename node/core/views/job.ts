@@ -15,6 +15,7 @@ import { dateOf } from "./date.ts";
 import { messageText } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
 import type { JobView, ServiceView } from "./types.ts";
+import { rolloutField } from "./rollout.ts";
 
 /** The state of a service's slots. Each slot counts once, by its newest task. */
 interface Tally {
@@ -61,7 +62,7 @@ export function jobView(state: ClusterState, job: Job): JobView {
       service,
       serviceView(state, service, tally, desired, stopped.has(service.name)),
     );
-    services.push(view);
+    services.push({ ...view, ...rolloutField(state, job, service) });
     if (view.schedule !== undefined) {
       // A schedule counts as one slot, whether it has a run now or not.
       total.desired += 1;

@@ -59,6 +59,8 @@ function sentence(reason: Reason, source: ClusterDate): string {
       return `told to stop: it fails again and again on ${reason.nodeName}, so another node runs it`;
     case "outdated":
       return `told to stop: version ${reason.version} of its job replaces it`;
+    case "trial-ended":
+      return "told to stop: it no longer replaces the task of its slot";
     case "primary-changed":
       return `told to stop: it uses the container of ${reason.service}, which has started again`;
     case "scaled-down":

@@ -2,6 +2,7 @@ import { firstWait, isWaiting, waitReason } from "../../../scheduler/start-order
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { TaskMessage } from "../../../state/reason.ts";
 import type { Task } from "../../../state/task.ts";
+import { isUp } from "../../../state/rollout.ts";
 
 /**
  * Returns why a task is in its state. The task's record has a message only if its worker or the
@@ -12,6 +13,7 @@ export function taskMessage(state: ClusterState, task: Task): TaskMessage {
   const isTold = typeof task.message === "string" && task.message !== "";
   const wait = isTold ? null : waitOf(state, task);
   if (wait !== null) return wait;
+  if (task.message === "" && task.trial !== undefined && isUp(task)) return "on trial";
   if (task.message !== "" || task.state !== "preparing") return task.message;
   const { image } = task.spec;
   const now = image === null ? "creates its files" : `gets the image ${image}`;

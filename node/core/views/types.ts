@@ -4,6 +4,7 @@ import type { Origin } from "../../../state/job.ts";
 import type { Exclusion } from "../../../state/reason.ts";
 import type { JobSpec } from "../../../state/spec.ts";
 import type { NodeOverlayView, TaskPortView } from "./overlay-types.ts";
+import type { RolloutView } from "./rollout-types.ts";
 
 /**
  * The data that the API returns and that `--json` prints. Programs depend on it, so add fields but
@@ -122,6 +123,7 @@ export interface ServiceView {
   readonly complete: number;
   /** How many tasks run an earlier version of the service, and will be replaced. */
   readonly outdated: number;
+  readonly rollout?: RolloutView;
   /** How many tasks should run now; 0 for a stopped service. */
   readonly desired: number;
   /**
@@ -208,6 +210,7 @@ export type ReasonView =
   | { readonly code: "outdated" | "service-removed"; readonly version: number }
   | { readonly code: "overdue" | "run-ended" | "node-excluded" }
   | { readonly code: "scaled-down"; readonly replicas: number }
+  | { readonly code: "trial-ended" }
   | { readonly code: "primary-changed"; readonly service: string }
   | { readonly code: "service-stopped" };
 

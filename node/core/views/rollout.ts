@@ -1,0 +1,94 @@
+import { mayRollOut } from "../../../scheduler/start-order.ts";
+import { wantedSlots } from "../../../scheduler/slots.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import type { Job } from "../../../state/job.ts";
+import { counts, isLive, isOutdated, isUp, type Rollout, rulesOf } from "../../../state/rollout.ts";
+import type { ServiceSpec } from "../../../state/spec.ts";
+import { isTerminal, type Task } from "../../../state/task.ts";
+import { messageText } from "./reason.ts";
+import type { RolloutView } from "./rollout-types.ts";
+
+const CAUSES = {
+  ended: "has ended",
+  rejected: "could not start",
+  deadline: "was not healthy within the progress deadline",
+  "no-room": "has no node",
+} as const;
+
+/** Returns the field `rollout` of a service's view. A stopped service has none. */
+export function rolloutField(
+  state: ClusterState,
+  job: Job,
+  service: ServiceSpec,
+): { readonly rollout?: RolloutView } {
+  const { name } = service;
+  const rollout = job.rollouts?.find((each) => each.service === name);
+  if (rollout === undefined || job.stopped.includes(name)) return {};
+  const slots = [...wantedSlots(state, job, service)].map((slot) =>
+    state.tasksOfSlot(job.name, name, slot),
+  );
+  const updated = slots
+    .flatMap((tasks) => tasks.slice(-1))
+    .filter((task) => task.trial === undefined && !isOutdated(job, task)).length;
+  const { kind, failure } = rollout;
+  const progress = `${updated} of ${slots.length} done`;
+  const messages = {
+    done: () => (kind === "update" ? "updated" : "rolled back"),
+    paused: () => `the ${kind} is paused, ${progress}`,
+    running: () => {
+      const wait =
+        stepText(job, slots) ??
+        (updated === slots.length
+          ? "watches the new tasks"
+          : waitText(state, job, service, slots, rollout));
+      return `${kind === "update" ? "updating" : "rolling back"}, ${progress}: ${wait}`;
+    },
+  };
+  return {
+    rollout: {
+      kind,
+      state: rollout.state,
+      version: job.serviceVersions[name] ?? job.version,
+      updated,
+      message: messages[rollout.state](),
+      failure: failure === null ? null : failureText(state, failure),
+    },
+  };
+}
+
+type Slots = readonly (readonly Task[])[];
+
+function stepText(job: Job, slots: Slots): string | null {
+  for (const task of slots.flat()) {
+    const { slot, state, trial } = task;
+    if (isTerminal(state)) continue;
+    if (!isLive(task)) return `a task of slot ${slot} is stopping`;
+    if (trial === undefined || isOutdated(job, task)) continue;
+    const word = isUp(task) ? "on trial" : state === "running" ? "not healthy yet" : state;
+    return `the new task of slot ${slot} is ${word}`;
+  }
+  return null;
+}
+
+function waitText(
+  state: ClusterState,
+  job: Job,
+  service: ServiceSpec,
+  slots: Slots,
+  rollout: Rollout,
+): string {
+  if (!mayRollOut(state, job, service, state.timeMs))
+    return "waits for the services that it depends on";
+  const down = slots.flatMap((tasks) => tasks.slice(-1)).find((task) => !counts(task));
+  if (down !== undefined) return `waits until slot ${down.slot} is healthy`;
+  const { delayMs } = rulesOf(service, rollout);
+  return delayMs > 0 ? `waits ${delayMs / 1000} s between tasks` : "looks for a node";
+}
+
+function failureText(
+  state: ClusterState,
+  { version, service, slot, cause, detail }: NonNullable<Rollout["failure"]>,
+): string {
+  const text = messageText(detail, state);
+  return `version ${version} failed, because the new task of ${service}.${slot} ${CAUSES[cause]}${text === "" ? "" : ` (${text})`}`;
+}

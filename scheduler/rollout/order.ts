@@ -1,0 +1,53 @@
+import type { Job } from "../../state/job.ts";
+import { ingressHost } from "../../state/overlay/membership.ts";
+import type { RolloutRules } from "../../state/rollout.ts";
+import { primariesOf } from "../../state/sidecar.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import type { Task } from "../../state/task.ts";
+
+/** Whether the task that replaces `old` starts before `old` is stopped. `next` is its spec. */
+export function startsFirst(
+  job: Job,
+  old: Task,
+  next: ServiceSpec,
+  order: RolloutRules["order"],
+): boolean {
+  const specs = [old.spec, next];
+  if (old.state !== "running" || specs.some((spec) => mustBeSingle(job, spec))) return false;
+  if (order !== null) return order === "start-first";
+  if (specs.some(writesData)) return false;
+  // Tasks on different nodes do not compete for the things of a machine.
+  return old.moving !== undefined || !(old.hasVolumes === true || specs.some(usesMachine));
+}
+
+/** Whether only one task of the service fits on a node, because of a port. */
+export function hasHostPort(spec: ServiceSpec): boolean {
+  return spec.ports.some(
+    ({ host, hostRange }, i) => (host ?? hostRange) !== undefined && ingressHost(spec, i) === null,
+  );
+}
+
+/** Even `order: start-first` cannot let two tasks of one slot of such a service run. */
+function mustBeSingle(job: Job, spec: ServiceSpec): boolean {
+  const hasAddress = spec.networks?.some(
+    (each) => (each.ipv4Address ?? each.ipv6Address ?? each.macAddress) !== undefined,
+  );
+  return (
+    spec.partition === "at-most-one" ||
+    hasAddress === true ||
+    spec.options.macAddress !== undefined ||
+    primariesOf(spec.options).length > 0 ||
+    job.spec.services.some(({ options }) => primariesOf(options).includes(spec.name))
+  );
+}
+
+function writesData({ volumes, options }: ServiceSpec): boolean {
+  const isWritten = volumes.some((volume) => "readOnly" in volume && !volume.readOnly);
+  return isWritten || options.volumesFrom !== undefined;
+}
+
+function usesMachine(spec: ServiceSpec): boolean {
+  const { networkMode = "", devices } = spec.options;
+  const sharesPorts = networkMode === "host" || networkMode.startsWith("container:");
+  return hasHostPort(spec) || sharesPorts || devices !== undefined;
+}

@@ -1,0 +1,308 @@
+import type { Millis } from "../../lib/millis.ts";
+import type { PlanAction } from "../../state/command.ts";
+import type { Job } from "../../state/job.ts";
+import {
+  counts,
+  isLive,
+  isOutdated,
+  isSuccessor,
+  isUp,
+  mayAdvance,
+  MONITOR_MS,
+  openRollout,
+  type Rollout,
+  type RolloutFailure,
+  type RolloutRules,
+  rulesOf,
+  versionBeside,
+} from "../../state/rollout.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import { isTerminal, type Task } from "../../state/task.ts";
+import { burstEndsAt } from "../reconcile.ts";
+import { hasHostPort, startsFirst } from "./order.ts";
+import type { Room } from "./room.ts";
+import { deadlineOf, failureOf, passesAt, startOf } from "./trial.ts";
+
+/** How long a rollout waits for room before it fails. Other tasks may just be stopping. */
+export const ROOM_WAIT_MS = 15_000;
+/** The wait before a move is tried again after its new task has failed. */
+const MOVE_RETRY_MS = 30_000;
+
+export interface StepContext {
+  readonly job: Job;
+  readonly service: ServiceSpec;
+  /** The tasks of each slot that the service should have. */
+  readonly slots: readonly (readonly Task[])[];
+  readonly now: Millis;
+  /** False while the new version waits for a service that it depends on. */
+  readonly mayUpdate: boolean;
+  readonly room: Room;
+  /** Whether the manager knows from the task's own node that the task runs. */
+  readonly isSeen: (task: Task) => boolean;
+  /** Adds a step to the plan. Returns false if the plan is full. */
+  readonly add: (action: PlanAction) => boolean;
+  /** Adds a step after all other steps of the job. */
+  readonly addLast: (action: PlanAction) => void;
+  readonly wakeAt: (atMs: Millis) => void;
+}
+
+/** How often the scheduler asks again whether the node of a new task has a session. */
+const SEEN_WAIT_MS = 500;
+
+interface Slot {
+  readonly tasks: readonly Task[];
+  readonly current: Task;
+  /** The last task that was started beside `current` to replace it. It may have ended. */
+  readonly successor: Task | undefined;
+}
+
+/** Plans the next steps of a service's rollout, and of the moves of its tasks. */
+export function planReplacements(context: StepContext): void {
+  new Replacements(context).plan();
+}
+
+class Replacements {
+  readonly #context: StepContext;
+  readonly #rollout: Rollout | null;
+  readonly #rules: RolloutRules;
+  readonly #slots: readonly Slot[];
+  /** When a task of this rollout last passed its trial. Null if none has. */
+  #promotedAtMs: Millis | null = null;
+
+  constructor(context: StepContext) {
+    this.#context = context;
+    this.#rollout = openRollout(context.job, context.service.name);
+    this.#rules = rulesOf(context.service, this.#rollout);
+    this.#slots = context.slots.flatMap((tasks) => {
+      const current = tasks.at(-1);
+      if (current === undefined) return [];
+      const successor =
+        tasks.find(isSuccessor) ??
+        tasks.findLast(({ trial, previous }) => trial === "beside" && previous === current.id);
+      return { tasks, current, successor };
+    });
+    for (const { current } of this.#slots)
+      if (current.promotedAtMs !== undefined && this.#isNew(current))
+        this.#promotedAtMs = Math.max(this.#promotedAtMs ?? 0, current.promotedAtMs);
+  }
+
+  plan(): void {
+    const failure = this.#firstFailure();
+    if (failure !== null) return this.#record(failure);
+    for (const slot of this.#slots) this.#judge(slot);
+    if (!this.#finish()) this.#beginTurns();
+  }
+
+  /** Whether this rollout has started the task. */
+  #isNew(task: Task): boolean {
+    if (this.#rollout === null || isOutdated(this.#context.job, task)) return false;
+    if (task.trial !== undefined) return true;
+    return task.promotedAtMs !== undefined && task.createdAtMs >= this.#rollout.startedAtMs;
+  }
+
+  #isDue(atMs: Millis): boolean {
+    if (atMs > this.#context.now) this.#context.wakeAt(atMs);
+    return atMs <= this.#context.now;
+  }
+
+  #isSeen(task: Task): boolean {
+    const { isSeen, wakeAt, now } = this.#context;
+    if (isSeen(task)) return true;
+    wakeAt(now + SEEN_WAIT_MS);
+    return false;
+  }
+
+  #record(step: RolloutFailure | "done" | "pause"): void {
+    const { job, service, slots, addLast } = this.#context;
+    const which = { job: job.name, service: service.name, version: job.version };
+    addLast({ kind: "rollout", ...which, slots: slots.length, step });
+  }
+
+  #firstFailure(): RolloutFailure | null {
+    const { service, now } = this.#context;
+    for (const slot of this.#slots) {
+      if (!mayAdvance(this.#rollout, slot.current.slot) || hasNoPlace(slot)) continue;
+      const task = this.#needsUpdate(slot) ? slot.successor : slot.current;
+      const failure = task && this.#isNew(task) ? failureOf(task, service, now) : null;
+      if (failure !== null) return failure;
+    }
+    return null;
+  }
+
+  #needsUpdate({ current }: Slot): boolean {
+    return isOutdated(this.#context.job, current) && mayAdvance(this.#rollout, current.slot);
+  }
+
+  /** Promotes the slot's task on trial when it has passed, or stops a needless successor. */
+  #judge(slot: Slot): void {
+    const { job, service, now, add } = this.#context;
+    const { current, successor } = slot;
+    if (current.trial === "alone" && !isOutdated(job, current)) this.#promote(current);
+    if (successor === undefined) return;
+    const isUpdate = this.#needsUpdate(slot);
+    const isMove = current.moving !== undefined && isLive(current);
+    const isWanted = isUpdate
+      ? !isOutdated(job, successor)
+      : isMove && isOutdated(job, successor) === isOutdated(job, current);
+    if (isWanted && failureOf(successor, service, now) === null) this.#promote(successor);
+    else if (isLive(successor))
+      add({ kind: "stop", task: successor.id, reason: { code: "trial-ended" } });
+  }
+
+  #promote(task: Task): void {
+    const { job, service, add } = this.#context;
+    const { monitorMs } = this.#rules;
+    const isProven = this.#promotedAtMs !== null || this.#rollout?.kind === "rollback";
+    const atMs = this.#isNew(task)
+      ? passesAt(task, monitorMs, isProven)
+      : passesAt(task, Math.min(monitorMs, MONITOR_MS), true);
+    if (atMs === null && isLive(task)) this.#isDue(deadlineOf(task, service));
+    if (atMs === null || !this.#isDue(atMs)) return;
+    // The task may have ended while the cluster had no manager to hear it.
+    if (isLive(task) && !this.#isSeen(task)) return;
+    add({ kind: "promote", task: task.id, version: job.version, attempts: task.attempts });
+  }
+
+  #hasFailed({ current }: Slot): boolean {
+    return this.#rollout?.failedSlots.includes(current.slot) === true;
+  }
+
+  /** Whether a replacement in the slot has begun, and is not over. */
+  #hasTurn(slot: Slot): boolean {
+    const { tasks, current } = slot;
+    if (tasks.some((task) => task !== current && !isTerminal(task.state))) return true;
+    if (current.hasTurn === true) return true;
+    if (current.trial === undefined || this.#hasFailed(slot) || hasNoPlace(slot)) return false;
+    return !["failed", "complete", "stopped"].includes(current.state);
+  }
+
+  /** Ends a running rollout that has nothing left to do. Returns whether it has done so. */
+  #finish(): boolean {
+    const { job, slots } = this.#context;
+    if (this.#rollout?.state !== "running" || this.#slots.length < slots.length) return false;
+    let watchedMs = 0;
+    for (const slot of this.#slots) {
+      const { current } = slot;
+      if (this.#hasTurn(slot) || (this.#needsUpdate(slot) && !isIdle(current))) return false;
+      if (this.#isNew(current) && counts(current) && !this.#hasFailed(slot))
+        watchedMs = Math.max(watchedMs, startOf(current) + this.#rules.monitorMs);
+    }
+    // Idle slots get the new version when the rollout is over, so one slot must have tried it.
+    if (this.#promotedAtMs === null && this.#slots.some((slot) => this.#needsUpdate(slot)))
+      return false;
+    if (!this.#isDue(watchedMs)) return false;
+    const isLeft = (slot: Slot): boolean => this.#hasFailed(slot) && isOutdated(job, slot.current);
+    this.#record(this.#slots.some(isLeft) ? "pause" : "done");
+    return true;
+  }
+
+  /** Whether the slot's task is worth nothing, so that it is replaced out of turn. */
+  #isDisposable(slot: Slot): boolean {
+    const { current, tasks } = slot;
+    if (!this.#needsUpdate(slot) || !isLive(current) || tasks.some(isSuccessor)) return false;
+    if (current.trial !== undefined) return true;
+    return this.#rollout?.from === null && !isUp(current) && current.pause !== "unseen";
+  }
+
+  #beginTurns(): void {
+    const { parallelism, delayMs } = this.#rules;
+    const excused = this.#slots.filter(
+      (slot) =>
+        !counts(slot.current) &&
+        (this.#hasFailed(slot) || hasNoPlace(slot) || slot.current.state === "complete"),
+    );
+    const promised = Math.max(0, this.#context.slots.length - excused.length - parallelism);
+    const disposable = this.#slots.filter((slot) => this.#isDisposable(slot));
+    for (const { current } of disposable) this.#retire(current, promised);
+    if (disposable.length > 0) return;
+    let turns = this.#slots.filter((slot) => this.#hasTurn(slot)).length;
+    const healthy = new Set(
+      this.#slots.filter(({ current }) => counts(current) && this.#isSeen(current)),
+    );
+    const nextMs = this.#promotedAtMs === null ? 0 : this.#promotedAtMs + delayMs;
+    const mayUpdate = this.#context.mayUpdate && this.#isDue(nextMs);
+    const waiting = this.#slots.filter((slot) => {
+      const { current } = slot;
+      if (this.#hasTurn(slot)) return false;
+      if (this.#needsUpdate(slot)) return mayUpdate && (isLive(current) || isIdle(current));
+      return current.moving !== undefined && isLive(current);
+    });
+    let failure: RolloutFailure | null = null;
+    for (const slot of waiting.toSorted((a, b) => rank(a) - rank(b))) {
+      if (turns >= parallelism) break;
+      if (isIdle(slot.current) && (turns > 0 || failure !== null)) break;
+      const others = healthy.size - Number(healthy.has(slot));
+      const begun = this.#begin(slot, promised, others >= promised || !counts(slot.current));
+      if (begun === "full") return;
+      if (begun === "stopped") healthy.delete(slot);
+      if (typeof begun === "object") failure ??= begun;
+      else if (begun !== "cannot") turns += 1;
+    }
+    if (failure === null || turns > 0) return;
+    const sinceMs = Math.max(nextMs, this.#rollout?.startedAtMs ?? 0);
+    if (this.#isDue(sinceMs + ROOM_WAIT_MS)) this.#record(failure);
+  }
+
+  /** Begins to replace the task of a slot. Returns a failure if an update fits on no node. */
+  #begin(
+    slot: Slot,
+    promised: number,
+    mayStop: boolean,
+  ): "started" | "stopped" | "soon" | "cannot" | "full" | RolloutFailure {
+    const { job, service, room, add } = this.#context;
+    const { current, successor, tasks } = slot;
+    const stop = (): "stopped" | "full" => (this.#retire(current, promised) ? "stopped" : "full");
+    if (isIdle(current)) return stop();
+    const isUpdate = this.#needsUpdate(slot);
+    const { spec } = versionBeside(job, service, current);
+    const isRetry = successor?.state === "rejected" && !isOutdated(job, successor);
+    if (!isUpdate) {
+      const endMs = successor?.finishedAtMs ?? null;
+      if (endMs !== null && !this.#isDue(endMs + MOVE_RETRY_MS)) return "cannot";
+      if (!room.mayMove(current, spec)) return "cannot";
+    } else if (!isRetry && !this.#isDue(burstEndsAt(tasks, current))) return "soon";
+    const { order } = this.#rules;
+    const isStartFirst = startsFirst(job, current, spec, order);
+    if (!isStartFirst && !mayStop) return "cannot";
+    const place = room.place(current, spec);
+    if (!("code" in place)) {
+      if (!isUpdate && place.node === current.node) return "cannot";
+      if (!isStartFirst) return stop();
+      const rejections = isRetry ? successor.rejections + 1 : 0;
+      return add(room.successor(current, place, rejections)) ? "started" : "full";
+    }
+    if (!isUpdate || place.code === "waits-for") return "cannot";
+    const insists = isStartFirst && order !== null && !hasHostPort(spec);
+    if (insists || !room.fitsInstead(current, spec, place))
+      return { slot: current.slot, cause: "no-room", detail: place };
+    return mayStop ? stop() : "cannot";
+  }
+
+  #retire({ id }: Task, promised: number): boolean {
+    const { job, add } = this.#context;
+    return add({ kind: "retire", task: id, version: job.version, promised });
+  }
+}
+
+/** Whether the task does not run, and probably will not do so soon. */
+function isIdle({ state }: Task): boolean {
+  return state === "pending" || state === "failed" || state === "complete" || state === "rejected";
+}
+
+/**
+ * Whether the slot has never had a node, or its data is on a node that may never come back. A
+ * rollout does not wait for such a slot.
+ */
+function hasNoPlace({ tasks, current: { state, message } }: Slot): boolean {
+  if (state !== "pending") return false;
+  if (tasks.every(({ node }) => node === null)) return true;
+  if (typeof message === "string" || message.code !== "data-elsewhere") return false;
+  return message.exclusion === null || message.exclusion.filter === "down";
+}
+
+/** The order of turns. Tasks that are not up come first, because nobody misses them. */
+function rank({ current }: Slot): number {
+  if (isIdle(current)) return 3;
+  if (!isUp(current)) return 0;
+  return current.moving === undefined ? 2 : 1;
+}

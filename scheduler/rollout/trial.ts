@@ -1,0 +1,53 @@
+import type { Millis } from "../../lib/millis.ts";
+import { isLive, isUp, MONITOR_MS, type RolloutFailure } from "../../state/rollout.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import type { Task } from "../../state/task.ts";
+
+/* Judges the new tasks of rollouts and moves. */
+
+/** The default of `progress_deadline`. A node may need minutes to pull a large image. */
+export const PROGRESS_DEADLINE_MS = 600_000;
+/** A rejected task is tried again this often, because only some nodes may lack its image. */
+const RETRIES = 2;
+
+/**
+ * Returns when a task passes its trial if it stays as it is. Null if it is not up. `isProven`:
+ * whether another task of its version has passed. If none has, even a healthy task must last a few
+ * seconds, because a version that dies soon could otherwise replace all tasks before it does.
+ */
+export function passesAt(task: Task, monitorMs: number, isProven: boolean): Millis | null {
+  if (isSuccess(task)) return 0;
+  if (!isUp(task)) return null;
+  if (task.healthy === null) return startOf(task) + monitorMs;
+  return isProven ? 0 : startOf(task) + Math.min(monitorMs, MONITOR_MS);
+}
+
+export function startOf({ startedAtMs, createdAtMs }: Task): Millis {
+  return startedAtMs ?? createdAtMs;
+}
+
+/** Returns when a task fails if it is not up by then. */
+export function deadlineOf(task: Task, { progressDeadlineMs, health }: ServiceSpec): Millis {
+  const usualMs = PROGRESS_DEADLINE_MS + (health?.startPeriodMs ?? 0);
+  return task.createdAtMs + (progressDeadlineMs ?? usualMs);
+}
+
+/** Returns how a new task has failed, or null. The loss of its node is not its failure. */
+export function failureOf(task: Task, service: ServiceSpec, now: Millis): RolloutFailure | null {
+  const { slot, state, message: detail, trial } = task;
+  if (task.desired === "stopped") return null;
+  if (state === "rejected")
+    return task.rejections < RETRIES ? null : { slot, cause: "rejected", detail };
+  // A server that ends is broken, even with exit code 0, if it was to replace one that runs.
+  if (state === "failed" || (state === "complete" && trial !== undefined && !isSuccess(task)))
+    return { slot, cause: "ended", detail };
+  if (!isLive(task)) return null;
+  if (task.pause === "restart" || (trial !== undefined && task.attempts > 1))
+    return { slot, cause: state === "running" ? "ended" : "rejected", detail };
+  const isLate = trial !== undefined && !isUp(task) && now >= deadlineOf(task, service);
+  return isLate ? { slot, cause: "deadline", detail } : null;
+}
+
+function isSuccess({ state, spec }: Task): boolean {
+  return state === "complete" && spec.restart.condition === "none";
+}

@@ -1,0 +1,113 @@
+import type { Millis } from "../../lib/millis.ts";
+import type { Job } from "../job.ts";
+import { counts, isLive, isOutdated, MONITOR_MS, openRollout, type Rollout } from "../rollout.ts";
+import { hasSameTasks } from "../service-change.ts";
+import { isBatch } from "../slots.ts";
+import type { ServiceSpec } from "../spec.ts";
+import type { Change, Tables } from "../tables.ts";
+import type { Task } from "../task.ts";
+
+/** What a new version of a job is for. */
+export interface Intent {
+  /** Only a `restart` also replaces the tasks that have the new spec already. */
+  readonly kind: "update" | "rollback" | "restart";
+  /** The failure that causes an automatic rollback. */
+  readonly failure?: Rollout["failure"];
+}
+
+/**
+ * Returns the new version of a job with a rollout for each running service that changes in it.
+ * Tasks that already have the new spec get the new version here, so they are not restarted.
+ */
+export function startRollouts(
+  tables: Tables,
+  old: Job | undefined,
+  job: Job,
+  intent: Intent,
+  change: Change,
+): Job {
+  if (old === undefined) return job;
+  const earlier = new Map(old.spec.services.map((service) => [service.name, service]));
+  const rollouts = job.spec.services.flatMap((service): Rollout | readonly [] => {
+    const { name } = service;
+    const before = earlier.get(name);
+    if (before === undefined) return [];
+    if (job.serviceVersions[name] !== job.version) return carriedOver(old, before, service) ?? [];
+    if (old.stopped.includes(name) || runsToEnd(job, service)) return [];
+    const slots = [...(tables.tasks.services(job.name).get(name)?.values() ?? [])];
+    const current = slots.flatMap((tasks) => tasks.slice(-1));
+    const open = openRollout(old, name);
+    if (open === null && !current.some((task) => isLive(task) && task.state === "running"))
+      return [];
+    const from = lastWorking(old, before, current, change.timeMs);
+    const isSame = hasSameTasks(before, service);
+    const isBack = !isSame && from !== null && hasSameTasks(from.spec, service);
+    const kind = intent.kind === "rollback" || isBack ? "rollback" : "update";
+    const isResumed = open?.state === "paused" && intent.kind === "update";
+    if (!isSame || isResumed || intent.failure !== undefined)
+      keepUnchanged(tables, slots.flat(), service, job.version, change);
+    return {
+      service: name,
+      kind,
+      state: "running",
+      startedAtMs: change.timeMs,
+      from: kind === "update" && from?.spec.type === service.type ? from : null,
+      failedSlots: [],
+      failure: intent.failure ?? null,
+    };
+  });
+  return rollouts.length === 0 && job.rollouts === undefined ? job : { ...job, rollouts };
+}
+
+/** Such a service may be a migration, which must neither run twice at once nor be rolled back. */
+function runsToEnd(job: Job, service: ServiceSpec): boolean {
+  if (isBatch(service)) return true;
+  return job.spec.services.some(({ dependsOn }) =>
+    dependsOn.some((each) => each.service === service.name && each.condition === "completed"),
+  );
+}
+
+/** Returns the rollout of a service whose tasks stay. A rollback will not undo a later scaling. */
+function carriedOver(old: Job, before: ServiceSpec, { replicas }: ServiceSpec): Rollout | null {
+  const rollout = old.rollouts?.find(({ service }) => service === before.name) ?? null;
+  if (rollout === null || rollout.from === null || replicas === before.replicas) return rollout;
+  return { ...rollout, from: { ...rollout.from, spec: { ...rollout.from.spec, replicas } } };
+}
+
+/** Returns the version to which a failed update returns. Null if the service does not work now. */
+function lastWorking(
+  old: Job,
+  spec: ServiceSpec,
+  tasks: readonly Task[],
+  now: Millis,
+): Rollout["from"] {
+  const open = openRollout(old, spec.name);
+  const works = (task: Task): boolean =>
+    !isOutdated(old, task) &&
+    (counts(task) || task.pause === "unseen") &&
+    (task.attempts <= 1 || now - (task.startedAtMs ?? 0) >= MONITOR_MS);
+  if (open !== null && open.from !== null) {
+    const live = tasks.filter(isLive);
+    const isThrough = live.length >= Math.max(1, spec.replicas) && live.every(works);
+    if (!isThrough || open.failure !== null) return open.from;
+  }
+  return open?.kind === "rollback" || tasks.some(works) ? { version: old.version, spec } : null;
+}
+
+function keepUnchanged(
+  tables: Tables,
+  tasks: readonly Task[],
+  service: ServiceSpec,
+  version: number,
+  change: Change,
+): void {
+  const specs = [...new Set(tasks.map(({ spec }) => spec))];
+  const unchanged = new Set(specs.filter((spec) => hasSameTasks(spec, service)));
+  for (const task of tasks) {
+    const mayRun = isLive(task) || task.state === "lost";
+    if (!mayRun || task.trial !== undefined || !unchanged.has(task.spec)) continue;
+    // The index of a lost task says in which downtime of its node it was lost.
+    const modifiedIndex = isLive(task) ? change.index : task.modifiedIndex;
+    tables.putTask({ ...task, version, modifiedIndex }, change, null);
+  }
+}

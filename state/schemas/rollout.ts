@@ -1,0 +1,30 @@
+import { z } from "zod";
+import { countSchema } from "./ids.ts";
+import { messageSchema } from "./reason.ts";
+import { serviceNameSchema, serviceSchema } from "./service.ts";
+
+/** Why a slot could not get the new version. `detail` is the message of its new task. */
+export const rolloutFailureSchema = z.object({
+  slot: countSchema,
+  cause: z.enum(["ended", "rejected", "deadline", "no-room"]),
+  detail: messageSchema,
+});
+
+/** The way of one service to its present version. It stays until the service changes again. */
+export const rolloutSchema = z.object({
+  service: serviceNameSchema,
+  kind: z.enum(["update", "rollback"]),
+  state: z.enum(["running", "paused", "done"]),
+  startedAtMs: countSchema,
+  /**
+   * The last version that worked. Slots that are not updated yet get it when they lose their task.
+   * Null if there is none to return to, or if the rollout is done.
+   */
+  from: z.object({ version: countSchema, spec: serviceSchema }).nullable(),
+  /** The slots whose new task has failed. The rollout does not try them again. */
+  failedSlots: z.array(countSchema),
+  /** The latest failure. An automatic rollback begins with the failure that caused it. */
+  failure: rolloutFailureSchema
+    .extend({ service: serviceNameSchema, version: countSchema })
+    .nullable(),
+});
