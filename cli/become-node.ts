@@ -8,8 +8,8 @@ import { fileURLToPath } from "node:url";
  */
 export const NODE_FLAGS: readonly string[] = ["--max-semi-space-size=8"];
 
-/** The commands of `orch node` that run a node. node/main.ts reads their flags. */
-const NODE_COMMANDS: readonly string[] = ["init", "join", "start", "rejoin"];
+/** The commands of `orch node` that run or stop a node. node/main.ts reads their flags. */
+const NODE_COMMANDS: readonly string[] = ["init", "join", "start", "stop", "rejoin"];
 
 export function isNodeCommand(word: string | undefined): boolean {
   return word !== undefined && NODE_COMMANDS.includes(word);

@@ -14,6 +14,7 @@ import { addConfig, addSecret } from "./config-commands.ts";
 import { addStreams } from "./stream-commands.ts";
 import { usageFault } from "./usage-hint.ts";
 import { addNetwork } from "./network-commands.ts";
+import { addNode } from "./node-commands.ts";
 import { addVolume } from "./volume-commands.ts";
 import { addWhy } from "./why-commands.ts";
 import { addRegistry } from "./registry-commands.ts";
@@ -54,8 +55,8 @@ Cluster:     the nodes in --host or ORCH_HOST, otherwise this machine's node, ot
 Exit codes:  0 done, 1 failed, 64 wrong usage, 69 no node can be reached, 70 bug in orch,
              75 no manager answered in time, 77 not allowed, 130 Ctrl-C
 
-Stop a node: press Ctrl-C in its terminal, or run \`kill PID\`. Its tasks keep running. To end them
-             as well and remove the node, run \`orch node leave\`.
+Stop a node: \`orch node stop\`. Its tasks keep running. To move them away first, run
+             \`orch node drain NODE\`. To remove the node, run \`orch node leave\`.
 
 Try it:      orch dev examples/hello/compose.yaml`;
 
@@ -306,78 +307,6 @@ function addJob(program: Command): void {
     .action(async (names: string[], flags: { force?: boolean }, command: Command) => {
       const { jobRm } = await import("./commands/job-rm.ts");
       await withContext(flagsOf(command), (context) => jobRm(context, names, flags.force ?? false));
-    });
-}
-
-const NODE_PROGRAMS = [
-  ["init", "create a cluster, and run its first node on this machine"],
-  ["join", "join a cluster, and run a node on this machine"],
-  ["start", "start this machine's node again"],
-  ["rejoin", "join again, because the data folder is an old copy or damaged"],
-] as const;
-
-function addNode(program: Command): void {
-  const node = program
-    .command("node")
-    .summary("run this machine's node, list and remove nodes")
-    .description("Runs this machine's node, and manages all nodes.")
-    .commandsGroup("Cluster:");
-  for (const [name, summary] of NODE_PROGRAMS) {
-    // main.ts already handles these commands. They get here only if a global flag comes before
-    // `node`.
-    node
-      .command(name)
-      .description(summary)
-      .helpOption(false)
-      .allowUnknownOption()
-      .allowExcessArguments()
-      .action(async (_flags: unknown, command: Command) => {
-        const { becomeNode } = await import("./become-node.ts");
-        becomeNode([name, ...command.args]);
-      });
-  }
-  node
-    .command("ls")
-    .description("list nodes")
-    .action(async (_flags: unknown, command: Command) => {
-      const { nodeLs } = await import("./commands/node.ts");
-      await withContext(flagsOf(command), nodeLs);
-    });
-  node
-    .command("inspect")
-    .description("show a node as JSON")
-    .argument("<node>", "name or id")
-    .action(async (name: string, _flags: unknown, command: Command) => {
-      const { nodeInspect } = await import("./commands/node.ts");
-      await withContext(flagsOf(command), (context) => nodeInspect(context, name));
-    });
-  node
-    .command("leave")
-    .description("move the tasks of a running node to other nodes, and remove the node")
-    .argument("[node]", "name or id (default: this machine's node)")
-    .option("--no-wait", "do not wait until the node has left")
-    .action(async (name: string | undefined, flags: { wait: boolean }, command: Command) => {
-      const { nodeLeave } = await import("./commands/node-leave.ts");
-      await withContext(flagsOf(command), (context) =>
-        nodeLeave(context, name ?? null, flags.wait),
-      );
-    });
-  node
-    .command("rm")
-    .description("remove a node that is gone for good")
-    .argument("<node>", "name or id")
-    .option("--force", "remove the node even if it is up; it then stops its own tasks")
-    .action(async (name: string, flags: { force?: boolean }, command: Command) => {
-      const { nodeRm } = await import("./commands/node-leave.ts");
-      await withContext(flagsOf(command), (context) => nodeRm(context, name, flags.force ?? false));
-    });
-  node
-    .command("token")
-    .description("print the token that another machine needs to join")
-    .option("--rotate", "create a new token first, so that the old one stops working")
-    .action(async (flags: { rotate?: true }, command: Command) => {
-      const { nodeToken } = await import("./commands/node.ts");
-      await withContext(flagsOf(command), (context) => nodeToken(context, flags.rotate ?? false));
     });
 }
 

@@ -57,8 +57,7 @@ test.each([
   ["job restart hello", "`orch start JOB`"],
   ["rm hello", "`orch job rm`, `orch config rm` or `orch node rm`"],
   ["restart hello", "`orch stop TASK`"],
-  ["node stop n1", "`kill PID`"],
-  ["node stop", "`orch node leave`"],
+  ["node update n1", "`orch node drain`"],
 ])("orch %s does not exist, and the hint says what to do instead: %s", async (line, hint) => {
   expect((await refusal(line)).hint).toContain(hint);
 });

@@ -47,7 +47,8 @@ const INSTEAD: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     rm: "You need not remove a network. It ends with the last job that names it.",
   },
   node: {
-    stop: "To stop this machine's node, press Ctrl-C in its terminal, or run `kill PID`. Its tasks keep running. To end them as well and remove the node, run `orch node leave`.",
+    update:
+      "Use `orch node drain`, `cordon` or `uncordon` for the availability of a node, and `orch node label` for its labels.",
   },
 };
 

@@ -8,7 +8,7 @@ import { startDetached, tellStarter } from "./machine/detach.ts";
 import { askToken } from "./machine/prompt.ts";
 import { orchVersion } from "./machine/version.ts";
 import { isIgnorableNetworkError } from "./network/libp2p/ignorable-errors.ts";
-import { readSettings, SETTINGS } from "./settings.ts";
+import { type NodeSettings, readSettings, SETTINGS } from "./settings.ts";
 import type { RejoinTarget } from "./rejoin.ts";
 import type { PreparedNode, StartMode } from "./start.ts";
 
@@ -49,7 +49,7 @@ function withSettings(command: Command): Command {
     .option("--detach", "run in the background, and return when the node is ready")
     .addHelpText(
       "after",
-      "\nTo stop the node, press Ctrl-C or run `kill PID`. Its tasks keep running.",
+      "\nTo stop the node, press Ctrl-C or run `orch node stop`. Its tasks keep running.",
     );
 }
 
@@ -69,14 +69,23 @@ function given(command: Command): Flags {
   return flags;
 }
 
+function settingsOf(command: Command, isRestart: boolean): NodeSettings {
+  const file = command.opts<{ config?: string }>().config ?? process.env["ORCH_CONFIG"] ?? null;
+  return readSettings(given(command), process.env, file, isRestart);
+}
+
+async function hasLeft(command: Command): Promise<boolean> {
+  const { wasRemoved } = await import("./recovery/removed.ts");
+  return wasRemoved(settingsOf(command, false).dataDir);
+}
+
 async function run(
   asked: StartMode | ({ readonly kind: "rejoin" } & RejoinTarget),
   command: Command,
 ): Promise<void> {
-  const options = command.opts<{ config?: string; detach?: true }>();
-  const file = options.config ?? process.env["ORCH_CONFIG"] ?? null;
+  const options = command.opts<{ detach?: true }>();
   const isRestart = asked.kind === "start" || asked.kind === "rejoin";
-  const settings = readSettings(given(command), process.env, file, isRestart);
+  const settings = settingsOf(command, isRestart);
   if (isRestart) {
     // Check this first, because everything below creates files, even in a wrong folder.
     const { requireNode } = await import("./storage/data-dir.ts");
@@ -140,7 +149,7 @@ function untilAsked(node: PreparedNode, ephemeral: boolean, left: Promise<void>)
   for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const)
     process.on(signal, () => end(signal));
   void left.then(() => {
-    log("This node has left its cluster. Its data folder is no longer needed");
+    log("This node has left its cluster. `orch node rejoin` brings it back");
     setTimeout(() => end("the node has left its cluster"), FAREWELL_MS);
   });
   if (!ephemeral) return;
@@ -190,7 +199,7 @@ function program(): Command {
       .option("--token-file <FILE>", "file with the token"),
   ).action(async (peer: string, _options: unknown, command: Command) => {
     const token = await joinToken(command.opts<{ token?: string }>().token);
-    await run({ kind: "join", peer, token }, command);
+    await run({ kind: (await hasLeft(command)) ? "rejoin" : "join", peer, token }, command);
   });
   withSettings(
     root.command("start").description("run this machine's node again, from its data folder"),
@@ -199,7 +208,7 @@ function program(): Command {
     root
       .command("rejoin")
       .description(
-        "make this machine a fresh member of its cluster, if its data folder is an old copy or damaged",
+        "make this machine a fresh member of its cluster, if it has left, or if its data folder is an old copy or damaged",
       )
       .argument("[peer]", "any member (default: those that the data folder knows)")
       .option(
@@ -208,7 +217,9 @@ function program(): Command {
       )
       .option("--token-file <FILE>", "file with the token"),
   ).action(async (peer: string | undefined, _options: unknown, command: Command) => {
-    const token = command.opts<{ token?: string }>().token ?? process.env["ORCH_JOIN_TOKEN"] ?? "";
+    const told = command.opts<{ token?: string }>().token ?? process.env["ORCH_JOIN_TOKEN"] ?? "";
+    // The token in the folder of a node that has left was replaced.
+    const token = (await hasLeft(command)) ? await joinToken(told) : told;
     await run({ kind: "rejoin", peer: peer ?? null, token }, command);
   });
   root
@@ -225,7 +236,32 @@ function program(): Command {
       const { recoverCluster } = await import("./recovery/recover.ts");
       process.exitCode = await recoverCluster({ dataDir, yes: flags.yes === true });
     });
+  addStop(root);
   return root;
+}
+
+function addStop(root: Command): void {
+  root
+    .command("stop")
+    .description("stop this machine's node, and wait until it has ended; its tasks keep running")
+    .option("--data-dir <DIR>", "the node's data folder")
+    .option("--config <FILE>", "YAML file with the node's settings (also ORCH_CONFIG)")
+    .option("--json", "print the result as JSON")
+    .allowExcessArguments()
+    .action(async (flags: { json?: true }, command: Command) => {
+      if (command.args.length > 0) {
+        const message = "Only this machine's node can be stopped, so a name is not allowed";
+        const hint =
+          "Run `orch node stop` on the node's machine. `orch node drain NODE` works from any node.";
+        throw new OrchError(fault("usage", message, hint));
+      }
+      const { dataDir } = settingsOf(command, false);
+      const { stopNode } = await import("./stop.ts");
+      const pid = await stopNode(dataDir);
+      const result = pid === null ? "does not run" : "has stopped. Tasks that it had keep running";
+      if (flags.json) process.stdout.write(`${JSON.stringify({ changed: pid !== null, pid })}\n`);
+      else process.stderr.write(`The node in ${plain(dataDir)} ${result}.\n`);
+    });
 }
 
 /** The fault for a wrong command line. The hint names a similar flag, or the command for help. */

@@ -12,8 +12,9 @@ import { peerAddresses } from "./network/join-target.ts";
 import { loadIdentityKey } from "./network/libp2p/identity.ts";
 import { type JoinToken, parseToken } from "./network/libp2p/token.ts";
 import { clearCopyNote, copyNoteOf } from "./recovery/old-copy.ts";
-import { refuseRemoved } from "./recovery/removed.ts";
+import { clearRemoved, wasRemoved } from "./recovery/removed.ts";
 import type { NodeSettings } from "./settings.ts";
+import { untilFree } from "./stop.ts";
 import { KEY_FILE, lockDataDir, openDataDir, renewLog, requireNode } from "./storage/data-dir.ts";
 import { lastIdentity, openDisk } from "./storage/disk.ts";
 
@@ -33,8 +34,8 @@ export interface RejoinTarget {
 }
 
 /**
- * Makes the machine a fresh member of its cluster, because the log in its data folder is an old
- * copy or damaged. The node keeps its identity and its tasks, and gets a new log and a new raft id.
+ * Makes the machine a fresh member of its cluster, because it has left, or because its log is an
+ * old copy or damaged. The node keeps its identity and its tasks, and gets a new log and raft id.
  * If the node also runs elsewhere, this machine is a copy and gets its own identity. Returns the
  * subfolder that keeps the old log. Changes nothing before the cluster has admitted the node.
  * Refuses the folder of a healthy node. Throws OrchError.
@@ -47,7 +48,9 @@ export async function rejoin(
   requireNode(settings.dataDir);
   const path = resolve(settings.dataDir);
   const note = copyNoteOf(path);
-  if (note === null) await refuseHealthy(path);
+  // A node that has just left still runs for a moment.
+  if (wasRemoved(path)) await untilFree(path);
+  else if (note === null) await refuseHealthy(path);
   const unlock = lockDataDir(path);
   let aside: string;
   let identity: Identity;
@@ -86,6 +89,7 @@ export async function rejoin(
   await disk.write({ ...NO_WRITE, identity });
   await disk.close();
   clearCopyNote(path);
+  clearRemoved(path);
   return aside;
 }
 
@@ -105,7 +109,6 @@ async function refuseHealthy(path: string): Promise<void> {
     if (faultOf(error).code === "data-damaged") return;
     throw error;
   }
-  refuseRemoved(path, identity);
   // An earlier call may have been interrupted just before it wrote the new identity.
   if (identity === null) return;
   throw new OrchError(

@@ -19,6 +19,8 @@ import type { Placement } from "./placement/choice.ts";
 import { NodePool } from "./placement/node-pool.ts";
 import type { ServicePlacer } from "./placement/place.ts";
 import { Placer } from "./placement/place.ts";
+import { Moves } from "./maintenance/moves.ts";
+import { patienceMs, waitForLostNode } from "./maintenance/patience.ts";
 import { forgetUnderPressure } from "./disk-pressure.ts";
 import { avoiding, failedNodes } from "./failed-nodes.ts";
 import { hasReasonChanged } from "./reason-change.ts";
@@ -98,7 +100,7 @@ export function schedule(
   }
   for (const job of inTurn([...state.jobs.values()], passOptions.lastJob)) {
     // The other steps for this job follow in the next pass, because they depend on these.
-    if (pass.leaveLostEngines(job)) continue;
+    if (pass.leaveLostEngines(job) || pass.markMoves(job)) continue;
     for (const [service, diff] of diffsOf(state, job, now)) pass.fill(job, service, diff);
     for (const service of job.spec.services) pass.release(job, service);
     pass.advanceTimetables(job, passOptions.calendar);
@@ -200,6 +202,7 @@ const NO_SLOTS: ReadonlyMap<number, readonly Task[]> = new Map();
 class Pass {
   readonly #state: ClusterState;
   readonly #budget: number;
+  readonly #moves: Moves;
   readonly #hold: MassFailureHold | null;
   readonly #lostSince: LostSince;
   readonly #isSeenRunning: IsSeenRunning;
@@ -219,6 +222,7 @@ class Pass {
   constructor(state: ClusterState, budget: number, passOptions: PassOptions, now: Millis) {
     this.#state = state;
     this.#budget = budget;
+    this.#moves = new Moves({ ...passOptions, state, now, wakeAt: (atMs) => this.#wakeAt(atMs) });
     this.#hold = massFailureHold(state, passOptions.massFailurePercent, now);
     this.#lostSince = passOptions.lostSince;
     this.#isSeenRunning = passOptions.isSeenRunning;
@@ -269,8 +273,10 @@ class Pass {
     if (node === undefined || !isUnknown(task, node)) return false;
     if (task.spec.partition === "at-most-one") return false;
     const isHeld = this.#hold?.down.has(node.id) === true;
-    const patientMs = (node.engineLostAtMs ?? 0) + ENGINE_PATIENCE_MS;
-    const dueMs = isHeld ? (this.#hold?.untilMs ?? 0) : patientMs;
+    const patientMs =
+      (node.engineLostAtMs ?? 0) +
+      Math.max(ENGINE_PATIENCE_MS, task.desired === "stopped" ? 0 : patienceMs(service, node));
+    const dueMs = Math.max(isHeld ? (this.#hold?.untilMs ?? 0) : 0, patientMs);
     if (dueMs > this.#now) {
       this.#wakeAt(dueMs);
       return false;
@@ -321,6 +327,11 @@ class Pass {
       if (typeof next === "number") this.#wakeAt(next);
       else this.#add(next);
     }
+  }
+
+  /** Marks the tasks that should leave their nodes. Returns whether any mark changes. */
+  markMoves(job: Job): boolean {
+    return this.#moves.of(job).filter((action) => this.#add(action)).length > 0;
   }
 
   /** Adds the steps of the current job that can wait. */
@@ -443,13 +454,15 @@ class Pass {
   }
 
   /**
-   * Returns a reason if this slot must wait until one of its earlier tasks has surely ended.
-   * Otherwise returns null.
+   * Returns a reason if this slot must wait until one of its earlier tasks has surely ended, or
+   * for its lost node. Otherwise returns null.
    */
   #delayReason(service: ServiceSpec, tasks: readonly Task[]): Reason | null {
     const delay = replacementDelay(this.#state, service, tasks, this.#lostSince, this.#now);
     if (delay !== null && delay.untilMs !== null) this.#wakeAt(delay.untilMs);
-    return delay;
+    const wait = waitForLostNode(this.#state, tasks, this.#now);
+    if (wait !== null) this.#wakeAt(wait.untilMs);
+    return delay ?? wait?.reason ?? null;
   }
 
   /**

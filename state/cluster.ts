@@ -20,6 +20,7 @@ import {
   applyTaskStop,
 } from "./apply/jobs.ts";
 import { applyAdmit, applyFacts, applyLeave, applyLiveness, applyRemove } from "./apply/nodes.ts";
+import { applyAvailability, applyLabels, applyRebalance } from "./apply/maintenance.ts";
 import { dropUnused } from "./apply/pins.ts";
 import { applyPlan } from "./apply/plan.ts";
 import { applyReports } from "./apply/reports.ts";
@@ -334,6 +335,12 @@ function dispatch(tables: Tables, command: Command, change: Change): Outcome {
       return applyFacts(tables, command, change);
     case "node-liveness":
       return applyLiveness(tables, command, change);
+    case "node-availability":
+      return applyAvailability(tables, command, change);
+    case "node-labels":
+      return applyLabels(tables, command, change);
+    case "rebalance":
+      return applyRebalance(tables, command, change);
     case "node-leave":
       return applyLeave(tables, command, change);
     case "node-remove":

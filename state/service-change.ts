@@ -17,6 +17,9 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   "update",
   "rollback",
   "progressDeadlineMs",
+  // When tasks move to other nodes.
+  "replaceAfterMs",
+  "rebalance",
   // Metadata for other programs.
   "labels",
 ]);

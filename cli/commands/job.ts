@@ -3,6 +3,7 @@ import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
 import { printSchedules } from "../batch.ts";
+import { lossRuleLines } from "../loss-rules.ts";
 import { paint, print, printJson } from "../output.ts";
 import { bySlot, jobStyle, printJobs, printServices, printTasks } from "../views.ts";
 
@@ -39,6 +40,8 @@ export async function jobStatus(
   if (tasks.length === 0) return;
   print("");
   printTasks(tasks.toSorted(bySlot), nowMs);
+  print("");
+  for (const line of lossRuleLines(job)) print(line);
 }
 
 /** `orch job inspect JOB` */

@@ -57,7 +57,10 @@ const KEYS: readonly (readonly string[])[] = [
     `deploy: {${key}: {parallelism: 0, delay: 1s, monitor: 0s, order: stop-first, failure_action: pause, max_failure_ratio: 0.25}}`,
     "x-orch: {progress_deadline: 90s}",
   ]),
-  ["stop_grace_period: 0s", "x-orch: {driver: docker, partition: at-most-one, disk: 2g}"],
+  [
+    "stop_grace_period: 0s",
+    "x-orch: {driver: docker, partition: at-most-one, rebalance: auto, replace_after: 30s, disk: 2g}",
+  ],
   [
     "deploy: {endpoint_mode: dnsrr}",
     "deploy: {replicas: 0, labels: {a: TEXT}, placement: {constraints: [node.hostname != a b, node.platform.arch == x86_64]}}",

@@ -47,6 +47,8 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
         ...batchEntries(service),
         driver: image === null ? null : service.driver,
         progress_deadline: durationText(service.progressDeadlineMs ?? null),
+        rebalance: service.rebalance,
+        replace_after: durationText(service.replaceAfterMs ?? null),
         partition: unless(DEFAULTS.partition, service.partition),
         affinity: service.affinity?.map(({ attribute, operator, value, weight }) => ({
           expr: `${attribute} ${operator} ${value}`,

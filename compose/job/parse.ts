@@ -10,6 +10,7 @@ import { readTopNetworks } from "./networks.ts";
 import { keyOf, settleDependencies } from "./depends-on.ts";
 import { settleLinks } from "./links.ts";
 import { checkKinds } from "./kind.ts";
+import { readMoveRules } from "./moves.ts";
 import { readStanding, withDemand } from "./demand.ts";
 import { readDatacenters } from "./placement.ts";
 import {
@@ -91,6 +92,7 @@ export function parseDocument(
     volumes: volumes === undefined ? new Map() : readTopVolumes(reading, volumes),
     ports: new Map(),
     datacenters: readDatacenters(reading, root) ?? [],
+    moveRules: readMoveRules(reading, root),
     standing: readStanding(reading, root),
   };
   const name = readJobName(reading, root, fields.get("name"), options.defaultName);
@@ -128,7 +130,10 @@ function readServices(reading: Reading, field: Field, scope: JobScope): readonly
   const specs = entries.slice(0, MAX_SERVICES).map(([name, { keyAt, field: service }]) => {
     const message = problemOfName(name, taken);
     if (message !== null) reading.problems.add(service.path, keyAt, message, NAME_HINT);
-    return withDemand(reading, service, scope.standing, readService(reading, name, service, scope));
+    return {
+      ...withDemand(reading, service, scope.standing, readService(reading, name, service, scope)),
+      ...readMoveRules(reading, service, scope.moveRules),
+    };
   });
   const fields = entries.map(([, entry]) => entry.field);
   const linked = settleSidecars(reading, settleLinks(reading, specs, fields), fields);

@@ -30,8 +30,8 @@ export const TOP: SectionKeys = {
 };
 
 export const TOP_X_ORCH: SectionKeys = {
-  supported: ["datacenters", "priority", "strategy"],
-  refused: refused("rebalance"),
+  supported: ["datacenters", "priority", "strategy", "rebalance", "replace_after"],
+  refused: {},
 };
 
 const WINDOWS = "Only containers of Windows have it.";
@@ -113,6 +113,8 @@ export const SERVICE_X_ORCH: SectionKeys = {
     "disk",
     "partition",
     "progress_deadline",
+    "rebalance",
+    "replace_after",
     "datacenters",
     "affinity",
     "type",

@@ -8,6 +8,7 @@ import { readHealth } from "./health.ts";
 import { readNetworks, type TopNetworks } from "./networks.ts";
 import { checkOptions, refuseForProcess } from "./option-rules.ts";
 import { OPTION_KEYS, readOptions } from "./options.ts";
+import type { MoveRules } from "./moves.ts";
 import type { Standing } from "./demand.ts";
 import { readPlacement } from "./placement.ts";
 import { withKind } from "./kind.ts";
@@ -46,6 +47,7 @@ export interface JobScope {
   readonly networks: TopNetworks;
   readonly ports: TakenPorts;
   readonly datacenters: ServiceSpec["constraints"];
+  readonly moveRules: MoveRules;
   readonly standing: Standing;
 }
 

@@ -9,7 +9,6 @@ const REFUSED: readonly (readonly [string, string])[] = [
   ["services.web.deploy.resources.reservations", "pids"],
   ["services.web.x-orch", "canary shared"],
   ["", "models"],
-  ["x-orch", "rebalance"],
 ];
 
 /** A file that has the key `path` with this value. */

@@ -20,7 +20,7 @@ import { backupStream } from "./streams.ts";
  * remove nodes.
  */
 
-const nodeParams = z.strictObject({ id: NAME_SCHEMA.describe("The node's id or name") });
+export const nodeParams = z.strictObject({ id: NAME_SCHEMA.describe("The node's id or name") });
 
 const fromSchema = z.object({ from: z.string() });
 
@@ -28,7 +28,7 @@ const fromSchema = z.object({ from: z.string() });
  * Returns the id of the node that a client names by id or name. Returns an unknown name unchanged:
  * if the client repeats a request, the first attempt may already have removed the node.
  */
-async function idOf(cluster: Cluster, idOrName: string): Promise<NodeId> {
+export async function idOf(cluster: Cluster, idOrName: string): Promise<NodeId> {
   try {
     const { body } = await cluster.read({ kind: "node", node: idOrName });
     return nodeId(nodeSchema.parse(body).id);

@@ -121,6 +121,19 @@ export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", 
     .object({ code: z.literal("placed"), nodeName: z.string(), previous: z.string().nullable() })
     .describe("Placed on this node, in place of the slot's previous task if there was one"),
   z
+    .object({
+      code: z.literal("moves"),
+      cause: z.enum(["drain", "leave", "mismatch", "rebalance"]),
+      nodeName: z.string(),
+    })
+    .describe("Moves away from this node; mismatch means that its constraints no longer hold"),
+  z
+    .object({ code: z.literal("node-emptied"), nodeName: z.string() })
+    .describe("Told to stop: it could not move, and this node leaves or is drained by force"),
+  z
+    .object({ code: z.literal("replace-after"), nodeName: z.string(), afterMs: count })
+    .describe("Pending: the service waits this long for the lost node to return"),
+  z
     .object({ code: z.literal("engine-lost"), nodeName: z.string() })
     .describe("Given up: the Docker engine of this node has stopped answering"),
   z

@@ -7,6 +7,7 @@ import { CONFIG_ROUTES } from "./config-routes.ts";
 import { enginesWarning } from "./engines-warning.ts";
 import { momentMs } from "../../lib/moment.ts";
 import { QUERY } from "./input.ts";
+import { MAINTENANCE_ROUTES } from "./maintenance-routes.ts";
 import { OPERATION_ROUTES } from "./operation-routes.ts";
 import {
   EMPTY_BODY,
@@ -489,6 +490,7 @@ export const ROUTES: readonly Route[] = [
   ...SECRET_ROUTES,
   ...REGISTRY_ROUTES,
   ...clusterRoutes,
+  ...MAINTENANCE_ROUTES,
   ...OPERATION_ROUTES,
   ...ownRoutes,
 ];

@@ -32,6 +32,7 @@ import type {
   WriteView,
 } from "../core/views/types.ts";
 import { attachSchema, connectSchema, copySchema, execSchema } from "./channel-request.ts";
+import { lossRuleSchema, MAINTENANCE_SHAPES } from "./maintenance-schemas.ts";
 import { reasonSchema } from "./reason-schema.ts";
 import { nodeOverlaySchema, OVERLAY_SHAPES } from "./overlay-schemas.ts";
 import { WHY_SHAPES } from "./why-schemas.ts";
@@ -154,6 +155,7 @@ export const serviceSchema: z.ZodType<ServiceView> = z.object({
   partition: z
     .enum(["at-least-one", "at-most-one"])
     .describe("What happens to a task whose node cannot be reached"),
+  whenLost: lossRuleSchema,
   replicas: count,
   running: count.describe("How many tasks run, without those that wait for their next attempt"),
   healthy: count.describe("How many of these have passed their last health check, or have none"),
@@ -480,6 +482,7 @@ export const SHAPES: Readonly<Record<string, z.ZodType>> = {
   Copy: copySchema,
   Connect: connectSchema,
   Reason: reasonSchema,
+  ...MAINTENANCE_SHAPES,
   Volume: volumeSchema,
   ...OVERLAY_SHAPES,
   ...WHY_SHAPES,

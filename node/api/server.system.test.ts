@@ -104,8 +104,8 @@ test("every answer matches its schema in the document", async () => {
     { readonly path: string; readonly body?: unknown; readonly headers?: Record<string, string> }
   > = {
     getNetwork: { path: "/v1/networks/shop_default" },
-    getNode: { path: "/v1/nodes/a" },
-    getNodeOverlay: { path: "/v1/nodes/a/overlay" },
+    labelNode: { path: "/v1/nodes/a/labels", body: { labels: { disk: "ssd", old: null } } },
+    rebalance: { path: "/v1/rebalance", body: { tasks: [id] } },
     putJoinToken: { path: "/v1/nodes/token", body: { secret: "A".repeat(43) } },
     putJob: { path: "/v1/jobs/again", body: { compose: COMPOSE } },
     startJob: { path: "/v1/jobs/shop/start", body: {} },
@@ -137,7 +137,10 @@ test("every answer matches its schema in the document", async () => {
   // A volume can be forgotten only if no task uses it.
   await call("DELETE", "/v1/nodes/d?force=true");
   for (const route of ROUTES.filter(({ answer }) => !/events|channel/u.test(answer.kind))) {
-    const usual = route.path.replace("{name}", "shop").replace("{id}", id);
+    const usual = route.path
+      .replace("nodes/{id}", "nodes/a")
+      .replace("{name}", "shop")
+      .replace("{id}", id);
     const { path, body, headers } = paths[route.id] ?? { path: usual };
     const reply = await call(route.method, path, body, headers);
     expect([route.id, reply.status]).toEqual([route.id, 200]);

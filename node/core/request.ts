@@ -28,6 +28,10 @@ export type Query =
   | { readonly kind: "nodes" }
   /** Asks for a node by its id or name. */
   | { readonly kind: "node"; readonly node: string }
+  /** Asks what a drain does with the tasks of a node. */
+  | { readonly kind: "drain"; readonly node: string }
+  /** Asks for a rebalance plan for one job, or for all if `job` is null. */
+  | { readonly kind: "rebalance"; readonly job: string | null }
   | { readonly kind: "jobs" }
   | { readonly kind: "job"; readonly job: string }
   /** Asks for a job with everything that was submitted, except the contents of secrets. */

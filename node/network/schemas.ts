@@ -62,7 +62,8 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   z.object({
     kind: z.enum(["nodes", "jobs", "services", "configs", "secrets", "cluster", "token"]),
   }),
-  z.object({ kind: z.literal("node"), node: text }),
+  z.object({ kind: z.enum(["node", "drain"]), node: text }),
+  z.object({ kind: z.literal("rebalance"), job: text.nullable() }),
   z.object({ kind: z.enum(["job", "job-spec"]), job: text }),
   z.object({ kind: z.literal("config"), config: text }),
   z.object({ kind: z.literal("secret"), secret: text }),

@@ -1,4 +1,4 @@
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Fault, fault, OrchError } from "../../lib/errors.ts";
 import type { Identity } from "../core/ports/disk.ts";
@@ -44,6 +44,11 @@ function note(dataDir: string, { node, clusterId }: Identity, why: string): void
   }
 }
 
+/** Whether the folder's node has left its cluster or was removed. */
+export function wasRemoved(dataDir: string): boolean {
+  return existsSync(join(dataDir, REMOVED_FILE));
+}
+
 /** Removes the note, so that the folder's node can start again. */
 export function clearRemoved(dataDir: string): void {
   rmSync(join(dataDir, REMOVED_FILE), { force: true });
@@ -62,12 +67,12 @@ export function refuseRemoved(dataDir: string, identity: Identity | null): void 
   }
   const member = identity?.peers.find(({ id }) => id !== identity.node)?.addresses[0];
   const address = member === undefined ? "ADDRESS" : hostPortOf(member);
-  const again = `rm -r ${dataDir} && orch node join ${address} --data-dir ${dataDir}`;
+  const again = `orch node join ${address} --data-dir ${dataDir}`;
   throw new OrchError(
     fault(
       "removed",
       `The node in ${dataDir} is no longer a member of its cluster (${line})`,
-      `To bring this machine back as a new node, run \`${again}\`. It asks for the token that \`orch node token\` prints on a member.`,
+      `To bring this machine back, run \`${again}\`. It asks for the token that \`orch node token\` prints on a member.`,
       { dir: dataDir },
     ),
   );

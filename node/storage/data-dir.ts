@@ -67,7 +67,7 @@ export const SNAPSHOT_FOLDER = "snapshots";
 
 const FORMAT = 1;
 const FORMAT_FILE = "format.json";
-const LOCK_FILE = "lock";
+export const LOCK_FILE = "lock";
 export const LOG_ID_FILE = "log.id";
 const NEW_LOG_FOLDER = "log-new";
 const PROBE_FILE = "probe";

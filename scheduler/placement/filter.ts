@@ -28,7 +28,10 @@ const NODE_FILTERS: readonly Filter[] = [
     plain("down", ({ record }) => record.liveness === "ready"),
     plain("leaving", ({ record }) => !record.leaving),
     plain("draining", ({ record }) => record.availability !== "draining" || isGlobal(service)),
-    plain("cordoned", ({ record }) => record.availability !== "cordoned" || isGlobal(service)),
+    {
+      ...plain("cordoned", ({ record }) => record.availability !== "cordoned" || isGlobal(service)),
+      isSoft: true,
+    },
     plain("takes-no-tasks", ({ record }) => record.mayWork),
   ],
   driverRules,

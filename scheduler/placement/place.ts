@@ -151,15 +151,13 @@ export class ServicePlacer {
   }
 
   /**
-   * Falls back to an earlier node of the slot despite its disk pressure, if there is no better
-   * choice. Otherwise an update would stop a task and be unable to replace it.
+   * Falls back to an earlier node of the slot despite disk pressure or a cordon, if there is no
+   * better choice. Otherwise an update would stop a task and be unable to replace it.
    */
   #pressedHome(slot: number, failed: FailedNodes, earlier: readonly Task[]): NodeDraft | undefined {
     const home = earlier
       .flatMap(({ node }) => this.#pool.draftOf(node) ?? [])
-      .findLast(
-        (draft) => draft.record.diskPressure !== null && this.#choice.exclusionOf(draft) === null,
-      );
+      .findLast((draft) => !this.#choice.fits(draft) && this.#choice.exclusionOf(draft) === null);
     if (home === undefined) return undefined;
     const worse = failed.has(home.record.id) ? NO_FAILED_NODES : failed;
     return this.hasUntried(slot, worse, null) ? undefined : home;

@@ -3,6 +3,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { PlanAction } from "../../state/command.ts";
 import type { Job } from "../../state/job.ts";
 import type { Reason } from "../../state/reason.ts";
+import { primariesOf } from "../../state/sidecar.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
 import { avoiding, type FailedNodes, NO_FAILED_NODES } from "../failed-nodes.ts";
@@ -27,6 +28,9 @@ export class Room {
 
   /** Whether another node than that of `old` can take its slot. */
   mayMove(old: Task, spec: ServiceSpec): boolean {
+    // The sidecars of a primary do not hold it back, because they follow it.
+    const services = this.#state.jobs.get(old.job)?.spec.services ?? [];
+    if (services.some(({ options }) => primariesOf(options).includes(old.service))) return true;
     return this.#for(spec).hasUntried(old.slot, NO_FAILED_NODES, old.node);
   }
 

@@ -1,6 +1,7 @@
 import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { isCounted } from "../node-record.ts";
+import { withoutDeadline } from "../maintenance.ts";
 import type { Outcome } from "../outcome.ts";
 import type { Change, Tables } from "../tables.ts";
 import { noSuchNode, removeNode } from "./nodes.ts";
@@ -41,7 +42,7 @@ export function applyRecover(
     if (other.id !== node.id) removeNode(tables, other, change);
   }
   if (node.leaving) {
-    const staying = { ...node, leaving: false, modifiedIndex: change.index };
+    const staying = { ...withoutDeadline(node), leaving: false, modifiedIndex: change.index };
     tables.putNode(staying, change, `${node.name} is no longer leaving the cluster`);
   }
   return CHANGED;

@@ -60,14 +60,14 @@ describe("removal without force", () => {
 });
 
 describe("a node that leaves", () => {
-  it("stops its tasks, which then run elsewhere", () => {
+  it("by force stops its tasks at once, which then run elsewhere", () => {
     const cluster = running();
     expect(on(cluster, "a")).toHaveLength(2);
-    expect(leave(cluster, "a")).toBe("done true null");
+    cluster.apply({ kind: "node-leave", node: idOf("a"), force: true });
     expect(on(cluster, "a").map((task) => task.desired)).toEqual(["stopped", "stopped"]);
     expect(on(cluster, "b").map((task) => task.desired)).toEqual(["running", "running"]);
     expect(cluster.events.slice(-3).map(({ type, message }) => [type, message])).toEqual([
-      ["node", "a leaves the cluster"],
+      ["node", "a leaves the cluster without delay, because a user removed it"],
       ["task", "told to stop: its node a leaves the cluster"],
       ["task", "told to stop: its node a leaves the cluster"],
     ]);
@@ -83,7 +83,7 @@ describe("a node that leaves", () => {
     leave(cluster, "a");
     expect(record()).toMatchObject({ leaving: true, removing: false });
     expect(code(cluster.apply({ kind: "node-leave", node, force: true }))).toBe("done true null");
-    expect(cluster.events.at(-1)?.message).toBe(
+    expect(cluster.events.findLast(({ type }) => type === "node")?.message).toBe(
       "a leaves the cluster without delay, because a user removed it",
     );
     expect(leave(cluster, "a")).toBe("done false null");

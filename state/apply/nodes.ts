@@ -5,6 +5,7 @@ import type { CommandOf } from "../command.ts";
 import { describePressure } from "../disk-pressure.ts";
 import { same } from "../equal.ts";
 import type { NodeId } from "../ids.ts";
+import { EMPTYING_MS, userSettings, withoutDeadline } from "../maintenance.ts";
 import type { NodeFacts, NodeRecord } from "../node-record.ts";
 import type { Outcome } from "../outcome.ts";
 import { whyNoOverlay } from "../overlay/membership.ts";
@@ -39,6 +40,7 @@ export function applyAdmit(
   const node: NodeRecord = {
     ...withSubnet(tables, old, facts),
     ...knownVolumes(old, facts, change),
+    ...userSettings(old?.leaving === true ? withoutDeadline(old) : old, facts),
     // The node may join again while its engine is away. It is still the same engine.
     engineId: facts.engineId ?? old?.engineId ?? null,
     name: uniqueName(tables, facts.name, command.node),
@@ -118,7 +120,7 @@ export function applyFacts(
   const lives = { ...first, liveness, livenessAtMs, livenessIndex, downs };
   const departure = { leaving, removing };
   const times = { ...engineLoss(old, facts, change), joinedAtMs, admittedIndex, modifiedIndex };
-  const kept = knownVolumes(old, facts, change);
+  const kept = { ...knownVolumes(old, facts, change), ...userSettings(old, facts) };
   const next: NodeRecord = { ...facts, ...kept, id, raftId, ...lives, ...departure, ...times };
   if (same(old, next)) return UNCHANGED;
   const message = describeOverlay(tables, old, next) ?? describeChange(old, next);
@@ -228,9 +230,8 @@ function endUnobserved(
 }
 
 /**
- * Tells a node to leave. From now on it gets no new tasks. Its current tasks are told to stop, and
- * their slots get new tasks on other nodes. A node that is already leaving can still be told to do
- * so by force.
+ * Tells a node to leave. From now on it gets no new tasks. The scheduler moves its tasks as in a
+ * forced drain. With `force`, they are told to stop at once, even if the node is already leaving.
  */
 export function applyLeave(
   tables: Tables,
@@ -250,11 +251,13 @@ export function applyLeave(
       "Join another machine first. To end the cluster, stop its nodes and remove their data folders.";
     return refused(fault("conflict", message, hint, { node: old.id }));
   }
-  const departure = { leaving: true, removing: command.force };
+  const emptyByMs = change.timeMs + EMPTYING_MS;
+  const departure = { leaving: true, removing: command.force, emptyByMs };
   const node: NodeRecord = { ...old, ...departure, modifiedIndex: change.index };
   const message = `${node.name} leaves the cluster`;
   const suffix = command.force ? " without delay, because a user removed it" : "";
   tables.putNode(node, change, `${message}${suffix}`);
+  if (!command.force) return CHANGED;
   for (const task of tables.tasks.ofNode(node.id)) {
     stopTask(tables, task, `its node ${message}`, change);
   }

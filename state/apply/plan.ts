@@ -204,7 +204,12 @@ function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: 
   return true;
 }
 
-function markMoving(tables: Tables, task: Task, reason: Reason | null, change: Change): boolean {
+export function markMoving(
+  tables: Tables,
+  task: Task,
+  reason: Reason | null,
+  change: Change,
+): boolean {
   const { moving = null, ...unmarked } = task;
   if (isTerminal(task.state) || task.desired === "stopped" || task.node === null) return false;
   if (same(moving, reason)) return false;

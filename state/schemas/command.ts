@@ -2,7 +2,7 @@ import { z } from "zod";
 import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
-import { nodeFactsSchema } from "./node.ts";
+import { labelChangeSchema, nodeFactsSchema } from "./node.ts";
 import { volumeRecordSchema } from "./volume.ts";
 import { timetableSchema } from "./batch.ts";
 import { type Outline, outlineOf } from "./outline.ts";
@@ -182,8 +182,17 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     facts: nodeFactsSchema,
     joinSecret: text,
   }),
+  /** Cordons or drains a node, or ends both. `forced` also stops the tasks that cannot move. */
+  z.object({
+    kind: z.literal("node-availability"),
+    node: text.brand<"node">(),
+    availability: z.enum(["active", "cordoned", "draining", "forced"]),
+  }),
+  labelChangeSchema.extend({ kind: z.literal("node-labels"), node: text.brand<"node">() }),
+  /** Moves these tasks to emptier nodes. Tasks that have ended or may not move are skipped. */
+  z.object({ kind: z.literal("rebalance"), tasks: z.array(text.brand<"task">()) }),
   /**
-   * Tells a node to leave. Its tasks are stopped and run elsewhere. It stays a member until it is
+   * Tells a node to leave. Its tasks move to other nodes. It stays a member until it is
    * removed. With `force`, its removal does not wait until its tasks have ended.
    */
   z.object({ kind: z.literal("node-leave"), node: text.brand<"node">(), force: z.boolean() }),

@@ -89,6 +89,13 @@ export const nodeFactsSchema = z.object({
   mayWork: z.boolean(),
 });
 
+/** A change of a node's labels. The value null removes a label. */
+export const labelChangeSchema = z.object({
+  labels: z.record(z.string().regex(LABEL_KEY), line.nullable()),
+  /** Null if the datacenter stays. */
+  datacenter: line.min(1).nullable(),
+});
+
 /** A member of the cluster, in the replicated state. */
 export const nodeRecordSchema = nodeFactsSchema.extend({
   name: uniqueNodeNameSchema,
@@ -124,6 +131,13 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
    * other nodes. Absent if the node is neither.
    */
   availability: z.enum(["cordoned", "draining"]).optional(),
+  /**
+   * Present if the node must become empty, because it leaves or is drained by force. Tasks that
+   * cannot move stop at once. Those that have not moved by this time stop then.
+   */
+  emptyByMs: countSchema.optional(),
+  /** The labels and datacenter in the node's own settings. Absent if no user has changed them. */
+  declared: nodeFactsSchema.pick({ labels: true, datacenter: true }).optional(),
   /**
    * When the node's Docker engine stopped answering, by the manager's clock. Null if it answers, or
    * if the node never had one.

@@ -133,6 +133,16 @@ export const reasonSchema = z.discriminatedUnion("code", [
    * The task was placed on a node. `previous` is the ended task of the slot that this one replaces.
    */
   z.object({ code: z.literal("placed"), nodeName: z.string(), previous: taskIdSchema.nullable() }),
+  /** The task is replaced on another node. `mismatch`: its node no longer meets its constraints. */
+  z.object({
+    code: z.literal("moves"),
+    cause: z.enum(["drain", "leave", "mismatch", "rebalance"]),
+    nodeName: z.string(),
+  }),
+  /** The task was told to stop without a replacement, because its node must become empty. */
+  z.object({ code: z.literal("node-emptied"), nodeName: z.string() }),
+  /** The task is pending because its service waits `afterMs` for a lost node to return. */
+  z.object({ code: z.literal("replace-after"), nodeName: z.string(), afterMs: countSchema }),
   /** The task was given up because the Docker engine of its node has stopped answering. */
   z.object({ code: z.literal("engine-lost"), nodeName: z.string() }),
   /** The task was told to stop because it fails on this node, and another node can run it. */

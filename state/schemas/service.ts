@@ -353,6 +353,10 @@ const fields = z.strictObject({
   ...rolloutFields,
   ...placementFields,
   partition: partitionSchema,
+  /** How long a slot waits for its lost node or engine before it gets a task elsewhere. */
+  replaceAfterMs: z.int().min(1).optional(),
+  /** Absent means that only `orch rebalance` moves tasks to emptier nodes. */
+  rebalance: z.enum(["off", "auto"]).optional(),
   /**
    * Metadata about the service for other programs, such as a proxy. Absent if there are no labels.
    * Container labels are separate, in `options`.

@@ -19,6 +19,7 @@ export const CALM = {
   hasOnce: false,
   hasData: false,
   hasOldData: false,
+  hasOperator: false,
   hasFiles: false,
   hasOrder: false,
   hasKinds: false,

@@ -36,6 +36,11 @@ export function convergence(hosts: ReadonlyMap<NodeId, SimHost>): string | null 
   }
   const notReady = [...state.nodes.values()].find(({ liveness }) => liveness !== "ready");
   if (notReady !== undefined) return `${notReady.id} is ${notReady.liveness}`;
+  const closed = [...state.nodes.values()].find(({ availability }) => availability !== undefined);
+  if (closed !== undefined) return `${closed.id} is still ${closed.availability}`;
+  const leaver = [...state.nodes.values()].find(({ leaving }) => leaving);
+  if (leaver !== undefined && state.allocated(leaver.id).tasks > 0)
+    return `${leaver.id} is leaving, but still has tasks`;
   const unsaid = all.find(
     ({ id, facts }) => state.nodes.get(id)?.publishAddress !== facts.publishAddress,
   );

@@ -2,6 +2,7 @@ import { isJoint } from "../../consensus/membership.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { Request } from "../../node/core/request.ts";
 import type { SimHost } from "./host.ts";
+import { Operator } from "./maintenance.ts";
 import type { SimWorld } from "./world.ts";
 
 export const HOSTS_MAX = 9;
@@ -25,6 +26,7 @@ export class Faults {
 
   begin(): void {
     const { options } = this.#world;
+    if (options.hasOperator) new Operator(this.#world).begin();
     this.#every(options.crashEveryMs, () => this.#crashOne());
     this.#every(options.pauseEveryMs, () => this.#pauseOne());
     this.#every(options.cutEveryMs, () => this.#cutSome());

@@ -67,6 +67,8 @@ export interface SimOptions {
    * exists.
    */
   readonly hasOldData: boolean;
+  /** Whether an operator drains, cordons and labels nodes, and rebalances tasks. */
+  readonly hasOperator: boolean;
   /** Whether users also submit a job with configs. */
   readonly hasFiles: boolean;
   /** Whether users also submit a job whose services have health checks and depend on each other. */
@@ -210,6 +212,7 @@ export function drawOptions(seed: number): SimOptions {
     rareEveryMs: maybe(300, 1_000, 5_000),
     hasOnce: prng.chance(600),
     hasData: prng.chance(600),
+    hasOperator: seed % 5 === 2,
     hasOldData: seed % 4 === 3,
     hasFiles: seed % 2 === 0,
     hasKinds: new Prng(seed ^ 0xc407).chance(150),

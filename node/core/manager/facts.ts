@@ -1,8 +1,11 @@
 import { same } from "../../../state/equal.ts";
-import type { NodeFacts } from "../../../state/node-record.ts";
+import type { NodeFacts, NodeRecord } from "../../../state/node-record.ts";
 
 /** Whether the facts that a node reports equal those in its record. */
-export function sameFacts(record: NodeFacts, facts: NodeFacts): boolean {
+export function sameFacts(
+  record: NodeFacts & Pick<NodeRecord, "declared">,
+  facts: NodeFacts,
+): boolean {
   // A node whose engine does not answer does not know the engine's id and volumes.
   const engineId = facts.engineId ?? record.engineId;
   const volumes = facts.volumes ?? record.volumes;
@@ -10,7 +13,8 @@ export function sameFacts(record: NodeFacts, facts: NodeFacts): boolean {
     same(volumes, record.volumes) &&
     same(facts.devices, record.devices) &&
     same(facts.overlay, record.overlay) &&
-    outline({ ...record, name: "" }) === outline({ ...facts, name: "", engineId }) &&
+    outline({ ...record, ...record.declared, name: "" }) ===
+      outline({ ...facts, name: "", engineId }) &&
     sameName(record.name, facts.name)
   );
 }

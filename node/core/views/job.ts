@@ -12,6 +12,7 @@ import { firstSlots, type SlotSet, wantedSlots } from "../../../scheduler/slots.
 import type { Task } from "../../../state/task.ts";
 import { isTerminal } from "../../../state/task.ts";
 import { dateOf } from "./date.ts";
+import { lossRules } from "./maintenance.ts";
 import { messageText } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
 import type { JobView, ServiceView } from "./types.ts";
@@ -45,6 +46,7 @@ type Slots = ReadonlyMap<number, readonly Task[]>;
 
 export function jobView(state: ClusterState, job: Job): JobView {
   const slots = state.slotsOfJob(job.name);
+  const lossRule = lossRules(job.spec);
   const stopped = new Set(job.stopped);
   const total = { desired: 0, healthy: 0, complete: 0, failed: 0, starting: 0, troubled: 0 };
   const services: ServiceView[] = [];
@@ -56,12 +58,10 @@ export function jobView(state: ClusterState, job: Job): JobView {
     const tally = tallyOf(state, service, tasks, { job, wanted, version });
     const wait = tally.outdated === 0 ? null : firstWait(state, job, service);
     if (wait !== null && tally.trouble === "") tally.trouble = messageText(waitReason(wait), state);
-    const view = withKind(
-      state,
-      job,
-      service,
-      serviceView(state, service, tally, desired, stopped.has(service.name)),
-    );
+    const view = withKind(state, job, service, {
+      ...serviceView(state, service, tally, desired, stopped.has(service.name)),
+      whenLost: lossRule(service),
+    });
     services.push({ ...view, ...rolloutField(state, job, service) });
     if (view.schedule !== undefined) {
       // A schedule counts as one slot, whether it has a run now or not.
@@ -193,7 +193,7 @@ function serviceView(
   tally: Tally,
   desired: number,
   stopped: boolean,
-): ServiceView {
+): Omit<ServiceView, "whenLost"> {
   return {
     name: service.name,
     type: service.type,

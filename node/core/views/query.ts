@@ -24,6 +24,7 @@ import { explainsEmptySlot } from "./empty-slot.ts";
 import { jobView } from "./job.ts";
 import { jobSpecView } from "./job-spec.ts";
 import { listNetworks, listProxied, listServices, newPorts, nodeOverlayView } from "./overlay.ts";
+import { drainView, rebalanceView } from "./maintenance.ts";
 import { findPath } from "./path.ts";
 import { messageText, reasonView } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
@@ -89,12 +90,15 @@ export function answerQuery(
       return ok(
         [...state.nodes.values()].toSorted(byName).map((node) => nodeView(state, node, context)),
       );
-    case "node": {
+    case "node":
+    case "drain": {
       const node = state.findNode(query.node);
-      return node === undefined
-        ? noSuchNode(state, query.node)
-        : ok(nodeView(state, node, context));
+      if (node === undefined) return noSuchNode(state, query.node);
+      return ok(query.kind === "node" ? nodeView(state, node, context) : drainView(state, node));
     }
+    case "rebalance":
+      if (query.job !== null && !state.jobs.has(query.job)) return noSuchJob(state, query.job);
+      return ok(rebalanceView(state, query.job, context.timeMs));
     case "jobs":
       return ok([...state.jobs.values()].toSorted(byName).map((job) => jobView(state, job)));
     case "job":
@@ -249,7 +253,7 @@ function statusOf(
 ): NodeView["status"] {
   if (node.liveness === "down") return "down";
   if (isMissed) return "suspect";
-  if (!node.leaving) return "ready";
+  if (!node.leaving) return node.availability ?? "ready";
   return tasks > 0 || role !== "member" ? "draining" : "left";
 }
 

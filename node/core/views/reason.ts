@@ -53,6 +53,12 @@ function sentence(reason: Reason, source: ClusterDate): string {
       return reason.previous === null
         ? `placed on ${reason.nodeName}`
         : `placed on ${reason.nodeName} in place of ${reason.previous}`;
+    case "moves":
+      return `moves away from ${reason.nodeName}, ${MOVE_CAUSES[reason.cause]}`;
+    case "node-emptied":
+      return `told to stop: it could not move, and ${reason.nodeName} must become empty`;
+    case "replace-after":
+      return `held back for up to ${reason.afterMs / 1000} s, because ${reason.nodeName} may return (replace_after)`;
     case "engine-lost":
       return `given up: the Docker engine of ${reason.nodeName} has stopped answering`;
     case "failing":
@@ -79,6 +85,13 @@ function sentence(reason: Reason, source: ClusterDate): string {
       return unreachable(reason);
   }
 }
+
+const MOVE_CAUSES = {
+  drain: "which is drained",
+  leave: "which leaves the cluster",
+  mismatch: "which no longer meets its constraints",
+  rebalance: "because another node is emptier",
+} as const;
 
 const CONDITIONS = {
   started: "to start",

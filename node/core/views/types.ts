@@ -1,8 +1,9 @@
 import type { ScheduleView } from "./schedule-types.ts";
 import type { DiskPressure } from "../../../state/disk-pressure.ts";
 import type { Origin } from "../../../state/job.ts";
-import type { Exclusion } from "../../../state/reason.ts";
+import type { Exclusion, Reason } from "../../../state/reason.ts";
 import type { JobSpec } from "../../../state/spec.ts";
+import type { LossRuleView } from "./maintenance-types.ts";
 import type { NodeOverlayView, TaskPortView } from "./overlay-types.ts";
 import type { RolloutView } from "./rollout-types.ts";
 
@@ -114,6 +115,7 @@ export interface ServiceView {
   readonly failed?: number | undefined;
   readonly image: string | null;
   readonly partition: "at-least-one" | "at-most-one";
+  readonly whenLost: LossRuleView;
   readonly replicas: number;
   /** How many tasks run, without those that wait for their next attempt. */
   readonly running: number;
@@ -205,6 +207,7 @@ export type ReasonView =
     }
   | { readonly code: "released"; readonly isLate: boolean }
   | { readonly code: "placed"; readonly nodeName: string; readonly previous: string | null }
+  | Extract<Reason, { readonly code: "moves" | "node-emptied" | "replace-after" }>
   | { readonly code: "engine-lost"; readonly nodeName: string }
   | { readonly code: "failing"; readonly nodeName: string }
   | { readonly code: "outdated" | "service-removed"; readonly version: number }

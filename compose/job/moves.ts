@@ -1,0 +1,24 @@
+import type { ServiceSpec } from "../../state/spec.ts";
+import type { Reading } from "../document/problem.ts";
+import { below } from "./demand.ts";
+import { parseComposeDurationMs } from "./quantities.ts";
+import { type Field, readChoice, readParsed } from "./reading.ts";
+
+export type MoveRules = Pick<ServiceSpec, "rebalance" | "replaceAfterMs">;
+
+/**
+ * Reads `x-orch.rebalance` and `x-orch.replace_after` of a file or a service. A service takes what
+ * it does not set from `ofJob`.
+ */
+export function readMoveRules(reading: Reading, field: Field, ofJob: MoveRules = {}): MoveRules {
+  const mode = below(field, "x-orch", "rebalance");
+  const after = below(field, "x-orch", "replace_after");
+  const rebalance =
+    (mode && readChoice(reading, mode, ["off", "planned", "auto"])) ?? ofJob.rebalance ?? "planned";
+  const replaceAfterMs =
+    (after && readParsed(reading, after, parseComposeDurationMs)) ?? ofJob.replaceAfterMs ?? 0;
+  return {
+    ...(rebalance === "planned" ? {} : { rebalance }),
+    ...(replaceAfterMs === 0 ? {} : { replaceAfterMs }),
+  };
+}

@@ -1,0 +1,42 @@
+import { z } from "zod";
+import type { DrainView, LossRuleView, RebalanceView } from "../core/views/maintenance-types.ts";
+
+const drainSchema: z.ZodType<DrainView> = z.object({
+  node: z.string(),
+  name: z.string(),
+  availability: z.enum(["active", "cordoned", "draining"]),
+  tasks: z.array(
+    z.object({
+      task: z.string(),
+      slot: z.string(),
+      step: z
+        .enum(["moves", "stops", "finishes", "last", "stays"])
+        .describe("A batch task finishes, a global one stops last, one that cannot move stays"),
+      message: z.string().describe("Why the task stays, or what its replacement does"),
+    }),
+  ),
+});
+
+const rebalanceSchema: z.ZodType<RebalanceView> = z.object({
+  moves: z.array(
+    z.object({
+      task: z.string(),
+      slot: z.string(),
+      from: z.string(),
+      to: z.string().describe("The node that the scheduler would choose now"),
+    }),
+  ),
+  moving: z.array(z.string()).describe("The tasks that an earlier rebalance is still moving"),
+});
+
+export const lossRuleSchema: z.ZodType<LossRuleView> = z
+  .object({
+    rule: z.enum(["moves", "waits-for-data", "not-replaced"]),
+    afterMs: z.int().min(0).describe("How long a task that moves waits first"),
+  })
+  .describe("What happens to a task whose node is lost");
+
+export const MAINTENANCE_SHAPES: Readonly<Record<string, z.ZodType>> = {
+  Drain: drainSchema,
+  Rebalance: rebalanceSchema,
+};

@@ -1,0 +1,87 @@
+import { present } from "../../../lib/assert.ts";
+import type { Millis } from "../../../lib/millis.ts";
+import {
+  type Obstacle,
+  Obstacles,
+  replacementOf,
+} from "../../../scheduler/maintenance/obstacles.ts";
+import { planRebalance } from "../../../scheduler/maintenance/rebalance.ts";
+import { dataGroups } from "../../../scheduler/placement/data-groups.ts";
+import { NodePool } from "../../../scheduler/placement/node-pool.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import { slotName } from "../../../state/ids.ts";
+import { replacementDelayMs } from "../../../state/lease.ts";
+import { isEmptying, type NodeRecord } from "../../../state/node-record.ts";
+import { isBatch, isGlobal } from "../../../state/slots.ts";
+import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
+import { isTerminal, type Task } from "../../../state/task.ts";
+import type { DrainTaskView, DrainView, LossRuleView, RebalanceView } from "./maintenance-types.ts";
+import { messageText } from "./reason.ts";
+
+/** Says what a drain does with each task of the node, or would do if it began now. */
+export function drainView(state: ClusterState, node: NodeRecord): DrainView {
+  const pool = new NodePool(state, new Map());
+  const obstacles = new Obstacles(state, () => pool);
+  const stepOf = (task: Task): Pick<DrainTaskView, "step" | "message"> => {
+    if (task.desired === "stopped") return { step: "stops", message: "" };
+    if (isBatch(task.spec)) return { step: "finishes", message: "" };
+    if (isGlobal(task.spec)) return { step: "last", message: "" };
+    const obstacle = obstacles.of(present(state.jobs.get(task.job), "a task has a job"), task);
+    if (obstacle === null) return { step: "moves", message: replacementText(state, task) };
+    const step = node.emptyByMs === undefined ? "stays" : "stops";
+    return { step, message: obstacleText(state, node, obstacle) };
+  };
+  const live = state.tasksOfNode(node.id).filter((task) => !isTerminal(task.state));
+  return {
+    node: node.id,
+    name: node.name,
+    availability: isEmptying(node) ? "draining" : (node.availability ?? "active"),
+    tasks: live.map((task) => ({ ...namesOf(task), ...stepOf(task) })),
+  };
+}
+
+function replacementText(state: ClusterState, task: Task): string {
+  const node = replacementOf(state, task)?.node ?? null;
+  return node === null ? "" : `its replacement is starting on ${state.nodes.get(node)?.name}`;
+}
+
+function obstacleText(state: ClusterState, node: NodeRecord, obstacle: Obstacle): string {
+  if (obstacle.code === "data") return `its volume ${obstacle.volume} is on ${node.name}`;
+  if (obstacle.code === "group")
+    return "it can move only together with the services that share its network or containers";
+  if (obstacle.code === "primary")
+    return `it uses the container of ${obstacle.service}, which cannot move`;
+  return isEmptying(node) ? messageText(obstacle, state) : "no other node fits";
+}
+
+/** The rebalance plan for one job, or for all if `job` is null. */
+export function rebalanceView(state: ClusterState, job: string | null, now: Millis): RebalanceView {
+  const jobs = [...state.jobs.values()].filter(({ name }) => job === null || name === job);
+  const moving = jobs.flatMap(({ name }) => state.tasksOfJob(name).filter(isRebalanced));
+  const moves = planRebalance(state, jobs, now);
+  return {
+    moves: moves.map(({ task, from, to }) => ({ ...namesOf(task), from: from.name, to: to.name })),
+    moving: moving.map(({ id }) => id),
+  };
+}
+
+function isRebalanced({ moving, state }: Task): boolean {
+  return moving?.code === "moves" && moving.cause === "rebalance" && !isTerminal(state);
+}
+
+function namesOf({ id, job, service, slot }: Task): Pick<DrainTaskView, "task" | "slot"> {
+  return { task: id, slot: slotName(job, service, slot) };
+}
+
+/** Returns a function that says what happens to a service's task if its node is lost. */
+export function lossRules(job: JobSpec): (service: ServiceSpec) => LossRuleView {
+  const groups = dataGroups(job);
+  return (service) => {
+    if (isGlobal(service)) return { rule: "not-replaced", afterMs: 0 };
+    if ((groups.get(service.name)?.mounts.length ?? 0) > 0)
+      return { rule: "waits-for-data", afterMs: 0 };
+    const { partition, stopGraceMs, replaceAfterMs = 0 } = service;
+    const leaseMs = partition === "at-most-one" ? replacementDelayMs(stopGraceMs) : 0;
+    return { rule: "moves", afterMs: Math.max(leaseMs, replaceAfterMs) };
+  };
+}

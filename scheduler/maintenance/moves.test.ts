@@ -1,0 +1,112 @@
+import { describe, expect, it } from "vitest";
+import { EMPTYING_MS } from "../../state/maintenance.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import { idOf, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
+import {
+  allOnA,
+  places,
+  runFor,
+  setAvailability,
+  VOLUME,
+} from "../../test/fixtures/maintenance.ts";
+import { isUp } from "../../state/rollout.ts";
+
+const ON_SSD = [{ attribute: "node.labels.disk", operator: "==", value: "ssd" }] as const;
+const NO_RESTART = { ...serviceSpec("s").restart, condition: "none" } as const;
+const BOUND: readonly (readonly [string, Partial<ServiceSpec>])[] = [
+  ["data", { volumes: [VOLUME] }],
+  ["data and no restarts", { volumes: [VOLUME], restart: NO_RESTART }],
+  ["a constraint", { constraints: ON_SSD }],
+];
+
+function label(cluster: TestCluster, name: string, disk: string | null): void {
+  cluster.apply({ kind: "node-labels", node: idOf(name), labels: { disk }, datacenter: null });
+}
+
+describe.each(["draining", "forced", "leave"] as const)("a node is emptied (%s)", (way) => {
+  function emptied(...services: readonly ServiceSpec[]): TestCluster {
+    const cluster = allOnA(...services);
+    if (way === "leave") cluster.apply({ kind: "node-leave", node: idOf("a"), force: false });
+    else setAvailability(cluster, "a", way);
+    return cluster;
+  }
+
+  it.each([{}, { restart: NO_RESTART }])("start-first, one task at a time: %j", (changes) => {
+    const cluster = emptied(serviceSpec("s", { replicas: 3, ...changes }));
+    runFor(cluster, 60, () => {
+      expect(cluster.live("j").filter(isUp).length).toBeGreaterThanOrEqual(3);
+      expect(cluster.live("j").filter((task) => task.desired === "running").length).toBeLessThan(5);
+    });
+    expect(places(cluster)).toBe("bbb");
+  });
+
+  it("and an at-most-one task never runs twice", () => {
+    const cluster = emptied(serviceSpec("s", { partition: "at-most-one" }));
+    runFor(cluster, 30, () => expect(places(cluster)).not.toBe("ab"));
+    expect(places(cluster)).toBe("b");
+  });
+
+  it("and a sidecar follows its primary", () => {
+    const sidecar = serviceSpec("s", { options: { networkMode: "service:vpn" } });
+    const cluster = emptied(serviceSpec("vpn"), sidecar);
+    runFor(cluster, 30);
+    expect(places(cluster)).toBe("bb");
+  });
+
+  it.each(BOUND)("and a task with %s stops only by force", (_, changes) => {
+    const cluster = emptied(serviceSpec("s", changes));
+    runFor(cluster, 20);
+    expect(places(cluster)).toBe(way === "draining" ? "a" : "-");
+    setAvailability(cluster, "a", "active");
+    runFor(cluster, 20);
+    expect(places(cluster)).toBe(way === "leave" ? "-" : "a");
+  });
+
+  it("and a task whose replacement never starts stops only by force, and late", () => {
+    const cluster = emptied(serviceSpec("s"));
+    const { id } = cluster.task("j", "s", 1);
+    const desiredAfter = (waitMs: number): string | undefined => {
+      cluster.now += waitMs;
+      for (let pass = 0; pass < 5; pass++) cluster.pass();
+      return cluster.state.tasks.get(id)?.desired;
+    };
+    expect([desiredAfter(0), desiredAfter(EMPTYING_MS - 1)]).toEqual(["running", "running"]);
+    expect(desiredAfter(1)).toBe(way === "draining" ? "running" : "stopped");
+  });
+});
+
+it.each([1, 2, 3, 5])("a drain that is cancelled after %i s begins no further move", (seconds) => {
+  const cluster = allOnA(serviceSpec("s", { replicas: 3 }));
+  setAvailability(cluster, "a", "draining");
+  runFor(cluster, seconds);
+  setAvailability(cluster, "a", "active");
+  runFor(cluster, 60, () => expect(cluster.live("j").filter(isUp).length).toBeGreaterThan(2));
+  expect(places(cluster)).toMatch(/^aa[ab]$/);
+  expect(cluster.live("j").filter(({ moving }) => moving !== undefined)).toEqual([]);
+});
+
+it("a cordoned node keeps its tasks, and gets no new ones", () => {
+  const cluster = allOnA(serviceSpec("s"));
+  setAvailability(cluster, "a", "cordoned");
+  cluster.put("j", serviceSpec("s", { replicas: 4 }));
+  runFor(cluster, 20);
+  expect(places(cluster)).toBe("abbb");
+});
+
+it.each(BOUND)("a task with %s can be updated on its cordoned node", (_, changes) => {
+  const cluster = allOnA(serviceSpec("s", changes));
+  setAvailability(cluster, "a", "cordoned");
+  cluster.put("j", serviceSpec("s", { ...changes, image: "nginx:2" }));
+  runFor(cluster, 30);
+  expect(cluster.live("j")).toMatchObject([{ node: idOf("a"), version: 2, state: "running" }]);
+});
+
+it("a task whose constraint no longer holds moves as soon as another node matches", () => {
+  const cluster = allOnA(serviceSpec("s", { constraints: ON_SSD }));
+  label(cluster, "a", null);
+  runFor(cluster, 20);
+  expect(places(cluster)).toBe("a");
+  label(cluster, "b", "ssd");
+  runFor(cluster, 20, () => expect(cluster.live("j").some(isUp)).toBe(true));
+  expect(places(cluster)).toBe("b");
+});

@@ -1,0 +1,111 @@
+import type { Millis } from "../../lib/millis.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import type { PlanAction } from "../../state/command.ts";
+import { holds } from "../../state/constraint.ts";
+import { isUnknown } from "../../state/engine.ts";
+import { same } from "../../state/equal.ts";
+import type { Job } from "../../state/job.ts";
+import type { NodeRecord } from "../../state/node-record.ts";
+import type { Reason } from "../../state/reason.ts";
+import { primariesOf } from "../../state/sidecar.ts";
+import { isBatch } from "../../state/slots.ts";
+import type { Task } from "../../state/task.ts";
+import type { BusyNodes } from "../busy-nodes.ts";
+import { NodePool } from "../placement/node-pool.ts";
+import { isUp } from "../../state/rollout.ts";
+import { isPlaced, Obstacles } from "./obstacles.ts";
+import { AUTO_PAUSE_MS, automaticMove } from "./rebalance.ts";
+
+type Cause = Extract<Reason, { readonly code: "moves" }>["cause"];
+
+/** What `Moves` needs from its pass. */
+interface MovePass {
+  readonly state: ClusterState;
+  readonly now: Millis;
+  readonly busyNodes: BusyNodes;
+  readonly wakeAt: (atMs: Millis) => void;
+}
+
+/**
+ * Decides during one pass which tasks should leave their nodes. It only marks them. The update
+ * rules of their services then say when and how they are replaced.
+ */
+export class Moves {
+  readonly #pass: MovePass;
+  readonly #obstacles: Obstacles;
+  /** The nodes without what this pass has planned. Most passes never need them. */
+  readonly #pool: () => NodePool;
+  #hasRebalanced = false;
+
+  constructor(pass: MovePass) {
+    this.#pass = pass;
+    let pool: NodePool | null = null;
+    this.#pool = () => (pool ??= new NodePool(pass.state, pass.busyNodes));
+    this.#obstacles = new Obstacles(pass.state, this.#pool);
+  }
+
+  /** Returns the steps that set and clear the marks of a job's tasks, or empty a node by force. */
+  of(job: Job): readonly PlanAction[] {
+    const { state } = this.#pass;
+    const actions: PlanAction[] = [];
+    for (const slots of state.slotsOfJob(job.name).values()) {
+      for (const tasks of slots.values()) {
+        for (const task of tasks) this.#check(job, task, actions);
+      }
+    }
+    return actions.length === 0 ? this.#rebalance(job) : actions;
+  }
+
+  #check(job: Job, task: Task, actions: PlanAction[]): void {
+    const node = task.node === null ? undefined : this.#pass.state.nodes.get(task.node);
+    // A global service has a slot only on the nodes where it should run.
+    if (node === undefined || !isPlaced(task) || task.spec.type === "system") return;
+    const nodeName = node.name;
+    const mustStop = this.#mustStop(job, task, node);
+    // A task that is stopped gets the mark too, so that it is replaced despite its restart policy.
+    const cause = mustStop ? emptyingCause(node) : this.#causeOf(job, task, node);
+    const reason = cause === null ? null : ({ code: "moves", cause, nodeName } as const);
+    const isChange = reason === null ? task.moving?.code === "moves" : !same(task.moving, reason);
+    if (isChange) actions.push({ kind: "move", task: task.id, reason });
+    if (mustStop)
+      actions.push({ kind: "stop", task: task.id, reason: { code: "node-emptied", nodeName } });
+  }
+
+  #causeOf(job: Job, task: Task, node: NodeRecord): Cause | null {
+    const { spec, moving } = task;
+    const matches = spec.constraints.every((each) => holds(each, node));
+    const cause = emptyingCause(node) ?? (matches ? null : "mismatch");
+    if (cause === null) {
+      const isRebalanced = moving?.code === "moves" && moving.cause === "rebalance";
+      return isRebalanced && this.#obstacles.of(job, task) === null ? "rebalance" : null;
+    }
+    // A batch task runs to its end, and a sidecar follows its primary.
+    if (isBatch(spec) || primariesOf(spec.options).length > 0) return null;
+    return this.#obstacles.bondOf(job, task) === null ? cause : null;
+  }
+
+  #mustStop(job: Job, task: Task, node: NodeRecord): boolean {
+    if (node.emptyByMs === undefined) return false;
+    if (node.emptyByMs <= this.#pass.now || isUnknown(task, node)) return true;
+    this.#pass.wakeAt(node.emptyByMs);
+    if (isBatch(task.spec)) return task.released === null;
+    return !isUp(task) || this.#obstacles.of(job, task) !== null;
+  }
+
+  #rebalance(job: Job): readonly PlanAction[] {
+    if (!job.spec.services.some(({ rebalance }) => rebalance === "auto")) return [];
+    const { state, now, wakeAt } = this.#pass;
+    // The tasks of all other jobs change the balance too, so look again regularly.
+    wakeAt(now + AUTO_PAUSE_MS);
+    const move = this.#hasRebalanced ? null : automaticMove(state, this.#pool, job, now);
+    if (move === null) return [];
+    this.#hasRebalanced = true;
+    const reason = { code: "moves", cause: "rebalance", nodeName: move.from.name } as const;
+    return [{ kind: "move", task: move.task.id, reason }];
+  }
+}
+
+function emptyingCause({ leaving, availability }: NodeRecord): Cause | null {
+  if (leaving) return "leave";
+  return availability === "draining" ? "drain" : null;
+}

@@ -1,0 +1,75 @@
+import type { ClusterState } from "../../state/cluster.ts";
+import type { Job } from "../../state/job.ts";
+import { PRIMARY_SLOT, primariesOf } from "../../state/sidecar.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import { isTerminal, type Task } from "../../state/task.ts";
+import { NodeChoice } from "../placement/choice.ts";
+import { DataPlaces } from "../placement/data-places.ts";
+import type { NoNodeFits } from "../placement/filter.ts";
+import type { NodePool } from "../placement/node-pool.ts";
+
+/** What binds a task to its node, whatever room the other nodes have. */
+type Bond =
+  | { readonly code: "data"; readonly volume: string }
+  /** The task shares a network with `ipam`, or a sidecar, with other services on its node. */
+  | { readonly code: "group" }
+  | { readonly code: "primary"; readonly service: string };
+
+export type Obstacle = Bond | NoNodeFits;
+
+/** Finds out why tasks cannot move to another node. It reserves nothing. */
+export class Obstacles {
+  readonly #state: ClusterState;
+  readonly #pool: () => NodePool;
+  readonly #data: DataPlaces;
+  readonly #choices = new Map<ServiceSpec, NodeChoice>();
+
+  constructor(state: ClusterState, pool: () => NodePool) {
+    this.#state = state;
+    this.#pool = pool;
+    this.#data = new DataPlaces(state);
+  }
+
+  /** Returns why the task cannot move now, or null if it can. */
+  of(job: Job, task: Task): Obstacle | null {
+    if (replacementOf(this.#state, task) !== undefined) return null;
+    const bond = this.bondOf(job, task);
+    if (bond !== null) return bond;
+    const [service] = primariesOf(task.spec.options);
+    if (service === undefined) return this.#lackOfRoom(task);
+    const primary = this.#state.tasksOfSlot(job.name, service, PRIMARY_SLOT).at(-1);
+    if (primary?.node !== task.node || primary.desired === "stopped") return null;
+    const stays = isTerminal(primary.state) || this.#lackOfRoom(primary) !== null;
+    return stays ? { code: "primary", service } : null;
+  }
+
+  bondOf(job: Job, { spec, slot }: Task): Bond | null {
+    const data = this.#data.of(job, spec);
+    if (data === null) return null;
+    const [place] = data.placesOf(slot);
+    if (place !== undefined) return { code: "data", volume: place.volume };
+    const primaries = new Set(data.group.services.flatMap(({ options }) => primariesOf(options)));
+    return data.group.isOnOneNode || primaries.size > 1 ? { code: "group" } : null;
+  }
+
+  #lackOfRoom({ job, service, spec, node }: Task): NoNodeFits | null {
+    const slots = this.#state.slotsOfJob(job).get(service)?.values() ?? [];
+    const choice = this.#choices.get(spec) ?? new NodeChoice(this.#pool(), spec, slots);
+    this.#choices.set(spec, choice);
+    const { drafts } = this.#pool();
+    const hasRoom = drafts.some((draft) => draft.record.id !== node && choice.fits(draft));
+    return hasRoom ? null : choice.explainNoFit();
+  }
+}
+
+/** Returns the task that starts on another node to take this task's place, if there is one. */
+export function replacementOf(state: ClusterState, task: Task): Task | undefined {
+  return state
+    .tasksOfSlot(task.job, task.service, task.slot)
+    .find((other) => isPlaced(other) && other.node !== task.node);
+}
+
+/** Whether the task is on a node and should run there. */
+export function isPlaced({ node, desired, state }: Task): boolean {
+  return node !== null && desired === "running" && !isTerminal(state);
+}

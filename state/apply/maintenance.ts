@@ -1,0 +1,98 @@
+import { fault } from "../../lib/errors.ts";
+import type { CommandOf } from "../command.ts";
+import { same } from "../equal.ts";
+import {
+  EMPTYING_MS,
+  MAX_REBALANCE_MOVES,
+  mayRebalance,
+  withLabels,
+  withoutDeadline,
+} from "../maintenance.ts";
+import type { NodeRecord } from "../node-record.ts";
+import type { Outcome } from "../outcome.ts";
+import type { Change, Tables } from "../tables.ts";
+import { noSuchNode } from "./nodes.ts";
+import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
+import { markMoving } from "./plan.ts";
+
+const MAX_LABELS = 200;
+
+const EVENTS = {
+  active: "takes new tasks again",
+  cordoned: "is cordoned: it keeps its tasks, but takes no new ones",
+  draining: "is drained: its tasks move to other nodes",
+  forced: "is drained by force: its tasks move to other nodes, or stop if they cannot",
+} as const;
+
+/** Cordons or drains a node, or ends both. The scheduler moves the tasks. */
+export function applyAvailability(
+  tables: Tables,
+  { node: id, availability: wanted }: CommandOf<"node-availability">,
+  change: Change,
+): Outcome {
+  const old = tables.nodes.rows.get(id);
+  if (old === undefined) return noSuchNode(id);
+  if (old.leaving) {
+    const hint = "When it has left, `orch node rejoin` on its machine brings it back.";
+    return refused(
+      fault("conflict", `Node ${old.name} is leaving the cluster`, hint, { node: id }),
+    );
+  }
+  const { availability = "active", ...active } = withoutDeadline(old);
+  if (wanted === (old.emptyByMs === undefined ? availability : "forced")) return UNCHANGED;
+  const nodes: Readonly<Record<typeof wanted, NodeRecord>> = {
+    active,
+    cordoned: { ...active, availability: "cordoned" },
+    draining: { ...active, availability: "draining" },
+    forced: { ...active, availability: "draining", emptyByMs: change.timeMs + EMPTYING_MS },
+  };
+  const node = { ...nodes[wanted], modifiedIndex: change.index };
+  tables.putNode(node, change, `${node.name} ${EVENTS[wanted]}`);
+  return CHANGED;
+}
+
+export function applyLabels(
+  tables: Tables,
+  command: CommandOf<"node-labels">,
+  change: Change,
+): Outcome {
+  const old = tables.nodes.rows.get(command.node);
+  if (old === undefined) return noSuchNode(command.node);
+  const changes = Object.entries(command.labels);
+  const labels = withLabels(old.labels, changes);
+  const datacenter = command.datacenter ?? old.datacenter;
+  if (same(labels, old.labels) && datacenter === old.datacenter) return UNCHANGED;
+  const count = Object.keys(labels).length;
+  if (count > Math.max(MAX_LABELS, Object.keys(old.labels).length)) {
+    const message = `Node ${old.name} would have ${count} labels, but at most ${MAX_LABELS} are allowed`;
+    const hint = `Remove some with \`orch node label ${old.name} KEY-\`.`;
+    return refused(fault("too-large", message, hint, { node: old.id }));
+  }
+  const declared = old.declared ?? { labels: old.labels, datacenter: old.datacenter };
+  const words = changes.map(([key, value]) => (value === null ? `${key}-` : `${key}=${value}`));
+  if (datacenter !== old.datacenter) words.unshift(`datacenter ${datacenter}`);
+  const node = { ...old, labels, datacenter, declared, modifiedIndex: change.index };
+  tables.putNode(node, change, `${old.name} was labelled: ${words.join(", ").slice(0, 500)}`);
+  return CHANGED;
+}
+
+/** Marks the tasks of a rebalance plan to move. The plan may be old, so each task is checked. */
+export function applyRebalance(
+  tables: Tables,
+  { tasks }: CommandOf<"rebalance">,
+  change: Change,
+): Outcome {
+  let changed = false;
+  for (const id of tasks.slice(0, MAX_REBALANCE_MOVES)) {
+    const task = tables.tasks.all.get(id);
+    if (task === undefined || task.node === null || task.moving !== undefined) continue;
+    if (task.hasVolumes === true) continue;
+    const job = tables.jobs.rows.get(task.job)?.spec;
+    const service = job?.services.find(({ name }) => name === task.service);
+    if (job === undefined || service === undefined || !mayRebalance(job, service)) continue;
+    const nodeName = tables.nodes.rows.get(task.node)?.name ?? "";
+    const reason = { code: "moves", cause: "rebalance", nodeName } as const;
+    changed = markMoving(tables, task, reason, change) || changed;
+  }
+  return changed ? CHANGED : UNCHANGED;
+}

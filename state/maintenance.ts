@@ -1,0 +1,69 @@
+import type { NodeFacts, NodeRecord } from "./node-record.ts";
+import { primariesOf } from "./sidecar.ts";
+import type { JobSpec, ServiceSpec } from "./spec.ts";
+import { dataMounts } from "./volume.ts";
+
+/**
+ * How long the tasks of a node that must become empty have to move. Without a limit, a replacement
+ * that never gets healthy would keep the node for ever. The CLI waits longer than this.
+ */
+export const EMPTYING_MS = 180_000;
+
+/** The most tasks that one rebalance moves. */
+export const MAX_REBALANCE_MOVES = 200;
+
+type UserSettings = Partial<
+  Pick<NodeRecord, "availability" | "emptyByMs" | "declared" | "labels" | "datacenter">
+>;
+
+/**
+ * Returns what users have set for a node, which outlasts its new `facts`. The last change wins: if
+ * a label has changed in the node's own settings, it replaces the user's value.
+ */
+export function userSettings(old: NodeRecord | undefined, facts: NodeFacts): UserSettings {
+  if (old === undefined) return {};
+  const { availability, emptyByMs, declared } = old;
+  const kept = {
+    ...(availability === undefined ? {} : { availability }),
+    ...(emptyByMs === undefined ? {} : { emptyByMs }),
+  };
+  if (declared === undefined) return kept;
+  const { labels, datacenter } = facts;
+  const removed = Object.keys(declared.labels).filter((key) => !Object.hasOwn(labels, key));
+  const changed = Object.entries(labels).filter(([key, value]) => declared.labels[key] !== value);
+  return {
+    ...kept,
+    declared: { labels, datacenter },
+    labels: withLabels(old.labels, [...changed, ...removed.map((key) => [key, null] as const)]),
+    datacenter: datacenter === declared.datacenter ? old.datacenter : datacenter,
+  };
+}
+
+/** Returns the labels after the changes. The value null removes a label. */
+export function withLabels(
+  labels: NodeFacts["labels"],
+  changes: readonly (readonly [string, string | null])[],
+): NodeFacts["labels"] {
+  const result = new Map(Object.entries(labels));
+  for (const [key, value] of changes) {
+    if (value === null) result.delete(key);
+    else result.set(key, value);
+  }
+  return Object.fromEntries(result);
+}
+
+/** Returns the node without a time by which it must be empty. */
+export function withoutDeadline(node: NodeRecord): NodeRecord {
+  const { emptyByMs, ...rest } = node;
+  return emptyByMs === undefined ? node : rest;
+}
+
+/** Whether a rebalance may move the service's tasks. It never risks data or a pause of others. */
+export function mayRebalance(job: JobSpec, service: ServiceSpec): boolean {
+  if (service.rebalance === "off" || service.type !== "service") return false;
+  if (service.strategy === "pack") return false;
+  if (service.partition === "at-most-one" || dataMounts(job.name, service).length > 0) return false;
+  if (service.volumes.some(({ kind }) => kind === "anonymous")) return false;
+  if (primariesOf(service.options).length > 0) return false;
+  return !job.services.some(({ options }) => primariesOf(options).includes(service.name));
+}

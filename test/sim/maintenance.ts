@@ -1,0 +1,60 @@
+import { Prng } from "../../lib/prng.ts";
+import type { UserCommand } from "../../node/core/request.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import type { SimWorld } from "./world.ts";
+
+const REQUEST_MS = 2_000;
+const AVAILABILITIES = ["active", "active", "cordoned", "draining", "forced"] as const;
+
+/** An operator who drains, cordons and labels nodes, and rebalances tasks. */
+export class Operator {
+  readonly #world: SimWorld;
+  readonly #prng: Prng;
+  #keys = 0;
+
+  constructor(world: SimWorld) {
+    this.#world = world;
+    this.#prng = new Prng(world.options.seed ^ 0xd4a1);
+  }
+
+  /** Sends random commands until the faults end. */
+  begin(): void {
+    const world = this.#world;
+    const prng = this.#prng;
+    world.queue.after(prng.between(1, 6_000), () => {
+      if (!world.faultsOn) return this.#reopen();
+      const node = prng.pick([...world.hosts.keys()]);
+      const tasks = [...(this.#state?.tasks.keys() ?? [])].filter(() => prng.chance(200));
+      const labels = { disk: prng.pick(["ssd", null]) };
+      const availability = prng.pick(AVAILABILITIES);
+      world.count("maintenance");
+      if (prng.chance(600)) this.#write({ kind: "node-availability", node, availability });
+      else if (prng.chance(500)) this.#write({ kind: "rebalance", tasks });
+      else this.#write({ kind: "node-labels", node, labels, datacenter: null });
+      this.begin();
+    });
+  }
+
+  /** Lets nodes take tasks again. A forced drain must first have emptied its node. */
+  #reopen(): void {
+    const state = this.#state;
+    for (const { id, availability, emptyByMs } of state?.nodes.values() ?? []) {
+      const isDone = emptyByMs === undefined || state?.allocated(id).tasks === 0;
+      if (availability !== undefined && isDone)
+        this.#write({ kind: "node-availability", node: id, availability: "active" });
+    }
+    this.#world.queue.after(REQUEST_MS, () => this.#reopen());
+  }
+
+  get #state(): ClusterState | undefined {
+    return this.#world.running().find(({ node }) => node?.isManager === true)?.node?.replica.state;
+  }
+
+  #write(command: UserCommand): void {
+    const hosts = this.#world.running();
+    if (hosts.length === 0) return;
+    this.#world.say(JSON.stringify(command));
+    const key = `operator-${++this.#keys}`;
+    this.#prng.pick(hosts).request({ kind: "write", key, command }, REQUEST_MS, () => {});
+  }
+}
