@@ -140,6 +140,13 @@ export class Client {
     }
   }
 
+  /** Sends a read that needs a body. */
+  async ask<Body>(path: string, question: unknown): Promise<Body> {
+    const headers = { "content-type": "application/json" };
+    const body = JSON.stringify(question);
+    return parseAnswer<Body>(await this.#read({ method: "POST", path, headers, body }));
+  }
+
   /** Sends a change as JSON. Returns the body of the answer. */
   async write<Body>(
     method: "PUT" | "POST",

@@ -6,11 +6,12 @@ import type { DevFlags } from "./commands/dev.ts";
 import type { EventFlags } from "./commands/events.ts";
 import type { LogFlags } from "./commands/logs.ts";
 import type { RestoreFlags } from "./commands/restore.ts";
-import type { RunFlags } from "./commands/run.ts";
 import { flagsOf, withContext } from "./context.ts";
 import { separateExec } from "./exec-words.ts";
+import { addJobHistory, addJobVerbs, addTask } from "./history-commands.ts";
 import { helpStyle } from "./help.ts";
 import { addConfig, addSecret } from "./config-commands.ts";
+import { addRun } from "./run-commands.ts";
 import { addStreams } from "./stream-commands.ts";
 import { usageFault } from "./usage-hint.ts";
 import { addNetwork } from "./network-commands.ts";
@@ -52,8 +53,8 @@ export async function runCli(words: readonly string[]): Promise<void> {
 const AFTER_HELP = `
 Cluster:     the nodes in --host or ORCH_HOST, otherwise this machine's node, otherwise a running
              \`orch dev\`
-Exit codes:  0 done, 1 failed, 64 wrong usage, 69 no node can be reached, 70 bug in orch,
-             75 no manager answered in time, 77 not allowed, 130 Ctrl-C
+Exit codes:  0 done, 1 failed, 2 the plan has changes, 64 wrong usage, 69 no node can be reached,
+             70 bug in orch, 75 no manager answered in time, 77 not allowed, 130 Ctrl-C
 
 Stop a node: \`orch node stop\`. Its tasks keep running. To move them away first, run
              \`orch node drain NODE\`. To remove the node, run \`orch node leave\`.
@@ -91,10 +92,12 @@ export function buildProgram(): Command {
   addRun(program);
   addStop(program);
   addStart(program);
+  addJobVerbs(program);
   addPs(program);
   addLogs(program);
   addStreams(program);
   addJob(program);
+  addTask(program);
   addVolume(program);
   addWhy(program);
   addNetwork(program);
@@ -136,74 +139,16 @@ function packageVersion(): string {
   return parseAnswer<{ version: string }>(text).version;
 }
 
-function collect(value: string, earlier: readonly string[] = []): readonly string[] {
-  return [...earlier, value];
-}
-
-function addRun(program: Command): void {
-  program
-    .command("run")
-    .summary("run a Compose file or an image as a job")
-    .description("Submits a Compose file or an image as a job, and waits until it runs.")
-    .usage("[FILE|-] [options] | --image IMAGE [options] [-- command…]")
-    .argument(
-      "[file...]",
-      "the Compose file, or - for stdin (default: compose.yaml in this folder or in one above it, with compose.override.yaml); with --image, the command to run in the container, after --",
-    )
-    .option(
-      "-f, --file <file>",
-      "a Compose file; later files change earlier ones (repeatable)",
-      collect,
-    )
-    .option(
-      "--profile <name>",
-      "also run the services of this profile; * means all (repeatable)",
-      collect,
-    )
-    .option(
-      "--env-file <file>",
-      "read variables from this file instead of .env (repeatable)",
-      collect,
-    )
-    .option(
-      "--name <job>",
-      "the job's name (default: the name in the file, or else the name of the folder or image)",
-    )
-    .option("--no-wait", "do not wait until the job runs")
-    .option("--image <image>", "run this image instead of a file")
-    .option(
-      "--type <type>",
-      "service; batch: run until complete; system or system-batch: on each node (with --image)",
-    )
-    .option("--replicas <n>", "how many tasks to run (with --image)")
-    .option("-p, --publish <[host:]port>", "publish a port (with --image, repeatable)", collect)
-    .option(
-      "-e, --env <key=value>",
-      "set an environment variable (with --image, repeatable)",
-      collect,
-    )
-    .option("--cpus <n>", "how many CPUs each task may use, such as 0.5 (with --image)")
-    .option("--memory <size>", "how much memory each task may use, such as 256m (with --image)")
-    .option(
-      "--constraint <expression>",
-      "run only on nodes that match, such as node.labels.disk==ssd (with --image, repeatable)",
-      collect,
-    )
-    .action(async (operands: string[], flags: RunFlags, command: Command) => {
-      const { run } = await import("./commands/run.ts");
-      await withContext(flagsOf(command), (context) => run(context, operands, flags));
-    });
-}
-
 function addStop(program: Command): void {
   program
     .command("stop")
     .summary("stop a job, a service or a task")
     .description("Stops a job or a service. If you stop a single task, a new task replaces it.")
     .argument("<target>", "JOB, JOB.SERVICE, JOB.SERVICE.N or a task id")
-    .action(async (target: string, _flags: unknown, command: Command) => {
+    .option("-y, --yes", "do not ask before a whole job is stopped; orch asks only on a terminal")
+    .action(async (target: string, flags: { yes?: true }, command: Command) => {
       const { stop } = await import("./commands/stop.ts");
-      await withContext(flagsOf(command), (context) => stop(context, target));
+      await withContext(flagsOf(command), (context) => stop(context, target, flags.yes ?? false));
     });
 }
 
@@ -265,8 +210,8 @@ function addLogs(program: Command): void {
 function addJob(program: Command): void {
   const job = program
     .command("job")
-    .summary("list jobs, show or remove a job")
-    .description("Lists jobs, shows their state and removes them.")
+    .summary("list jobs; show, change or remove a job")
+    .description("Lists jobs, shows their state and their versions, changes them and removes them.")
     .commandsGroup("Jobs:");
   job
     .command("ls")
@@ -299,6 +244,8 @@ function addJob(program: Command): void {
       const { jobExport } = await import("./commands/job-export.ts");
       await withContext(flagsOf(command), (context) => jobExport(context, name));
     });
+  addJobHistory(job);
+  addJobVerbs(job);
   job
     .command("rm")
     .description("remove stopped jobs with their tasks, containers and output; volumes stay")

@@ -16,6 +16,7 @@ import { withTravellingFiles } from "../compose/document/travelling-files.ts";
 import { valueOf, type Variables } from "../compose/document/variables.ts";
 import { fault, OrchError } from "../lib/errors.ts";
 import { bootId } from "../node/machine/boot-id.ts";
+import type { PlanView } from "../node/core/views/history-types.ts";
 import type { JobPutView } from "../node/core/views/types.ts";
 import type { Origin } from "../state/job.ts";
 import { jobNameFrom } from "../state/names.ts";
@@ -180,9 +181,26 @@ export async function submit(
   submission: ComposeSubmission,
   quiet: boolean,
 ): Promise<JobPutView> {
+  return send(submission, quiet, (path, body) => client.write<JobPutView>("PUT", path, body));
+}
+
+/** Like `submit`, but only asks what would happen. */
+export async function submitPlan(
+  client: Client,
+  submission: ComposeSubmission,
+  quiet: boolean,
+): Promise<PlanView> {
+  return send(submission, quiet, (path, body) => client.ask<PlanView>(`${path}/plan`, body));
+}
+
+async function send<Answer extends Pick<JobPutView, "warnings">>(
+  submission: ComposeSubmission,
+  quiet: boolean,
+  call: (path: string, body: unknown) => Promise<Answer>,
+): Promise<Answer> {
   const { name, content, file, defaultName, origin } = submission;
   const body = { ...content, file, defaultName, origin, bootId: bootId() };
-  const written = await client.write<JobPutView>("PUT", pathOf("jobs", name ?? "-"), body);
+  const written = await call(pathOf("jobs", name ?? "-"), body);
   const warnings = [...submission.warnings, ...written.warnings];
   if (!quiet) for (const warning of warnings) note(`Warning: ${problemText({ ...warning }, file)}`);
   return written;

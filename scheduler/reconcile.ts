@@ -217,6 +217,7 @@ function settleEnded(
  * immediately, and null means never.
  */
 function replaceAt(task: Task, service: ServiceSpec, jobVersion: number): Millis | null {
+  if (task.mustRestart === true) return 0;
   const { condition, delayMs } = service.restart;
   const endMs = task.finishedAtMs ?? 0;
   switch (task.state) {

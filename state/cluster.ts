@@ -12,6 +12,7 @@ import {
 } from "./apply/cluster.ts";
 import { applyConfigPut, applyConfigRemove, applyConfigRestore } from "./apply/configs.ts";
 import { applyJobRemove } from "./apply/job-removal.ts";
+import { applyJobVerb, applyTaskRestart } from "./apply/job-verbs.ts";
 import {
   applyJobPut,
   applyJobRestore,
@@ -32,6 +33,7 @@ import { assertEnvelope } from "./envelope-outline.ts";
 import type { Index, NodeId, TaskId } from "./ids.ts";
 import { nodeId } from "./ids.ts";
 import type { Job } from "./job.ts";
+import type { JobVersion } from "./job-history.ts";
 import type { NodeRecord } from "./node-record.ts";
 import type { Outcome, StateEvent } from "./outcome.ts";
 import type { Change, FrozenState } from "./tables.ts";
@@ -136,6 +138,16 @@ export class ClusterState {
 
   get jobs(): ReadonlyMap<string, Job> {
     return this.#tables.jobs.rows;
+  }
+
+  /** The versions that the history has of a job. The last one is the present version. */
+  versionsOf(job: string): readonly JobVersion[] {
+    return this.#tables.history.of(job);
+  }
+
+  /** Returns an equal state, on which commands can be tried. */
+  copy(): ClusterState {
+    return new ClusterState(this.#tables.copy());
   }
 
   get tasks(): ReadonlyMap<TaskId, Task> {
@@ -357,6 +369,12 @@ function dispatch(tables: Tables, command: Command, change: Change): Outcome {
       return applyJobRemove(tables, command, change);
     case "job-restore":
       return applyJobRestore(tables, command, change);
+    case "job-scale":
+    case "job-restart":
+    case "job-rollback":
+      return applyJobVerb(tables, command, change);
+    case "task-restart":
+      return applyTaskRestart(tables, command, change);
     case "task-stop":
       return applyTaskStop(tables, command, change);
     case "volume-forget":

@@ -103,6 +103,11 @@ export class Table<Key, Row> implements Section {
     this.#hash.add(`${this.name} without ${String(key)}`);
   }
 
+  /** Adds the rows of another table. Like `restore`, this does not change the hash. */
+  copyFrom(other: Table<Key, Row>): void {
+    for (const [key, row] of other.rows) this.#rows.set(key, row);
+  }
+
   freeze(): FrozenSection {
     return freezeRows(this.name, [...this.#rows.values()], this.#descriptor.format.write);
   }

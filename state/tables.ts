@@ -1,9 +1,11 @@
 import type { Millis } from "../lib/millis.ts";
 import { RollingHash } from "../lib/rolling-hash.ts";
 import { type Config, configBytes, configKey, type ConfigKind } from "./config.ts";
+import { failedVersions } from "./failed-versions.ts";
 import type { Index, NodeId } from "./ids.ts";
 import { slotName } from "./ids.ts";
 import type { Job } from "./job.ts";
+import { HISTORIES, JobHistory } from "./job-history.ts";
 import type { NodeRecord } from "./node-record.ts";
 import type { CachedOutcome, StateEvent } from "./outcome.ts";
 import { USUAL_RANGE } from "./overlay/addresses.ts";
@@ -159,6 +161,14 @@ export class Tables {
   readonly nodes: Table<NodeId, NodeRecord> = this.#table(NODES);
   readonly retiredRaftIds: Table<number, number> = this.#table(RETIRED_RAFT_IDS);
   readonly jobs: Table<string, Job> = this.#table(JOBS);
+  readonly history: JobHistory = new JobHistory(
+    this.#table(HISTORIES),
+    (key, { kind, version }) => {
+      const config = this.configsOf(kind).rows.get(key);
+      const kept = config?.older.find((each) => each.version === version) ?? config;
+      return configBytes(kept?.data ?? "");
+    },
+  );
   readonly tasks: TaskTable = this.#taskTable();
   readonly timetables: Table<string, Timetable> = this.#table(TIMETABLES);
   readonly volumes: Table<string, VolumeRecord> = this.#table(VOLUMES);
@@ -262,12 +272,20 @@ export class Tables {
     return is;
   }
 
-  /** `message` is the message of the event, or null if the change needs no event. */
+  /**
+   * Stores a job. `message` is the message of the event, or null if the change needs no event. A
+   * new version enters the history, with the message as its cause.
+   */
   putJob(job: Job, change: Change, service: string | null, message: string | null): void {
     this.#mayHaveUnused ||= this.jobs.rows.get(job.name)?.spec.services.some(hasFiles) === true;
     this.#dropTimetables(job.name, job.spec.services);
     this.#mayHaveUnused ||= job.rollouts !== undefined;
+    const old = this.jobs.rows.get(job.name);
     this.jobs.put(job);
+    const cause = message?.replace(`version ${job.version} `, "") ?? "";
+    if (this.history.record(job, cause).some(hasFiles)) this.#mayHaveUnused = true;
+    for (const [first, last] of old === undefined ? [] : failedVersions(old, job, this.tasks))
+      this.history.fail(job.name, first, last);
     if (message === null) return;
     change.events.push({ ...blank(change, "job"), job: job.name, service, message });
   }
@@ -277,6 +295,7 @@ export class Tables {
     this.#mayHaveUnused ||= job.spec.services.some(hasFiles);
     this.#dropTimetables(job.name, []);
     this.jobs.remove(job.name);
+    if (this.history.remove(job.name).some(hasFiles)) this.#mayHaveUnused = true;
     this.cluster.jobFloor = Math.max(this.cluster.jobFloor, job.version);
     const message = `its last version was ${job.version}`;
     change.events.push({ ...blank(change, "job"), job: job.name, to: "removed", message });
@@ -393,6 +412,21 @@ export class Tables {
       hash: this.hash.digest(),
       sections: this.#sections.map((section) => section.freeze()),
     };
+  }
+
+  /** Returns tables with the same rows, which can change without an effect on these. */
+  copy(): Tables {
+    const copy = new Tables();
+    copy.restoreCluster(this.cluster, this.hash.digest());
+    for (const section of this.#sections) {
+      const twin = copy.section(section.name);
+      if (section instanceof Table && twin instanceof Table) twin.copyFrom(section);
+    }
+    for (const { job, service, slots } of this.tasks.slotOrder())
+      copy.tasks.restoreSlots(job, service, slots);
+    for (const { node, port } of this.tasks.portCursors()) copy.tasks.movePortCursor(node, port);
+    for (const task of this.tasks.all.values()) copy.tasks.put(task);
+    return copy;
   }
 
   /** Sets the values and the hash that a snapshot contains. */

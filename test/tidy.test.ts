@@ -21,6 +21,7 @@ interface Room {
 const SCHEMAS = "state/schemas/";
 const VIEWS = [
   "node/core/views/types.ts",
+  "node/core/views/history-types.ts",
   "node/core/views/overlay-types.ts",
   "node/core/views/why-types.ts",
   "node/core/views/schedule-types.ts",

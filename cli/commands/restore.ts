@@ -1,6 +1,7 @@
 import { createReadStream } from "node:fs";
 import { fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
 import type { ConfigView, JobView, WriteView } from "../../node/core/views/types.ts";
+import { presentData } from "../../state/apply/pins.ts";
 import type { Config } from "../../state/config.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";
 import { dataNames, type VolumeRecord } from "../../state/volume.ts";
@@ -109,7 +110,7 @@ function itemsOf({ state }: Backup, key: string | null): Item[] {
     body: { data, version, key },
     runs: false,
   }));
-  const contentsOf = (job: string): readonly JobContent[] => [
+  const contentsOf = (job: JobSpec): readonly JobContent[] => [
     ...[...state.configs.values()].flatMap(contentIn(job, "config")),
     ...secrets.flatMap(contentIn(job, "secret")),
   ];
@@ -123,7 +124,7 @@ function itemsOf({ state }: Backup, key: string | null): Item[] {
       stopped,
       version,
       origin,
-      contents: contentsOf(name),
+      contents: contentsOf(spec),
       key,
       ...dataOf(state, spec),
     },
@@ -147,10 +148,13 @@ function dataOf(state: Backup["state"], spec: JobSpec): { volumes?: readonly Vol
 
 /** Returns a function that selects the configs or secrets that came with the job. */
 function contentIn(
-  job: string,
+  job: JobSpec,
   kind: JobContent["kind"],
 ): (config: Config) => readonly JobContent[] {
-  return (config) => (config.job === job ? [{ kind, name: config.name, data: config.data }] : []);
+  return (config) => {
+    const data = presentData(job, kind, config);
+    return data === null ? [] : [{ kind, name: config.name, data }];
+  };
 }
 
 /**

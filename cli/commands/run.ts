@@ -70,7 +70,11 @@ export async function run(
   for (const line of urlLines(tasks.toSorted(bySlot))) print(line);
 }
 
-async function submissionOf(words: readonly string[], flags: RunFlags): Promise<ComposeSubmission> {
+/** Reads the job that the command line describes. */
+export async function submissionOf(
+  words: readonly string[],
+  flags: RunFlags,
+): Promise<ComposeSubmission> {
   const alone = fileOnlyFlag(flags);
   if (flags.image !== undefined) {
     if (alone !== null) throw usage(`${alone} does not work with --image`);

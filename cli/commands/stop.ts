@@ -1,5 +1,6 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { JobView, TaskView, WriteView } from "../../node/core/views/types.ts";
+import { answerAt, INTERRUPTED } from "../../node/machine/prompt.ts";
 import { pathOf } from "../client.ts";
 import type { Client } from "../client.ts";
 import type { CommandContext } from "../context.ts";
@@ -12,15 +13,34 @@ interface Stopping {
   /** What is being stopped, as the output names it, such as `Job hello`. */
   readonly what: string;
   readonly name: string;
+  readonly isJob?: true;
 }
 
 /** `orch stop JOB|JOB.SERVICE|SLOT|TASK` */
-export async function stop({ client, json, quiet }: CommandContext, text: string): Promise<void> {
+export async function stop(
+  { client, json, quiet }: CommandContext,
+  text: string,
+  isSure: boolean,
+): Promise<void> {
   const stopping = await resolve(client, text);
+  const asks = stopping.isJob === true && !isSure && process.stdin.isTTY && process.stderr.isTTY;
+  if (asks && !(await confirms(client, stopping.name))) return note("Nothing was stopped.");
   const written = await client.write<WriteView>("POST", stopping.path, stopping.body);
   if (json) return printJson(written);
   if (quiet) return print(stopping.name);
   note(written.changed ? `${stopping.what} is stopping.` : `${stopping.what} was already stopped.`);
+}
+
+/** Asks the person at the terminal if the job has running tasks. A refusal sets the exit code. */
+async function confirms(client: Client, name: string): Promise<boolean> {
+  const { services, status } = await client.get<JobView>(pathOf("jobs", name));
+  const count = services.reduce((sum, { running }) => sum + running, 0);
+  if (count === 0 || status === "stopped") return true;
+  const question = `Stop job ${name} with ${count} running ${count === 1 ? "task" : "tasks"}? [y/N] `;
+  const answer = await answerAt(process.stdin, process.stderr, question, "shown");
+  if (/^y(?:es)?$/i.test(answer?.trim() ?? "")) return true;
+  process.exitCode = answer === "interrupted" ? INTERRUPTED : 1;
+  return false;
 }
 
 async function resolve(client: Client, text: string): Promise<Stopping> {
@@ -38,6 +58,7 @@ async function resolveName(client: Client, name: string): Promise<Stopping> {
     path: pathOf("jobs", name, "/stop"),
     body: {},
     what: `Job ${name}`,
+    isJob: true,
     name,
   };
   if (!looksLikeTaskId(name)) return job;

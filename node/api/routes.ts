@@ -19,17 +19,16 @@ import {
   WRITE_QUERY,
   writeRoute,
 } from "./plain-routes.ts";
-import { callerOf } from "./relative-paths.ts";
+import { HISTORY_ROUTES } from "./history-routes.ts";
+import { prepareJobPut, submissionParams } from "./job-put.ts";
 import { taskSchema, writeSchema } from "./schemas.ts";
-import { sealContents } from "./sealed.ts";
 import { SECRET_ROUTES } from "./secret-routes.ts";
 import { WHY_ROUTES } from "./why-routes.ts";
-import { nameSchema } from "../../state/schemas/service.ts";
 import { eventStream, logStream } from "./streams.ts";
-import { submissionOf, submissionSchema } from "./submission.ts";
+import { submissionSchema } from "./submission.ts";
 import { readTask, taskParams } from "./task-input.ts";
-import { imageWarnings, REGISTRY_ROUTES } from "./registry-routes.ts";
-import { checkNetworking, OVERLAY_ROUTES } from "./overlay-routes.ts";
+import { REGISTRY_ROUTES } from "./registry-routes.ts";
+import { OVERLAY_ROUTES } from "./overlay-routes.ts";
 
 /** All routes of the API. The server, the input checks and the OpenAPI document use this table. */
 
@@ -95,11 +94,7 @@ const jobRoutes: readonly Route[] = [
     method: "PUT",
     path: "/v1/jobs/{name}",
     summary: "Submits a job as a Compose file or as a spec",
-    params: z.strictObject({
-      name: z
-        .union([z.literal("-"), nameSchema])
-        .describe("The job's name; - uses the name in the file, or the body's defaultName"),
-    }),
+    params: submissionParams,
     query: WRITE_QUERY,
     headers: ["orch-timeout", "idempotency-key", "if-match"],
     body: submissionSchema,
@@ -115,34 +110,13 @@ const jobRoutes: readonly Route[] = [
       "no-manager",
       "unknown",
     ],
-    run: async ({ cluster, params, body, key, ifVersion }, { backend }) => {
-      const name = params.name === "-" ? null : params.name;
-      const { warnings, contents: plain, ...job } = submissionOf(name, body);
-      const networking = await checkNetworking(job.spec, cluster);
-      const contents = await sealContents(cluster, job.spec.name, plain);
-      const resolution = await cluster.registries.resolve(job.spec, cluster.left());
-      const { images } = resolution;
-      const brought = {
-        ...(contents.length > 0 && { contents }),
-        ...(images.length > 0 && { images }),
-      };
-      const from = callerOf(job.spec, body, backend);
-      const done = await cluster.write(
-        { kind: "job-put", ...job, ...brought, ...from, ifVersion },
-        key,
-      );
-      const written = writeSchema.parse(done.body);
+    run: async (call, { backend }) => {
+      const { cluster, key } = call;
+      const { command, warnings } = await prepareJobPut(call, backend);
+      const done = await cluster.write(command, key);
+      const all = [...warnings, ...(await enginesWarning(command.spec, cluster))];
       return json(
-        {
-          ...written,
-          name: job.spec.name,
-          warnings: [
-            ...warnings,
-            ...networking,
-            ...imageWarnings(resolution),
-            ...(await enginesWarning(job.spec, cluster)),
-          ],
-        },
+        { ...writeSchema.parse(done.body), name: command.spec.name, warnings: all },
         { ...done.headers, "idempotency-key": key },
       );
     },
@@ -481,6 +455,7 @@ export const ROUTES: readonly Route[] = [
   ...nodeRoutes,
   ...OVERLAY_ROUTES,
   ...jobRoutes,
+  ...HISTORY_ROUTES,
   ...taskRoutes,
   ...WHY_ROUTES,
   ...statsRoutes,

@@ -33,6 +33,7 @@ import type {
 } from "../core/views/types.ts";
 import { attachSchema, connectSchema, copySchema, execSchema } from "./channel-request.ts";
 import { lossRuleSchema, MAINTENANCE_SHAPES } from "./maintenance-schemas.ts";
+import { historyShapes } from "./history-schemas.ts";
 import { reasonSchema } from "./reason-schema.ts";
 import { nodeOverlaySchema, OVERLAY_SHAPES } from "./overlay-schemas.ts";
 import { WHY_SHAPES } from "./why-schemas.ts";
@@ -494,6 +495,7 @@ export const SHAPES: Readonly<Record<string, z.ZodType>> = {
   Log: logSchema,
   Write: writeSchema,
   JobPut: jobPutSchema,
+  ...historyShapes(problemSchema),
   LoginPut: loginPutSchema,
   Transfer: transferSchema,
   Token: tokenSchema,

@@ -1,4 +1,5 @@
 import type { Fault } from "../../lib/errors.ts";
+import type { CommandOf } from "../../state/command.ts";
 import type { userCommandSchema } from "../../state/schemas/command.ts";
 import type { DataOf } from "../../state/schemas/data.ts";
 import type { JobSpec } from "../../state/spec.ts";
@@ -24,6 +25,16 @@ export type Request =
 /** The commands that users may send. Only the manager itself proposes the others. */
 export type UserCommand = DataOf<typeof userCommandSchema>;
 
+export type HistoryQuery =
+  | { readonly kind: "job-history"; readonly job: string }
+  /** Asks for two versions. By default, `to` is the present one and `from` the one before `to`. */
+  | {
+      readonly kind: "job-versions";
+      readonly job: string;
+      readonly from: number | null;
+      readonly to: number | null;
+    };
+
 export type Query =
   | { readonly kind: "nodes" }
   /** Asks for a node by its id or name. */
@@ -36,6 +47,9 @@ export type Query =
   | { readonly kind: "job"; readonly job: string }
   /** Asks for a job with everything that was submitted, except the contents of secrets. */
   | { readonly kind: "job-spec"; readonly job: string }
+  | HistoryQuery
+  /** Asks what this command would do. */
+  | { readonly kind: "job-plan"; readonly command: CommandOf<"job-put"> }
   /** Asks for the tasks that match all given filters. `all`: includes tasks that have ended. */
   | {
       readonly kind: "tasks";

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { taskReportSchema } from "../../state/schemas/task.ts";
-import { userCommandSchema } from "../../state/schemas/command.ts";
+import { jobPutSchema, userCommandSchema } from "../../state/schemas/command.ts";
 import { faultSchema } from "../../state/schemas/fault.ts";
 import { countSchema, nodeIdSchema, raftIdSchema } from "../../state/schemas/ids.ts";
 import {
@@ -64,7 +64,14 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   }),
   z.object({ kind: z.enum(["node", "drain"]), node: text }),
   z.object({ kind: z.literal("rebalance"), job: text.nullable() }),
-  z.object({ kind: z.enum(["job", "job-spec"]), job: text }),
+  z.object({ kind: z.enum(["job", "job-spec", "job-history"]), job: text }),
+  z.object({
+    kind: z.literal("job-versions"),
+    job: text,
+    from: count.nullable(),
+    to: count.nullable(),
+  }),
+  z.object({ kind: z.literal("job-plan"), command: jobPutSchema }),
   z.object({ kind: z.literal("config"), config: text }),
   z.object({ kind: z.literal("secret"), secret: text }),
   z.object({ kind: z.literal("volumes"), volume: text.nullable() }),

@@ -15,7 +15,7 @@ import {
 import type { Outcome } from "../outcome.ts";
 import type { Change, Tables } from "../tables.ts";
 import { CHANGED, refused } from "./outcomes.ts";
-import { userOf } from "./pins.ts";
+import { historyOnlyBytes, isInHistory, userOf } from "./pins.ts";
 
 /** Creates a config or secret, or gives it a new version, even if the content is the same. */
 export function applyConfigPut(
@@ -33,7 +33,7 @@ export function applyConfigPut(
   const current = tables.configsOf(kind).rows.get(name)?.version ?? tables.cluster.configFloor;
   const version = current + 1;
   const message = `version ${version} was set`;
-  const keepsOld = userOf(tables, kind, name) !== null;
+  const keepsOld = userOf(tables, kind, name) !== null || isInHistory(tables, kind, name);
   putVersion(tables, kind, { name, job: null, data, version }, keepsOld, change, message);
   return { kind: "done", changed: true, version };
 }
@@ -164,7 +164,8 @@ export function checkSpace(
   const bytes = added.reduce((sum, { data }) => sum + configBytes(data), tables.configsBytes());
   if (bytes <= MAX_CONFIGS_BYTES) return null;
   const replaced = added.reduce((sum, { name }) => sum + unusedBytes(tables, kind, name), 0);
-  if (bytes - replaced <= MAX_CONFIGS_BYTES) return null;
+  // The history has its own limit.
+  if (bytes - replaced - historyOnlyBytes(tables) <= MAX_CONFIGS_BYTES) return null;
   const message = `With ${kind} "${first.name}", all configs and secrets together would be larger than ${MAX_CONFIGS_BYTES} bytes`;
   return fault("too-large", message, hint, { ...details, limitBytes: MAX_CONFIGS_BYTES });
 }

@@ -83,7 +83,7 @@ export function applyJobPut(
     stopped: [],
     removing: false,
     serviceVersions: {
-      ...serviceVersions(old, spec, version),
+      ...serviceVersions(old, spec, version, old?.stopped ?? []),
       ...Object.fromEntries(paused.map(({ service }) => [service, version])),
     },
     createdAtMs: old?.createdAtMs ?? change.timeMs,
@@ -110,7 +110,7 @@ function putAdded(tables: Tables, job: string, added: readonly NewVersion[], cha
   }
 }
 
-function beingRemoved(job: string): Fault {
+export function beingRemoved(job: string): Fault {
   const hint = `Repeat this when \`orch job ls\` no longer shows the job. \`orch job status ${job}\` shows what it waits for.`;
   return fault("conflict", `Job "${job}" is being removed`, hint, { job });
 }
@@ -182,17 +182,18 @@ function checkRestored(old: Job | undefined, command: CommandOf<"job-restore">):
 /**
  * Returns, for each service, the job version in which it last changed. Changes to the replica count
  * are ignored. So are changes to the labels, because the containers do not have them. A service
- * always counts as changed if it was stopped, or if it depends on a changed service with `restart:
- * true`.
+ * always counts as changed if it is in `renewed`, or if it depends on a changed service with
+ * `restart: true`.
  */
-function serviceVersions(
+export function serviceVersions(
   old: Job | undefined,
   spec: JobSpec,
   version: number,
+  renewed: readonly string[],
 ): Job["serviceVersions"] {
   const before = new Map<string, ServiceSpec>();
   for (const service of old?.spec.services ?? []) {
-    if (old?.stopped.includes(service.name) === false) before.set(service.name, service);
+    if (!renewed.includes(service.name)) before.set(service.name, service);
   }
   const changed = new Set<string>();
   for (const service of spec.services) {
@@ -216,7 +217,7 @@ function serviceVersions(
   );
 }
 
-function versionMismatch(job: string, expected: number, actual: number): Fault {
+export function versionMismatch(job: string, expected: number, actual: number): Fault {
   const message =
     actual === 0
       ? `Job "${job}" does not exist, but version ${expected} was expected`
@@ -228,7 +229,7 @@ function versionMismatch(job: string, expected: number, actual: number): Fault {
 }
 
 /** Finds the job, and makes sure that it has the service unless `service` is null. */
-function find(tables: Tables, name: string, service: string | null): Job | Fault {
+export function find(tables: Tables, name: string, service: string | null): Job | Fault {
   const job = tables.jobs.rows.get(name);
   if (job === undefined) {
     const hint = didYouMean(name, tables.jobs.rows.keys(), "orch job ls");
@@ -325,12 +326,14 @@ export function applyTaskStop(
   change: Change,
 ): Outcome {
   const task = tables.tasks.all.get(command.task);
-  if (task === undefined) {
-    const message = `There is no task "${command.task}"`;
-    const hint = "`orch ps --all` shows all tasks.";
-    return refused(fault("not-found", message, hint, { task: command.task }));
-  }
+  if (task === undefined) return refused(noSuchTask(command.task));
   return stopTask(tables, task, "stopped by a user", change) ? CHANGED : UNCHANGED;
+}
+
+export function noSuchTask(task: string): Fault {
+  return fault("not-found", `There is no task "${task}"`, "`orch ps --all` shows all tasks.", {
+    task,
+  });
 }
 
 /** Tells a task to stop. A pending task ends at once. Returns whether this changed anything. */

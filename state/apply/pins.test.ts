@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { jobPut, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { MAX_VERSIONS } from "../job-history.ts";
 import type { JobContent, ServiceFile, ServiceSpec } from "../spec.ts";
 
 const file = (changes: Partial<ServiceFile> = {}): ServiceFile => ({
@@ -42,6 +43,12 @@ class Files extends TestCluster {
       : [config.version, ...config.older.map(({ version }) => version).toReversed()];
   }
 
+  /** Pushes all earlier versions out of the job's history. */
+  fillHistory(): void {
+    for (let i = MAX_VERSIONS; i >= 0; i--)
+      this.apply({ kind: "job-scale", job: "shop", replicas: { web: 2 + i }, ifVersion: null });
+  }
+
   pinned(): readonly number[] {
     const tasks = this.live("shop").filter(({ desired }) => desired === "running");
     return tasks.flatMap(({ spec }) => spec.files.map(({ version }) => version));
@@ -56,7 +63,7 @@ test("a job gets the number of each version, and the same content keeps it", () 
   expect(cluster.state.jobs.get("shop")?.spec.services[0]?.files[0]?.version).toBe(2);
 });
 
-test("new content is an ordinary update, and the old version stays until its last task is gone", () => {
+test("new content is an ordinary update, and the old version stays until it has left the history", () => {
   const cluster = new Files();
   cluster.run([file()], content("AAAA"));
   cluster.settle();
@@ -65,6 +72,8 @@ test("new content is an ordinary update, and the old version stays until its las
   expect(cluster.versions("shop/app.conf")).toEqual([2, 1]);
   cluster.settle();
   expect(cluster.pinned()).toEqual([2, 2]);
+  expect(cluster.versions("shop/app.conf")).toEqual([2, 1]);
+  cluster.fillHistory();
   expect(cluster.versions("shop/app.conf")).toEqual([2]);
 });
 
@@ -81,6 +90,7 @@ test("a job keeps the version of an external config until it is submitted again"
   expect(cluster.run([shared])).toMatchObject({ changed: true });
   cluster.settle();
   expect(cluster.pinned()).toEqual([3, 3]);
+  cluster.fillHistory();
   expect(cluster.versions("shared")).toEqual([3]);
 });
 

@@ -1,12 +1,12 @@
 import { type Fault, fault } from "../../lib/errors.ts";
-import { checkConfig, type Config, configKey, type ConfigKind } from "../config.ts";
+import { checkConfig, type Config, configBytes, configKey, type ConfigKind } from "../config.ts";
 import type { JobContent, JobSpec, ServiceFile, ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
 import { isTerminal } from "../task.ts";
 
 /*
  * A service names the exact version of each config and secret that its tasks have. The state keeps
- * these versions as long as a job or a task names them.
+ * these versions as long as a job, its history or a task names them.
  */
 
 const KINDS: readonly ConfigKind[] = ["config", "secret"];
@@ -30,7 +30,8 @@ export function keyOfFile(job: string, { external, name }: ServiceFile): string 
 
 /**
  * Chooses the version of each file of a job. Content that came with the job gets a new version only
- * if it has changed. Any other file gets the version that it names, by default the newest.
+ * if it has changed. Any other file gets the version that it names, by default the newest,
+ * or the present one if the content belongs to the job.
  * `restored`: the job comes from a backup, so a missing version falls back to the newest. Changes
  * nothing. Returns a fault if a config or secret does not exist.
  */
@@ -46,9 +47,10 @@ export function pinFiles(
     const problem = checkConfig(kind, name, data);
     if (problem !== null) return problem;
     const old = tables.configsOf(kind).rows.get(configKey(spec.name, name));
-    const version =
-      old?.data === data ? old.version : (old?.version ?? tables.cluster.configFloor) + 1;
-    if (old?.data !== data) added.push({ kind, name, data, version });
+    // After a rollback, the job's content is not the newest version.
+    const kept = old?.data === data ? old : old?.older.find((each) => each.data === data);
+    const version = kept?.version ?? (old?.version ?? tables.cluster.configFloor) + 1;
+    if (kept === undefined) added.push({ kind, name, data, version });
     versions.set(`${kind} ${name}`, version);
   }
   const services: ServiceSpec[] = [];
@@ -73,9 +75,28 @@ function existing(
 ): number | null {
   const config = tables.configsOf(file.kind).rows.get(keyOfFile(job, file));
   if (config === undefined) return null;
-  if (file.version === 0 || dataOf(config, file.version) !== null)
-    return file.version === 0 ? config.version : file.version;
+  if (file.version === 0)
+    return presentVersion(tables.jobs.rows.get(job)?.spec, file.kind, config) ?? config.version;
+  if (dataOf(config, file.version) !== null) return file.version;
   return restored ? config.version : null;
+}
+
+/** The version of a job's own config or secret that the job uses. Undefined if it uses none. */
+function presentVersion(
+  spec: JobSpec | undefined,
+  kind: ConfigKind,
+  config: Config,
+): number | undefined {
+  if (spec?.name !== config.job) return undefined;
+  return spec.services
+    .flatMap(({ files }) => files)
+    .find((file) => !file.external && file.kind === kind && file.name === config.name)?.version;
+}
+
+/** The content that a job has now in one of its own configs or secrets, otherwise null. */
+export function presentData(spec: JobSpec, kind: ConfigKind, config: Config): string | null {
+  const version = presentVersion(spec, kind, config);
+  return version === undefined ? null : dataOf(config, version);
 }
 
 /** Returns the content of one version, or null if the state no longer has it. */
@@ -108,7 +129,7 @@ export function dropUnused(tables: Tables, change: Change): void {
       .map((config) => ({ kind, config })),
   );
   if (candidates.length === 0) return;
-  const used = usedVersions(tables);
+  const used = usedVersions([...specsOf(tables), ...tables.history.withFiles()]);
   for (const { kind, config } of candidates) {
     const versions = used.get(`${kind} ${configKey(config.job, config.name)}`);
     const older = config.older.filter(({ version }) => versions?.has(version) === true);
@@ -118,10 +139,32 @@ export function dropUnused(tables: Tables, change: Change): void {
   }
 }
 
-/** The versions that jobs and tasks use, by the kind and key of the config or secret. */
-function usedVersions(tables: Tables): ReadonlyMap<string, ReadonlySet<number>> {
+/** The size of the contents that the state keeps only for earlier versions of jobs. */
+export function historyOnlyBytes(tables: Tables): number {
+  const used = usedVersions(specsOf(tables));
+  let bytes = 0;
+  for (const kind of KINDS) {
+    for (const [key, config] of tables.configsOf(kind).rows) {
+      for (const { version, data } of config.job === null
+        ? config.older
+        : [...config.older, config])
+        if (used.get(`${kind} ${key}`)?.has(version) !== true) bytes += configBytes(data);
+    }
+  }
+  return bytes;
+}
+
+/** Whether a version in the history of any job has the config or secret with this name. */
+export function isInHistory(tables: Tables, kind: ConfigKind, name: string): boolean {
+  return usedVersions(tables.history.withFiles()).has(`${kind} ${name}`);
+}
+
+/** The versions that these services use, by the kind and key of the config or secret. */
+function usedVersions(
+  specs: Iterable<{ readonly job: string; readonly spec: ServiceSpec }>,
+): ReadonlyMap<string, ReadonlySet<number>> {
   const used = new Map<string, Set<number>>();
-  for (const { job, spec } of specsOf(tables)) {
+  for (const { job, spec } of specs) {
     for (const file of spec.files) {
       const key = `${file.kind} ${keyOfFile(job, file)}`;
       const versions = used.get(key) ?? new Set();

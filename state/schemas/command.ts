@@ -8,6 +8,7 @@ import { timetableSchema } from "./batch.ts";
 import { type Outline, outlineOf } from "./outline.ts";
 import { rangeSchema } from "./overlay.ts";
 import { reasonSchema } from "./reason.ts";
+import { MAX_REPLICAS } from "./service.ts";
 import { taskPortSchema, taskReportSchema } from "./task.ts";
 import { resolvedImageSchema } from "./image.ts";
 import { rolloutFailureSchema } from "./rollout.ts";
@@ -109,26 +110,31 @@ export const planActionSchema = z.discriminatedUnion("kind", [
 ]);
 
 /**
+ * Creates or updates a job. If a client guessed its name, an existing job is updated only if it
+ * came from the same `origin`.
+ */
+export const jobPutSchema = z.object({
+  kind: z.literal("job-put"),
+  /** The node on whose machine `orch run` was called. It has the job's new relative paths. */
+  caller: nodeIdSchema.optional(),
+  spec: jobSpecSchema,
+  ifVersion,
+  origin: originSchema.nullable(),
+  isNameGuessed: z.boolean(),
+  images: z.array(resolvedImageSchema).optional(),
+  contents,
+});
+
+/** The number of replicas, by the name of the service. */
+export const replicaCountsSchema = z.record(text.max(256), countSchema.max(MAX_REPLICAS));
+
+/**
  * The commands that users may send, through any node. Names and ids of existing things can be any
  * text here. So a user who mistypes one gets the answer `not-found`. With a stricter schema, the
  * message would be invalid and get no answer.
  */
 export const userCommandSchema = z.discriminatedUnion("kind", [
-  /**
-   * Creates or updates a job. If a client guessed its name, an existing job is updated only if it
-   * came from the same `origin`.
-   */
-  z.object({
-    kind: z.literal("job-put"),
-    /** The node on whose machine `orch run` was called. It has the job's new relative paths. */
-    caller: nodeIdSchema.optional(),
-    spec: jobSpecSchema,
-    ifVersion,
-    origin: originSchema.nullable(),
-    isNameGuessed: z.boolean(),
-    images: z.array(resolvedImageSchema).optional(),
-    contents,
-  }),
+  jobPutSchema,
   /** Stops a job (`service` null) or one of its services. */
   z.object({ kind: z.literal("job-stop"), job: text, service: text.nullable() }),
   /** Lets a stopped job (`service` null) or one of its stopped services run again, as it was. */
@@ -152,6 +158,13 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     volumes: z.array(volumeRecordSchema).optional(),
     contents,
   }),
+  z.object({ kind: z.literal("job-scale"), job: text, replicas: replicaCountsSchema, ifVersion }),
+  /** Replaces the tasks of a job (`service` null) or of one of its services in a rollout. */
+  z.object({ kind: z.literal("job-restart"), job: text, service: text.nullable(), ifVersion }),
+  /** Returns to an earlier version. `to` null: the newest that differs and has not failed. */
+  z.object({ kind: z.literal("job-rollback"), job: text, to: countSchema.nullable(), ifVersion }),
+  /** Stops one task. Its slot gets a new task, whatever the restart policy says. */
+  z.object({ kind: z.literal("task-restart"), task: text.brand<"task">() }),
   /** Stops one task. Its slot gets a new task if the service still needs it. */
   z.object({ kind: z.literal("task-stop"), task: text.brand<"task">() }),
   /** Forgets where the data of one slot of a volume is, or of all its slots if `slot` is null. */

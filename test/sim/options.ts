@@ -73,6 +73,8 @@ export interface SimOptions {
   readonly hasFiles: boolean;
   /** Whether users also submit a job whose services have health checks and depend on each other. */
   readonly hasOrder: boolean;
+  /** Whether users also scale, restart and roll back their jobs. */
+  readonly usesVerbs: boolean;
   /** Whether users also submit a job in which one service uses the container of another. */
   readonly hasSidecars: boolean;
   /** Whether users also run global services, batch services and a schedule. */
@@ -214,6 +216,7 @@ export function drawOptions(seed: number): SimOptions {
     hasData: prng.chance(600),
     hasOperator: seed % 5 === 2,
     hasOldData: seed % 4 === 3,
+    usesVerbs: new Prng(seed ^ 0x7e4b).chance(400),
     hasFiles: seed % 2 === 0,
     hasKinds: new Prng(seed ^ 0xc407).chance(150),
     hasSidecars: new Prng(seed ^ 0x51de).chance(200),

@@ -1,7 +1,9 @@
 import type { Prng } from "../../lib/prng.ts";
 import type { Request, Response } from "../../node/core/request.ts";
+import type { ClusterState } from "../../state/cluster.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import { KINDS, withKinds } from "./kinds.ts";
+import { checkHistory, jobVerb } from "./history.ts";
 import type { SimOptions } from "./options.ts";
 import { Violation } from "./violation.ts";
 
@@ -42,6 +44,7 @@ export class Workload {
   readonly #mayRemove: () => boolean;
   readonly #jobs: readonly string[];
   readonly #removesJobs: boolean;
+  readonly #usesVerbs: boolean;
   /** The jobs that a user has tried to remove. */
   readonly #removed: Set<string> = new Set();
   readonly #writes: Written[] = [];
@@ -65,7 +68,14 @@ export class Workload {
     mayRemove: () => boolean,
     options: Pick<
       SimOptions,
-      "hasOnce" | "hasData" | "hasFiles" | "hasOrder" | "hasSidecars" | "hasKinds" | "removesJobs"
+      | "hasOnce"
+      | "hasData"
+      | "hasFiles"
+      | "hasOrder"
+      | "hasSidecars"
+      | "hasKinds"
+      | "removesJobs"
+      | "usesVerbs"
     >,
   ) {
     this.#prng = prng;
@@ -80,6 +90,7 @@ export class Workload {
       ...(options.hasKinds ? [KINDS] : []),
     ];
     this.#removesJobs = removesJobs;
+    this.#usesVerbs = options.usesVerbs;
   }
 
   /** The next request of a user. */
@@ -96,6 +107,7 @@ export class Workload {
       return this.#write(job, { kind: "job-start", job, service: null });
     }
     if (roll < 57 && this.#removesJobs) return this.#remove(job);
+    if (roll >= 85 && this.#usesVerbs) return this.#write(job, jobVerb(prng, job));
     if (job === FILES) return this.#mayRemove() ? this.#files() : this.#read(job);
     const spec = jobSpec(prng, job);
     return this.#write(job, {
@@ -216,9 +228,10 @@ export class Workload {
 
   /**
    * Called at the end. Every acknowledged write must be in the state, unless its job was removed.
-   * `versionOf` returns 0 if there is no such job.
    */
-  check(versionOf: (job: string) => number): void {
+  check(state: ClusterState | undefined): void {
+    if (state !== undefined) checkHistory(state);
+    const versionOf = (job: string): number => state?.jobs.get(job)?.version ?? 0;
     for (const { key, job, version } of this.#writes) {
       if (versionOf(job) === 0 && this.#removed.has(job)) continue;
       if (version !== null && versionOf(job) < version) {

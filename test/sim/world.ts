@@ -460,7 +460,7 @@ export class SimWorld implements HostWorld {
     const state = manager?.node?.replica.state;
     const { values, keys } = this.#checkers.replay();
     this.#registers.check(values, keys);
-    this.#workload.check((job) => state?.jobs.get(job)?.version ?? 0);
+    this.#workload.check(state);
     const live = [...(state?.tasks.values() ?? [])].filter((task) => !isTerminal(task.state));
     this.say(`converged with ${live.length} live tasks`);
   }

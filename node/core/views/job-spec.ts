@@ -1,3 +1,4 @@
+import { presentData } from "../../../state/apply/pins.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { configKey } from "../../../state/config.ts";
 import type { Job } from "../../../state/job.ts";
@@ -19,8 +20,9 @@ export function jobSpecView(state: ClusterState, job: Job): JobSpecView {
   const configs: { name: string; data: string }[] = [];
   let left = MAX_CONTENT_CHARACTERS;
   for (const name of new Set(own.map((file) => file.name))) {
-    const data = state.configs.get(configKey(job.name, name))?.data;
-    if (data === undefined || data.length > left) continue;
+    const config = state.configs.get(configKey(job.name, name));
+    const data = config === undefined ? null : presentData(spec, "config", config);
+    if (data === null || data.length > left) continue;
     left -= data.length;
     configs.push({ name, data });
   }

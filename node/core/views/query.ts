@@ -21,11 +21,13 @@ import type { Measured } from "../membership/gossip.ts";
 import type { Query } from "../request.ts";
 import { type ClusterDate, dateOf, dateOrNull } from "./date.ts";
 import { explainsEmptySlot } from "./empty-slot.ts";
+import { answerHistory } from "./history.ts";
 import { jobView } from "./job.ts";
 import { jobSpecView } from "./job-spec.ts";
 import { listNetworks, listProxied, listServices, newPorts, nodeOverlayView } from "./overlay.ts";
 import { drainView, rebalanceView } from "./maintenance.ts";
 import { findPath } from "./path.ts";
+import { answerPlan } from "./plan.ts";
 import { messageText, reasonView } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
 import { whyNotView } from "./why-not.ts";
@@ -107,6 +109,11 @@ export function answerQuery(
       const job = state.jobs.get(query.job);
       return job === undefined ? noSuchJob(state, query.job) : ok(view(state, job));
     }
+    case "job-history":
+    case "job-versions":
+      return state.jobs.has(query.job) ? answerHistory(state, query) : noSuchJob(state, query.job);
+    case "job-plan":
+      return answerPlan(state, query.command, context);
     case "tasks":
       return listTasks(state, query);
     case "task": {

@@ -1,0 +1,73 @@
+import { fault, OrchError } from "../../lib/errors.ts";
+import type { JobDiffView, VersionView } from "../../node/core/views/history-types.ts";
+import { pathOf } from "../client.ts";
+import type { CommandContext } from "../context.ts";
+import { formatAge } from "../duration.ts";
+import { note, paint, print, printJson, printTable } from "../output.ts";
+
+/** `orch job history JOB` */
+export async function jobHistory(
+  { client, json, quiet }: CommandContext,
+  job: string,
+): Promise<void> {
+  const versions = await client.get<readonly VersionView[]>(pathOf("jobs", job, "/history"));
+  if (json) return printJson(versions);
+  if (quiet) {
+    for (const { version } of versions) print(String(version));
+    return;
+  }
+  printTable(
+    ["VERSION", "STATUS", "AGE", "CAUSE", "CHANGED", "IMAGES"],
+    versions.map(({ version, status, createdAt, cause, changed, images }) => [
+      String(version),
+      status,
+      formatAge(client.dateMs - Date.parse(createdAt)),
+      cause,
+      changed.join(",") || "-",
+      images.join(",") || "-",
+    ]),
+    (row) => (versions[row]?.status === "failed" ? "red" : null),
+  );
+  const target = versions.find(({ isRollbackTarget }) => isRollbackTarget);
+  if (target !== undefined) note(`\`orch rollback ${job}\` returns to version ${target.version}.`);
+}
+
+/** `orch job diff JOB [FROM [TO]]` */
+export async function jobDiff(
+  { client, json, quiet }: CommandContext,
+  job: string,
+  versions: Readonly<Record<"from" | "to", string | undefined>>,
+): Promise<void> {
+  const query = new URLSearchParams();
+  for (const [end, text] of Object.entries(versions))
+    if (text !== undefined) query.set(end, String(parseVersion(job, text)));
+  const diff = await client.get<JobDiffView>(pathOf("jobs", job, `/diff?${query}`));
+  if (json) return printJson(diff);
+  if (!quiet) return printDiff(diff);
+  for (const { service } of diff.services) print(service);
+}
+
+export function parseVersion(job: string, text: string): number {
+  if (/^\d{1,15}$/.test(text)) return Number(text);
+  const hint = `Give a number. \`orch job history ${job}\` lists the versions.`;
+  throw new OrchError(fault("usage", `"${text}" is not a version`, hint));
+}
+
+const MARKS = {
+  added: paint("green", "+"),
+  changed: paint("yellow", "~"),
+  removed: paint("red", "-"),
+};
+
+export function printDiff({ name, from, to, services }: JobDiffView): void {
+  print(`Job ${name}: version ${from === null ? to : `${from} → ${to}`}`);
+  if (services.length === 0) print("The settings of the services are the same.");
+  for (const { service, change, keys } of services) {
+    print(MARKS[change], ` ${service}`);
+    for (const { key, from: old, to: next } of keys) {
+      const mark = old === null ? MARKS.added : next === null ? MARKS.removed : MARKS.changed;
+      const values = [old, next].filter((value) => value !== null).map((value) => value || '""');
+      print("    ", mark, ` ${key}: ${values.join(" → ")}`);
+    }
+  }
+}

@@ -1,0 +1,120 @@
+import { fault, OrchError } from "../../lib/errors.ts";
+import type { VersionView } from "../../node/core/views/history-types.ts";
+import type { JobView, WriteView } from "../../node/core/views/types.ts";
+import { type Client, pathOf } from "../client.ts";
+import type { CommandContext } from "../context.ts";
+import { note, paint, print, printJson } from "../output.ts";
+import { parseTarget } from "../target.ts";
+import { waitForJob } from "../wait-job.ts";
+import { parseVersion } from "./job-history.ts";
+import { taskVerb } from "./task.ts";
+
+/** The default timeout, as for `orch run`. */
+const WAIT_MS = 300_000;
+
+/** `orch scale JOB.SERVICE=N…` */
+export async function scale(
+  context: CommandContext,
+  words: readonly string[],
+  wait: boolean,
+): Promise<void> {
+  const wishes = words.map(parseScale);
+  const [job = "", other] = new Set(wishes.map((wish) => wish.job));
+  if (other !== undefined)
+    throw usage(
+      "One command can scale the services of only one job",
+      `Scale ${job} first, and then ${other}.`,
+    );
+  const replicas = new Map<string, number>();
+  for (const { service, count } of wishes)
+    replicas.set(service ?? (await onlyService(context.client, job)), count);
+  await change(context, job, "/scale", { replicas: Object.fromEntries(replicas) }, wait);
+}
+
+function parseScale(word: string): { job: string; service: string | null; count: number } {
+  const [, name, digits] = /^(.+)=(\d{1,9})$/.exec(word) ?? [];
+  const target = name === undefined ? null : parseTarget(name);
+  if (target === null || target.kind === "slot")
+    throw usage(
+      `"${word}" does not have the form JOB.SERVICE=N`,
+      "Example: `orch scale shop.web=3`.",
+    );
+  const count = Number(digits);
+  return target.kind === "service"
+    ? { ...target, count }
+    : { job: target.name, service: null, count };
+}
+
+async function onlyService(client: Client, job: string): Promise<string> {
+  const { services } = await client.get<JobView>(pathOf("jobs", job));
+  const [only, other] = services;
+  if (only !== undefined && other === undefined) return only.name;
+  const names = services.map(({ name }) => `${job}.${name}`).join(", ");
+  throw usage(`Job ${job} has ${services.length} services`, `Name one of them: ${names}.`);
+}
+
+/** `orch restart JOB|JOB.SERVICE|SLOT` */
+export async function restart(context: CommandContext, text: string, wait: boolean): Promise<void> {
+  const target = parseTarget(text);
+  if (target.kind === "slot") return taskVerb(context, "restart", text);
+  if (target.kind === "job-or-task") return change(context, target.name, "/restart", {}, wait);
+  return change(context, target.job, "/restart", { service: target.service }, wait);
+}
+
+/** `orch rollback JOB [--to VERSION]` */
+export async function rollback(
+  context: CommandContext,
+  job: string,
+  { to, wait }: { readonly to?: string; readonly wait: boolean },
+): Promise<void> {
+  const target = parseTarget(job);
+  if (target.kind !== "job-or-task") {
+    const hint = `Use \`orch rollback ${target.job}\`. It restarts only the services that differ.`;
+    throw usage("Only a whole job has versions", hint);
+  }
+  await change(
+    context,
+    job,
+    "/rollback",
+    to === undefined ? {} : { to: parseVersion(job, to) },
+    wait,
+  );
+}
+
+/** Asks for a new version of a job, and follows it as `orch run` does. */
+async function change(
+  { client, json, quiet, timeoutMs }: CommandContext,
+  name: string,
+  verb: string,
+  body: object,
+  wait: boolean,
+): Promise<void> {
+  const { changed, version } = await client.write<WriteView>(
+    "POST",
+    pathOf("jobs", name, verb),
+    body,
+  );
+  const progress = !json && !quiet;
+  if (progress && changed) {
+    const versions = await client.get<readonly VersionView[]>(pathOf("jobs", name, "/history"));
+    const cause = versions.find((each) => each.version === version)?.cause ?? "is new";
+    note(`Job ${name}: version ${version} ${cause}.`);
+  } else if (progress) note(`Job ${name} has not changed, and stays at version ${version}.`);
+  const now = await client.get<JobView>(pathOf("jobs", name));
+  const isStopped = now.status === "stopped";
+  const options = { name, timeoutMs: timeoutMs ?? WAIT_MS, progress, signal: null };
+  const job = wait && !isStopped ? (await waitForJob(client, options)).job : now;
+  if (json) printJson(job);
+  else if (quiet) print(name);
+  else if (isStopped) note(`The job stays stopped until you run \`orch start ${name}\`.`);
+  else if (wait) {
+    const counts = job.services.map(
+      (each) => `${each.name} ${each.healthy + each.complete}/${each.desired}`,
+    );
+    note("Job ", paint("green", name), ` is ${job.status} (${counts.join(", ")}).`);
+  }
+}
+
+function usage(message: string, hint: string): OrchError {
+  return new OrchError(fault("usage", message, hint));
+}

@@ -1,0 +1,119 @@
+import type { Millis } from "../lib/millis.ts";
+import type { ClusterState } from "../state/cluster.ts";
+import type { Command, CommandOf } from "../state/command.ts";
+import type { Job } from "../state/job.ts";
+import type { Outcome, StateEvent } from "../state/outcome.ts";
+import type { TaskMessage } from "../state/reason.ts";
+import { isOutdated } from "../state/rollout.ts";
+import { isBatch } from "../state/slots.ts";
+import { isTerminal, type Task, type TaskReport } from "../state/task.ts";
+import { type PassOptions, schedule } from "./schedule.ts";
+
+/*
+ * The manager does nothing else during a preview. So a preview of a large job, or in a large
+ * cluster, ends before the job has settled.
+ */
+const MAX_ACTIONS = 2_000;
+const MAX_PASSES = 200;
+/** The limit for the number of passes, times the number of tasks and nodes. */
+const MAX_VISITS = 100_000;
+
+export interface Preview {
+  readonly outcome: Outcome;
+  /** The job just after the command. Undefined if the command has changed nothing. */
+  readonly job: Job | undefined;
+  /** The copy of the state at the end. */
+  readonly state: ClusterState;
+  /** What has happened in the copy. */
+  readonly events: readonly StateEvent[];
+  /** Why rollouts would fail, by service. The preview ends before their rollback. */
+  readonly failures: ReadonlyMap<string, TaskMessage>;
+}
+
+/**
+ * Submits a job to a copy of the state, and lets the scheduler work on it. All tasks of the copy
+ * start and stop at once, and are healthy. Does not change `original`.
+ */
+export function preview(
+  original: ClusterState,
+  submission: CommandOf<"job-put">,
+  now: Millis,
+  options: PassOptions,
+): Preview {
+  const state = original.copy();
+  const events: StateEvent[] = [];
+  const failures = new Map<string, TaskMessage>();
+  let timeMs = now;
+  const apply = (command: Command): Outcome => {
+    const applied = state.apply(state.lastIndex + 1, { command, timeMs, key: null, since: null });
+    for (const event of applied.events) events.push(event);
+    return applied.outcome;
+  };
+  const outcome = apply(submission);
+  const isChange = outcome.kind === "done" && outcome.changed;
+  const job = isChange ? state.jobs.get(submission.spec.name) : undefined;
+  if (job === undefined) return { outcome, job, state, events, failures };
+  const replicas = job.spec.services.reduce((sum, service) => sum + service.replicas, 0);
+  const passes = Math.min(
+    MAX_PASSES,
+    MAX_VISITS / (state.tasks.size + state.nodes.size + replicas),
+  );
+  for (let pass = 0, left = MAX_ACTIONS; pass < passes && left > 0; pass++) {
+    const { actions, wakeAtMs } = schedule(state, timeMs, left, options);
+    for (const action of actions) {
+      if (action.kind === "rollout" && action.job === job.name && typeof action.step === "object")
+        failures.set(action.service, action.step.detail);
+    }
+    if (failures.size > 0) break;
+    const before = state.hash();
+    left -= actions.length;
+    apply({ kind: "plan", actions });
+    for (const task of state.tasks.values()) {
+      const report = nextReport(job, task, timeMs);
+      if (report !== null && task.node !== null)
+        apply({ kind: "task-reports", node: task.node, reports: [report] });
+    }
+    if (state.hash() !== before) continue;
+    if (wakeAtMs === null || !waitsForTime(state, job)) break;
+    timeMs = Math.max(timeMs, wakeAtMs);
+  }
+  return { outcome, job, state, events, failures };
+}
+
+/** Whether a rollout goes on by itself. If its new task has no node, it would only fail. */
+function waitsForTime(state: ClusterState, job: Job): boolean {
+  const live = state.tasksOfJob(job.name).filter((task) => !isTerminal(task.state));
+  if (live.some((task) => task.state === "pending" && task.version >= job.version)) return false;
+  return live.some((task) => isOutdated(job, task));
+}
+
+/** What a faultless worker would report next about a task. Null if there is nothing to report. */
+function nextReport(job: Job, task: Task, timeMs: Millis): TaskReport | null {
+  if (isTerminal(task.state)) return null;
+  const isNew = task.job === job.name && task.version >= job.version && task.released !== null;
+  if (!isNew && task.desired === "running") return null;
+  const isDone = task.state === "running" && completes(job, task);
+  const state = task.desired === "stopped" ? "stopped" : isDone ? "complete" : "running";
+  if (state === task.state) return null;
+  return {
+    task: task.id,
+    state,
+    healthy: state === "running" ? true : null,
+    pause: null,
+    attempts: 1,
+    isFailing: false,
+    exitCode: state === "running" ? null : 0,
+    message: "",
+    startedAtMs: timeMs,
+    finishedAtMs: null,
+  };
+}
+
+function completes(job: Job, task: Task): boolean {
+  if (isBatch(task.spec)) return true;
+  return job.spec.services.some(({ dependsOn }) =>
+    dependsOn.some(
+      ({ service, condition }) => service === task.service && condition === "completed",
+    ),
+  );
+}

@@ -1,0 +1,193 @@
+import { type Fault, fault } from "../../lib/errors.ts";
+import type { CommandOf } from "../command.ts";
+import { same } from "../equal.ts";
+import { slotName } from "../ids.ts";
+import type { Job } from "../job.ts";
+import { findVersion, type JobVersion, rollbackTarget } from "../job-history.ts";
+import type { Outcome } from "../outcome.ts";
+import { problemOf } from "../schemas/data.ts";
+import { jobSpecSchema } from "../schemas/job.ts";
+import { isGlobal, mayHaveSlot } from "../slots.ts";
+import type { ServiceSpec } from "../spec.ts";
+import type { Change, Tables } from "../tables.ts";
+import { isTerminal, type Task } from "../task.ts";
+import { joinOverlay } from "./job-overlay.ts";
+import {
+  beingRemoved,
+  find,
+  noSuchTask,
+  serviceVersions,
+  stopTask,
+  versionMismatch,
+} from "./jobs.ts";
+import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
+import { dataOf, keyOfFile } from "./pins.ts";
+import { type Intent, startRollouts } from "./rollout-start.ts";
+
+type Verb = CommandOf<"job-scale" | "job-restart" | "job-rollback">;
+
+/** The next version of a job. */
+interface Draft extends Pick<Job, "spec" | "stopped"> {
+  readonly kind: Intent["kind"];
+  /** The services whose tasks are replaced even if their spec is the same. */
+  readonly renewed: readonly string[];
+  readonly cause: string;
+}
+
+/** Scales, restarts or rolls back a job. Each makes a new version. Stopped services stay so. */
+export function applyJobVerb(tables: Tables, command: Verb, change: Change): Outcome {
+  const old = find(tables, command.job, command.kind === "job-restart" ? command.service : null);
+  if ("code" in old) return refused(old);
+  if (old.removing) return refused(beingRemoved(old.name));
+  if (command.ifVersion !== null && command.ifVersion !== old.version)
+    return refused(versionMismatch(old.name, command.ifVersion, old.version));
+  const draft = draftOf(tables, old, command);
+  if ("code" in draft) return refused(draft);
+  const { spec, stopped, kind, renewed, cause } = draft;
+  if (renewed.length === 0 && same(spec, old.spec))
+    return { kind: "done", changed: false, version: old.version };
+  const version = old.version + 1;
+  const job: Job = {
+    ...old,
+    version,
+    spec,
+    stopped,
+    serviceVersions: serviceVersions(old, spec, version, renewed),
+    updatedAtMs: change.timeMs,
+    modifiedIndex: change.index,
+  };
+  const started = startRollouts(tables, old, job, { kind }, change);
+  tables.putJob(started, change, null, `version ${version} ${cause}`);
+  return { kind: "done", changed: true, version };
+}
+
+function draftOf(tables: Tables, job: Job, command: Verb): Draft | Fault {
+  if (command.kind === "job-restart") return restarted(job, command.service);
+  if (command.kind === "job-rollback") return rolledBack(tables, job, command.to);
+  return scaled(tables, job, new Map(Object.entries(command.replicas)));
+}
+
+function scaled(tables: Tables, job: Job, counts: ReadonlyMap<string, number>): Draft | Fault {
+  for (const name of counts.keys()) {
+    const found = find(tables, job.name, name);
+    if ("code" in found) return found;
+  }
+  const services: ServiceSpec[] = [];
+  for (const service of job.spec.services) {
+    const replicas = counts.get(service.name);
+    const problem = replicas === undefined ? null : checkScale(job.name, service, replicas);
+    if (problem !== null) return problem;
+    services.push(replicas === undefined ? service : { ...service, replicas });
+  }
+  // A snapshot with a spec that is not valid could not be read again.
+  const wrong = problemOf(jobSpecSchema, { ...job.spec, services });
+  if (wrong !== null)
+    return fault(
+      "invalid",
+      `Job "${job.name}" cannot be scaled: ${wrong}`,
+      "Choose another number.",
+      { job: job.name },
+    );
+  const parts = [...counts].map(([name, count]) => `${name} to ${count}`);
+  const cause = `scales ${parts.length > 3 ? `${parts.length} services` : parts.join(", ")}`;
+  return {
+    spec: { ...job.spec, services },
+    stopped: job.stopped,
+    kind: "update",
+    renewed: [],
+    cause,
+  };
+}
+
+function checkScale(job: string, service: ServiceSpec, replicas: number): Fault | null {
+  const { name, options, networks = [] } = service;
+  const refusal = (why: string, hint: string): Fault =>
+    fault("conflict", `${job}.${name} cannot be scaled to ${replicas}, because ${why}`, hint, {
+      job,
+      service: name,
+    });
+  if (isGlobal(service))
+    return refusal(
+      "it has one task on each node",
+      `Choose its nodes with constraints, or run \`orch stop ${job}.${name}\`.`,
+    );
+  if (replicas <= 1) return null;
+  const hint = "Remove it from the file, and run the job again.";
+  if (options.containerName !== undefined) return refusal("it has a container_name", hint);
+  const isFixed = networks.some(
+    (each) => (each.ipv4Address ?? each.ipv6Address ?? each.macAddress) !== undefined,
+  );
+  return isFixed ? refusal("it has a fixed address", hint) : null;
+}
+
+function restarted({ name: job, spec, stopped }: Job, service: string | null): Draft | Fault {
+  const names = service === null ? spec.services.map(({ name }) => name) : [service];
+  const renewed = names.filter((name) => !stopped.includes(name));
+  if (renewed.length === 0) return isStopped(job, service);
+  return { spec, stopped, kind: "restart", renewed, cause: `restarts ${service ?? "the job"}` };
+}
+
+function isStopped(job: string, service: string | null): Fault {
+  const target = service === null ? job : `${job}.${service}`;
+  const message = `Nothing was restarted, because ${target} is stopped`;
+  return fault("conflict", message, `Run \`orch start ${target}\`.`, { job, service });
+}
+
+function rolledBack(tables: Tables, job: Job, to: number | null): Draft | Fault {
+  const versions = tables.history.of(job.name);
+  const target = to === null ? rollbackTarget(versions) : findVersion(job.name, versions, to);
+  if (target === undefined) {
+    const message = `Job "${job.name}" has no earlier version that differs and has not failed`;
+    const hint = `\`orch job history ${job.name}\` lists its versions, and --to chooses any of them.`;
+    return fault("conflict", message, hint, { job: job.name });
+  }
+  if ("code" in target) return target;
+  const { services, version } = target;
+  const isAllStopped = job.stopped.length === job.spec.services.length;
+  const stopped = services
+    .map(({ name }) => name)
+    .filter((name) => isAllStopped || job.stopped.includes(name));
+  const spec =
+    checkFiles(tables, job.name, target) ??
+    joinOverlay(tables, job, { ...job.spec, services }, { stopped });
+  if ("code" in spec) return spec;
+  return { spec, stopped, kind: "rollback", renewed: [], cause: `returns to version ${version}` };
+}
+
+/** A user may have removed an external config or secret that only the history used. */
+function checkFiles(tables: Tables, job: string, { services, version }: JobVersion): Fault | null {
+  for (const file of services.flatMap(({ files }) => files)) {
+    const config = tables.configsOf(file.kind).rows.get(keyOfFile(job, file));
+    if (config !== undefined && dataOf(config, file.version) !== null) continue;
+    const message = `Job "${job}" cannot return to version ${version}, because its ${file.kind} "${file.name}" was removed`;
+    const hint = "Choose another version with --to, or run the Compose file of that version.";
+    return fault("conflict", message, hint, { job, version, [file.kind]: file.name });
+  }
+  return null;
+}
+
+/** Stops the current task of a slot, and lets the scheduler replace it. It may have ended. */
+export function applyTaskRestart(
+  tables: Tables,
+  command: CommandOf<"task-restart">,
+  change: Change,
+): Outcome {
+  const task = tables.tasks.all.get(command.task);
+  if (task === undefined) return refused(noSuchTask(command.task));
+  const job = tables.jobs.rows.get(task.job);
+  if (job?.stopped.includes(task.service) === true)
+    return refused(isStopped(task.job, task.service));
+  const service = job?.spec.services.find(({ name }) => name === task.service);
+  const isNewest = tables.tasks.ofSlot(task.job, task.service, task.slot).at(-1) === task;
+  const isPastRun = service?.schedule !== undefined && isTerminal(task.state);
+  if (service === undefined || !mayHaveSlot(service, task.slot) || !isNewest || isPastRun) {
+    const message = `Task ${task.id} is not the current task of ${slotName(task.job, task.service, task.slot)}`;
+    const hint = `\`orch ps ${task.job}\` shows the current tasks.`;
+    return refused(fault("conflict", message, hint, { task: task.id }));
+  }
+  if (task.mustRestart === true) return UNCHANGED;
+  const marked: Task = { ...task, mustRestart: true };
+  const reason = "restarted by a user";
+  if (!stopTask(tables, marked, reason, change)) tables.putTask(marked, change, reason);
+  return CHANGED;
+}

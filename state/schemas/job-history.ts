@@ -1,0 +1,17 @@
+import { z } from "zod";
+import { countSchema } from "./ids.ts";
+import { nameSchema } from "./service.ts";
+
+/** A version of a job in a snapshot. Its services are numbers, like those of a job. */
+export const versionRowSchema = z.object({
+  version: countSchema,
+  services: z.array(countSchema),
+  /** How the version came about, in words for users. */
+  cause: z.string(),
+  hasFailed: z.boolean(),
+  /** The size of the services, configs and secrets that the next version no longer has. */
+  ownBytes: countSchema,
+  createdAtMs: countSchema,
+});
+
+export const historyRowSchema = z.object({ job: nameSchema, versions: z.array(versionRowSchema) });
