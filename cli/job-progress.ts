@@ -3,6 +3,7 @@ import type { JobView, TaskView } from "../node/core/views/types.ts";
 import { isBatchTask, withoutSchedules } from "./batch.ts";
 import { isBatch } from "../state/slots.ts";
 import { PULLS } from "../state/image.ts";
+import { rolloutProgress } from "./rollout.ts";
 
 /** How far a job has come. */
 export type Assessment =
@@ -30,6 +31,20 @@ export function assess(whole: JobView, allTasks: readonly TaskView[]): Assessmen
     );
     return { kind: "failed", failedTasks, reason: `${batch.name} has failed` };
   }
+  // The cluster judges the new tasks of a rollout itself, and may still roll it back.
+  const rollouts = rolloutProgress(job);
+  if (rollouts.length === 0) return assessTasks(job, tasks);
+  const rolling = new Set(
+    job.services.flatMap(({ name, rollout }) => (rollout?.state === "running" ? name : [])),
+  );
+  const others = assessTasks(
+    { ...job, status: "running" },
+    tasks.filter(({ service }) => !rolling.has(service)),
+  );
+  return others.kind === "failed" ? others : { kind: "waiting", summary: rollouts.join("; ") };
+}
+
+function assessTasks(job: JobView, tasks: readonly TaskView[]): Assessment {
   if (["failed", "stopped", "removing"].includes(job.status)) {
     return {
       kind: "failed",
@@ -57,7 +72,9 @@ export function assess(whole: JobView, allTasks: readonly TaskView[]): Assessmen
     return { kind: "failed", failedTasks: givenUp, reason: "its tasks fail repeatedly" };
 
   const complete = job.services.every(
-    (service) => service.running + service.complete >= service.desired && service.outdated === 0,
+    (service) =>
+      service.running + service.complete >= service.desired &&
+      (service.outdated === 0 || service.rollout?.state === "paused"),
   );
   const steady = live.every(
     (task) => task.state === "running" && task.healthy !== false && task.desired === "running",

@@ -9,6 +9,7 @@ import type { Assessment } from "./job-progress.ts";
 import { note } from "./output.ts";
 import { startSpinner } from "./spinner.ts";
 import type { Spinner } from "./spinner.ts";
+import { rolloutError, rolloutProgress } from "./rollout.ts";
 
 export interface JobSnapshot {
   readonly job: JobView;
@@ -18,7 +19,11 @@ export interface JobSnapshot {
 
 export interface WaitOptions {
   readonly name: string;
+  /** The version that the command has made. Absent means the one that the job has now. */
+  readonly version?: number;
   readonly timeoutMs: number;
+  /** Whether the timeout begins again with each slot that a rollout updates. */
+  readonly isPatient?: boolean;
   /** Whether to show the progress on stderr. */
   readonly progress: boolean;
   readonly signal: AbortSignal | null;
@@ -38,11 +43,14 @@ const SETTLE_MS = 1_000;
 /**
  * Waits until all tasks of a submitted job are running and nothing has changed for a moment. Reads
  * the job at the start, after each event about it, every few seconds, and when the time is up.
- * Throws OrchError `cannot-place` if the job cannot run, or is not running in time.
+ * Throws OrchError `cannot-place` if the job cannot run, or is not running in time, and
+ * `rollout-failed` if its update is paused or was rolled back.
  */
 export async function waitForJob(client: Client, options: WaitOptions): Promise<JobSnapshot> {
   const { name, timeoutMs, signal } = options;
-  const deadlineMs = performance.now() + timeoutMs;
+  let { version } = options;
+  let deadlineMs = performance.now() + timeoutMs;
+  let updated = 0;
   const report = startReport(name, options.progress);
   let scheduled: readonly (string | null)[] = [];
   const changes = new ChangeWatch(client, {
@@ -55,15 +63,21 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
       const [job, tasks] = await readJob(client, name);
       scheduled = job.services.flatMap((each) => (each.schedule ? each.name : []));
       const assessment = assess(job, tasks);
-      report.look(tasks, assessment);
+      report.look(tasks, assessment, rolloutProgress(job));
+      const error = rolloutError(job, (version ??= job.version));
+      if (error !== null) throw error;
+      const before = updated;
+      updated = job.services.reduce((sum, { rollout }) => sum + (rollout?.updated ?? 0), 0);
+      if (options.isPatient === true && updated !== before)
+        deadlineMs = performance.now() + timeoutMs;
       if (assessment.kind === "failed") throw failure(name, assessment);
       const isRunning = assessment.kind === "running";
-      if (isTimeUp && !isRunning) throw tooLate(name, timeoutMs, tasks);
+      if (isTimeUp && !isRunning) throw tooLate(job, timeoutMs, tasks);
       const leftMs = Math.max(0, deadlineMs - performance.now());
       const hasChanged = await changes.next(isRunning ? SETTLE_MS : leftMs);
       if (isRunning && !hasChanged)
         return { job, tasks: tasks.filter((task) => task.state === "running") };
-      if (isTimeUp) throw tooLate(name, timeoutMs, tasks);
+      if (isTimeUp) throw tooLate(job, timeoutMs, tasks);
       // When the time is up, one more read provides the reasons for the error message.
       isTimeUp = performance.now() >= deadlineMs;
     }
@@ -83,7 +97,7 @@ function readJob(client: Client, name: string): Promise<[JobView, readonly TaskV
 }
 
 interface Report {
-  look(tasks: readonly TaskView[], assessment: Assessment): void;
+  look(tasks: readonly TaskView[], assessment: Assessment, rollouts: readonly string[]): void;
   end(): void;
 }
 
@@ -96,14 +110,17 @@ function startReport(name: string, wanted: boolean): Report {
   const spinner: Spinner | null =
     wanted && process.stderr.isTTY ? startSpinner(`${name}: submitted`) : null;
   let first = true;
+  let told: readonly string[] = [];
   return {
-    look(tasks, assessment) {
+    look(tasks, assessment, rollouts) {
       if (!wanted) return;
       // Tasks that ended before this command began are not part of its progress.
       if (first) changeLines(tasks.filter(isOver), seen);
       const lines = changeLines(tasks, seen);
       if (spinner === null) {
         for (const line of lines) note(line);
+        for (const line of rollouts) if (!told.includes(line)) note(line);
+        told = rollouts;
       } else if (assessment.kind !== "failed") {
         const text =
           assessment.kind === "waiting" ? assessment.summary : "running, checking that it stays up";
@@ -140,16 +157,21 @@ function failure(
   );
 }
 
-function tooLate(name: string, timeoutMs: number, tasks: readonly TaskView[]): OrchError {
+function tooLate(job: JobView, timeoutMs: number, tasks: readonly TaskView[]): OrchError {
+  const { name } = job;
+  const rollouts = rolloutProgress(job).map((line) => `  ${line}`);
   const waiting = tasks.filter((task) => task.finishedAt === null && task.state !== "running");
-  const goal = waiting.length === 0 ? "ready or complete" : "running";
+  const usual = waiting.length === 0 ? "ready or complete" : "running";
+  const goal = rollouts.length > 0 ? "updated" : usual;
   const seconds = Math.round(timeoutMs / 1_000);
   return new OrchError(
     fault(
       "cannot-place",
-      [`Job ${name} is not ${goal} after ${seconds} s`, ...waiting.slice(0, 10).map(taskLine)].join(
-        "\n",
-      ),
+      [
+        `Job ${name} is not ${goal} after ${seconds} s`,
+        ...rollouts,
+        ...waiting.slice(0, 10).map(taskLine),
+      ].join("\n"),
       `The cluster keeps trying to start it. \`orch job status ${name}\` shows its state. To stop the job, run \`orch stop ${name}\`.`,
       {
         job: name,

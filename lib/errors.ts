@@ -11,6 +11,7 @@ export const ERRORS = {
   "not-found": { status: 404, exit: 1, retryable: false },
   conflict: { status: 409, exit: 1, retryable: false },
   "version-mismatch": { status: 412, exit: 1, retryable: false },
+  "rollout-failed": { status: 422, exit: 1, retryable: false },
   "cannot-place": { status: 422, exit: 1, retryable: false },
   unauthorized: { status: 401, exit: 77, retryable: false },
   forbidden: { status: 403, exit: 77, retryable: false },

@@ -6,6 +6,7 @@ import { printSchedules } from "../batch.ts";
 import { lossRuleLines } from "../loss-rules.ts";
 import { paint, print, printJson } from "../output.ts";
 import { bySlot, jobStyle, printJobs, printServices, printTasks } from "../views.ts";
+import { printRollouts } from "../rollout.ts";
 
 /** `orch job ls` */
 export async function jobLs({ client, json, quiet }: CommandContext): Promise<void> {
@@ -36,6 +37,7 @@ export async function jobStatus(
   );
   print("");
   printServices(job);
+  printRollouts(job);
   printSchedules(job, nowMs);
   if (tasks.length === 0) return;
   print("");

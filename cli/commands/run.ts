@@ -54,6 +54,8 @@ export async function run(
   const { job, tasks } = await waitForJob(client, {
     name,
     timeoutMs: context.timeoutMs ?? DEFAULT_WAIT_MS,
+    version: written.version,
+    isPatient: context.timeoutMs === null,
     progress: !silent,
     signal: null,
   });

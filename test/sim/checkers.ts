@@ -16,6 +16,7 @@ import { LogHistory } from "./log-history.ts";
 import { checkCommitShown } from "./commit-check.ts";
 import { StartOrder } from "./start-order.ts";
 import { Violation } from "./violation.ts";
+import { watchPromises } from "../fixtures/rollout-promises.ts";
 
 /** A host's state after its last turn, for comparison with its state after the next turn. */
 interface Seen {
@@ -258,7 +259,10 @@ export class Checkers {
       const dateMs = state.timeMs + state.dateOffsetMs;
       if (envelope.timeMs < state.timeMs)
         throw new Violation("time", `the time goes back at ${index}`);
+      const promises = command.kind === "plan" ? watchPromises(state) : null;
       const { outcome } = state.apply(index, envelope);
+      const [broken] = promises?.() ?? [];
+      if (broken !== undefined) throw new Violation("promised count", `${broken}, at ${index}`);
       order.applied(state, index);
       if (state.timeMs + state.dateOffsetMs < dateMs)
         throw new Violation("time", `the date goes back at ${index}`);

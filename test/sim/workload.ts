@@ -6,6 +6,7 @@ import { KINDS, withKinds } from "./kinds.ts";
 import { checkHistory, jobVerb } from "./history.ts";
 import type { SimOptions } from "./options.ts";
 import { Violation } from "./violation.ts";
+import { withRolloutRules } from "./rollout-rules.ts";
 
 /**
  * Simulates users and remembers the answers that they get. No acknowledged write may be lost, and
@@ -109,7 +110,7 @@ export class Workload {
     if (roll < 57 && this.#removesJobs) return this.#remove(job);
     if (roll >= 85 && this.#usesVerbs) return this.#write(job, jobVerb(prng, job));
     if (job === FILES) return this.#mayRemove() ? this.#files() : this.#read(job);
-    const spec = jobSpec(prng, job);
+    const spec = withRolloutRules(jobSpec(prng, job), this.#keys);
     return this.#write(job, {
       kind: "job-put",
       spec,

@@ -1,0 +1,31 @@
+import { expect, test } from "vitest";
+import { present } from "../lib/assert.ts";
+import { jobView } from "../node/core/views/job.ts";
+import type { JobView } from "../node/core/views/types.ts";
+import { RollingCluster } from "../test/fixtures/rolling-cluster.ts";
+import { assess } from "./job-progress.ts";
+import { rolloutError } from "./rollout.ts";
+
+function viewOf({ state }: RollingCluster): JobView {
+  return jobView(state, present(state.jobs.get("j"), "the job exists"));
+}
+
+test.each([
+  ["rollback", "was rolled back"],
+  ["pause", "is paused"],
+] as const)("a command follows a broken update to its %s", (failureAction, end) => {
+  const cluster = new RollingCluster({ update: { failureAction } });
+  cluster.update("dies");
+  cluster.run(1);
+  const summary = "web: updating, 0 of 3 done: the new task of slot 1 is on trial";
+  expect(assess(viewOf(cluster), [])).toEqual({ kind: "waiting", summary });
+  expect(rolloutError(viewOf(cluster), 2)).toBeNull();
+  cluster.run(5);
+  const message = rolloutError(viewOf(cluster), 2)?.message;
+  expect(message).toContain(end);
+  expect(message).toContain(
+    "version 2 failed, because the new task of web.1 has ended (exit code 1)",
+  );
+  expect(rolloutError(viewOf(cluster), 3), "a later command has not failed").toBeNull();
+  expect(assess(viewOf(cluster), [])).toEqual({ kind: "running" });
+});

@@ -1,0 +1,20 @@
+import type { RolloutConfig } from "../../state/rollout.ts";
+import type { JobSpec } from "../../state/spec.ts";
+
+/** Most monitor times are short, so that rollouts get far before the next update comes. */
+const RULES: readonly RolloutConfig[] = [
+  { parallelism: 0 },
+  { monitorMs: 1_000 },
+  { monitorMs: 300, order: "stop-first" },
+  { monitorMs: 1_000, order: "stop-first", parallelism: 2 },
+  { monitorMs: 0, delayMs: 500, maxFailureRatio: 0.4 },
+  { monitorMs: 1_000, failureAction: "pause" },
+  { monitorMs: 300, failureAction: "continue", parallelism: 2 },
+];
+
+/** Gives the services of a job the rules that `turn` chooses. */
+export function withRolloutRules(spec: JobSpec, turn: number): JobSpec {
+  const update = RULES[turn % RULES.length] ?? {};
+  const rules = { update, rollback: { monitorMs: 300 } };
+  return { ...spec, services: spec.services.map((service) => ({ ...service, ...rules })) };
+}
