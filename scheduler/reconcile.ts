@@ -181,6 +181,9 @@ function settleEnded(
 ): void {
   const { job, service, now } = desired;
   const next = versionAfter(job, service, newest);
+  // An earlier version may have left a second task in the slot.
+  if (next.spec.partition === "at-most-one" && tasks.some(({ state }) => !isTerminal(state)))
+    return;
   const isReturn = next.version < desired.version;
   const isSame = isReturn ? hasOldVersion(job, newest) : newest.version >= desired.version;
   const jobVersion = isReturn && newest.state === "failed" ? 0 : job.version;

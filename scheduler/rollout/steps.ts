@@ -152,7 +152,8 @@ class Replacements {
   #promote(task: Task): void {
     const { job, service, add } = this.#context;
     const { monitorMs } = this.#rules;
-    const isProven = this.#promotedAtMs !== null || this.#rollout?.kind === "rollback";
+    const isRescue = this.#rollout?.kind === "rollback" && this.#rollout.failure !== null;
+    const isProven = this.#promotedAtMs !== null || isRescue;
     const atMs = this.#isNew(task)
       ? passesAt(task, monitorMs, isProven)
       : passesAt(task, Math.min(monitorMs, MONITOR_MS), true);

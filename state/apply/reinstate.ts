@@ -78,6 +78,9 @@ function reinstateToStop(tables: Tables, node: NodeRecord, task: Task, change: C
   // Stop a replacement that has no node yet. Otherwise it could be placed while this task still
   // runs.
   if (active !== undefined && active.node === null) stopTask(tables, active, why, change);
+  // Any other replacement stays the current task of the slot.
+  else if (active !== undefined)
+    tables.putTask({ ...active, currentIndex: change.index }, change, null);
   const ending: Task = {
     ...task,
     state: "running",
