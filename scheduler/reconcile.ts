@@ -231,6 +231,7 @@ function replaceAt(task: Task, service: ServiceSpec, jobVersion: number): Millis
       return task.version < jobVersion ? 0 : null;
     case "stopped":
       if (task.moving !== undefined) return 0;
+      if (task.preempted !== undefined) return 0;
       // The task was moved before it ever ran, so replacing it does not count as a restart.
       if (task.isFailing && task.startedAtMs === null) return 0;
       return condition === "none" && task.version >= jobVersion ? null : 0;

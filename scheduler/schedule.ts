@@ -15,6 +15,7 @@ import { isBatch } from "../state/slots.ts";
 import { reconcileBatch } from "./batch/reconcile.ts";
 import { type Calendar, timetableSteps } from "./batch/timetable.ts";
 import { wantedSlots } from "./slots.ts";
+import { byPriority, planClaims } from "./preemption/claims.ts";
 import type { Placement } from "./placement/choice.ts";
 import { NodePool } from "./placement/node-pool.ts";
 import type { ServicePlacer } from "./placement/place.ts";
@@ -90,6 +91,11 @@ export function schedule(
   budget: number,
   passOptions: PassOptions,
 ): Schedule {
+  const claims = planClaims(state, now);
+  if (claims.actions.length > 0) {
+    const actions = claims.actions.slice(0, budget);
+    return { actions, hasMore: true, wakeAtMs: null, lastJob: passOptions.lastJob };
+  }
   const pass = new Pass(state, budget, passOptions, now);
   let lastJob: string | null = null;
   for (const job of state.jobs.values()) {
@@ -98,7 +104,7 @@ export function schedule(
         pass.fill(job, service, diffOf(state, job, service, now));
     }
   }
-  for (const job of inTurn([...state.jobs.values()], passOptions.lastJob)) {
+  for (const job of byPriority(inTurn([...state.jobs.values()], passOptions.lastJob))) {
     // The other steps for this job follow in the next pass, because they depend on these.
     if (pass.leaveLostEngines(job) || pass.markMoves(job)) continue;
     for (const [service, diff] of diffsOf(state, job, now)) pass.fill(job, service, diff);
@@ -108,7 +114,7 @@ export function schedule(
     lastJob = job.name;
     if (pass.full) break;
   }
-  return pass.finish(lastJob);
+  return pass.finish(lastJob, claims.wakeAtMs);
 }
 
 /** Returns the jobs in order, rotated to begin with the job after `last`. */
@@ -342,7 +348,8 @@ class Pass {
     this.#last = null;
   }
 
-  finish(lastJob: string | null): Schedule {
+  finish(lastJob: string | null, claimsAtMs: Millis | null): Schedule {
+    if (claimsAtMs !== null) this.#wakeAt(claimsAtMs);
     return { actions: this.#actions, hasMore: this.#full, wakeAtMs: this.#wakeAtMs, lastJob };
   }
 

@@ -10,6 +10,8 @@ import type { Task } from "./task.ts";
 export interface Allocation {
   readonly resources: Resources;
   readonly devices: DeviceUse;
+  /** The pending tasks that claim this node, in no fixed order. */
+  readonly claimants: readonly Task[];
   /**
    * The host ports that are taken, as `portKey` writes them. Do not iterate over the set, because
    * its order differs between nodes.
@@ -48,6 +50,7 @@ export class NodeAllocation implements Allocation {
   resources: Resources = { cpuMilli: 0, memoryMib: 0, diskMib: 0 };
   unreserved: { readonly cpu: number; readonly memory: number } = { cpu: 0, memory: 0 };
   devices: DeviceUse = new Map();
+  claimants: readonly Task[] = [];
   tasks = 0;
   portCursor = 0;
 
@@ -61,6 +64,14 @@ export class NodeAllocation implements Allocation {
     this.#count(task, -1);
     for (const port of nodePorts(task)) this.hostPorts.delete(portKey(port));
     if (task.address !== null) this.addresses.delete(task.address);
+  }
+
+  /** Adds (1) or removes (-1) the claim of a task. */
+  claim(task: Task, sign: 1 | -1): void {
+    const others = this.claimants.filter(({ id }) => id !== task.id);
+    this.claimants = sign === 1 ? [...others, task] : others;
+    // The scheduler notices a change of the allocation by this object.
+    this.resources = { ...this.resources };
   }
 
   #count(task: Task, sign: 1 | -1): void {

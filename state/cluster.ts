@@ -28,6 +28,7 @@ import { applyReports } from "./apply/reports.ts";
 import { applyVolumeForget } from "./apply/volumes.ts";
 import type { Command, Envelope } from "./command.ts";
 import { type Timetable, timetableKey } from "./timetable.ts";
+import type { GpuShape } from "./gpu-mix.ts";
 import type { Config } from "./config.ts";
 import { assertEnvelope } from "./envelope-outline.ts";
 import type { Index, NodeId, TaskId } from "./ids.ts";
@@ -208,6 +209,16 @@ export class ClusterState {
    */
   slotsOfJob(job: string): ReadonlyMap<string, ReadonlyMap<number, readonly Task[]>> {
     return this.#tables.tasks.services(job);
+  }
+
+  /** The order differs between nodes. */
+  get pendingTasks(): ReadonlyMap<TaskId, Task> {
+    return this.#tables.tasks.pending;
+  }
+
+  /** What the usual tasks with GPUs need. */
+  get gpuMix(): readonly GpuShape[] {
+    return this.#tables.tasks.gpuMix.shapes;
   }
 
   /** How many tasks are in this state. */

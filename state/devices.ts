@@ -119,20 +119,20 @@ function choose(node: NodeDevices, use: DeviceUse, ask: DeviceAsk): readonly Dev
   if (possible.length < count) return null;
   // A share goes to the fullest device that has room, so that whole devices stay free.
   const sign = isUnlimited ? -1 : 1;
-  if (possible.length > count)
+  if (possible.length > count && use.size > 0)
     possible.sort((a, b) => sign * (freeMilli(a, use) - freeMilli(b, use)));
   return possible.slice(0, count);
 }
 
 /** Returns the devices of a node that could answer an ask if they were free. */
-export function matchingDevices(
+function matchingDevices(
   { devices = NONE }: NodeDevices,
   { kind, ids, models }: DeviceAsk,
 ): readonly Device[] {
   const ofKind = devices.filter((device) => device.kind === kind);
   const named = ids.length === 0 ? ofKind : [...new Set(ids.flatMap((id) => find(ofKind, id)))];
   if (models.length === 0) return named;
-  return named.filter(({ model }) => models.some((wanted) => isModel(model ?? "", wanted)));
+  return named.filter(({ model }) => hasModel(model, models));
 }
 
 /** As in Docker, a GPU with a UUID can also be named by its number or by the start of its UUID. */
@@ -143,15 +143,17 @@ function find(devices: readonly Device[], name: string): readonly Device[] {
   return device === undefined ? NONE : [device];
 }
 
-/** Compares whole words, so that `A100` matches `NVIDIA A100-SXM4`, but `A10` does not. */
-function isModel(model: string, wanted: string): boolean {
-  return (
-    model === wanted || (model.length >= wanted.length && words(model).includes(words(wanted)))
-  );
-}
-
-function words(text: string): string {
-  return ` ${text.toLowerCase()} `.replaceAll(/[^a-z0-9]+/g, " ");
+/**
+ * Whether a model is among the wanted ones, or none is wanted. It compares whole words, so that
+ * `A100` matches `NVIDIA A100-SXM4`, but `A10` does not.
+ */
+export function hasModel(model: string | null, wanted: readonly string[]): boolean {
+  if (wanted.length === 0) return true;
+  const text = model?.toLowerCase() ?? "";
+  return wanted.some((each) => {
+    const at = text.indexOf(each.toLowerCase());
+    return at >= 0 && !/[a-z0-9]/.test(text.charAt(at - 1) + text.charAt(at + each.length));
+  });
 }
 
 /** It is negative for a GPU that more tasks share than it has room for. */

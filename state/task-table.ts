@@ -1,11 +1,16 @@
 import type { Allocation } from "./allocation.ts";
 import { NodeAllocation, NOTHING_ALLOCATED } from "./allocation.ts";
 import type { NodeId, TaskId } from "./ids.ts";
+import { GpuMix } from "./gpu-mix.ts";
+import { claimOf } from "./priority.ts";
 import type { Task, TaskState } from "./task.ts";
 import { isTerminal } from "./task.ts";
 
 /** All tasks, with an index for each kind of look-up. So no look-up has to go through all tasks. */
 export class TaskTable {
+  readonly gpuMix: GpuMix = new GpuMix();
+  /** The order differs between nodes. */
+  readonly pending: Map<TaskId, Task> = new Map();
   readonly #tasks = new Map<TaskId, Task>();
   readonly #jobs = new Map<string, JobTasks>();
   readonly #nodes = new Map<NodeId, NodeTasks>();
@@ -97,6 +102,8 @@ export class TaskTable {
   put(task: Task): void {
     const old = this.#tasks.get(task.id);
     this.#tasks.set(task.id, task);
+    if (old?.state === "pending") this.#countPending(old, -1);
+    if (task.state === "pending") this.#countPending(task, 1);
     this.#recount(old?.state ?? null, task.state);
     const job = getOrCreate(this.#jobs, task.job, newJobTasks);
     job.tasks.set(task.id, task);
@@ -120,6 +127,8 @@ export class TaskTable {
     node.tasks.set(task.id, task);
     node.sorted = null;
     const held = old !== undefined && occupies(old);
+    if (task.devices !== undefined && held !== occupies(task))
+      this.gpuMix.count(task.spec, held ? -1 : 1);
     if (held && !occupies(task)) node.allocation.release(old);
     if (!held && occupies(task)) node.allocation.take(task);
   }
@@ -147,6 +156,14 @@ export class TaskTable {
    */
   movePortCursor(node: NodeId, port: number): void {
     getOrCreate(this.#nodes, node, newNodeTasks).allocation.portCursor = port;
+  }
+
+  #countPending(task: Task, sign: 1 | -1): void {
+    if (sign === 1) this.pending.set(task.id, task);
+    else this.pending.delete(task.id);
+    const claim = claimOf(task);
+    if (claim !== undefined)
+      getOrCreate(this.#nodes, claim.node, newNodeTasks).allocation.claim(task, sign);
   }
 
   #recount(before: TaskState | null, after: TaskState | null): void {

@@ -13,6 +13,7 @@ const exclusionSchema = z.discriminatedUnion("filter", [
       "draining",
       "takes-no-tasks",
       "port-range",
+      "claimed",
       "max-replicas",
       "disk-pressure",
       "overlay",
@@ -21,6 +22,9 @@ const exclusionSchema = z.discriminatedUnion("filter", [
     ]),
     nodes,
   }),
+  z
+    .object({ filter: z.enum(["device", "free-device"]), nodes, needed: z.string() })
+    .describe("These nodes do not have the GPUs or generic resources, or other tasks have them"),
   z.object({ filter: z.literal("driver"), nodes, driver: z.string() }),
   z.object({
     filter: z.literal("constraint"),
@@ -120,6 +124,16 @@ export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", 
   z
     .object({ code: z.literal("placed"), nodeName: z.string(), previous: z.string().nullable() })
     .describe("Placed on this node, in place of the slot's previous task if there was one"),
+  z
+    .object({ code: z.literal("preempted"), by: z.string() })
+    .describe("Told to stop: this slot has a higher priority and needs the room"),
+  z
+    .object({
+      code: z.literal("claims"),
+      nodeName: z.string(),
+      waitsFor: z.enum(["victims", "batch"]),
+    })
+    .describe("Pending: the task gets the room that becomes free on this node"),
   z
     .object({
       code: z.literal("moves"),

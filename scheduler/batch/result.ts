@@ -19,6 +19,7 @@ export function resultOf(
   if (task.state === "complete") return "complete";
   // A new version of the job tries failed work again. With a schedule, the next run does that.
   if (run === undefined && task.version < job.version) return null;
+  if (task.state === "stopped" && task.preempted !== undefined) return null;
   const wasInterrupted = task.state === "stopped" && task.startedAtMs !== null;
   if (wasInterrupted && task.spec.restart.condition === "none") return "failed";
   return task.state === "failed" || task.isOverdue === true ? "failed" : null;

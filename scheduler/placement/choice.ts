@@ -63,7 +63,7 @@ export class NodeChoice {
   isAmongBest(draft: NodeDraft): boolean {
     if (!this.fits(draft)) return false;
     const { ranking } = this;
-    const own = ranking.figuresOf(draft).slice(0, ranking.termNames.indexOf("replicas") + 1);
+    const own = ranking.figuresOf(draft).slice(0, ranking.termNames.indexOf("busy"));
     const best = ranking.figuresOf(ranking.best ?? draft);
     return own.every((figure, i) => figure === best[i]);
   }

@@ -3,6 +3,9 @@ import { hasDriver, neededDriver } from "../../state/engine.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import { carries, ingressHost, overlayHasRoom } from "../../state/overlay/membership.ts";
 import { isGlobal } from "../../state/slots.ts";
+import { deviceFilter, hasDevices } from "./devices.ts";
+import { claimRules } from "../preemption/claim-filter.ts";
+import { asksOf } from "../../state/devices.ts";
 import type { Exclusion, Reason } from "../../state/reason.ts";
 import type { Resources, ServiceSpec } from "../../state/spec.ts";
 import type { NodeDraft } from "./node-draft.ts";
@@ -36,6 +39,7 @@ const NODE_FILTERS: readonly Filter[] = [
   ],
   driverRules,
   constraintRules,
+  deviceFilter("device"),
   ({ overlay }) => (overlay ? [plain("overlay", ({ record }) => carries(record))] : []),
 ];
 
@@ -46,8 +50,10 @@ const ROOM_FILTERS: readonly Filter[] = [
   resourceFilter("cpu", "cpuMilli", ({ free }) => free.cpuMilli),
   resourceFilter("memory", "memoryMib", ({ free }) => free.memoryMib),
   resourceFilter("disk", "diskMib", ({ free }) => free.diskMib),
+  deviceFilter("free-device"),
   hostPortRules,
   portRangeRules,
+  claimRules,
   () => [{ ...plain("disk-pressure", ({ record }) => record.diskPressure === null), isSoft: true }],
 ];
 
@@ -62,6 +68,10 @@ export function classOf(service: ServiceSpec): string {
     service.overlay && [service.overlay.address === null, service.overlay.ports],
     service.constraints,
     service.reservations,
+    asksOf(service),
+    service.strategy,
+    service.priority,
+    service.type,
     service.ports,
     service.maxPerNode,
     service.spread,
@@ -181,7 +191,7 @@ export function fits(draft: NodeDraft, service: ServiceSpec, replicas: number = 
 export function isEligible(node: NodeRecord, service: ServiceSpec): boolean {
   if (node.leaving || !node.mayWork || !hasDriver(node, neededDriver(service))) return false;
   if (service.overlay !== undefined && !carries(node)) return false;
-  return service.constraints.every((each) => holds(each, node));
+  return hasDevices(node, service) && service.constraints.every((each) => holds(each, node));
 }
 
 /**

@@ -2,6 +2,8 @@ import type { Allocation } from "../../state/allocation.ts";
 import { isFromNodeRange, portKey } from "../../state/allocation.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import { ingressHost, needsAddress } from "../../state/overlay/membership.ts";
+import type { GpuShape } from "../../state/gpu-mix.ts";
+import { type DeviceUse, grantsOn, withGrants } from "../../state/devices.ts";
 import type { Resources, ServiceSpec } from "../../state/spec.ts";
 import type { TaskPort } from "../../state/task.ts";
 import type { NodeLoad } from "../busy-nodes.ts";
@@ -14,6 +16,7 @@ export const DEFAULT_ASK = { cpuMilli: 100, memoryMib: 64 } as const;
 
 /** The pool to which a draft belongs. */
 export interface DraftOwner {
+  readonly gpuMix: readonly GpuShape[];
   /** Whether some service publishes this port on every node. */
   readonly isIngress: (key: string) => boolean;
   readonly changed: (index: number) => void;
@@ -45,6 +48,8 @@ export class NodeDraft {
    * DEFAULT_ASK.
    */
   weight: Resources;
+  devices: DeviceUse;
+  readonly claimants: Allocation["claimants"];
   readonly #portsBefore: Allocation["hostPorts"];
   #portsAdded: Set<string> | null = null;
   readonly #owner: DraftOwner;
@@ -56,6 +61,8 @@ export class NodeDraft {
     const { resources, unreserved } = allocation;
     this.record = record;
     this.tasks = allocation.tasks;
+    this.devices = allocation.devices;
+    this.claimants = allocation.claimants;
     this.addresses = allocation.addresses.size;
     this.#owner = owner;
     this.index = index;
@@ -87,6 +94,10 @@ export class NodeDraft {
   #changed(): void {
     this.#source = null;
     this.#owner.changed(this.index);
+  }
+
+  get gpuMix(): readonly GpuShape[] {
+    return this.#owner.gpuMix;
   }
 
   hasPortTaken(port: { readonly host: number; readonly protocol: string }): boolean {
@@ -132,6 +143,7 @@ export class NodeDraft {
     this.tasks += 1;
     if (needsAddress(service)) this.addresses += 1;
     this.free = minus(this.free, ask);
+    this.devices = withGrants(this.devices, grantsOn(this.record, this.devices, service));
     this.weight = {
       cpuMilli: this.weight.cpuMilli + (ask.cpuMilli || DEFAULT_ASK.cpuMilli),
       memoryMib: this.weight.memoryMib + (ask.memoryMib || DEFAULT_ASK.memoryMib),

@@ -4,6 +4,8 @@ import type { NodeId } from "../../state/ids.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import { ingressPorts } from "../../state/overlay/membership.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
+import { same } from "../../state/equal.ts";
+import type { GpuShape } from "../../state/gpu-mix.ts";
 import { type BusyNodes, NO_LOAD } from "../busy-nodes.ts";
 import { classOf, needsPortChoice } from "./filter.ts";
 import { type DraftOwner, NodeDraft } from "./node-draft.ts";
@@ -18,6 +20,7 @@ const RANKINGS_MAX = 1000;
  * node changes.
  */
 export class NodePool implements RankedNodes, DraftOwner {
+  gpuMix: readonly GpuShape[];
   readonly #state: ClusterState;
   readonly #drafts: NodeDraft[];
   readonly #indexes = new Map<NodeId, number>();
@@ -29,6 +32,7 @@ export class NodePool implements RankedNodes, DraftOwner {
 
   constructor(state: ClusterState, busy: BusyNodes) {
     this.#state = state;
+    this.gpuMix = state.gpuMix;
     const records = [...state.nodes.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1));
     this.#drafts = records.map((record, index) => this.#draft(record, index, busy));
     for (const { record, index } of this.#drafts) this.#indexes.set(record.id, index);
@@ -51,6 +55,11 @@ export class NodePool implements RankedNodes, DraftOwner {
       this.#drafts[index] = this.#draft(record, index, busy);
       this.changed(index);
     }
+    if (!same(this.gpuMix, this.#state.gpuMix)) {
+      for (const [key, { service }] of this.#rankings)
+        if (service.strategy === "pack") this.#rankings.delete(key);
+    }
+    this.gpuMix = this.#state.gpuMix;
     // Any job may have published a port, which no node can then choose.
     this.#ingress = null;
     for (const [key, { service }] of this.#rankings)

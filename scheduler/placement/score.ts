@@ -1,5 +1,6 @@
 import { holds } from "../../state/constraint.ts";
 import type { Resources, ServiceSpec } from "../../state/spec.ts";
+import { gpuSharingOf, gpuWasteOf } from "./devices.ts";
 import { DEFAULT_ASK, type NodeDraft } from "./node-draft.ts";
 
 /** Measures a node as a 32-bit integer. `replicas`: how many tasks of the service stay there. */
@@ -20,10 +21,16 @@ interface Term {
  */
 const TERMS: readonly Term[] = [
   { name: "affinity", prefers: "more", of: affinityOf },
-  { name: "replicas", prefers: "less", of: () => (_, replicas) => replicas },
+  { name: "gpu-sharing", prefers: "less", of: gpuSharingOf },
+  { name: "gpu-waste", prefers: "less", of: gpuWasteOf },
+  { name: "replicas", prefers: "less", of: spreading(() => (_, replicas) => replicas) },
   { name: "busy", prefers: "less", of: () => (draft) => (draft.load.lacks === null ? 0 : 1) },
-  { name: "room", prefers: "more", of: (service) => (draft) => room(draft, service.reservations) },
-  { name: "tasks", prefers: "less", of: () => (draft) => draft.tasks },
+  {
+    name: "room",
+    prefers: "more",
+    of: spreading((service) => (draft) => room(draft, service.reservations)),
+  },
+  { name: "tasks", prefers: "less", of: spreading(() => (draft) => draft.tasks) },
 ];
 
 /** A term for one service. The measure times `sign` is lower for the better node. */
@@ -39,6 +46,11 @@ export function termsOf(service: ServiceSpec): readonly ServiceTerm[] {
     const measure = of(service);
     return measure === null ? [] : { name, sign: prefers === "less" ? 1 : -1, measure };
   });
+}
+
+/** Leaves a term out for services that pack. Their tasks go to the first of the equal nodes. */
+function spreading(of: Term["of"]): Term["of"] {
+  return (service) => (service.strategy === "pack" ? null : of(service));
 }
 
 function affinityOf({ affinity }: ServiceSpec): Measure | null {

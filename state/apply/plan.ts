@@ -10,6 +10,7 @@ import { ingressHost, overlayHasRoom } from "../overlay/membership.ts";
 import type { Reason } from "../reason.ts";
 import { chooseDevices, grantsOn } from "../devices.ts";
 import { batchFields, putTimetable } from "./batch.ts";
+import { applyClaim } from "./claims.ts";
 import { hasChangingSlots, mayHaveSlot } from "../slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
@@ -65,6 +66,8 @@ function applyToTask(
   switch (action.kind) {
     case "assign":
       return assign(tables, task, action, change);
+    case "claim":
+      return applyClaim(tables, task, action, change);
     case "explain": {
       if (task.state !== "pending" || same(task.message, action.reason)) return false;
       const explained = { ...task, message: action.reason, modifiedIndex: change.index };

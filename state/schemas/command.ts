@@ -5,6 +5,7 @@ import { jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
 import { labelChangeSchema, nodeFactsSchema } from "./node.ts";
 import { volumeRecordSchema } from "./volume.ts";
 import { timetableSchema } from "./batch.ts";
+import { claimSchema } from "./device.ts";
 import { type Outline, outlineOf } from "./outline.ts";
 import { rangeSchema } from "./overlay.ts";
 import { reasonSchema } from "./reason.ts";
@@ -69,6 +70,13 @@ export const planActionSchema = z.discriminatedUnion("kind", [
     node: nodeIdSchema,
     ports: z.array(taskPortSchema),
     reason: reasonSchema,
+  }),
+  /** Sets or clears the claim of a pending task, and preempts the `victims` for it. */
+  z.object({
+    kind: z.literal("claim"),
+    task: taskIdSchema,
+    claim: claimSchema.nullable(),
+    victims: z.array(taskIdSchema),
   }),
   /** Changes the reason why a task is pending. */
   z.object({ kind: z.literal("explain"), task: taskIdSchema, reason: reasonSchema }),

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { nodeIdSchema } from "./ids.ts";
 
 /** The most devices that a node may have. */
 export const MAX_DEVICES = 256;
@@ -43,6 +44,16 @@ export const grantSchema = z.object({
   milli: z.int().min(0),
   /** Which of the service's asks this answers, as an index into the result of `asksOf`. */
   ask: z.int().min(0),
+});
+
+/**
+ * Holds the room that becomes free on a node for a pending task. The task waits for the end of its
+ * victims, or for the end of the node's batch tasks.
+ */
+export const claimSchema = z.object({
+  node: nodeIdSchema,
+  priority: z.int().min(PRIORITIES.min).max(PRIORITIES.max),
+  waitsFor: z.enum(["victims", "batch"]),
 });
 
 /** The fields of a service that say how it competes for the room on nodes. */

@@ -18,6 +18,7 @@ export const exclusionSchema = z.discriminatedUnion("filter", [
       "draining",
       "takes-no-tasks",
       "port-range",
+      "claimed",
       "max-replicas",
       "disk-pressure",
       "overlay",
@@ -26,6 +27,8 @@ export const exclusionSchema = z.discriminatedUnion("filter", [
     ]),
     nodes,
   }),
+  /** The node does not have the devices, or they are taken. `needed` is a text such as `2 gpu`. */
+  z.object({ filter: z.enum(["device", "free-device"]), nodes, needed: z.string() }),
   z.object({ filter: z.literal("driver"), nodes, driver: z.string() }),
   /** `constraint` is written as in the Compose file: `node.labels.zone==eu`. */
   z.object({ filter: z.literal("constraint"), nodes, constraint: z.string() }),
@@ -143,6 +146,14 @@ export const reasonSchema = z.discriminatedUnion("code", [
   z.object({ code: z.literal("node-emptied"), nodeName: z.string() }),
   /** The task is pending because its service waits `afterMs` for a lost node to return. */
   z.object({ code: z.literal("replace-after"), nodeName: z.string(), afterMs: countSchema }),
+  /** The task was told to stop because the slot `by` has a higher priority and needs its room. */
+  z.object({ code: z.literal("preempted"), by: z.string() }),
+  /** The task is pending, and gets the room that becomes free on this node. */
+  z.object({
+    code: z.literal("claims"),
+    nodeName: z.string(),
+    waitsFor: z.enum(["victims", "batch"]),
+  }),
   /** The task was given up because the Docker engine of its node has stopped answering. */
   z.object({ code: z.literal("engine-lost"), nodeName: z.string() }),
   /** The task was told to stop because it fails on this node, and another node can run it. */

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { ipv4Schema } from "./overlay.ts";
-import { grantSchema } from "./device.ts";
+import { claimSchema, grantSchema } from "./device.ts";
 import { messageSchema, reasonSchema } from "./reason.ts";
 import {
   addressSchema,
@@ -72,6 +72,10 @@ export const taskSchema = z.object({
   address: ipv4Schema.nullable(),
   /** The GPUs and generic resources that the task has on its node. Absent if it has none. */
   devices: z.array(grantSchema).optional(),
+  /** It counts only while the task is pending. */
+  claim: claimSchema.optional(),
+  /** Set if the task was told to stop for the slot `by`, which has a higher priority. */
+  preempted: z.object({ by: z.string(), atMs: z.int() }).optional(),
   /**
    * The engine's names of the volumes that had data when the task was placed. If such a volume is
    * now missing on the node, the task must not start with an empty replacement.

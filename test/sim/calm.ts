@@ -25,6 +25,7 @@ export const CALM = {
   hasOrder: false,
   hasKinds: false,
   hasSidecars: false,
+  hasDevices: false,
   hasOverlay: false,
   losesFolder: false,
   removesJobs: false,

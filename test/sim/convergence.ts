@@ -5,6 +5,7 @@ import type { Member } from "../../node/core/message.ts";
 import type { Replica } from "../../node/core/replica.ts";
 import { type NodeId, slotName } from "../../state/ids.ts";
 import { openRuns } from "../../state/timetable.ts";
+import { lacksGpu } from "./devices.ts";
 import { slotsToFill, unfinishedWork } from "./kinds.ts";
 import type { Job } from "../../state/job.ts";
 import type { Task } from "../../state/task.ts";
@@ -143,6 +144,7 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
         const newest = state.tasksOfSlot(job.name, service.name, slot).at(-1);
         if (newest?.state === "failed" && newest.exitCode === 1) continue;
         if (newest !== undefined && (lacksData(newest) || waitsInVain(newest, job))) continue;
+        if (lacksGpu(state, newest)) continue;
         if (count !== 1 && !fails) return `${name} runs ${count} times`;
         if (count > 1) return `${name} runs ${count} times`;
         running.delete(name);

@@ -3,6 +3,7 @@ import type { NodeFacts } from "../../state/node-record.ts";
 import { checkFiles } from "./files-check.ts";
 import type { SimHost } from "./host.ts";
 import { checkKinds } from "./kinds.ts";
+import { checkDevices } from "./devices.ts";
 import type { SimOptions } from "./options.ts";
 import { Violation } from "./violation.ts";
 import { DATA } from "./workload.ts";
@@ -26,7 +27,7 @@ function oldHome(hosts: ReadonlyMap<NodeId, SimHost>): string | null {
 
 /**
  * Checks that each slot with data always runs on the machine that has the data, and that two tasks
- * of a slot never use the data at the same time. Also checks the configs of all tasks.
+ * of a slot never use the data at the same time. Also checks configs and devices.
  */
 export class DataCheck {
   /** For each slot number, the name of the machine that has the data. */
@@ -34,6 +35,7 @@ export class DataCheck {
 
   check(hosts: ReadonlyMap<NodeId, SimHost>): void {
     checkFiles(hosts);
+    for (const host of hosts.values()) checkDevices(host);
     checkKinds(hosts);
     const running = new Map<string, string>();
     for (const { machineName, machine } of hosts.values()) {

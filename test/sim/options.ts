@@ -79,6 +79,8 @@ export interface SimOptions {
   readonly hasSidecars: boolean;
   /** Whether users also run global services, batch services and a schedule. */
   readonly hasKinds: boolean;
+  /** Whether the nodes have GPUs, for which jobs with different priorities compete. */
+  readonly hasDevices: boolean;
   /** Whether the nodes carry the overlay. */
   readonly hasOverlay: boolean;
   /** Whether users also remove jobs. */
@@ -220,6 +222,7 @@ export function drawOptions(seed: number): SimOptions {
     hasFiles: seed % 2 === 0,
     hasKinds: new Prng(seed ^ 0xc407).chance(150),
     hasSidecars: new Prng(seed ^ 0x51de).chance(200),
+    hasDevices: new Prng(seed ^ 0xde71).chance(200),
     hasOverlay: new Prng(seed ^ 0x0e71).chance(400),
     hasOrder: new Prng(seed ^ 0x0dde).chance(600),
     losesFolder: seed % 3 === 0,

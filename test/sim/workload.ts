@@ -4,6 +4,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import { KINDS, withKinds } from "./kinds.ts";
 import { checkHistory, jobVerb } from "./history.ts";
+import { GPU_JOBS, withGpus } from "./devices.ts";
 import type { SimOptions } from "./options.ts";
 import { Violation } from "./violation.ts";
 import { withRolloutRules } from "./rollout-rules.ts";
@@ -77,6 +78,7 @@ export class Workload {
       | "hasKinds"
       | "removesJobs"
       | "usesVerbs"
+      | "hasDevices"
     >,
   ) {
     this.#prng = prng;
@@ -86,6 +88,7 @@ export class Workload {
     this.#jobs = [
       ...JOBS,
       ...others.flat(),
+      ...(options.hasDevices ? GPU_JOBS : []),
       ...(hasOrder ? [ORDER] : []),
       ...(options.hasSidecars ? [SIDECARS] : []),
       ...(options.hasKinds ? [KINDS] : []),
@@ -251,6 +254,7 @@ function numberAt(body: unknown, name: string): number {
 
 function jobSpec(prng: Prng, name: string): JobSpec {
   if (name === "fixed") return fixedPort(prng);
+  if (GPU_JOBS.includes(name)) return withGpus(prng, name, jobSpec(prng, "other"));
   if (name === ONCE) return once(prng);
   if (name === DATA) return withData(prng);
   if (name === SIDECARS) return withSidecars(prng);

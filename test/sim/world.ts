@@ -13,6 +13,7 @@ import { troubleEngines } from "./engine-faults.ts";
 import { EventQueue } from "./event-queue.ts";
 import type { SimDisk } from "./disk.ts";
 import { Faults } from "./faults.ts";
+import { devicesOf } from "./devices.ts";
 import { RareFaults } from "./rare-faults.ts";
 import type { HostWorld } from "./host-world.ts";
 import { SimHost } from "./host.ts";
@@ -172,7 +173,7 @@ export class SimWorld implements HostWorld {
 
   #facts(n: number): NodeFacts {
     const featureLevel = this.options.mixedLevels ? this.#prng.between(1, 3) : 1;
-    return { ...factsOf(n), ...oldData(n, this.options), featureLevel };
+    return { ...factsOf(n), ...oldData(n, this.options), ...devicesOf(this.options), featureLevel };
   }
 
   #founding(): void {

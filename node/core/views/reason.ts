@@ -59,6 +59,10 @@ function sentence(reason: Reason, source: ClusterDate): string {
       return `told to stop: it could not move, and ${reason.nodeName} must become empty`;
     case "replace-after":
       return `held back for up to ${reason.afterMs / 1000} s, because ${reason.nodeName} may return (replace_after)`;
+    case "preempted":
+      return `preempted: ${reason.by} has a higher priority and needs its room`;
+    case "claims":
+      return `gets room on ${reason.nodeName} when ${reason.waitsFor === "batch" ? "batch tasks" : "tasks with a lower priority"} have ended there`;
     case "engine-lost":
       return `given up: the Docker engine of ${reason.nodeName} has stopped answering`;
     case "failing":
@@ -164,6 +168,12 @@ export function causeOf(exclusion: Exclusion): string {
       const { name, unit } = RESOURCES[exclusion.resource];
       return `${one ? "lacks" : "lack"} ${name} (${exclusion.needed} ${unit} needed, at most ${exclusion.bestFree} ${unit} free)`;
     }
+    case "claimed":
+      return `${one ? "holds its" : "hold their"} free room for another waiting task`;
+    case "device":
+      return `${one ? "lacks" : "lack"} devices (needs ${exclusion.needed}; see --gpus and --generic-resource of a node)`;
+    case "free-device":
+      return `${one ? "has" : "have"} too few free devices (needs ${exclusion.needed})`;
     case "host-port":
       return `${one ? "already uses" : "already use"} host port ${exclusion.port}/${exclusion.protocol}`;
     case "max-replicas":

@@ -1,6 +1,7 @@
 import { firstWait, isWaiting, waitReason } from "../../../scheduler/start-order.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { TaskMessage } from "../../../state/reason.ts";
+import { claimOf } from "../../../state/priority.ts";
 import type { Task } from "../../../state/task.ts";
 import { isUp } from "../../../state/rollout.ts";
 
@@ -10,6 +11,13 @@ import { isUp } from "../../../state/rollout.ts";
  */
 export function taskMessage(state: ClusterState, task: Task): TaskMessage {
   if (task.isOverdue === true && task.state !== "complete") return { code: "overdue" };
+  if (task.preempted !== undefined && task.state !== "complete")
+    return { code: "preempted", by: task.preempted.by };
+  const claim = claimOf(task);
+  if (claim !== undefined) {
+    const nodeName = state.nodes.get(claim.node)?.name ?? claim.node;
+    return { code: "claims", nodeName, waitsFor: claim.waitsFor };
+  }
   const isTold = typeof task.message === "string" && task.message !== "";
   const wait = isTold ? null : waitOf(state, task);
   if (wait !== null) return wait;

@@ -208,6 +208,8 @@ export type ReasonView =
   | { readonly code: "released"; readonly isLate: boolean }
   | { readonly code: "placed"; readonly nodeName: string; readonly previous: string | null }
   | Extract<Reason, { readonly code: "moves" | "node-emptied" | "replace-after" }>
+  | { readonly code: "preempted"; readonly by: string }
+  | { readonly code: "claims"; readonly nodeName: string; readonly waitsFor: "victims" | "batch" }
   | { readonly code: "engine-lost"; readonly nodeName: string }
   | { readonly code: "failing"; readonly nodeName: string }
   | { readonly code: "outdated" | "service-removed"; readonly version: number }

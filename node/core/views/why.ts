@@ -16,6 +16,8 @@ export const TIES: Readonly<Record<Tie, string>> = {
 /** What the better node has, for each term of the score. */
 const ADVANTAGES: Readonly<Record<string, string>> = {
   affinity: "a higher affinity",
+  "gpu-sharing": "a GPU that no other task uses",
+  "gpu-waste": "fewer useless leftovers of GPUs",
   replicas: "fewer replicas of the service",
   busy: "less load",
   room: "more room",
