@@ -76,7 +76,7 @@ export function gpuWasteOf(service: ServiceSpec): ((draft: NodeDraft) => number)
       if (kind === GPU) free[at] = (free[at] ?? 0) - milli;
     }
     const after = wasteMilli(gpuMix, model, free, cpuMilli - service.reservations.cpuMilli);
-    return Math.ceil((after - before) / STEP_MILLI);
+    return Math.round((after - before) / STEP_MILLI);
   };
   // Empty nodes are mostly alike. A ranking is dropped, with this map, when the mix changes.
   const ofEmpty = new Map<string, number>();
