@@ -103,7 +103,10 @@ function commandsLike(root: Command, group: Command, word: string): string[] {
   const names = group.commands.map((child) => child.name());
   const synonym = lookUp(OTHER_NAMES, word);
   const near = synonym !== null && names.includes(synonym) ? synonym : suggest(word, names);
-  const namesakes = leavesOf(root).filter((leaf) => leaf.name() === word);
+  const named = leavesOf(root).filter((leaf) => leaf.name() === word);
+  // `orch job stop` means `orch stop`, and not `orch node stop`.
+  const onTop = group.name() === "job" ? named.filter(({ parent }) => parent === root) : [];
+  const namesakes = onTop.length > 0 ? onTop : named;
   // `status` means `orch job status`, although it looks like `stats`.
   const isBetter = group !== root || namesakes.length === 0;
   if (near !== null && isBetter) return [`${pathOf(group)} ${near}`];

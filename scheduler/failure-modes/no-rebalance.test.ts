@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { idOf, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
@@ -54,6 +54,16 @@ it.each<Partial<ServiceSpec>>([
   expect(cluster.apply({ kind: "rebalance", tasks })).toMatchObject({ changed: false });
   runFor(cluster, 100);
   expect(places(cluster)).toBe("aaaa");
+});
+
+it("a rebalance gives up a move whose new task fails", () => {
+  const cluster = allOnA(serviceSpec("s", { replicas: 2 }));
+  cluster.apply({ kind: "rebalance", tasks: [cluster.task("j", "s", 1).id] });
+  cluster.pass();
+  for (const task of cluster.state.tasksOfNode(idOf("b"))) cluster.report(task, "rejected");
+  runFor(cluster, 100);
+  expect(places(cluster)).toBe("aa");
+  expect(cluster.task("j", "s", 1).moving).toBeUndefined();
 });
 
 it("a rebalance does not undo an affinity", () => {

@@ -10,6 +10,7 @@ import {
   VOLUME,
 } from "../../test/fixtures/maintenance.ts";
 import { isUp } from "../../state/rollout.ts";
+import { schedule } from "../schedule.ts";
 
 const ON_SSD = [{ attribute: "node.labels.disk", operator: "==", value: "ssd" }] as const;
 const NO_RESTART = { ...serviceSpec("s").restart, condition: "none" } as const;
@@ -109,4 +110,14 @@ it("a task whose constraint no longer holds moves as soon as another node matche
   label(cluster, "b", "ssd");
   runFor(cluster, 20, () => expect(cluster.live("j").some(isUp)).toBe(true));
   expect(places(cluster)).toBe("b");
+});
+
+it("a plan from before a drain puts no task on the node", () => {
+  const cluster = allOnA(serviceSpec("s"));
+  cluster.put("j", serviceSpec("s", { replicas: 2 }));
+  const { actions } = schedule(cluster.state, cluster.now, 100, cluster.passOptions);
+  expect(actions).toMatchObject([{ node: idOf("b") }]);
+  setAvailability(cluster, "b", "draining");
+  cluster.apply({ kind: "plan", actions });
+  expect(places(cluster)).toBe("a");
 });

@@ -9,7 +9,7 @@ import type { NodeRecord } from "../../state/node-record.ts";
 import type { Reason } from "../../state/reason.ts";
 import { primariesOf } from "../../state/sidecar.ts";
 import { isBatch } from "../../state/slots.ts";
-import type { Task } from "../../state/task.ts";
+import { isTerminal, type Task } from "../../state/task.ts";
 import type { BusyNodes } from "../busy-nodes.ts";
 import { NodePool } from "../placement/node-pool.ts";
 import { isUp } from "../../state/rollout.ts";
@@ -77,11 +77,19 @@ export class Moves {
     const cause = emptyingCause(node) ?? (matches ? null : "mismatch");
     if (cause === null) {
       const isRebalanced = moving?.code === "moves" && moving.cause === "rebalance";
-      return isRebalanced && this.#obstacles.of(job, task) === null ? "rebalance" : null;
+      return isRebalanced && !this.#isInVain(job, task) ? "rebalance" : null;
     }
     // A batch task runs to its end, and a sidecar follows its primary.
     if (isBatch(spec) || primariesOf(spec.options).length > 0) return null;
     return this.#obstacles.bondOf(job, task) === null ? cause : null;
+  }
+
+  /** Whether the task has no other node, or a replacement has ended since it was marked. */
+  #isInVain(job: Job, task: Task): boolean {
+    const hasFailed = ({ previous, state, modifiedIndex }: Task): boolean =>
+      previous === task.id && isTerminal(state) && modifiedIndex > task.modifiedIndex;
+    const slot = this.#pass.state.tasksOfSlot(task.job, task.service, task.slot);
+    return slot.some(hasFailed) || this.#obstacles.of(job, task) !== null;
   }
 
   #mustStop(job: Job, task: Task, node: NodeRecord): boolean {

@@ -11,7 +11,7 @@ import type { Reason } from "../reason.ts";
 import { chooseDevices, grantsOn } from "../devices.ts";
 import { batchFields, putTimetable } from "./batch.ts";
 import { applyClaim } from "./claims.ts";
-import { hasChangingSlots, mayHaveSlot } from "../slots.ts";
+import { isGlobal, hasChangingSlots, mayHaveSlot } from "../slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
 import type { Task, TaskPort } from "../task.ts";
@@ -118,6 +118,7 @@ function create(
   if (action.node !== null) {
     const { node, ports } = action;
     if (!hasRoom(tables, node, service, ports)) return false;
+    if (isDrained(tables, node, service)) return false;
     if (dataElsewhere(tables, job.name, service, action.slot, node) !== null) return false;
   }
   const batch = batchFields(tables, job, service, action.slot, change);
@@ -188,6 +189,7 @@ function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: 
   const job = tables.jobs.rows.get(task.job);
   if (task.state !== "pending" || job === undefined || !mayRun(job, task)) return false;
   if (!hasRoom(tables, action.node, task.spec, action.ports)) return false;
+  if (isDrained(tables, action.node, task.spec)) return false;
   if (dataElsewhere(tables, task.job, task.spec, task.slot, action.node) !== null) return false;
   const placed: Task = {
     ...task,
@@ -253,6 +255,11 @@ export function isCurrent(job: Job, task: Task): boolean {
 /** Whether a task is current, or has the version in which its slot waits for a rollout. */
 export function mayRun(job: Job, task: Task): boolean {
   return isCurrent(job, task) || (isWanted(job, task) && hasOldVersion(job, task));
+}
+
+/** A plan may be older than a drain, whose user may already have seen that the node is empty. */
+function isDrained(tables: Tables, id: NodeId, service: ServiceSpec): boolean {
+  return tables.nodes.rows.get(id)?.availability === "draining" && !isGlobal(service);
 }
 
 /** Whether the node can take one more task of the service with exactly these ports. */
