@@ -102,9 +102,11 @@ describe("commands", () => {
     .map((file) => read(join("cli", file)))
     .join("");
   const known = new Set(
-    [...program.matchAll(/\.command\("([a-z-]+)"|\["(init|join|start|rejoin)"/g)].map(
-      ([, name, node]) => name ?? node,
-    ),
+    [
+      ...program.matchAll(
+        /\.command\("([a-z-]+)"|\["(init|join|start|rejoin|undrain|cordon|uncordon)"/g,
+      ),
+    ].map(([, name, node]) => name ?? node),
   );
   const groups = ["node", "job", "config", "secret", "cluster"];
 

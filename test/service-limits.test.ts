@@ -84,6 +84,7 @@ const EXAMPLE: ServiceSpec = serviceSpec("web", {
 const NOT_ZERO_IN_COMPOSE = [
   "restart.maxAttempts",
   "restart.windowMs",
+  "replaceAfterMs",
   "limits.cpuMilli",
   "options.shmSizeMib",
   "health.intervalMs",

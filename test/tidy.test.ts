@@ -22,6 +22,7 @@ const SCHEMAS = "state/schemas/";
 const VIEWS = [
   "node/core/views/types.ts",
   "node/core/views/history-types.ts",
+  "node/core/views/maintenance-types.ts",
   "node/core/views/overlay-types.ts",
   "node/core/views/why-types.ts",
   "node/core/views/schedule-types.ts",
@@ -202,6 +203,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
       "lib/",
       "state/",
       "node/start.ts",
+      "node/stop.ts",
       "node/rejoin.ts",
       "node/settings.ts",
       "node/machine/",
@@ -210,6 +212,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
       "node/storage/data-dir.ts",
     ],
   },
+  "node/stop.ts": { imports: ["lib/", "node/storage/data-dir.ts"] },
   "node/rejoin.ts": { imports: ["lib/", "runtime/", "node/"] },
   "node/start.ts": {
     imports: ["compose/job/calendar.ts", "lib/", "consensus/", "state/", "runtime/", "node/"],

@@ -142,7 +142,7 @@ function bestOther({ choice, failed }: Movable, from: NodeDraft): NodeDraft | un
   return best;
 }
 
-/** Negative if `a` is better by spread preferences, affinity or replicas. `b` need not have room. */
+/** Negative if `a` is better by spread preferences, affinity or replicas. `b` may be full. */
 function compareSpread({ service, choice }: Movable, a: NodeDraft, b: NodeDraft): number {
   const terms = termsOf(service).filter(({ name }) => name === "affinity" || name === "replicas");
   const costsOf = (draft: NodeDraft): readonly number[] => {

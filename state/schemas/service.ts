@@ -354,7 +354,7 @@ const fields = z.strictObject({
   ...placementFields,
   partition: partitionSchema,
   /** How long a slot waits for its lost node or engine before it gets a task elsewhere. */
-  replaceAfterMs: z.int().min(1).optional(),
+  replaceAfterMs: durationSchema.min(1).optional(),
   /** Absent means that only `orch rebalance` moves tasks to emptier nodes. */
   rebalance: z.enum(["off", "auto"]).optional(),
   /**
