@@ -67,3 +67,12 @@ test("with --force, running jobs are stopped and removed, and one refusal does n
   expect(JSON.parse(done.stderr)).toMatchObject({ code: "not-found" });
   expect([containersOf("a"), containersOf("b")]).toEqual([0, 0]);
 });
+
+test("a job can be scaled and rolled back, and a plan only says what would change", async () => {
+  await submit("life");
+  expect(await run("scale", "life=3", "--no-wait")).toMatchObject({ code: 0 });
+  const planned = await run("plan", "--name", "life", "--image", "web");
+  expect(planned).toMatchObject({ code: 2, stdout: expect.stringMatching(/stop +life\.web\.3/) });
+  expect((await run("rollback", "life", "--no-wait")).stderr).toContain("returns to version");
+  expect((await run("job", "diff", "life")).stdout).toContain("deploy.replicas: 3 → 1");
+});

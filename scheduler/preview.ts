@@ -16,7 +16,7 @@ import { type PassOptions, schedule } from "./schedule.ts";
 const MAX_ACTIONS = 2_000;
 const MAX_PASSES = 200;
 /** The limit for the number of passes, times the number of tasks and nodes. */
-const MAX_VISITS = 100_000;
+const MAX_VISITS = 50_000;
 
 export interface Preview {
   readonly outcome: Outcome;

@@ -45,7 +45,7 @@ function keysOf(service: ServiceSpec): ReadonlyMap<string, string> {
   return new Map([...keys, ...tops.filter(([, value]) => value !== "{}")]);
 }
 
-/** Returns the values in a part of a Compose file with their paths. A list of words is one value. */
+/** Lists the values in a part of a Compose file by path. A list of words is one value. */
 function flatten(path: string, value: unknown): readonly (readonly [string, string])[] {
   if (value === undefined) return [];
   if (typeof value === "string") return [[path, value]];

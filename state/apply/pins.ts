@@ -189,19 +189,20 @@ export function userOf(tables: Tables, kind: ConfigKind, name: string): string |
  * tasks, which may still run. Thousands of tasks share one spec.
  */
 function* specsOf(tables: Tables): Generator<{ readonly job: string; readonly spec: ServiceSpec }> {
-  const seen = new Set<ServiceSpec>();
+  // After a snapshot, two jobs can share a spec, although each has its own configs.
+  const seen = new Map<ServiceSpec, string>();
   for (const { name, spec } of tables.jobs.rows.values()) {
     for (const service of spec.services) {
-      seen.add(service);
+      seen.set(service, name);
       if (service.files.length > 0) yield { job: name, spec: service };
     }
   }
   for (const { name, rollouts = [] } of tables.jobs.rows.values())
     for (const { from } of rollouts) if (from !== null) yield { job: name, spec: from.spec };
   for (const { job, spec, state } of tables.tasks.all.values()) {
-    if (spec.files.length === 0 || seen.has(spec)) continue;
+    if (spec.files.length === 0 || seen.get(spec) === job) continue;
     if (isTerminal(state) && state !== "lost") continue;
-    seen.add(spec);
+    seen.set(spec, job);
     yield { job, spec };
   }
 }
