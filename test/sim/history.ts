@@ -10,7 +10,7 @@ export function jobVerb(prng: Prng, job: string): UserCommand {
   const target = { job, ifVersion: null };
   return prng.pick<UserCommand>([
     { ...target, kind: "job-scale", replicas: { web: prng.between(0, job === "fixed" ? 1 : 3) } },
-    { ...target, kind: "job-restart", service: prng.pick([null, "web"]) },
+    { ...target, kind: "job-restart", service: prng.chance(500) ? null : "web" },
     { ...target, kind: "job-rollback", to: prng.chance(700) ? null : prng.between(1, 5) },
   ]);
 }
