@@ -20,7 +20,7 @@ export interface JobSnapshot {
 export interface WaitOptions {
   readonly name: string;
   /** The version that the command has made. Absent means the one that the job has now. */
-  readonly version?: number;
+  readonly version?: number | null;
   readonly timeoutMs: number;
   /** Whether the timeout begins again with each slot that a rollout updates. */
   readonly isPatient?: boolean;

@@ -102,7 +102,14 @@ async function change(
   } else if (progress) note(`Job ${name} has not changed, and stays at version ${version}.`);
   const now = await client.get<JobView>(pathOf("jobs", name));
   const isStopped = now.status === "stopped";
-  const options = { name, timeoutMs: timeoutMs ?? WAIT_MS, progress, signal: null };
+  const options = {
+    name,
+    version,
+    isPatient: timeoutMs === null,
+    timeoutMs: timeoutMs ?? WAIT_MS,
+    progress,
+    signal: null,
+  };
   const job = wait && !isStopped ? (await waitForJob(client, options)).job : now;
   if (json) printJson(job);
   else if (quiet) print(name);

@@ -29,7 +29,7 @@ export function readRollout(reading: Reading, field: Field): RolloutConfig | nul
   const delayMs = at("delay", duration);
   const monitorMs = at("monitor", duration);
   const failureAction = at("failure_action", (value) =>
-    readChoice(reading, value, ["pause", "continue", "rollback"]),
+    readChoice(reading, value, ["pause", "continue", "rollback"] as const),
   );
   const maxFailureRatio = at("max_failure_ratio", (value) =>
     readParsed(reading, value, (text) =>
@@ -38,7 +38,9 @@ export function readRollout(reading: Reading, field: Field): RolloutConfig | nul
         : bad(`${quote(text)} is not a ratio`, "Write a number from 0 to 1."),
     ),
   );
-  const order = at("order", (value) => readChoice(reading, value, ["stop-first", "start-first"]));
+  const order = at("order", (value) =>
+    readChoice(reading, value, ["stop-first", "start-first"] as const),
+  );
   const config = {
     ...(parallelism !== null && { parallelism }),
     ...(delayMs !== null && { delayMs }),

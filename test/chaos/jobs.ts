@@ -75,7 +75,9 @@ export function sleepers(lifeSeconds: number, replicas: number, change: number |
     `    command: [sh, -c, 'exec sleep ${lifeSeconds}']`,
     ...(change === null ? [] : [`    environment: {${MARK}: "${change}"}`]),
     "    stop_grace_period: 1s",
-    `    deploy: {replicas: ${replicas}, resources: {reservations: {cpus: "0.01", memory: 8m}}}`,
+    `    deploy: {replicas: ${replicas}, resources: {reservations: {cpus: "0.01", memory: 8m}},`,
+    // The clients count the versions, so a fault must neither roll an update back nor pause it.
+    "      update_config: {monitor: 0s, order: stop-first, failure_action: continue}}",
     "",
   ].join("\n");
 }

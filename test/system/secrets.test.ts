@@ -25,7 +25,7 @@ services:
     stop_grace_period: 0s
     configs: [{source: app, target: /etc/app.conf}]
     secrets: [db, {source: own, target: token, uid: "7", mode: "0400"}]
-    deploy: {replicas: 4, restart_policy: {delay: 100ms}}
+    deploy: {replicas: 4, update_config: {parallelism: 0, monitor: 0s, order: stop-first}, restart_policy: {delay: 100ms}}
 configs: {app: {content: "${config}"}}
 secrets: {db: {external: true}, own: {content: "${OWN}"}}
 `;
@@ -113,7 +113,8 @@ test("files beside the Compose file are on every node, and a changed one is an u
     join(stack, "compose.yaml"),
     [
       `services: {web: {image: "${IMAGE}", command: [httpd, -f, -p, "8080", -h, /], ports: ["8080"],`,
-      `  volumes: ["./www:/www:ro"], secrets: [key], stop_grace_period: 0s, deploy: {replicas: 4}}}`,
+      `  volumes: ["./www:/www:ro"], secrets: [key], stop_grace_period: 0s,`,
+      "  deploy: {replicas: 4, update_config: {parallelism: 0, monitor: 0s, order: stop-first}}}}",
       "secrets: {key: {file: ./key}}",
       "",
     ].join("\n"),

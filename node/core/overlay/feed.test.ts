@@ -21,6 +21,7 @@ import { SessionTable } from "../manager/worker-sessions.ts";
 import type { AssignmentUpdate } from "../message.ts";
 import { DRAIN_MS, OVERLAY_PAGE_CHARACTERS, PROXY_DRAIN_MS } from "../timing.ts";
 import { Pages } from "./pages.ts";
+import { targetsOf } from "../../../state/overlay/targets.ts";
 
 const MEMBERS = { list: [], revision: 0, since: () => null, index: 1 };
 const PORTS = [{ container: 80, host: 80, protocol: "tcp" }] as const;
@@ -297,4 +298,23 @@ test.each([
     cluster.apply({ kind: "task-stop", task: id });
   expect(sessions.desiredAfter(DRAIN_MS - 1, side)).toBe(desired);
   expect(sessions.desiredAfter(1, side)).toBe("stopped");
+});
+
+test("a successor gets connections after its trial, and only then does the old task stop", () => {
+  const { cluster, sessions, task } = running({ ports: PORTS });
+  const targets = (): readonly TaskId[] => {
+    sessions.sync();
+    return targetsOf(sessions.rows(B).endpointsOf("j.web"), new Set()).map((row) => row.task);
+  };
+  cluster.put("j", on("a", "web", { ports: PORTS, image: "nginx:2" }));
+  cluster.pass();
+  cluster.work();
+  expect(cluster.live("j")).toMatchObject([{ state: "running" }, { state: "running" }]);
+  expect(targets()).toEqual([task]);
+  sessions.slow.add(B);
+  cluster.now += 5_000;
+  cluster.pass();
+  expect(targets()).toEqual([cluster.live("j")[1]?.id]);
+  expect(sessions.desiredAfter(DRAIN_MS - 1, task)).toBe("running");
+  expect(sessions.desiredAfter(1, task)).toBe("stopped");
 });
