@@ -11,6 +11,7 @@ import type { Job } from "../../state/job.ts";
 import type { Task } from "../../state/task.ts";
 import type { SimHost } from "./host.ts";
 import { PRIMARY_SLOT, primariesOf } from "../../state/sidecar.ts";
+import { openRollout } from "../../state/rollout.ts";
 
 /** Says why a cluster has not converged after all faults ended; null if it has converged. */
 export function convergence(hosts: ReadonlyMap<NodeId, SimHost>): string | null {
@@ -136,6 +137,11 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
     for (const service of job.spec.services) {
       const isUnhealthy = service.health?.test?.[1] === "fail";
       const fails = service.image === "missing" || service.command?.[0] === "exit" || isUnhealthy;
+      // Such a service may have a slot or a dependency that never becomes ready.
+      const mayWait = service.dependsOn.length + service.volumes.length > 0;
+      const isRolling = openRollout(job, service.name)?.state === "running";
+      if (isRolling && !fails && !mayWait && !job.stopped.includes(service.name))
+        return `the rollout of ${job.name}.${service.name} still runs`;
       for (const slot of slotsToFill(state, job, service)) {
         const name = slotName(job.name, service.name, slot);
         const count = running.get(name)?.length ?? 0;
