@@ -422,9 +422,9 @@ class Pass {
         () =>
           (this.#placer ??= new Placer(this.#state, new NodePool(this.#state, this.#busyNodes))),
       ),
-      isSeen: (task) =>
-        this.#isSeenRunning(task) &&
-        !isUnknown(task, task.node === null ? undefined : state.nodes.get(task.node)),
+      isSeen: this.#isSeenRunning,
+      hasLostEngine: (task) =>
+        isUnknown(task, task.node === null ? undefined : state.nodes.get(task.node)),
       addLast: (action) => (this.#last ??= action),
       add: (action) => this.#add(action),
       wakeAt: (atMs) => this.#wakeAt(atMs),

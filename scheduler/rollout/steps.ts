@@ -22,9 +22,15 @@ import { burstEndsAt } from "../reconcile.ts";
 import { hasHostPort, startsFirst } from "./order.ts";
 import type { Room } from "./room.ts";
 import { deadlineOf, failureOf, passesAt, startOf } from "./trial.ts";
+import { needsAddress } from "../../state/overlay/membership.ts";
 
 /** How long a rollout waits for room before it fails. Other tasks may just be stopping. */
 export const ROOM_WAIT_MS = 15_000;
+/**
+ * How long an update stands still after the service has lost a node. If only orch restarts there,
+ * the machine meanwhile sends its connections to the old tasks.
+ */
+export const LOSS_WAIT_MS = 15_000;
 /** The wait before a move is tried again after its new task has failed. */
 const MOVE_RETRY_MS = 30_000;
 
@@ -39,6 +45,7 @@ export interface StepContext {
   readonly room: Room;
   /** Whether the manager knows from the task's own node that the task runs. */
   readonly isSeen: (task: Task) => boolean;
+  readonly hasLostEngine: (task: Task) => boolean;
   /** Adds a step to the plan. Returns false if the plan is full. */
   readonly add: (action: PlanAction) => boolean;
   /** Adds a step after all other steps of the job. */
@@ -89,8 +96,22 @@ class Replacements {
   plan(): void {
     const failure = this.#firstFailure();
     if (failure !== null) return this.#record(failure);
+    if (this.#waitsForNode()) return;
     for (const slot of this.#slots) this.#judge(slot);
     if (!this.#finish()) this.#beginTurns();
+  }
+
+  /** Whether a node of the service has just fallen silent, so it cannot learn new addresses. */
+  #waitsForNode(): boolean {
+    const rollout = this.#rollout;
+    if (rollout?.state !== "running" || rollout.from === null) return false;
+    if (!needsAddress(this.#context.service)) return false;
+    const isJustLost = ({ state, finishedAtMs }: Task): boolean =>
+      state === "lost" && !this.#isDue((finishedAtMs ?? 0) + LOSS_WAIT_MS);
+    return this.#slots.some(({ tasks, current }) => {
+      if (tasks.some(isJustLost)) return true;
+      return counts(current) && !this.#context.hasLostEngine(current) && !this.#isSeen(current);
+    });
   }
 
   /** Whether this rollout has started the task. */
@@ -106,8 +127,8 @@ class Replacements {
   }
 
   #isSeen(task: Task): boolean {
-    const { isSeen, wakeAt, now } = this.#context;
-    if (isSeen(task)) return true;
+    const { isSeen, hasLostEngine, wakeAt, now } = this.#context;
+    if (isSeen(task) && !hasLostEngine(task)) return true;
     wakeAt(now + SEEN_WAIT_MS);
     return false;
   }

@@ -22,6 +22,7 @@ import type { AssignmentUpdate } from "../message.ts";
 import { DRAIN_MS, OVERLAY_PAGE_CHARACTERS, PROXY_DRAIN_MS } from "../timing.ts";
 import { Pages } from "./pages.ts";
 import { targetsOf } from "../../../state/overlay/targets.ts";
+import { LOSS_WAIT_MS } from "../../../scheduler/rollout/steps.ts";
 
 const MEMBERS = { list: [], revision: 0, since: () => null, index: 1 };
 const PORTS = [{ container: 80, host: 80, protocol: "tcp" }] as const;
@@ -317,4 +318,18 @@ test("a successor gets connections after its trial, and only then does the old t
   expect(targets()).toEqual([cluster.live("j")[1]?.id]);
   expect(sessions.desiredAfter(DRAIN_MS - 1, task)).toBe("running");
   expect(sessions.desiredAfter(1, task)).toBe("stopped");
+});
+
+test("an update keeps the old tasks for a while, if a node that knows them is lost", () => {
+  const web = { constraints: [], replicas: 3, update: { monitorMs: 0 } };
+  const { cluster } = running(web);
+  const images = (): ReadonlySet<unknown> =>
+    new Set(cluster.live("j").map(({ spec }) => spec.image));
+  cluster.put("j", serviceSpec("web", { ...web, image: "nginx:2" }));
+  cluster.liveness("c", "down");
+  cluster.settle();
+  expect(images()).toEqual(new Set(["nginx:1"]));
+  cluster.now += LOSS_WAIT_MS;
+  cluster.settle();
+  expect(images()).toEqual(new Set(["nginx:2"]));
 });

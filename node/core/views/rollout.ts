@@ -82,7 +82,7 @@ function waitText(
   const down = slots.flatMap((tasks) => tasks.slice(-1)).find((task) => !counts(task));
   if (down !== undefined) return `waits until slot ${down.slot} is healthy`;
   const { delayMs } = rulesOf(service, rollout);
-  return delayMs > 0 ? `waits ${delayMs / 1000} s between tasks` : "looks for a node";
+  return delayMs > 0 ? `waits ${delayMs / 1000} s between tasks` : "waits for a node";
 }
 
 function failureText(
