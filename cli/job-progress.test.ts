@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { jobView, taskView } from "../test/fixtures/views.ts";
+import { every } from "../test/fixtures/calendar.ts";
 import { assess, changeLines, newestOfSlots } from "./job-progress.ts";
 
 test("a job runs when all its tasks run", () => {
@@ -39,6 +40,14 @@ test("a job has failed if a task waits for a service that will never be ready", 
     kind: "failed",
     failedTasks: [blocked],
   });
+});
+
+test("a batch service is waited for through its retries, and a schedule is not waited for", () => {
+  const tasks = [taskView({ attempts: 5 })];
+  expect(assess(jobView({}, { type: "batch" }), tasks).kind).toBe("waiting");
+  expect(assess(jobView({}, { type: "batch", failed: 1 }), tasks).kind).toBe("failed");
+  const schedule = { ...every(5), nextAt: null, skipped: 0, runs: [] };
+  expect(assess(jobView({}, { type: "batch", failed: 1, schedule }), tasks).kind).toBe("running");
 });
 
 test("the reason for waiting is shown", () => {

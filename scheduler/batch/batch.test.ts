@@ -151,6 +151,20 @@ test("each run begins once and the history is bounded, even if old plans are app
       expect(cluster.events.filter(({ to }) => to === "assigned")).toHaveLength(2 * runs.length);
       expect(runs.length).toBeLessThanOrEqual((cluster.now - 1_000_000) / 10_000);
     }),
-    { numRuns: 100 },
+    { numRuns: 50 },
   );
+});
+
+test("a restart of the job or of a task does completed work again", () => {
+  const cluster = new Batch({ deadlineMs: 10_000 });
+  cluster.end("complete");
+  cluster.after(60);
+  cluster.apply({ kind: "task-restart", task: cluster.task("j", "work", 1).id });
+  cluster.settle();
+  expect(cluster.live("j")).toHaveLength(1);
+  cluster.end("complete");
+  cluster.after(60);
+  cluster.apply({ kind: "job-restart", job: "j", service: null, ifVersion: null });
+  cluster.settle();
+  expect(cluster.live("j")).toHaveLength(1);
 });

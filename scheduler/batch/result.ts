@@ -16,6 +16,7 @@ export function resultOf(
   run: Run | undefined,
 ): "complete" | "failed" | null {
   if (task === undefined || !isTerminal(task.state) || !isAtWork(job, task, run)) return null;
+  if (task.mustRestart === true) return null;
   if (task.state === "complete") return "complete";
   // A new version of the job tries failed work again. With a schedule, the next run does that.
   if (run === undefined && task.version < job.version) return null;

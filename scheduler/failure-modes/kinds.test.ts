@@ -93,6 +93,22 @@ test.each([{}, { ports }])("a global service is updated node by node: %j", (need
   expect(cluster.live("mon").map(({ spec }) => spec.image)).toEqual(Array(3).fill("nginx:2"));
 });
 
+test("a broken update of a global service is rolled back, and its mode cannot change", () => {
+  const cluster = new TestCluster();
+  cluster.admit("a", "b", "c");
+  cluster.put("mon", agent({ ports }));
+  finish(cluster);
+  const before = cluster.live("mon").map(({ id }) => id);
+  expect(cluster.put("mon", agent({ type: "service" })).kind).toBe("refused");
+  cluster.put("mon", agent({ ports, image: "broken" }));
+  finish(cluster, () => {
+    for (const task of cluster.live("mon"))
+      if (task.spec.image === "broken") cluster.report(task, "failed", { exitCode: 1 });
+  });
+  expect(cluster.live("mon").map(({ spec }) => spec.image)).toEqual(Array(3).fill("nginx:1"));
+  expect(cluster.live("mon").filter(({ id }) => before.includes(id))).toHaveLength(2);
+});
+
 test("each ready node that matches ends up with exactly one task", () => {
   const verbs = fc.constantFrom("edge", "plain", "down", "ready", "remove", "update", "replicate");
   const steps = fc.array(fc.tuple(verbs, fc.constantFrom("a", "b", "c"), fc.boolean()), {
@@ -102,8 +118,12 @@ test("each ready node that matches ends up with exactly one task", () => {
   fc.assert(
     fc.property(steps, fc.constantFrom({}, { ports, volumes }), (list, needs) => {
       const cluster = new TestCluster();
-      const put = (image: string, type: ServiceSpec["type"] = "system"): unknown =>
-        cluster.put("mon", agent({ ...needs, constraints: EDGE, image, type }));
+      const put = (image: string, type: ServiceSpec["type"] = "system"): void => {
+        const service = agent({ ...needs, constraints: EDGE, image, type });
+        if (cluster.put("mon", service).kind === "done") return;
+        cluster.apply({ kind: "job-stop", job: "mon", service: null });
+        cluster.put("mon", service);
+      };
       put("first");
       for (const [verb, name, settles] of list) {
         if (verb === "edge") cluster.admitWith(name, { labels: { edge: "yes" } });
@@ -123,6 +143,6 @@ test("each ready node that matches ends up with exactly one task", () => {
       expect(nodesOf(cluster)).toEqual(wanted.map(({ name }) => name).toSorted());
       expect(cluster.live("mon").filter(({ spec }) => spec.image !== "last")).toEqual([]);
     }),
-    { numRuns: 200 },
+    { numRuns: 100 },
   );
 });

@@ -41,6 +41,7 @@ export function batchFields(
   if (deadlineMs === undefined) return {};
   // The replacement of a lost or rejected task gets no extra time.
   const previous = tables.tasks.ofSlot(job.name, name, slot).at(-1);
-  const inheritedMs = previous?.version === job.version ? previous.deadlineAtMs : undefined;
+  const isSameWork = previous?.version === job.version && previous.mustRestart !== true;
+  const inheritedMs = isSameWork ? previous.deadlineAtMs : undefined;
   return { deadlineAtMs: inheritedMs ?? timeMs + deadlineMs };
 }

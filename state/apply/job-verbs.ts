@@ -8,6 +8,7 @@ import type { Outcome } from "../outcome.ts";
 import { problemOf } from "../schemas/data.ts";
 import { jobSpecSchema } from "../schemas/job.ts";
 import { isGlobal, mayHaveSlot } from "../slots.ts";
+import { checkModes } from "./mode-change.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
 import { isTerminal, type Task } from "../task.ts";
@@ -44,6 +45,8 @@ export function applyJobVerb(tables: Tables, command: Verb, change: Change): Out
   const draft = draftOf(tables, old, command);
   if ("code" in draft) return refused(draft);
   const { spec, stopped, kind, renewed, cause } = draft;
+  const problem = checkModes(old, spec);
+  if (problem !== null) return refused(problem);
   if (renewed.length === 0 && same(spec, old.spec))
     return { kind: "done", changed: false, version: old.version };
   const version = old.version + 1;

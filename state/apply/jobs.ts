@@ -11,6 +11,7 @@ import type { Change, Tables } from "../tables.ts";
 import type { Task } from "../task.ts";
 import { isTerminal } from "../task.ts";
 import { checkSpace, putVersion } from "./configs.ts";
+import { checkModes } from "./mode-change.ts";
 import { isUnknown } from "../engine.ts";
 import { mustOutlast } from "../dependencies.ts";
 import { checkGuessedName } from "./guessed-name.ts";
@@ -53,8 +54,8 @@ export function applyJobPut(
     command.images ?? [],
     change.timeMs,
   );
-  const full = checkAdded(tables, added);
-  if (full !== null) return refused(full);
+  const problem = checkModes(old, resolved) ?? checkAdded(tables, added);
+  if (problem !== null) return refused(problem);
   const spec = joinOverlay(tables, old, resolved, { stopped: [], volumes: settled.records });
   if ("code" in spec) return refused(spec);
   for (const record of settled.records)

@@ -91,7 +91,7 @@ export class Workload {
       ...(options.hasDevices ? GPU_JOBS : []),
       ...(hasOrder ? [ORDER] : []),
       ...(options.hasSidecars ? [SIDECARS] : []),
-      ...(options.hasKinds ? [KINDS] : []),
+      ...(options.hasKinds ? [KINDS, KINDS, KINDS, KINDS] : []),
     ];
     this.#removesJobs = removesJobs;
     this.#usesVerbs = options.usesVerbs;

@@ -7,6 +7,7 @@ import { rulesOf } from "../../../scheduler/placement/filter.ts";
 import type { NodeDraft } from "../../../scheduler/placement/node-draft.ts";
 import { NodePool } from "../../../scheduler/placement/node-pool.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
+import { isGlobal, slotOfNode } from "../../../state/slots.ts";
 import { slotName } from "../../../state/ids.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
 import type { Task } from "../../../state/task.ts";
@@ -56,9 +57,11 @@ export function whyNotView(
 }
 
 /** What ties the slot to another node. */
-function tieCauses(state: ClusterState, task: Task, { id }: NodeRecord): readonly string[] {
+function tieCauses(state: ClusterState, task: Task, record: NodeRecord): readonly string[] {
+  const { id } = record;
   const { decision, spec, slot } = task;
-  if (decision === "global") return ["has its own slot of this global service"];
+  if (isGlobal(spec) && slot !== slotOfNode(record))
+    return ["has its own slot of this global service"];
   if (decision === "primary" || decision === "network")
     return [causeOf({ filter: decision, nodes: 1 })];
   const job = state.jobs.get(task.job);
