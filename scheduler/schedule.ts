@@ -1,32 +1,27 @@
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import type { PlanAction } from "../state/command.ts";
-import { inStartOrder, mustOutlast } from "../state/dependencies.ts";
 import { isUnknown } from "../state/engine.ts";
-import { type NodeId, taskId } from "../state/ids.ts";
+import { taskId } from "../state/ids.ts";
 import type { Job } from "../state/job.ts";
-import type { NodeRecord } from "../state/node-record.ts";
 import type { Reason } from "../state/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import type { Task } from "../state/task.ts";
 import type { BusyNodes } from "./busy-nodes.ts";
 import { type MassFailureHold, massFailureHold, holdsReplacement } from "./mass-failure.ts";
-import { isBatch } from "../state/slots.ts";
-import { reconcileBatch } from "./batch/reconcile.ts";
 import { type Calendar, timetableSteps } from "./batch/timetable.ts";
 import { wantedSlots } from "./slots.ts";
 import { byPriority, planClaims } from "./preemption/claims.ts";
 import type { Placement } from "./placement/choice.ts";
-import { NodePool } from "./placement/node-pool.ts";
+import { PassCache } from "./pass-cache.ts";
 import type { ServicePlacer } from "./placement/place.ts";
 import { Placer } from "./placement/place.ts";
 import { Moves } from "./maintenance/moves.ts";
 import { patienceMs, waitForLostNode } from "./maintenance/patience.ts";
-import { forgetUnderPressure } from "./disk-pressure.ts";
 import { avoiding, failedNodes } from "./failed-nodes.ts";
 import { hasReasonChanged } from "./reason-change.ts";
 import type { ServiceDiff, PlacementRequest } from "./reconcile.ts";
-import { diffStopped, lastStarted, reconcile } from "./reconcile.ts";
+import { lastStarted } from "./reconcile.ts";
 import {
   delaysReplacementUntil,
   isUnobserved,
@@ -34,18 +29,11 @@ import {
   mayLackWatchdog,
   replacementDelay,
 } from "./replacement-delay.ts";
-import {
-  firstWait,
-  type IsSeenRunning,
-  isWaiting,
-  mayRollOut,
-  releasedAt,
-  updatedAt,
-} from "./start-order.ts";
-import { stopLeftBehind } from "./sidecars.ts";
+import { firstWait, type IsSeenRunning, isWaiting, mayRollOut, releasedAt } from "./start-order.ts";
 import { openRollout, versionAfter } from "../state/rollout.ts";
 import { Room } from "./rollout/room.ts";
 import { planReplacements } from "./rollout/steps.ts";
+import { diffOf, diffsOf, goesFirst, NO_SLOTS } from "./service-diffs.ts";
 
 export interface Schedule {
   readonly actions: readonly PlanAction[];
@@ -90,101 +78,37 @@ export function schedule(
   now: Millis,
   budget: number,
   passOptions: PassOptions,
+  cache: PassCache = new PassCache(),
 ): Schedule {
   const claims = planClaims(state, now);
   if (claims.actions.length > 0) {
     const actions = claims.actions.slice(0, budget);
     return { actions, hasMore: true, wakeAtMs: null, lastJob: passOptions.lastJob };
   }
-  const pass = new Pass(state, budget, passOptions, now);
-  let lastJob: string | null = null;
-  for (const job of state.jobs.values()) {
+  const { jobs, wakeAtMs: settledUntilMs } = cache.unsettled(state, passOptions.lastJob, now);
+  const wakeAtMs = Math.min(settledUntilMs, claims.wakeAtMs ?? Infinity);
+  const pass = new Pass(state, budget, passOptions, now, cache);
+  const rest = jobs.filter((job) => {
+    if (!job.spec.services.some(goesFirst)) return true;
+    cache.begin(job);
     for (const service of job.spec.services) {
       if (goesFirst(service) && !job.stopped.includes(service.name))
         pass.fill(job, service, diffOf(state, job, service, now));
     }
-  }
-  for (const job of byPriority(inTurn([...state.jobs.values()], passOptions.lastJob))) {
+    return pass.fillLater();
+  });
+  for (const job of byPriority(rest)) {
+    cache.begin(job);
     // The other steps for this job follow in the next pass, because they depend on these.
     if (pass.leaveLostEngines(job) || pass.markMoves(job)) continue;
     for (const [service, diff] of diffsOf(state, job, now)) pass.fill(job, service, diff);
     for (const service of job.spec.services) pass.release(job, service);
     pass.advanceTimetables(job, passOptions.calendar);
     pass.fillLater();
-    lastJob = job.name;
-    if (pass.full) break;
+    if (pass.full) return pass.finish(job.name, wakeAtMs);
+    cache.end(state);
   }
-  return pass.finish(lastJob, claims.wakeAtMs);
-}
-
-/** Returns the jobs in order, rotated to begin with the job after `last`. */
-function inTurn(jobs: readonly Job[], last: string | null): readonly Job[] {
-  const next = jobs.findIndex(({ name }) => name === last) + 1;
-  return [...jobs.slice(next), ...jobs.slice(0, next)];
-}
-
-/**
- * Yields each service of the job with the difference between its desired and its actual state. The
- * service is null if its tasks should not run.
- */
-function* diffsOf(
-  state: ClusterState,
-  job: Job,
-  now: Millis,
-): Generator<[ServiceSpec | null, ServiceDiff]> {
-  const slots = state.slotsOfJob(job.name);
-  const wanted = new Set(job.spec.services.map(({ name }) => name));
-  for (const name of job.stopped) wanted.delete(name);
-  const hasEnded = (task: Task): boolean =>
-    isUnknown(task, task.node === null ? undefined : state.nodes.get(task.node));
-  // Stops come first, because a new service may use the data of one that was removed.
-  for (const [name, tasks] of slots) {
-    if (wanted.has(name)) continue;
-    const reason: Reason = job.stopped.includes(name)
-      ? { code: "service-stopped" }
-      : { code: "service-removed", version: job.version };
-    yield [
-      null,
-      diffStopped(job, name, tasks, {
-        reason,
-        isHeld: mustOutlast(job, name, slots, hasEnded),
-        now,
-      }),
-    ];
-  }
-  // A waiting task keeps its reservation. So place each service before the services that wait for
-  // it.
-  for (const service of inStartOrder(job.spec.services)) {
-    if (wanted.has(service.name) && !goesFirst(service))
-      yield [service, diffOf(state, job, service, now)];
-  }
-}
-
-/**
- * Global services are placed before all others, because they cannot choose another node. One that
- * waits for other services must not take their room.
- */
-function goesFirst({ type, dependsOn }: ServiceSpec): boolean {
-  return type === "system" && dependsOn.length === 0;
-}
-
-function diffOf(state: ClusterState, job: Job, service: ServiceSpec, now: Millis): ServiceDiff {
-  const slots = state.slotsOfJob(job.name);
-  const wait = service.dependsOn.length === 0 ? null : firstWait(state, job, service);
-  const updateMs = updatedAt(job, wait);
-  const mayUpdate = updateMs !== null && updateMs <= now;
-  const diff = isBatch(service)
-    ? reconcileBatch(state, job, service, now)
-    : reconcile(job, service, slots.get(service.name) ?? NO_SLOTS, now, {
-        mayUpdate,
-        wanted: wantedSlots(state, job, service),
-      });
-  if (updateMs !== null && !mayUpdate) {
-    diff.wakeAtMs = Math.min(diff.wakeAtMs ?? updateMs, updateMs);
-  }
-  stopLeftBehind(state, job, service, diff);
-  forgetUnderPressure(diff, slots.get(service.name)?.values() ?? [], state.nodes, now);
-  return diff;
+  return pass.finish(passOptions.lastJob ?? cache.newestJob, wakeAtMs);
 }
 
 /**
@@ -193,20 +117,14 @@ function diffOf(state: ClusterState, job: Job, service: ServiceSpec, now: Millis
  */
 export const ENGINE_PATIENCE_MS = 15_000;
 
-function lostEngines(state: ClusterState): ReadonlyMap<NodeId, NodeRecord> {
-  const nodes = [...state.nodes].filter(([, { engineLostAtMs }]) => engineLostAtMs !== null);
-  return new Map(nodes);
-}
-
 /** How often the scheduler asks again whether the node of a dependency has a session. */
 const SESSION_WAIT_MS = 500;
 
 const NO_TASK = taskId("");
 
-const NO_SLOTS: ReadonlyMap<number, readonly Task[]> = new Map();
-
 class Pass {
   readonly #state: ClusterState;
+  readonly #cache: PassCache;
   readonly #budget: number;
   readonly #moves: Moves;
   readonly #hold: MassFailureHold | null;
@@ -220,16 +138,23 @@ class Pass {
   /** A step that may give the current job a new version, so that no other can follow it. */
   #last: PlanAction | null = null;
   #placer: Placer | null = null;
-  /** The nodes whose Docker engine has stopped answering. Null until it is needed. */
-  #lostEngines: ReadonlyMap<NodeId, NodeRecord> | null = null;
   #wakeAtMs: Millis | null = null;
   #full = false;
 
-  constructor(state: ClusterState, budget: number, passOptions: PassOptions, now: Millis) {
+  constructor(
+    state: ClusterState,
+    budget: number,
+    passOptions: PassOptions,
+    now: Millis,
+    cache: PassCache,
+  ) {
+    this.#cache = cache;
     this.#state = state;
     this.#budget = budget;
     this.#moves = new Moves({ ...passOptions, state, now, wakeAt: (atMs) => this.#wakeAt(atMs) });
-    this.#hold = massFailureHold(state, passOptions.massFailurePercent, now);
+    this.#hold = cache.hasLosses
+      ? massFailureHold(state, passOptions.massFailurePercent, now)
+      : null;
     this.#lostSince = passOptions.lostSince;
     this.#isSeenRunning = passOptions.isSeenRunning;
     this.#busyNodes = passOptions.busyNodes;
@@ -259,8 +184,7 @@ class Pass {
    * their engine can say that they have ended.
    */
   leaveLostEngines(job: Job): boolean {
-    this.#lostEngines ??= lostEngines(this.#state);
-    if (this.#lostEngines.size === 0) return false;
+    if (this.#cache.lostEngines.size === 0) return false;
     let count = 0;
     for (const [name, slots] of this.#state.slotsOfJob(job.name)) {
       const service = job.spec.services.find((candidate) => candidate.name === name);
@@ -275,7 +199,7 @@ class Pass {
   }
 
   #leaveLostEngine(job: Job, service: ServiceSpec | undefined, task: Task): boolean {
-    const node = task.node === null ? undefined : this.#lostEngines?.get(task.node);
+    const node = task.node === null ? undefined : this.#cache.lostEngines.get(task.node);
     if (node === undefined || !isUnknown(task, node)) return false;
     if (task.spec.partition === "at-most-one") return false;
     const isHeld = this.#hold?.down.has(node.id) === true;
@@ -290,12 +214,13 @@ class Pass {
     const reason: Reason = { code: "engine-lost", nodeName: node.name };
     const lose: PlanAction = { kind: "lose", task: task.id, reason };
     if (task.desired === "stopped" || service === undefined) return this.#add(lose);
-    this.#placer ??= new Placer(this.#state, new NodePool(this.#state, this.#busyNodes));
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     const version = job.serviceVersions[service.name] ?? job.version;
     const failed = failedNodes(slots.values(), version, this.#now);
     const { spec } = versionAfter(job, service, task);
-    const place = this.#placer.for(job, spec, slots.values()).next(task.slot, failed, null, []);
+    const place = this.#usePlacer()
+      .for(job, spec, slots.values())
+      .next(task.slot, failed, null, []);
     if ("code" in place || !this.#add(lose)) return false;
     const { slot } = task;
     const request = { slot, pending: null, previous: task, rejections: 0, retryAtMs: 0 };
@@ -340,33 +265,44 @@ class Pass {
     return this.#moves.of(job).filter((action) => this.#add(action)).length > 0;
   }
 
-  /** Adds the steps of the current job that can wait. */
-  fillLater(): void {
+  /** Adds the steps of the current job that can wait. Returns whether others may follow them. */
+  fillLater(): boolean {
+    const mayGoOn = this.#last === null;
     for (const action of this.#later) if (!this.#add(action)) break;
     if (this.#last !== null) this.#add(this.#last);
     this.#later = [];
     this.#last = null;
+    return mayGoOn;
   }
 
-  finish(lastJob: string | null, claimsAtMs: Millis | null): Schedule {
-    if (claimsAtMs !== null) this.#wakeAt(claimsAtMs);
+  finish(lastJob: string | null, othersAtMs: Millis): Schedule {
+    if (othersAtMs !== Infinity) this.#wakeAt(othersAtMs);
     return { actions: this.#actions, hasMore: this.#full, wakeAtMs: this.#wakeAtMs, lastJob };
   }
 
+  #usePlacer(): Placer {
+    this.#cache.lookAgainAt(0);
+    return (this.#placer ??= new Placer(
+      this.#state,
+      this.#cache.pool(this.#state, this.#busyNodes),
+    ));
+  }
+
   #wakeAt(atMs: Millis): void {
+    this.#cache.lookAgainAt(atMs);
     this.#wakeAtMs = Math.min(this.#wakeAtMs ?? atMs, atMs);
   }
 
   #add(action: PlanAction): boolean {
+    this.#cache.lookAgainAt(0);
     if (this.#actions.length >= this.#budget) this.#full = true;
     else this.#actions.push(action);
     return !this.#full;
   }
 
   #place(job: Job, service: ServiceSpec, diff: ServiceDiff): void {
-    this.#placer ??= new Placer(this.#state, new NodePool(this.#state, this.#busyNodes));
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
-    const placer = this.#placer.for(job, service, slots.values());
+    const placer = this.#usePlacer().for(job, service, slots.values());
     const { failedNodes: failed } = diff;
     for (const request of diff.placements) {
       if (this.#actions.length >= this.#budget) {
@@ -403,6 +339,7 @@ class Pass {
   /** Plans the service's rollout and moves. `planned`: the number of steps before this service. */
   #replace(job: Job, service: ServiceSpec, diff: ServiceDiff, planned: number): void {
     const state = this.#state;
+    this.#cache.lookAgainAt(0);
     const from = openRollout(job, service.name)?.from ?? null;
     if (from !== null && diff.returns.length > 0)
       this.#place(job, from.spec, { ...diff, placements: diff.returns, failing: [] });
@@ -415,13 +352,7 @@ class Pass {
       slots: slots.map((slot) => state.tasksOfSlot(job.name, service.name, slot)),
       now: this.#now,
       mayUpdate: mayRollOut(state, job, service, this.#now),
-      room: new Room(
-        state,
-        job,
-        diff.failedNodes,
-        () =>
-          (this.#placer ??= new Placer(this.#state, new NodePool(this.#state, this.#busyNodes))),
-      ),
+      room: new Room(state, job, diff.failedNodes, () => this.#usePlacer()),
       isSeen: this.#isSeenRunning,
       hasLostEngine: (task) =>
         isUnknown(task, task.node === null ? undefined : state.nodes.get(task.node)),

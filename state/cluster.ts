@@ -1,4 +1,5 @@
 import { assert, unreachable } from "../lib/assert.ts";
+import type { ChangeReader } from "../lib/change-log.ts";
 import { type Fault, fault } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { RollingHash } from "../lib/rolling-hash.ts";
@@ -137,6 +138,11 @@ export class ClusterState {
     return this.#tables.nodes.rows;
   }
 
+  /** How often the record of a node has changed in this process. */
+  get nodeChanges(): number {
+    return this.#tables.nodes.changes;
+  }
+
   get jobs(): ReadonlyMap<string, Job> {
     return this.#tables.jobs.rows;
   }
@@ -149,6 +155,11 @@ export class ClusterState {
   /** Returns an equal state, on which commands can be tried. */
   copy(): ClusterState {
     return new ClusterState(this.#tables.copy());
+  }
+
+  /** The jobs whose records or tasks have changed in this process. Null follows a removal. */
+  get jobChanges(): ChangeReader<string | null> {
+    return this.#tables.jobChanges;
   }
 
   get tasks(): ReadonlyMap<TaskId, Task> {
@@ -219,6 +230,11 @@ export class ClusterState {
   /** What the usual tasks with GPUs need. */
   get gpuMix(): readonly GpuShape[] {
     return this.#tables.tasks.gpuMix.shapes;
+  }
+
+  /** The nodes whose allocations may have changed in this process. */
+  get allocationChanges(): ChangeReader<NodeId> {
+    return this.#tables.tasks.allocationChanges;
   }
 
   /** How many tasks are in this state. */

@@ -76,6 +76,7 @@ export class Table<Key, Row> implements Section {
   readonly #descriptor: TableDescriptor<Key, Row>;
   readonly #hash: RollingHash;
   readonly #rows = new Map<Key, Row>();
+  #changes = 0;
 
   /** `hash` is the hash of the whole state. The table adds each of its changes to it. */
   constructor(descriptor: TableDescriptor<Key, Row>, hash: RollingHash) {
@@ -91,15 +92,22 @@ export class Table<Key, Row> implements Section {
     return this.#rows;
   }
 
+  /** How often the table has changed in this process. */
+  get changes(): number {
+    return this.#changes;
+  }
+
   /** Adds a row, or replaces the one with the same key. */
   put(row: Row): void {
     const { name, keyOf, hashedText } = this.#descriptor;
     this.#rows.set(keyOf(row), row);
+    this.#changes += 1;
     this.#hash.add(`${name} ${hashedText(row)}`);
   }
 
   remove(key: Key): void {
     this.#rows.delete(key);
+    this.#changes += 1;
     this.#hash.add(`${this.name} without ${String(key)}`);
   }
 

@@ -1,3 +1,4 @@
+import { ChangeLog } from "../lib/change-log.ts";
 import type { Millis } from "../lib/millis.ts";
 import { RollingHash } from "../lib/rolling-hash.ts";
 import { type Config, configBytes, configKey, type ConfigKind } from "./config.ts";
@@ -155,6 +156,8 @@ export class Tables {
     timeMs: 0,
     dateOffsetMs: 0,
   };
+  /** The jobs whose records or tasks have changed in this process. Null follows a removal. */
+  readonly jobChanges: ChangeLog<string | null> = new ChangeLog(20_000);
   readonly #sections: Section[] = [];
   // Snapshots contain the tables in this order, because a row must come after the rows that it
   // refers to.
@@ -286,6 +289,7 @@ export class Tables {
     if (this.history.record(job, cause).some(hasFiles)) this.#mayHaveUnused = true;
     for (const [first, last] of old === undefined ? [] : failedVersions(old, job, this.tasks))
       this.history.fail(job.name, first, last);
+    this.jobChanges.add(job.name);
     if (message === null) return;
     change.events.push({ ...blank(change, "job"), job: job.name, service, message });
   }
@@ -296,6 +300,8 @@ export class Tables {
     this.#dropTimetables(job.name, []);
     this.jobs.remove(job.name);
     if (this.history.remove(job.name).some(hasFiles)) this.#mayHaveUnused = true;
+    this.jobChanges.add(job.name);
+    this.jobChanges.add(null);
     this.cluster.jobFloor = Math.max(this.cluster.jobFloor, job.version);
     const message = `its last version was ${job.version}`;
     change.events.push({ ...blank(change, "job"), job: job.name, to: "removed", message });
@@ -375,6 +381,7 @@ export class Tables {
     const from = this.tasks.all.get(task.id)?.state ?? null;
     this.#mayHaveUnused ||= from !== task.state && isTerminal(task.state) && hasFiles(task.spec);
     this.tasks.put(task);
+    this.jobChanges.add(task.job);
     this.hash.add(hashedText(task));
     if (message === null) return;
     const moved = from !== task.state;
@@ -398,6 +405,7 @@ export class Tables {
   removeTask(task: Task, change: Change): void {
     this.#mayHaveUnused ||= hasFiles(task.spec);
     this.tasks.remove(task);
+    this.jobChanges.add(task.job);
     if (task.node !== null) change.forgottenOn.push(task.node);
     this.hash.add(`forget ${task.id}`);
   }

@@ -1,3 +1,4 @@
+import { ChangeLog } from "../lib/change-log.ts";
 import type { Allocation } from "./allocation.ts";
 import { NodeAllocation, NOTHING_ALLOCATED } from "./allocation.ts";
 import type { NodeId, TaskId } from "./ids.ts";
@@ -12,6 +13,8 @@ export class TaskTable {
   /** The order differs between nodes. */
   readonly pending: Map<TaskId, Task> = new Map();
   readonly #tasks = new Map<TaskId, Task>();
+  /** The nodes whose allocations may have changed. */
+  readonly allocationChanges: ChangeLog<NodeId> = new ChangeLog(10_000);
   readonly #jobs = new Map<string, JobTasks>();
   readonly #nodes = new Map<NodeId, NodeTasks>();
   readonly #counts = new Map<TaskState, number>();
@@ -124,6 +127,7 @@ export class TaskTable {
     );
     if (task.node === null) return;
     const node = getOrCreate(this.#nodes, task.node, newNodeTasks);
+    this.allocationChanges.add(task.node);
     node.tasks.set(task.id, task);
     node.sorted = null;
     const held = old !== undefined && occupies(old);
@@ -162,8 +166,9 @@ export class TaskTable {
     if (sign === 1) this.pending.set(task.id, task);
     else this.pending.delete(task.id);
     const claim = claimOf(task);
-    if (claim !== undefined)
-      getOrCreate(this.#nodes, claim.node, newNodeTasks).allocation.claim(task, sign);
+    if (claim === undefined) return;
+    this.allocationChanges.add(claim.node);
+    getOrCreate(this.#nodes, claim.node, newNodeTasks).allocation.claim(task, sign);
   }
 
   #recount(before: TaskState | null, after: TaskState | null): void {

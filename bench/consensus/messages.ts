@@ -13,6 +13,8 @@ export interface NodeArguments {
 
 export type NodeAsk =
   | { readonly kind: "status" }
+  | { readonly kind: "admit"; readonly workers: number }
+  | { readonly kind: "place"; readonly jobs: number }
   /** Starts measuring, and also records a CPU profile if `profile` is set. */
   | { readonly kind: "watch"; readonly profile: boolean }
   | { readonly kind: "watched"; readonly profile: string | null };

@@ -39,6 +39,7 @@ import { FileStore } from "../../runtime/file-store.ts";
 import { ClusterState } from "../../state/cluster.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
+import { admitWorkers, placeJobs } from "../scheduler/in-manager.ts";
 import { encodeFrame, FRAME, KEY_BYTES, takeFrame } from "./frames.ts";
 import type { NodeArguments, NodeAsk, NodeStatus, NodeWatched } from "./messages.ts";
 import { median } from "./numbers.ts";
@@ -285,6 +286,12 @@ function answerParent(of: NodeLoop, at: number): void {
       switch (ask.kind) {
         case "status":
           process.send?.(statusOf(of, at));
+          return;
+        case "admit":
+          process.send?.(await admitWorkers(of, ask.workers));
+          return;
+        case "place":
+          process.send?.(await placeJobs(of, ask.jobs));
           return;
         case "watch":
           if (ask.profile) {

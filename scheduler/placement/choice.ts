@@ -59,7 +59,7 @@ export class NodeChoice {
     return this.ranking.explainNoFit();
   }
 
-  /** Whether the node fits, and no other one is better by spread, affinity or replicas. */
+  /** Whether the node fits, and no other one is better by the terms before `busy`. */
   isAmongBest(draft: NodeDraft): boolean {
     if (!this.fits(draft)) return false;
     const { ranking } = this;

@@ -40,6 +40,9 @@ export class DataPlaces {
 
   /** Returns the data of one service, or null if its tasks can run on any node. */
   of(job: Job, service: ServiceSpec): ServiceData | null {
+    const { volumes, networks } = service;
+    if (job.spec.services.length === 1 && volumes.length === 0 && networks === undefined)
+      return null;
     let groups = this.#groups.get(job);
     if (groups === undefined) {
       groups = dataGroups(job.spec);

@@ -56,6 +56,7 @@ export class NodeDraft {
   /** The resources of the allocation. Null after a change of the draft. */
   #source: Resources | null;
   #cursor: number;
+  readonly #hadPorts: boolean;
 
   constructor(record: NodeRecord, allocation: Allocation, { owner, index, load }: InPool) {
     const { resources, unreserved } = allocation;
@@ -75,6 +76,7 @@ export class NodeDraft {
       diskMib: resources.diskMib,
     };
     this.#portsBefore = allocation.hostPorts;
+    this.#hadPorts = allocation.hostPorts.size > 0;
     this.#cursor = allocation.portCursor;
   }
 
@@ -88,6 +90,28 @@ export class NodeDraft {
   shows({ resources }: Allocation, { lacks, points }: NodeLoad): boolean {
     // An allocation gets a new object for its resources with every change.
     return resources === this.#source && lacks === this.load.lacks && points === this.load.points;
+  }
+
+  /** Whether all rules and terms surely give the same result for both drafts of a node. */
+  ranksLike(other: NodeDraft): boolean {
+    return (
+      this.#hasOnlyAmounts &&
+      other.#hasOnlyAmounts &&
+      this.tasks === other.tasks &&
+      this.addresses === other.addresses &&
+      this.load.lacks === other.load.lacks &&
+      this.load.points === other.load.points &&
+      isSame(this.free, other.free) &&
+      isSame(this.weight, other.weight)
+    );
+  }
+
+  get #hasOnlyAmounts(): boolean {
+    return (
+      !this.#hadPorts &&
+      this.#portsAdded === null &&
+      this.devices.size + this.claimants.length === 0
+    );
   }
 
   /** Every change of the draft must call this, so that the rankings follow it. */
@@ -181,4 +205,8 @@ function minus(a: Resources, b: Resources): Resources {
     memoryMib: a.memoryMib - b.memoryMib,
     diskMib: a.diskMib - b.diskMib,
   };
+}
+
+function isSame(a: Resources, b: Resources): boolean {
+  return a.cpuMilli === b.cpuMilli && a.memoryMib === b.memoryMib && a.diskMib === b.diskMib;
 }

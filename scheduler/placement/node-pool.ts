@@ -1,4 +1,5 @@
-import { portKey } from "../../state/allocation.ts";
+import { ChangeLog } from "../../lib/change-log.ts";
+import { NOTHING_ALLOCATED, portKey } from "../../state/allocation.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
@@ -7,7 +8,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { same } from "../../state/equal.ts";
 import type { GpuShape } from "../../state/gpu-mix.ts";
 import { type BusyNodes, NO_LOAD } from "../busy-nodes.ts";
-import { classOf, needsPortChoice } from "./filter.ts";
+import { classOf, needsPortChoice, rulesOf } from "./filter.ts";
 import { type DraftOwner, NodeDraft } from "./node-draft.ts";
 import { type RankedNodes, Ranking } from "./ranking.ts";
 
@@ -21,18 +22,27 @@ const RANKINGS_MAX = 1000;
  */
 export class NodePool implements RankedNodes, DraftOwner {
   gpuMix: readonly GpuShape[];
+  readonly changes: ChangeLog<number>;
   readonly #state: ClusterState;
   readonly #drafts: NodeDraft[];
   readonly #indexes = new Map<NodeId, number>();
   /** By class, the oldest first. */
   readonly #rankings = new Map<string, Ranking>();
-  #changes: number[] = [];
-  #changeCount = 0;
+  /** See `firstRulesPassed`. Classes that differ only in their reservations share an entry. */
+  readonly #passed = new Map<string, Int16Array>();
+  /** The drafts that the current pass has changed. */
+  readonly #planned = new Set<number>();
+  #busy: BusyNodes;
+  #seenAllocations: number;
   #ingress: ReadonlySet<string> | null = null;
 
   constructor(state: ClusterState, busy: BusyNodes) {
+    this.#busy = busy;
+    this.#seenAllocations = state.allocationChanges.count;
     this.#state = state;
     this.gpuMix = state.gpuMix;
+    // A ranking that has missed more changes is faster if it looks at all nodes.
+    this.changes = new ChangeLog(state.nodes.size >> 1);
     const records = [...state.nodes.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1));
     this.#drafts = records.map((record, index) => this.#draft(record, index, busy));
     for (const { record, index } of this.#drafts) this.#indexes.set(record.id, index);
@@ -43,23 +53,14 @@ export class NodePool implements RankedNodes, DraftOwner {
     return this.#drafts;
   }
 
-  get changeCount(): number {
-    return this.#changeCount;
-  }
-
   /** Prepares for another pass: drops what the last one has planned, and follows the state. */
   reset(busy: BusyNodes): void {
-    for (const draft of this.#drafts) {
-      const { record, index } = draft;
-      if (draft.shows(this.#state.allocated(record.id), busy.get(record.id) ?? NO_LOAD)) continue;
-      this.#drafts[index] = this.#draft(record, index, busy);
-      this.changed(index);
-    }
     if (!same(this.gpuMix, this.#state.gpuMix)) {
       for (const [key, { service }] of this.#rankings)
         if (service.strategy === "pack") this.#rankings.delete(key);
     }
     this.gpuMix = this.#state.gpuMix;
+    this.#followAllocations(busy);
     // Any job may have published a port, which no node can then choose.
     this.#ingress = null;
     for (const [key, { service }] of this.#rankings)
@@ -85,16 +86,51 @@ export class NodePool implements RankedNodes, DraftOwner {
   }
 
   changed(index: number): void {
-    const { length } = this.#drafts;
-    if (this.#changes.length > 2 * length) this.#changes = this.#changes.slice(-length);
-    this.#changes.push(index);
-    this.#changeCount += 1;
+    this.#planned.add(index);
+    this.changes.add(index);
   }
 
-  changesSince(count: number): readonly number[] | null {
-    const missed = this.#changeCount - count;
-    if (missed > this.#drafts.length / 2) return null;
-    return this.#changes.slice(this.#changes.length - missed);
+  firstRulesPassed(service: ServiceSpec): Int16Array {
+    const key = classOf({ ...service, reservations: NOTHING_ALLOCATED.resources });
+    const known = this.#passed.get(key);
+    if (known !== undefined) return known;
+    const { all, ofNode } = rulesOf(service);
+    const passed = new Int16Array(this.#drafts.length);
+    for (const draft of this.#drafts) {
+      let count = 0;
+      while (count < ofNode && all[count]?.passes(draft, 0) === true) count += 1;
+      passed[draft.index] = count;
+    }
+    if (this.#passed.size >= RANKINGS_MAX) this.#passed.clear();
+    this.#passed.set(key, passed);
+    return passed;
+  }
+
+  #followAllocations(busy: BusyNodes): void {
+    const { allocationChanges } = this.#state;
+    const changed = allocationChanges.since(this.#seenAllocations) ?? this.#indexes.keys();
+    for (const index of this.#planned) this.#renew(this.#drafts[index], busy);
+    for (const node of changed) this.#renew(this.draftOf(node), busy);
+    for (const [node, { lacks, points }] of busy) {
+      const before = this.#busy.get(node);
+      if (before?.points !== points || before.lacks !== lacks)
+        this.#renew(this.draftOf(node), busy);
+    }
+    for (const node of this.#busy.keys())
+      if (!busy.has(node)) this.#renew(this.draftOf(node), busy);
+    this.#planned.clear();
+    this.#busy = busy;
+    this.#seenAllocations = allocationChanges.count;
+  }
+
+  #renew(draft: NodeDraft | undefined, busy: BusyNodes): void {
+    if (draft === undefined) return;
+    const { record, index } = draft;
+    if (draft.shows(this.#state.allocated(record.id), busy.get(record.id) ?? NO_LOAD)) return;
+    const next = this.#draft(record, index, busy);
+    this.#drafts[index] = next;
+    // Usually the plan was applied as it was made, so the rankings know the result already.
+    if (!draft.ranksLike(next)) this.changes.add(index);
   }
 
   isIngress(key: string): boolean {

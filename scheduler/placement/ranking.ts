@@ -1,4 +1,5 @@
 import { present } from "../../lib/assert.ts";
+import type { ChangeReader } from "../../lib/change-log.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Decision } from "../../state/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
@@ -13,10 +14,10 @@ import { Tournament } from "./tournament.ts";
 export interface RankedNodes {
   readonly drafts: readonly NodeDraft[];
   readonly draftOf: (node: NodeId) => NodeDraft | undefined;
-  /** How often a draft has changed so far. */
-  readonly changeCount: number;
-  /** The index of the draft of each later change. Null if there were too many. */
-  readonly changesSince: (count: number) => readonly number[] | null;
+  /** For each draft, how many of the rules about its record it passes before one excludes it. */
+  readonly firstRulesPassed: (service: ServiceSpec) => Int16Array;
+  /** The indexes of the drafts that have changed. */
+  readonly changes: ChangeReader<number>;
 }
 
 /** A decision goes into the log with each task, so it names only a few rules, and briefly. */
@@ -59,7 +60,7 @@ export class Ranking {
     const size = drafts.length;
     this.service = service;
     this.#nodes = nodes;
-    this.#seenChanges = nodes.changeCount;
+    this.#seenChanges = nodes.changes.count;
     this.#rules = rulesOf(service);
     this.#terms = termsOf(service);
     this.termNames = [...spread, ...this.#terms.map(({ name }) => name)];
@@ -70,20 +71,27 @@ export class Ranking {
     this.#live = new Int32Array(size);
     this.#staying = new Int32Array(size);
     this.#costs = new Int32Array(size * this.#terms.length);
-    this.#tally = [size, ...this.#rules.all.map(() => 0)];
-    this.#tournament = new Tournament(size, (a, b) => this.#beats(a, b));
+    this.#tally = [0, ...this.#rules.all.map(() => 0)];
+    this.#tournament = new Tournament(
+      size,
+      refereeOf(levels, this.#costs, this.#terms.length, this.#indexes),
+    );
+    const first = nodes.firstRulesPassed(service);
     let at = 0;
     for (const { index } of drafts) {
       this.#positions[index] = at;
       this.#indexes[at] = index;
-      this.#measure(at++, 0);
+      const passed = first[index] ?? 0;
+      this.#passed[at] = passed;
+      this.#tally[passed] = (this.#tally[passed] ?? 0) + 1;
+      this.#measure(at++);
     }
     this.#tournament.replayAll();
   }
 
   /** Brings the ranking up to date for the service that has these replicas. */
   update(replicas: Replicas): void {
-    if (this.#seenChanges !== this.#nodes.changeCount) this.#followNodes();
+    if (this.#seenChanges !== this.#nodes.changes.count) this.#followNodes();
     const before = this.#replicas;
     if (before !== replicas) {
       this.#replicas = replicas;
@@ -132,26 +140,28 @@ export class Ranking {
   explainNoFit(): NoNodeFits {
     if (this.#noFit !== null) return this.#noFit;
     const { drafts } = this.#nodes;
-    const byRule = Map.groupBy(drafts, ({ index }) => this.#passed[this.#positions[index] ?? 0]);
+    const byRule = this.#rules.all.map((): NodeDraft[] => []);
+    for (const draft of drafts)
+      byRule[this.#passed[this.#positions[draft.index] ?? 0] ?? 0]?.push(draft);
     const excluded = this.#rules.all.flatMap((rule, i) => {
-      const failed = byRule.get(i);
-      return failed === undefined ? [] : rule.exclusion(failed);
+      const failed = byRule[i] ?? [];
+      return failed.length === 0 ? [] : rule.exclusion(failed);
     });
     this.#noFit = { code: "no-node-fits", nodes: drafts.length, excluded };
     return this.#noFit;
   }
 
   #followNodes(): void {
-    const changes = this.#nodes.changesSince(this.#seenChanges);
-    this.#seenChanges = this.#nodes.changeCount;
+    const changes = this.#nodes.changes.since(this.#seenChanges);
+    this.#seenChanges = this.#nodes.changes.count;
     if (changes === null) {
-      for (let at = 0; at < this.#passed.length; at++) this.#measureAgain(at);
+      for (let at = 0; at < this.#passed.length; at++) this.#measure(at);
       this.#tournament.replayAll();
       return;
     }
     for (const index of changes) {
       const at = this.#positions[index] ?? 0;
-      if (this.#measureAgain(at)) this.#tournament.replayOnly(at);
+      if (this.#measure(at)) this.#tournament.replayOnly(at);
     }
   }
 
@@ -165,7 +175,7 @@ export class Ranking {
     if (added === 0 && live === this.#live[at]) return;
     this.#live[at] = live;
     this.#staying[at] = staying;
-    if (this.#measureAgain(at)) this.#tournament.replayOnly(at);
+    if (this.#measure(at)) this.#tournament.replayOnly(at);
     for (const groups of this.#levels) {
       const group = present(groups[at], "each node has a spread group");
       group.replicas += added;
@@ -176,17 +186,12 @@ export class Ranking {
   }
 
   /** Returns false if the node's record excludes it, so that its tasks do not matter. */
-  #measureAgain(at: number): boolean {
+  #measure(at: number): boolean {
     if ((this.#passed[at] ?? 0) < this.#rules.ofNode) return false;
-    this.#measure(at, this.#rules.ofNode);
-    return true;
-  }
-
-  #measure(at: number, firstRule: number): void {
     const draft = this.#draftAt(at);
     const rules = this.#rules.all;
     const live = this.#live[at] ?? 0;
-    let passed = firstRule;
+    let passed = this.#rules.ofNode;
     while (passed < rules.length && rules[passed]?.passes(draft, live) === true) passed += 1;
     const before = this.#passed[at] ?? 0;
     if (passed !== before) {
@@ -197,27 +202,36 @@ export class Ranking {
       this.#tournament.enter(at, passed === rules.length);
     }
     this.#noFit = null;
-    if (passed < rules.length) return;
+    if (passed < rules.length) return true;
     const staying = this.#staying[at] ?? 0;
     let cell = at * this.#terms.length;
     for (const { sign, measure } of this.#terms)
       this.#costs[cell++] = sign * measure(draft, staying);
-  }
-
-  #beats(a: number, b: number): boolean {
-    for (const groups of this.#levels) {
-      const order = (groups[a]?.replicas ?? 0) - (groups[b]?.replicas ?? 0);
-      if (order !== 0) return order < 0;
-    }
-    const width = this.#terms.length;
-    for (let i = 0; i < width; i++) {
-      const order = (this.#costs[a * width + i] ?? 0) - (this.#costs[b * width + i] ?? 0);
-      if (order !== 0) return order < 0;
-    }
-    return (this.#indexes[a] ?? 0) < (this.#indexes[b] ?? 0);
+    return true;
   }
 
   #draftAt(at: number): NodeDraft {
     return present(this.#nodes.drafts[this.#indexes[at] ?? 0], "each position has a node");
   }
+}
+
+/** Returns the function that says whether the node at one position is better than another. */
+function refereeOf(
+  levels: SpreadOrder["levels"],
+  costs: Int32Array,
+  width: number,
+  indexes: Int32Array,
+): (a: number, b: number) => boolean {
+  const depth = levels.length;
+  return (a, b) => {
+    for (let i = 0; i < depth; i++) {
+      const order = (levels[i]?.[a]?.replicas ?? 0) - (levels[i]?.[b]?.replicas ?? 0);
+      if (order !== 0) return order < 0;
+    }
+    for (let i = 0; i < width; i++) {
+      const order = (costs[a * width + i] ?? 0) - (costs[b * width + i] ?? 0);
+      if (order !== 0) return order < 0;
+    }
+    return depth === 0 ? a < b : (indexes[a] ?? 0) < (indexes[b] ?? 0);
+  };
 }

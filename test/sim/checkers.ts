@@ -15,6 +15,7 @@ import type { SimHost } from "./host.ts";
 import { LogHistory } from "./log-history.ts";
 import { checkCommitShown } from "./commit-check.ts";
 import { StartOrder } from "./start-order.ts";
+import { CacheCheck } from "./cache-check.ts";
 import { Violation } from "./violation.ts";
 import { watchPromises } from "../fixtures/rollout-promises.ts";
 
@@ -251,6 +252,7 @@ export class Checkers {
     const keys = new Set<string>();
     const values = new Map<string, string[]>();
     const order = new StartOrder();
+    const cache = new CacheCheck();
     for (const { index, kind, data } of this.#log.committed(this.#applied)) {
       if (kind !== "normal" || data.length === 0) continue;
       const envelope = decodeEnvelope(data);
@@ -259,6 +261,7 @@ export class Checkers {
       const dateMs = state.timeMs + state.dateOffsetMs;
       if (envelope.timeMs < state.timeMs)
         throw new Violation("time", `the time goes back at ${index}`);
+      if (command.kind === "plan") cache.check(state);
       const promises = command.kind === "plan" ? watchPromises(state) : null;
       const { outcome } = state.apply(index, envelope);
       const [broken] = promises?.() ?? [];

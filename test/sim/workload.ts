@@ -287,6 +287,8 @@ function jobSpec(prng: Prng, name: string): JobSpec {
           windowMs: 5_000,
         },
         constraints: [],
+        spread: ["node.labels.disk"],
+        maxPerNode: 5,
         stopGraceMs: 1_000,
         partition: "at-least-one",
         health: null,

@@ -1,5 +1,6 @@
 import type { Millis } from "../../../lib/millis.ts";
 import { busyNodes, type MeasuredUse } from "../../../scheduler/busy-nodes.ts";
+import { PassCache } from "../../../scheduler/pass-cache.ts";
 import { schedule } from "../../../scheduler/schedule.ts";
 import type { IsSeenRunning } from "../../../scheduler/start-order.ts";
 import type { NodeId } from "../../../state/ids.ts";
@@ -19,6 +20,7 @@ export class Scheduling implements ManagerPart {
   readonly #context: Pick<ManagerContext, "replica" | "settings" | "clock" | "lostSince">;
   readonly #proposals: Proposals;
   readonly #known: Known;
+  readonly #cache = new PassCache();
   #planInFlight = false;
   #stateChanged = true;
   #lastPassMs: Millis = 0;
@@ -60,7 +62,7 @@ export class Scheduling implements ManagerPart {
       isSeenRunning: this.#known.isSeenRunning,
       lastJob: this.#lastJob,
     };
-    const pass = schedule(replica.state, timeMs, PLAN_ACTIONS, passOptions);
+    const pass = schedule(replica.state, timeMs, PLAN_ACTIONS, passOptions, this.#cache);
     const { actions, hasMore, wakeAtMs } = pass;
     this.#lastJob = pass.lastJob;
     this.#stateChanged = hasMore;

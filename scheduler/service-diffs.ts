@@ -1,0 +1,87 @@
+import type { Millis } from "../lib/millis.ts";
+import type { ClusterState } from "../state/cluster.ts";
+import { inStartOrder, mustOutlast } from "../state/dependencies.ts";
+import { isUnknown } from "../state/engine.ts";
+import type { Job } from "../state/job.ts";
+import type { Reason } from "../state/reason.ts";
+import type { ServiceSpec } from "../state/spec.ts";
+import type { Task } from "../state/task.ts";
+import { isBatch } from "../state/slots.ts";
+import { reconcileBatch } from "./batch/reconcile.ts";
+import { wantedSlots } from "./slots.ts";
+import { forgetUnderPressure } from "./disk-pressure.ts";
+import type { ServiceDiff } from "./reconcile.ts";
+import { diffStopped, reconcile } from "./reconcile.ts";
+import { firstWait, updatedAt } from "./start-order.ts";
+import { stopLeftBehind } from "./sidecars.ts";
+
+export const NO_SLOTS: ReadonlyMap<number, readonly Task[]> = new Map();
+
+/**
+ * Yields each service of the job with the difference between its desired and its actual state. The
+ * service is null if its tasks should not run.
+ */
+export function* diffsOf(
+  state: ClusterState,
+  job: Job,
+  now: Millis,
+): Generator<[ServiceSpec | null, ServiceDiff]> {
+  const slots = state.slotsOfJob(job.name);
+  const wanted = new Set(job.spec.services.map(({ name }) => name));
+  for (const name of job.stopped) wanted.delete(name);
+  const hasEnded = (task: Task): boolean =>
+    isUnknown(task, task.node === null ? undefined : state.nodes.get(task.node));
+  // Stops come first, because a new service may use the data of one that was removed.
+  for (const [name, tasks] of slots) {
+    if (wanted.has(name)) continue;
+    const reason: Reason = job.stopped.includes(name)
+      ? { code: "service-stopped" }
+      : { code: "service-removed", version: job.version };
+    yield [
+      null,
+      diffStopped(job, name, tasks, {
+        reason,
+        isHeld: mustOutlast(job, name, slots, hasEnded),
+        now,
+      }),
+    ];
+  }
+  // A waiting task keeps its reservation. So place each service before the services that wait for
+  // it.
+  for (const service of inStartOrder(job.spec.services)) {
+    if (wanted.has(service.name) && !goesFirst(service))
+      yield [service, diffOf(state, job, service, now)];
+  }
+}
+
+/**
+ * Global services are placed before all others, because they cannot choose another node. One that
+ * waits for other services must not take their room.
+ */
+export function goesFirst({ type, dependsOn }: ServiceSpec): boolean {
+  return type === "system" && dependsOn.length === 0;
+}
+
+export function diffOf(
+  state: ClusterState,
+  job: Job,
+  service: ServiceSpec,
+  now: Millis,
+): ServiceDiff {
+  const slots = state.slotsOfJob(job.name);
+  const wait = service.dependsOn.length === 0 ? null : firstWait(state, job, service);
+  const updateMs = updatedAt(job, wait);
+  const mayUpdate = updateMs !== null && updateMs <= now;
+  const diff = isBatch(service)
+    ? reconcileBatch(state, job, service, now)
+    : reconcile(job, service, slots.get(service.name) ?? NO_SLOTS, now, {
+        mayUpdate,
+        wanted: wantedSlots(state, job, service),
+      });
+  if (updateMs !== null && !mayUpdate) {
+    diff.wakeAtMs = Math.min(diff.wakeAtMs ?? updateMs, updateMs);
+  }
+  stopLeftBehind(state, job, service, diff);
+  forgetUnderPressure(diff, slots.get(service.name)?.values() ?? [], state.nodes, now);
+  return diff;
+}
