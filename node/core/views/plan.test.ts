@@ -99,3 +99,12 @@ test("the plan of a huge job has a limited list, but counts all slots", () => {
   const numbers = Object.values(z.record(z.string(), z.number()).parse(counts));
   expect(numbers.reduce((a, b) => a + b)).toBe(20_000);
 });
+
+test("a plan names the task of another job that would have to make room", () => {
+  const reservations = { cpuMilli: 3_000, memoryMib: 0, diskMib: 0 };
+  const cluster = running(serviceSpec("s", { reservations, replicas: 3, priority: 10 }));
+  expect(plan(cluster, "k", serviceSpec("s", { reservations, priority: 90 })).steps).toMatchObject([
+    { action: "stop", slot: expect.stringMatching(/^j\./) },
+    { action: "place", slot: "k.s.1" },
+  ]);
+});

@@ -98,7 +98,10 @@ function isLeftOver(job: Job, task: Task): boolean {
 /** The tasks of other jobs that would have to make room. */
 function victims({ events, job, state }: Preview): readonly PlanStepView[] {
   return events.flatMap(({ job: owner, slot, node, message }) => {
-    const isVictim = typeof message !== "string" && message.code === "preempted";
+    const isVictim =
+      typeof message !== "string" &&
+      message.code === "preempted" &&
+      message.by.startsWith(`${job?.name}.`);
     if (!isVictim || owner === job?.name || slot === null) return [];
     const from = nameOf(state, node);
     return { action: "stop", slot, from, to: null, message: messageText(message, state) };
