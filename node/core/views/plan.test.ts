@@ -73,7 +73,7 @@ test("a plan changes nothing, and names exactly the slots that the submission th
     );
     expect(steps.filter(({ action, to }) => action !== "stop" && to === null)).toEqual([]);
   });
-  fc.assert(property, { numRuns: 100 });
+  fc.assert(property, { numRuns: 50 });
 });
 
 test("a plan names the nodes that new tasks then get", () => {

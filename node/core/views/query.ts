@@ -136,12 +136,8 @@ export function answerQuery(
       return ok(newPorts(state, query.spec));
     case "configs":
       return listConfigs("config", state.configs, state);
-    case "config": {
-      const config = state.configs.get(query.config);
-      if (config === undefined) return noSuchConfig("config", state.configs, query.config);
-      const view = configView("config", config, state);
-      return ok({ ...view, data: config.data } satisfies ConfigContentView);
-    }
+    case "config":
+      return showConfig(state, query.config);
     case "secrets":
       return listConfigs("secret", state.secrets, state);
     case "secret": {
@@ -311,6 +307,13 @@ export function taskView(state: ClusterState, task: Task): TaskView {
     startedAt: dateOrNull(task.startedAtMs, state),
     finishedAt: dateOrNull(task.finishedAtMs, state),
   };
+}
+
+function showConfig(state: ClusterState, name: string): QueryResult {
+  const config = state.configs.get(name);
+  if (config === undefined) return noSuchConfig("config", state.configs, name);
+  const view = configView("config", config, state);
+  return ok({ ...view, data: config.data } satisfies ConfigContentView);
 }
 
 function listConfigs(
