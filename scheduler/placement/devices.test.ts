@@ -5,7 +5,7 @@ import { present } from "../../lib/assert.ts";
 import { assignmentChange } from "../../runtime/worker/assignment.ts";
 import type { NodeDevices } from "../../state/devices.ts";
 import { isTerminal } from "../../state/task.ts";
-import { idOf, TestCluster } from "../../test/fixtures/cluster.ts";
+import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { gpuCluster, gpus, gpuService } from "../../test/fixtures/gpus.ts";
 
 /** Runs three replicas on one node. Returns what each container that fits is told. */
@@ -64,6 +64,22 @@ test.each([
   const devices = [...gpus(2), { kind: "ssd", id: null, units: 5, model: null }];
   const reservations = `generic_resources: [{discrete_resource_spec: {${spec}}}]`;
   expect(told({ devices }, "", reservations)).toEqual([expected]);
+});
+
+test.each([FOUND, TWO])("an update never puts two tasks of a slot on one GPU (case %#)", (node) => {
+  const cluster = new TestCluster();
+  cluster.admitWith("a", node);
+  const all = { driver: "", count: -1, deviceIds: [], capabilities: ["gpu"], options: {} };
+  for (const image of ["old", "new"]) {
+    cluster.put("j", serviceSpec("s", { image, options: { deviceRequests: [all] } }));
+    for (let round = 0; round < 3; round++) {
+      cluster.pass();
+      expect(cluster.live("j")).toHaveLength(1);
+      cluster.work();
+    }
+    expect(cluster.task("j", "s", 1)).toMatchObject({ state: "running", spec: { image } });
+    cluster.now += 60_000;
+  }
 });
 
 const STEP = fc.record({

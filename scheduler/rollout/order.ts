@@ -47,7 +47,9 @@ function writesData({ volumes, options }: ServiceSpec): boolean {
 }
 
 function usesMachine(spec: ServiceSpec): boolean {
-  const { networkMode = "", devices } = spec.options;
+  const { networkMode = "", devices, deviceRequests } = spec.options;
   const sharesPorts = networkMode === "host" || networkMode.startsWith("container:");
-  return hasHostPort(spec) || sharesPorts || devices !== undefined;
+  // Both tasks could get one GPU, whose memory may be too small for two.
+  const sharesGpu = deviceRequests !== undefined && spec.gpu === undefined;
+  return hasHostPort(spec) || sharesPorts || sharesGpu || devices !== undefined;
 }
