@@ -195,8 +195,9 @@ const ROOMS: Readonly<Record<string, Room>> = {
     imports: ["lib/", "runtime/", "node/volume-follower.ts"],
     types: ["state/node-record.ts", "node/event-loop.ts", "node/overlay/"],
   },
+  "node/device-settings.ts": { imports: ["lib/", "state/"] },
   "node/settings.ts": {
-    imports: ["lib/", "state/", "node/core/timing.ts"],
+    imports: ["lib/", "state/", "node/core/timing.ts", "node/device-settings.ts"],
   },
   "node/main.ts": {
     imports: [

@@ -2,7 +2,12 @@ import { expect, test } from "vitest";
 import { nodeFacts } from "../../../test/fixtures/cluster.ts";
 import { sameFacts } from "./facts.ts";
 
-const FACTS = nodeFacts("web", { labels: { a: "1", b: "2" }, volumes: ["one"] });
+const FACTS = nodeFacts("web", {
+  labels: { a: "1", b: "2" },
+  volumes: ["one"],
+  devices: [],
+  gpuUse: "uncounted",
+});
 
 const OTHER = {
   addresses: ["/ip4/10.0.0.2/tcp/7400"],
