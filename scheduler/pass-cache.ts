@@ -143,7 +143,7 @@ function standsAlone(state: ClusterState, job: Job): boolean {
   for (const service of job.spec.services) {
     if (service.schedule !== undefined || service.rebalance === "auto") return false;
     if (openRollout(job, service.name) !== null) return false;
-    if (isGlobal(service) && state.nodes.values().some(isEmptying)) return false;
+    if (isGlobal(service) && [...state.nodes.values()].some(isEmptying)) return false;
   }
   for (const slots of state.slotsOfJob(job.name).values()) {
     for (const tasks of slots.values())

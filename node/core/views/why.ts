@@ -18,8 +18,6 @@ const ADVANTAGES: Readonly<Record<string, string>> = {
   affinity: "a higher affinity",
   "gpu-sharing": "a GPU that no other task uses",
   "gpu-waste": "fewer useless leftovers of GPUs",
-  "gpu-sharing": "less need to share a GPU",
-  "gpu-waste": "less waste of GPUs",
   replicas: "fewer replicas of the service",
   busy: "less load",
   room: "more room",
