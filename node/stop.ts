@@ -32,13 +32,14 @@ export async function stopNode(dataDir: string): Promise<number | null> {
 
 /** Waits a limited time for the end of the process that uses the folder, if there is one. */
 export async function untilFree(path: string): Promise<void> {
-  const user = userOf(path);
-  if (user !== null) await hasEnded(path, user.pid);
+  const pid = userOf(path)?.pid ?? null;
+  if (pid !== null) await hasEnded(path, pid);
 }
 
-async function hasEnded(path: string, pid: number | null): Promise<boolean> {
+async function hasEnded(path: string, pid: number): Promise<boolean> {
   const endMs = performance.now() + END_MS;
-  while (userOf(path)?.pid === pid) {
+  // Do not try to take the lock, because that disturbs a node that starts or deletes its folder.
+  while (hasOpen(pid, join(path, LOCK_FILE))) {
     if (performance.now() > endMs) return false;
     await delay(LOOK_MS);
   }

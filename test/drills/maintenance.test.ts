@@ -5,7 +5,7 @@ import { RealCluster, sleepers } from "../fixtures/real-cluster.ts";
 let cluster: RealCluster;
 
 beforeAll(async () => {
-  cluster = await RealCluster.start({ nodes: 3 });
+  cluster = await RealCluster.start({ nodes: 3, isEphemeral: false });
   await cluster.voting(3);
 });
 
@@ -49,4 +49,5 @@ test("a node that has left joins again from its folder, with its old id", async 
   await node.ready();
   await cluster.voting(3);
   expect(await asked.get<NodeView>(`/v1/nodes/${node.name}`)).toMatchObject({ id });
+  expect(await asked.orch("job", "rm", "--force", "shop")).toMatchObject({ code: 0 });
 }, 180_000);
