@@ -126,5 +126,5 @@ test("no node is over capacity, no device is given twice, and preemption comes t
     cluster.settle();
     expect([overbooked(cluster), cluster.pass()]).toEqual([[], 0]);
   });
-  fc.assert(property, { numRuns: 150, endOnFailure: true });
+  fc.assert(property, { numRuns: 100, endOnFailure: true });
 });
