@@ -89,6 +89,7 @@ function failureText(
   state: ClusterState,
   { version, service, slot, cause, detail }: NonNullable<Rollout["failure"]>,
 ): string {
-  const text = messageText(detail, state);
+  // The restart that the worker announced is no part of the failure.
+  const text = messageText(detail, state).replace(/^restarting[^:]*: /u, "");
   return `version ${version} failed, because the new task of ${service}.${slot} ${CAUSES[cause]}${text === "" ? "" : ` (${text})`}`;
 }
