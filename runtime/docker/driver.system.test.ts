@@ -233,6 +233,7 @@ test("the VOLUME of an image outlives a task, but a new job of the same name get
       spec(`touch /kept/${i}; echo /kept/*; ${FOREVER}`, { ...keys, jobCreatedAtMs }, task),
     );
     seen.push((await bench.firstLine(task)).text);
+    expect(await bench.status(task)).toMatchObject({ hasVolumes: true });
     await bench.does({ kind: "remove", task });
   }
   expect(seen).toEqual(["/kept/0", "/kept/0 /kept/1", "/kept/2"]);

@@ -183,3 +183,10 @@ test.each([
   expect(bench.seen("running", { startedAtMs: T0, health: last }).steps).toEqual([]);
   expect(bench.assign(assignment(checked(restart))).steps).toEqual(steps);
 });
+
+test("the report says that a container has volumes, because an update must then stop it first", () => {
+  const bench = new WorkerBench().running(checked());
+  expect(bench.report.hasVolumes).toBeUndefined();
+  bench.seen("running", { startedAtMs: T0, hasVolumes: true });
+  expect(bench.report.hasVolumes).toBe(true);
+});
