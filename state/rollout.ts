@@ -10,9 +10,6 @@ import { isTerminal, type Task } from "./task.ts";
 export interface Rollout extends DataOf<typeof rolloutSchema> {}
 export interface RolloutFailure extends DataOf<typeof rolloutFailureSchema> {}
 
-/** `update_config` or `rollback_config`, with only the keys that the user has set. */
-export type RolloutConfig = NonNullable<ServiceSpec["update"]>;
-
 /** The default of `monitor`, as in Docker Swarm. */
 export const MONITOR_MS = 5_000;
 

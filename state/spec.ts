@@ -41,3 +41,6 @@ export interface Dependency extends DataOf<typeof dependencySchema> {}
 export interface HealthCheck extends DataOf<typeof healthSchema> {}
 export interface Constraint extends DataOf<typeof constraintSchema> {}
 export type Hook = OptionValues["postStart"][number];
+
+/** `update_config` or `rollback_config`, with only the keys that the user has set. */
+export type RolloutConfig = NonNullable<ServiceSpec["update"]>;

@@ -82,6 +82,7 @@ const EXAMPLE: ServiceSpec = serviceSpec("web", {
 
 /** In a Compose file, 0 means "no limit" or "the default" for these fields. */
 const NOT_ZERO_IN_COMPOSE = [
+  "progressDeadlineMs",
   "restart.maxAttempts",
   "restart.windowMs",
   "replaceAfterMs",

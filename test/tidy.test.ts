@@ -24,6 +24,7 @@ const VIEWS = [
   "node/core/views/history-types.ts",
   "node/core/views/maintenance-types.ts",
   "node/core/views/overlay-types.ts",
+  "node/core/views/rollout-types.ts",
   "node/core/views/why-types.ts",
   "node/core/views/schedule-types.ts",
 ];

@@ -53,16 +53,17 @@ const KEYS: readonly (readonly string[])[] = [
     "depends_on: {once: {condition: service_completed_successfully}, db: {condition: service_healthy, restart: true, required: false}}",
   ],
   ["restart: 'no'", "restart: always", "restart: on-failure:3"],
-  ...["update_config", "rollback_config"].map((key) => [
-    `deploy: {${key}: {parallelism: 0, delay: 1s, monitor: 0s, order: stop-first, failure_action: pause, max_failure_ratio: 0.25}}`,
-    "x-orch: {progress_deadline: 90s}",
-  ]),
   [
     "stop_grace_period: 0s",
+    "x-orch: {progress_deadline: 90s}",
     "x-orch: {driver: docker, partition: at-most-one, rebalance: auto, replace_after: 30s, disk: 2g}",
   ],
   [
     "deploy: {endpoint_mode: dnsrr}",
+    ...["update_config", "rollback_config"].map(
+      (key) =>
+        `deploy: {${key}: {parallelism: 0, delay: 1s, monitor: 0s, order: stop-first, failure_action: pause, max_failure_ratio: 0.25}}`,
+    ),
     "deploy: {replicas: 0, labels: {a: TEXT}, placement: {constraints: [node.hostname != a b, node.platform.arch == x86_64]}}",
     "deploy: {restart_policy: {condition: none, delay: 0s, max_attempts: 4, window: 1h}}",
     "deploy: {resources: {limits: {cpus: 1.001, memory: 1g, pids: 9}, reservations: {cpus: 0.007, memory: 7m}}}, memswap_limit: 2g",

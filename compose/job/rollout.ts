@@ -1,4 +1,4 @@
-import type { RolloutConfig } from "../../state/rollout.ts";
+import type { RolloutConfig } from "../../state/spec.ts";
 import { MAX_REPLICAS } from "../../state/schemas/service.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";

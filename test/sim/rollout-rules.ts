@@ -1,5 +1,4 @@
-import type { RolloutConfig } from "../../state/rollout.ts";
-import type { JobSpec } from "../../state/spec.ts";
+import type { JobSpec, RolloutConfig } from "../../state/spec.ts";
 
 /** Most monitor times are short, so that rollouts get far before the next update comes. */
 const RULES: readonly RolloutConfig[] = [
