@@ -79,7 +79,7 @@ export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", 
         .describe(
           "Null if there is no fixed end: the slot waits until the node is back or an operator removes it",
         ),
-      task: z.string(),
+      task: z.string().brand<"task">(),
       nodeName: z.string().nullable().describe("Null: the node was removed"),
     })
     .describe("Pending: the slot's earlier task may still run, and must not run twice"),
@@ -122,7 +122,11 @@ export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", 
     })
     .describe("May start: the services that the task depends on are ready"),
   z
-    .object({ code: z.literal("placed"), nodeName: z.string(), previous: z.string().nullable() })
+    .object({
+      code: z.literal("placed"),
+      nodeName: z.string(),
+      previous: z.string().brand<"task">().nullable(),
+    })
     .describe("Placed on this node, in place of the slot's previous task if there was one"),
   z
     .object({ code: z.literal("preempted"), by: z.string() })

@@ -23,7 +23,6 @@ import type {
   ProblemView,
   ResourcesView,
   ServiceView,
-  TaskStatsView,
   TaskView,
   TokenView,
   TransferView,
@@ -34,6 +33,7 @@ import type {
 import { attachSchema, connectSchema, copySchema, execSchema } from "./channel-request.ts";
 import { lossRuleSchema, MAINTENANCE_SHAPES } from "./maintenance-schemas.ts";
 import { historyShapes } from "./history-schemas.ts";
+import { taskStatsSchema } from "./stats-schema.ts";
 import { reasonSchema } from "./reason-schema.ts";
 import { nodeOverlaySchema, OVERLAY_SHAPES } from "./overlay-schemas.ts";
 import { WHY_SHAPES } from "./why-schemas.ts";
@@ -442,32 +442,6 @@ export const backupLineSchema: z.ZodType = z
   );
 
 /** The schemas by their names in the OpenAPI document. */
-const grown = z
-  .number()
-  .nullable()
-  .describe("Since the task's start; null if its engine does not count it");
-
-const taskStatsSchema: z.ZodType<TaskStatsView> = z.object({
-  task: z.string(),
-  slot: z.string(),
-  node: z.string().nullable(),
-  nodeName: z.string().nullable(),
-  usage: z
-    .object({
-      atMs: z.number().describe("When the task was measured, by any clock; compare two answers"),
-      cpuMs: z.number().describe("CPU time since the task's start"),
-      memoryBytes: z.number(),
-      memoryLimitBytes: z.number().describe("The limit, or the machine's memory without one"),
-      networkRxBytes: grown,
-      networkTxBytes: grown,
-      blockReadBytes: grown,
-      blockWriteBytes: grown,
-      processes: z.number().nullable(),
-    })
-    .nullable()
-    .describe("Null if the task could not be measured"),
-  message: z.string().describe("Why there is no usage"),
-});
 
 export const SHAPES: Readonly<Record<string, z.ZodType>> = {
   Node: nodeSchema,

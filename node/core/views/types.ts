@@ -1,7 +1,7 @@
 import type { ScheduleView } from "./schedule-types.ts";
 import type { DiskPressure } from "../../../state/disk-pressure.ts";
 import type { Origin } from "../../../state/job.ts";
-import type { Exclusion, Reason } from "../../../state/reason.ts";
+import type { Reason } from "../../../state/reason.ts";
 import type { JobSpec } from "../../../state/spec.ts";
 import type { LossRuleView } from "./maintenance-types.ts";
 import type { NodeOverlayView, TaskPortView } from "./overlay-types.ts";
@@ -163,61 +163,14 @@ export interface JobSpecView extends JobView {
 
 /** Why the scheduler placed, stopped or did not place a task. `Reason` explains the codes. */
 export type ReasonView =
-  | {
-      readonly code: "no-node-fits";
-      readonly nodeName?: string | undefined;
-      readonly nodes: number;
-      readonly excluded: readonly Exclusion[];
-    }
-  | {
-      readonly code: "mass-failure-hold";
-      readonly until: string;
-      readonly down: number;
-      readonly nodes: number;
-    }
-  | {
-      readonly code: "replacement-delay";
-      readonly until: string | null;
-      readonly task: string;
-      readonly nodeName: string | null;
-    }
-  | {
-      readonly code: "data-elsewhere";
-      readonly volume: string;
-      readonly nodeName: string;
-      readonly exclusion: Exclusion | null;
-    }
-  | {
-      readonly code: "data-ambiguous";
-      readonly volume: string;
-      readonly nodeNames: readonly string[];
-    }
-  | {
-      readonly code: "data-apart";
-      readonly volume: string;
-      readonly nodeName: string;
-      readonly otherVolume: string;
-      readonly otherNodeName: string;
-    }
-  | {
-      readonly code: "waits-for";
-      readonly service: string;
-      readonly condition: "started" | "healthy" | "completed";
-      readonly trouble: string;
-    }
-  | { readonly code: "released"; readonly isLate: boolean }
-  | { readonly code: "placed"; readonly nodeName: string; readonly previous: string | null }
-  | Extract<Reason, { readonly code: "moves" | "node-emptied" | "replace-after" }>
-  | { readonly code: "preempted"; readonly by: string }
-  | { readonly code: "claims"; readonly nodeName: string; readonly waitsFor: "victims" | "batch" }
-  | { readonly code: "engine-lost"; readonly nodeName: string }
-  | { readonly code: "failing"; readonly nodeName: string }
-  | { readonly code: "outdated" | "service-removed"; readonly version: number }
-  | { readonly code: "overdue" | "run-ended" | "node-excluded" }
-  | { readonly code: "scaled-down"; readonly replicas: number }
-  | { readonly code: "trial-ended" }
-  | { readonly code: "primary-changed"; readonly service: string }
-  | { readonly code: "service-stopped" };
+  | Exclude<Reason, { readonly code: "mass-failure-hold" | "replacement-delay" }>
+  | WithDate<"mass-failure-hold", string>
+  | WithDate<"replacement-delay", string | null>;
+
+/** The reason with this code, with a date in place of its time by the cluster clock. */
+type WithDate<Code, Until> = Omit<Extract<Reason, { readonly code: Code }>, "untilMs"> & {
+  readonly until: Until;
+};
 
 export interface TaskView {
   readonly id: string;
