@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { flagsOf, withContext } from "./context.ts";
 
-const TASK = "a task, or a slot such as shop.web.1";
+const TASK = "a task, a slot such as shop.web.1, or JOB.SERVICE (a pending slot comes first)";
 
 export function addWhy(program: Command): void {
   program

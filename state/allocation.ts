@@ -43,6 +43,8 @@ export function nodePorts({ spec, ports }: Pick<Task, "spec" | "ports">): Task["
   return spec.overlay === undefined ? ports : ports.filter((_, i) => ingressHost(spec, i) === null);
 }
 
+const NO_TASKS: readonly Task[] = [];
+
 /** An allocation that is updated whenever a task is placed or ends. */
 export class NodeAllocation implements Allocation {
   readonly hostPorts: Set<string> = new Set();
@@ -50,7 +52,7 @@ export class NodeAllocation implements Allocation {
   resources: Resources = { cpuMilli: 0, memoryMib: 0, diskMib: 0 };
   unreserved: { readonly cpu: number; readonly memory: number } = { cpu: 0, memory: 0 };
   devices: DeviceUse = new Map();
-  claimants: readonly Task[] = [];
+  claimants: readonly Task[] = NO_TASKS;
   tasks = 0;
   portCursor = 0;
 

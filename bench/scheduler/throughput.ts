@@ -14,6 +14,8 @@ one: a whole pass for one new service beside 10,000 jobs.
 committed: jobs of 1,000 through Raft on three processes with real disks. The workers are only records.`;
 
 function cpuMs(): number {
+  // Without this call, Linux reports the time of the thread as it was at the last tick.
+  process.cpuUsage();
   const { user, system } = process.threadCpuUsage();
   return (user + system) / 1000;
 }

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { Route } from "./call.ts";
 import { NAME_SCHEMA, readRoute } from "./plain-routes.ts";
 
-const TASK = NAME_SCHEMA.describe("A task or a slot");
+const TASK = NAME_SCHEMA.describe("A task, a slot or <job>.<service>");
 
 export const WHY_ROUTES: readonly Route[] = [
   readRoute({

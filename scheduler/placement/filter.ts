@@ -54,7 +54,7 @@ const ROOM_FILTERS: readonly Filter[] = [
   hostPortRules,
   portRangeRules,
   claimRules,
-  () => [{ ...plain("disk-pressure", ({ record }) => record.diskPressure === null), isSoft: true }],
+  () => [{ ...plain("disk-pressure", (draft) => !draft.hasDiskPressure), isSoft: true }],
 ];
 
 /**

@@ -34,6 +34,9 @@ export class NodeDraft {
   /** The position in the pool. */
   readonly index: number;
   readonly load: NodeLoad;
+  /** Copies from the record. Rankings read them often, and the record is far away in memory. */
+  readonly capacity: Resources;
+  readonly hasDiskPressure: boolean;
   /** How many tasks are placed here and have not ended. */
   tasks: number;
   /** How many of them have an address in the overlay. */
@@ -61,6 +64,9 @@ export class NodeDraft {
   constructor(record: NodeRecord, allocation: Allocation, { owner, index, load }: InPool) {
     const { resources, unreserved } = allocation;
     this.record = record;
+    const { cpuMilli, memoryMib, diskMib } = record.resources;
+    this.capacity = { cpuMilli, memoryMib, diskMib };
+    this.hasDiskPressure = record.diskPressure !== null;
     this.tasks = allocation.tasks;
     this.devices = allocation.devices;
     this.claimants = allocation.claimants;

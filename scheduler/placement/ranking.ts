@@ -25,6 +25,15 @@ const DECISION_RULES = 8;
 const RULE_CHARACTERS = 80;
 
 /**
+ * The cells of a node's row: how many rules it passes before one excludes it, its two counts of
+ * `Replicas`, and then its terms, where lower is better. The draft's index comes last, for ties.
+ */
+const PASSED = 0;
+const LIVE = 1;
+const STAYING = 2;
+const COSTS = 3;
+
+/**
  * All nodes, filtered and ordered for one class of services. It always gives the same result as a
  * look at every node, but it looks only at the nodes that have changed since its last use.
  */
@@ -37,15 +46,11 @@ export class Ranking {
   readonly #terms: readonly ServiceTerm[];
   readonly #levels: SpreadOrder["levels"];
   readonly #tournament: Tournament;
-  /** The position of each draft in the tournament. The arrays below are by position. */
-  readonly #positions: Int32Array;
-  readonly #indexes: Int32Array;
-  /** How many rules each node passes before one excludes it. */
-  readonly #passed: Int16Array;
-  readonly #live: Int32Array;
-  readonly #staying: Int32Array;
-  /** The terms of all nodes, node after node. Lower is better. */
-  readonly #costs: Int32Array;
+  /** The position of each draft in the tournament. Null if it is the draft's index. */
+  readonly #positions: Int32Array | null;
+  /** One row for each position. It is in one piece, because reading memory is slow. */
+  readonly #cells: Int32Array;
+  readonly #width: number;
   /** How many nodes each rule excludes. The last number counts the nodes that fit. */
   readonly #tally: number[];
   #replicas = new Replicas([]);
@@ -65,26 +70,21 @@ export class Ranking {
     this.#terms = termsOf(service);
     this.termNames = [...spread, ...this.#terms.map(({ name }) => name)];
     this.#levels = levels;
-    this.#positions = new Int32Array(size);
-    this.#indexes = new Int32Array(size);
-    this.#passed = new Int16Array(size);
-    this.#live = new Int32Array(size);
-    this.#staying = new Int32Array(size);
-    this.#costs = new Int32Array(size * this.#terms.length);
+    const width = COSTS + this.#terms.length + 1;
+    this.#width = width;
+    this.#positions = levels.length === 0 ? null : new Int32Array(size);
+    this.#cells = new Int32Array(size * width);
     this.#tally = [0, ...this.#rules.all.map(() => 0)];
-    this.#tournament = new Tournament(
-      size,
-      refereeOf(levels, this.#costs, this.#terms.length, this.#indexes),
-    );
+    this.#tournament = new Tournament(size, refereeOf(levels, this.#cells, width));
     const first = nodes.firstRulesPassed(service);
-    let at = 0;
-    for (const { index } of drafts) {
-      this.#positions[index] = at;
-      this.#indexes[at] = index;
+    for (let at = 0; at < size; at++) {
+      const index = this.#positions === null ? at : (drafts[at]?.index ?? 0);
+      if (this.#positions !== null) this.#positions[index] = at;
       const passed = first[index] ?? 0;
-      this.#passed[at] = passed;
+      this.#cells[at * width + PASSED] = passed;
+      this.#cells[at * width + width - 1] = index;
       this.#tally[passed] = (this.#tally[passed] ?? 0) + 1;
-      this.#measure(at++);
+      this.#measure(at);
     }
     this.#tournament.replayAll();
   }
@@ -104,7 +104,7 @@ export class Ranking {
 
   /** The best node. Undefined if none fits. */
   get best(): NodeDraft | undefined {
-    return this.#nodes.drafts[this.#indexes[this.#tournament.winner] ?? -1];
+    return this.#nodes.drafts[this.#cells[(this.#tournament.winner + 1) * this.#width - 1] ?? -1];
   }
 
   /** Calls `visit` with each node that fits, the best one first, for as long as it returns true. */
@@ -114,10 +114,10 @@ export class Ranking {
 
   /** The figures by which a node that fits is compared. */
   figuresOf({ index }: NodeDraft): readonly number[] {
-    const at = this.#positions[index] ?? 0;
+    const at = this.#positionOf(index);
     const figures = this.#levels.map((groups) => groups[at]?.replicas ?? 0);
-    let cell = at * this.#terms.length;
-    for (const { sign } of this.#terms) figures.push(Math.imul(sign, this.#costs[cell++] ?? 0));
+    let cell = at * this.#width + COSTS;
+    for (const { sign } of this.#terms) figures.push(Math.imul(sign, this.#cells[cell++] ?? 0));
     return figures;
   }
 
@@ -128,7 +128,7 @@ export class Ranking {
       .filter(([, nodes]) => nodes > 0)
       .slice(0, DECISION_RULES);
     return {
-      nodes: this.#passed.length,
+      nodes: this.#nodes.drafts.length,
       fitting: this.#tally.at(-1) ?? 0,
       excluded: this.#excluded,
       terms: this.termNames,
@@ -142,7 +142,7 @@ export class Ranking {
     const { drafts } = this.#nodes;
     const byRule = this.#rules.all.map((): NodeDraft[] => []);
     for (const draft of drafts)
-      byRule[this.#passed[this.#positions[draft.index] ?? 0] ?? 0]?.push(draft);
+      byRule[this.#cells[this.#positionOf(draft.index) * this.#width + PASSED] ?? 0]?.push(draft);
     const excluded = this.#rules.all.flatMap((rule, i) => {
       const failed = byRule[i] ?? [];
       return failed.length === 0 ? [] : rule.exclusion(failed);
@@ -155,12 +155,12 @@ export class Ranking {
     const changes = this.#nodes.changes.since(this.#seenChanges);
     this.#seenChanges = this.#nodes.changes.count;
     if (changes === null) {
-      for (let at = 0; at < this.#passed.length; at++) this.#measure(at);
+      for (let at = 0; at < this.#nodes.drafts.length; at++) this.#measure(at);
       this.#tournament.replayAll();
       return;
     }
     for (const index of changes) {
-      const at = this.#positions[index] ?? 0;
+      const at = this.#positionOf(index);
       if (this.#measure(at)) this.#tournament.replayOnly(at);
     }
   }
@@ -168,13 +168,13 @@ export class Ranking {
   #recount(node: NodeId): void {
     const draft = this.#nodes.draftOf(node);
     if (draft === undefined) return;
-    const at = this.#positions[draft.index] ?? 0;
+    const at = this.#positionOf(draft.index);
     const live = this.#replicas.live.get(node) ?? 0;
     const staying = this.#replicas.staying.get(node) ?? 0;
-    const added = staying - (this.#staying[at] ?? 0);
-    if (added === 0 && live === this.#live[at]) return;
-    this.#live[at] = live;
-    this.#staying[at] = staying;
+    const added = staying - (this.#cells[at * this.#width + STAYING] ?? 0);
+    if (added === 0 && live === this.#cells[at * this.#width + LIVE]) return;
+    this.#cells[at * this.#width + LIVE] = live;
+    this.#cells[at * this.#width + STAYING] = staying;
     if (this.#measure(at)) this.#tournament.replayOnly(at);
     for (const groups of this.#levels) {
       const group = present(groups[at], "each node has a spread group");
@@ -187,31 +187,38 @@ export class Ranking {
 
   /** Returns false if the node's record excludes it, so that its tasks do not matter. */
   #measure(at: number): boolean {
-    if ((this.#passed[at] ?? 0) < this.#rules.ofNode) return false;
+    if ((this.#cells[at * this.#width + PASSED] ?? 0) < this.#rules.ofNode) return false;
     const draft = this.#draftAt(at);
     const rules = this.#rules.all;
-    const live = this.#live[at] ?? 0;
+    const live = this.#cells[at * this.#width + LIVE] ?? 0;
     let passed = this.#rules.ofNode;
     while (passed < rules.length && rules[passed]?.passes(draft, live) === true) passed += 1;
-    const before = this.#passed[at] ?? 0;
+    const before = this.#cells[at * this.#width + PASSED] ?? 0;
     if (passed !== before) {
       this.#tally[before] = (this.#tally[before] ?? 0) - 1;
       this.#tally[passed] = (this.#tally[passed] ?? 0) + 1;
-      this.#passed[at] = passed;
+      this.#cells[at * this.#width + PASSED] = passed;
       this.#excluded = null;
       this.#tournament.enter(at, passed === rules.length);
     }
     this.#noFit = null;
     if (passed < rules.length) return true;
-    const staying = this.#staying[at] ?? 0;
-    let cell = at * this.#terms.length;
+    const staying = this.#cells[at * this.#width + STAYING] ?? 0;
+    let cell = at * this.#width + COSTS;
     for (const { sign, measure } of this.#terms)
-      this.#costs[cell++] = sign * measure(draft, staying);
+      this.#cells[cell++] = sign * measure(draft, staying);
     return true;
   }
 
+  #positionOf(index: number): number {
+    return this.#positions?.[index] ?? index;
+  }
+
   #draftAt(at: number): NodeDraft {
-    return present(this.#nodes.drafts[this.#indexes[at] ?? 0], "each position has a node");
+    return present(
+      this.#nodes.drafts[this.#cells[(at + 1) * this.#width - 1] ?? 0],
+      "each position has a node",
+    );
   }
 }
 
@@ -220,7 +227,6 @@ function refereeOf(
   levels: SpreadOrder["levels"],
   costs: Int32Array,
   width: number,
-  indexes: Int32Array,
 ): (a: number, b: number) => boolean {
   const depth = levels.length;
   return (a, b) => {
@@ -228,10 +234,10 @@ function refereeOf(
       const order = (levels[i]?.[a]?.replicas ?? 0) - (levels[i]?.[b]?.replicas ?? 0);
       if (order !== 0) return order < 0;
     }
-    for (let i = 0; i < width; i++) {
+    for (let i = COSTS; i < width; i++) {
       const order = (costs[a * width + i] ?? 0) - (costs[b * width + i] ?? 0);
       if (order !== 0) return order < 0;
     }
-    return depth === 0 ? a < b : (indexes[a] ?? 0) < (indexes[b] ?? 0);
+    return false;
   };
 }

@@ -63,11 +63,11 @@ function affinityOf({ affinity }: ServiceSpec): Measure | null {
  * Rates how empty a node would be with one more task. CPU, memory and disk give up to 1000 points
  * each, in proportion to the share that is not reserved. Measured load takes some points away.
  */
-function room({ record: { resources }, weight, load }: NodeDraft, ask: Resources): number {
+function room({ capacity, weight, load }: NodeDraft, ask: Resources): number {
   return (
-    freeShare(resources.cpuMilli, weight.cpuMilli + (ask.cpuMilli || DEFAULT_ASK.cpuMilli)) +
-    freeShare(resources.memoryMib, weight.memoryMib + (ask.memoryMib || DEFAULT_ASK.memoryMib)) +
-    freeShare(resources.diskMib, weight.diskMib + ask.diskMib) -
+    freeShare(capacity.cpuMilli, weight.cpuMilli + (ask.cpuMilli || DEFAULT_ASK.cpuMilli)) +
+    freeShare(capacity.memoryMib, weight.memoryMib + (ask.memoryMib || DEFAULT_ASK.memoryMib)) +
+    freeShare(capacity.diskMib, weight.diskMib + ask.diskMib) -
     load.points
   );
 }

@@ -83,10 +83,11 @@ export function usesOverlay(
   if (container === undefined) return false;
   const nodes = [...tables.nodes.rows.values()];
   const carriers = nodes.filter(carries);
+  if (carriers.length === 0) return false;
   const withEngine = nodes.filter(
     (node) => node.mayWork && hasDriver(node, neededDriver(container)),
   );
-  if (carriers.length === 0 || (withEngine.length > 0 && !withEngine.some(carries))) return false;
+  if (withEngine.length > 0 && !withEngine.some(carries)) return false;
   if (old?.spec.services.some(({ overlay }) => overlay !== undefined) === true) return true;
   // On a single machine, the networks of the engine let all its nodes take part.
   const isShared = nodes.some(({ overlay }) => overlay?.kind === "off" && overlay.sharesMachine);

@@ -31,7 +31,7 @@ import { answerPlan } from "./plan.ts";
 import { messageText, reasonView } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
 import { whyNotView } from "./why-not.ts";
-import { whyView } from "./why.ts";
+import { slotOf, whyView } from "./why.ts";
 import { listVolumes } from "./volumes.ts";
 import type {
   MassFailureHoldView,
@@ -157,7 +157,8 @@ function explain(
   query: Extract<Query, { kind: "why" }>,
   context: ViewContext,
 ): QueryResult {
-  const task = state.tasks.get(taskId(query.task)) ?? newestOfSlot(state, query.task);
+  const task =
+    state.tasks.get(taskId(query.task)) ?? newestOfSlot(state, slotOf(state, query.task));
   if (task === undefined) return noSuchTask(query.task);
   if (query.node === null) return ok(whyView(state, task));
   const node = state.findNode(query.node);

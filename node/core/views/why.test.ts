@@ -4,7 +4,7 @@ import { serviceSpec, type TestCluster, USAGE } from "../../../test/fixtures/clu
 import { inZone, reserving, zoned } from "../../../test/fixtures/placement.ts";
 import { whyNotView } from "./why-not.ts";
 import type { WhyNotView } from "./why-types.ts";
-import { whyView } from "./why.ts";
+import { slotOf, whyView } from "./why.ts";
 
 function whyNot(cluster: TestCluster, name: string, memoryMib = 0): WhyNotView {
   const node = present(cluster.state.findNode(name), "the node exists");
@@ -69,4 +69,11 @@ test("data explains both where a task is and where it is not", () => {
   cluster.settle();
   expect(whyView(cluster.state, cluster.task("j", "s", 1)).message).toMatch(/its data is there/);
   expect(whyNot(cluster, "a2").causes).toEqual(["lacks the volume j_v, which is on a1"]);
+});
+
+test("a service stands for its pending slot", () => {
+  const cluster = zoned("a1");
+  cluster.put("j", serviceSpec("s", { replicas: 2, maxPerNode: 1 }));
+  cluster.settle();
+  expect(["j.s", "j.s.1"].map((name) => slotOf(cluster.state, name))).toEqual(["j.s.2", "j.s.1"]);
 });

@@ -81,3 +81,11 @@ export function advantage(better: ScoreView, { nodeName, terms }: ScoreView): st
   const other = term.startsWith("node.") ? `fewer replicas in its ${term}` : `a better ${term}`;
   return `${ADVANTAGES[term] ?? other} than ${nodeName}`;
 }
+
+/** Turns `<job>.<service>` into its first pending slot, or else its first. Other names stay. */
+export function slotOf(state: ClusterState, name: string): string {
+  const [job = "", ...rest] = name.split(".");
+  const slots = [...(state.slotsOfJob(job).get(rest.join(".")) ?? [])];
+  const [slot] = slots.find(([, tasks]) => tasks.at(-1)?.state === "pending") ?? slots[0] ?? [];
+  return slot === undefined ? name : `${name}.${slot}`;
+}
