@@ -95,9 +95,11 @@ function taskOf(cells: unknown, shared: SharedParts): Task {
 
 /**
  * Returns the text that stands for a task in the hash of the state. It leaves out the service,
- * which follows from the job and the version. It also leaves out the message, because its wording
- * may differ between versions of orch.
+ * which follows from the job and the version. It also leaves out the message and the decision,
+ * because their wording may differ between versions of orch.
  */
 export function hashedText(task: Task): string {
-  return JSON.stringify(FIELDS.map((field) => (field === "message" ? "" : task[field])));
+  return JSON.stringify(
+    FIELDS.map((field) => (field === "message" || field === "decision" ? "" : task[field])),
+  );
 }

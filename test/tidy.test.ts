@@ -84,6 +84,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
   "compose/document/": { imports: ["lib/", "state/names.ts"] },
   "compose/job/": {
     imports: [
+      "state/constraint.ts",
       "lib/",
       "compose/document/",
       "state/devices.ts",
