@@ -139,7 +139,7 @@ test("every answer matches its schema in the document", async () => {
   // A volume can be forgotten only if no task uses it.
   await call("DELETE", "/v1/nodes/d?force=true");
   for (const route of ROUTES.filter(({ answer }) => !/events|channel/u.test(answer.kind))) {
-    const named = route.path.replace(/(?<=nodes.){id}|{node}/, "a").replace("{name}", "shop");
+    const named = route.path.replace(/(nodes|why-not).{\w+}/, "$1/a").replace("{name}", "shop");
     const { path, body, headers } = paths[route.id] ?? { path: named.replace("{id}", id) };
     const reply = await call(route.method, path, body, headers);
     expect([route.id, reply.status]).toEqual([route.id, 200]);
