@@ -38,6 +38,8 @@ describe("without any settings", () => {
       driver: null,
       publish: "0.0.0.0",
       portRange: { first: 20_000, last: 32_000 },
+      overlay: true,
+      overlayRange: null,
       vote: true,
       worker: true,
       replaceAfterMs: 30_000,
