@@ -48,15 +48,12 @@ test.each([
 });
 
 test.each([
-  ...["scale web=3", "update hello"].flatMap((line) => [
+  ...["update hello"].flatMap((line) => [
     [line, "`orch run FILE` again"],
     [`job ${line}`, "`orch run FILE` again"],
   ]),
   ["rm hello", "`orch run FILE` again"],
-  ["restart hello", "`orch start JOB`"],
-  ["job restart hello", "`orch start JOB`"],
   ["rm hello", "`orch job rm`, `orch config rm` or `orch node rm`"],
-  ["restart hello", "`orch stop TASK`"],
   ["node update n1", "`orch node drain`"],
 ])("orch %s does not exist, and the hint says what to do instead: %s", async (line, hint) => {
   expect((await refusal(line)).hint).toContain(hint);

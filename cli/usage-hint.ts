@@ -28,9 +28,6 @@ const RUN_AGAIN = "edit its Compose file and run `orch run FILE` again";
 
 /** How to change a job. Other tools have commands for this, but `orch` has none. */
 const CHANGES: Readonly<Record<string, string>> = {
-  restart:
-    "To restart a job, run `orch stop JOB` and then `orch start JOB`. To restart one task, run `orch stop TASK`.",
-  scale: `To change how many tasks a job has, ${RUN_AGAIN}.`,
   update: `To change a job, ${RUN_AGAIN}.`,
 };
 

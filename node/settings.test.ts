@@ -40,6 +40,7 @@ describe("without any settings", () => {
       portRange: { first: 20_000, last: 32_000 },
       overlay: true,
       overlayRange: null,
+      devices: { declared: [], gpus: "auto" },
       vote: true,
       worker: true,
       replaceAfterMs: 30_000,

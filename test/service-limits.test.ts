@@ -80,8 +80,17 @@ const EXAMPLE: ServiceSpec = serviceSpec("web", {
   constraints: [{ attribute: "node.labels.zone", operator: "==", value: "eu" }],
 });
 
+/** Only a batch service can have a deadline. */
+const BATCH: typeof EXAMPLE = {
+  ...EXAMPLE,
+  type: "batch",
+  restart: { ...EXAMPLE.restart, condition: "on-failure" },
+};
+
 /** In a Compose file, 0 means "no limit" or "the default" for these fields. */
 const NOT_ZERO_IN_COMPOSE = [
+  "maxPerNode",
+  "deadlineMs",
   "progressDeadlineMs",
   "restart.maxAttempts",
   "restart.windowMs",
@@ -184,9 +193,10 @@ test("every kind of limit is found in the schema", () => {
 
 describe.each(LIMITS.map((limit) => [titleOf(limit), limit] as const))("%s", (_, limit) => {
   const { path, accepted, refused } = limit;
+  const example = path[0] === "deadlineMs" ? BATCH : EXAMPLE;
 
   test("the value before it is accepted on the whole way", () => {
-    const service = withValueAt(EXAMPLE, path, accepted);
+    const service = withValueAt(example, path, accepted);
     const spec = jobSpec("shop", service);
     expect(forwarded(spec)).toEqual(putOf(spec));
     expect(stored(spec)).toEqual([pinned(spec), pinned(spec)]);
@@ -196,7 +206,7 @@ describe.each(LIMITS.map((limit) => [titleOf(limit), limit] as const))("%s", (_,
   });
 
   test("it is refused everywhere", () => {
-    const service = withValueAt(EXAMPLE, path, refused);
+    const service = withValueAt(example, path, refused);
     const spec = jobSpec("shop", service);
     const { kind } = parseText(composeText("shop", service));
     const isIgnored = isUnset(limit, refused) || NOT_IN_COMPOSE.includes(path.join("."));
@@ -206,7 +216,7 @@ describe.each(LIMITS.map((limit) => [titleOf(limit), limit] as const))("%s", (_,
   });
 
   test("the messages are in plain English, and name the place of the field", () => {
-    const service = withValueAt(EXAMPLE, path, refused);
+    const service = withValueAt(example, path, refused);
     expect(problemOf(serviceSchema, service)).not.toMatch(WORDS_OF_ZOD);
     const text = composeText("shop", service);
     const outcome = parseText(text);

@@ -325,6 +325,7 @@ describe("a field", () => {
   const optional = optionalFields(jsonSchemaOf(serviceSchema));
   const OPTIONAL_OF_DATA =
     /(?:facts\.volumes|command\.(?:caller|volumes(?:\.\d+\.cause)?)|container\.jobCreatedAtMs)$/;
+  const OPTIONAL_OF_SCHEDULING = /(?:\.hasVolumes|facts\.(?:devices|gpuUse))$|command\.replicas\./;
   const OPTIONAL_OF_OVERLAY = /(?:overlay(?:Seq|Range|\.sharesMachine)?|\.isIngress)$/;
 
   it("that is missing, however deep, makes the message invalid", () => {
@@ -335,6 +336,7 @@ describe("a field", () => {
         fc.pre(path.join() !== "tasks" && path.at(-1) !== "contents");
         fc.pre(!OPTIONAL_OF_DATA.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OVERLAY.test(path.join(".")));
+        fc.pre(!OPTIONAL_OF_SCHEDULING.test(path.join(".")));
         const isOfService = path.includes("container") || path.includes("services");
         fc.pre(!isOfService || !optional.has(path.at(-1) ?? ""));
         // If an item of a list is undefined, JSON has null in its place.
