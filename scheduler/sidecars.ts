@@ -95,7 +95,8 @@ function newestOf(state: ClusterState, job: Job, service: string): Task | undefi
 function startedPrimary(state: ClusterState, job: Job, service: string): Task | null {
   const task = newestOf(state, job, service);
   if (task === undefined) return null;
-  if (isOutdated(job, task) && openRollout(job, service)?.state !== "paused") return null;
+  // In a rollout, an outdated primary may wait for its turn without a limit.
+  if (isOutdated(job, task) && openRollout(job, service) === null) return null;
   const runs = task.state === "running" && task.desired === "running";
   return runs || task.state === "complete" ? task : null;
 }

@@ -145,7 +145,8 @@ export function releasedAt(
   tasks: readonly Task[],
 ): Millis | null {
   // After a reboot the worker ends the wait itself, because it may be unable to reach the manager.
-  if (task.pause === "order" || wait.condition === "completed") return null;
+  if (task.pause === "order") return null;
+  if (wait.condition === "completed") return isRolledBackPast(job, task, wait) ? 0 : null;
   const hasRun = tasks.some(({ startedAtMs }) => startedAtMs !== null);
   if (!hasRun) return null;
   // An update has waited already, while the earlier task still ran.
@@ -153,6 +154,17 @@ export function releasedAt(
   const version = job.serviceVersions[task.service] ?? job.version;
   const isUpdate = previous !== undefined && previous.version < version;
   return Math.min(task.createdAtMs, isUpdate ? job.updatedAtMs : Infinity) + LATE_MS;
+}
+
+/** Whether the task waits for a migration of the failed version, which its own does not need. */
+function isRolledBackPast(job: Job, task: Task, wait: Wait): boolean {
+  const rollout = job.rollouts?.find(({ service }) => service === task.service);
+  if (rollout?.kind !== "rollback" || rollout.failure === null) return false;
+  const { version } = rollout.failure;
+  return (
+    version === job.serviceVersions[wait.service] &&
+    version < (job.serviceVersions[task.service] ?? 0)
+  );
 }
 
 /**

@@ -77,7 +77,7 @@ function scaled(tables: Tables, job: Job, counts: ReadonlyMap<string, number>): 
   }
   const services: ServiceSpec[] = [];
   for (const service of job.spec.services) {
-    const replicas = counts.get(service.name);
+    const replicas = counts.get(service.name) ?? replicasOfStep(service, counts);
     const problem = replicas === undefined ? null : checkScale(job.name, service, replicas);
     if (problem !== null) return problem;
     services.push(replicas === undefined ? service : { ...service, replicas });
@@ -100,6 +100,12 @@ function scaled(tables: Tables, job: Job, counts: ReadonlyMap<string, number>): 
     renewed: [],
     cause,
   };
+}
+
+/** A step of `pre_start` has no replica if its service had none. It needs one when that changes. */
+function replicasOfStep(step: ServiceSpec, counts: ReadonlyMap<string, number>): 1 | undefined {
+  const [, owner = ""] = /^(.+)\.pre-start-\d+$/.exec(step.name) ?? [];
+  return step.replicas === 0 && (counts.get(owner) ?? 0) > 0 ? 1 : undefined;
 }
 
 function checkScale(job: string, service: ServiceSpec, replicas: number): Fault | null {

@@ -44,14 +44,16 @@ export function startRollouts(
     const isBack = !isSame && from !== null && hasSameTasks(from.spec, service);
     const kind = intent.kind === "rollback" || isBack ? "rollback" : "update";
     const isResumed = open?.state === "paused" && intent.kind === "update";
-    if (!isSame || isResumed || intent.failure !== undefined)
+    const isCalledOff = kind === "rollback" && open !== null;
+    if (!isSame || isResumed || isCalledOff)
       keepUnchanged(tables, slots.flat(), service, job.version, change);
     return {
       service: name,
       kind,
       state: "running",
       startedAtMs: change.timeMs,
-      from: kind === "update" && from?.spec.type === service.type ? from : null,
+      // An old version may no longer work, so a rollback from a settled one keeps that too.
+      from: !isCalledOff && from?.spec.type === service.type ? from : null,
       failedSlots: [],
       failure: intent.failure ?? null,
     };
@@ -86,7 +88,8 @@ function lastWorking(
     !isOutdated(old, task) &&
     (counts(task) || task.pause === "unseen") &&
     (task.attempts <= 1 || now - (task.startedAtMs ?? 0) >= MONITOR_MS);
-  if (open !== null && open.from !== null) {
+  // A user has turned away from the version that a working rollback replaces.
+  if (open !== null && open.from !== null && (open.kind === "update" || open.failure !== null)) {
     const live = tasks.filter(isLive);
     const isThrough = live.length >= Math.max(1, spec.replicas) && live.every(works);
     if (!isThrough || open.failure !== null) return open.from;

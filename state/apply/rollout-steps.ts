@@ -98,7 +98,10 @@ function rollBack(
   failure: NonNullable<Rollout["failure"]>,
   change: Change,
 ): boolean {
-  const fromOf = (name: string): Rollout["from"] => openRollout(job, name)?.from ?? null;
+  const fromOf = (name: string): Rollout["from"] => {
+    const rollout = openRollout(job, name);
+    return rollout?.kind === "update" ? rollout.from : null;
+  };
   const from = fromOf(failure.service);
   if (from === null) return false;
   const names = new Set([failure.service]);

@@ -31,6 +31,10 @@ export class StartOrder {
       this.#released.add(id);
       // A slot that waits for its turn in a rollout gets its old version back at once.
       if (version < (job.serviceVersions[service] ?? 0)) continue;
+      // Nor does a service that was rolled back need the `setup` of the failed version.
+      const rollout = job.rollouts?.find((each) => each.service === service);
+      if (rollout?.kind === "rollback" && rollout.failure?.version === setup && setup < version)
+        continue;
       // The id begins with the index of the entry that created the task.
       const createdIndex = Number.parseInt(id.split("-")[0] ?? "", 36);
       const isReady = this.#readyIndex.db >= createdIndex || hasRun;
