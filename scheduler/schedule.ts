@@ -13,6 +13,7 @@ import { type Calendar, timetableSteps } from "./batch/timetable.ts";
 import { wantedSlots } from "./slots.ts";
 import { byPriority, planClaims } from "./preemption/claims.ts";
 import type { Placement } from "./placement/choice.ts";
+import type { NodePool } from "./placement/node-pool.ts";
 import { PassCache } from "./pass-cache.ts";
 import type { ServicePlacer } from "./placement/place.ts";
 import { Placer } from "./placement/place.ts";
@@ -137,6 +138,7 @@ class Pass {
   #later: PlanAction[] = [];
   /** A step that may give the current job a new version, so that no other can follow it. */
   #last: PlanAction | null = null;
+  #pool: NodePool | null = null;
   #placer: Placer | null = null;
   #wakeAtMs: Millis | null = null;
   #full = false;
@@ -151,7 +153,13 @@ class Pass {
     this.#cache = cache;
     this.#state = state;
     this.#budget = budget;
-    this.#moves = new Moves({ ...passOptions, state, now, wakeAt: (atMs) => this.#wakeAt(atMs) });
+    this.#moves = new Moves({
+      ...passOptions,
+      state,
+      now,
+      pool: () => this.#usePool(),
+      wakeAt: (atMs) => this.#wakeAt(atMs),
+    });
     this.#hold = cache.hasLosses
       ? massFailureHold(state, passOptions.massFailurePercent, now)
       : null;
@@ -280,12 +288,13 @@ class Pass {
     return { actions: this.#actions, hasMore: this.#full, wakeAtMs: this.#wakeAtMs, lastJob };
   }
 
+  #usePool(): NodePool {
+    return (this.#pool ??= this.#cache.pool(this.#state, this.#busyNodes));
+  }
+
   #usePlacer(): Placer {
     this.#cache.lookAgainAt(0);
-    return (this.#placer ??= new Placer(
-      this.#state,
-      this.#cache.pool(this.#state, this.#busyNodes),
-    ));
+    return (this.#placer ??= new Placer(this.#state, this.#usePool()));
   }
 
   #wakeAt(atMs: Millis): void {

@@ -47,8 +47,8 @@ describe.each(["draining", "forced", "leave"] as const)("a node is emptied (%s)"
     expect(places(cluster)).toBe("b");
   });
 
-  it("and a sidecar follows its primary", () => {
-    const sidecar = serviceSpec("s", { options: { networkMode: "service:vpn" } });
+  it.each([{}, { restart: NO_RESTART }])("and a sidecar follows its primary: %j", (changes) => {
+    const sidecar = serviceSpec("s", { ...changes, options: { networkMode: "service:vpn" } });
     const cluster = emptied(serviceSpec("vpn"), sidecar);
     runFor(cluster, 30);
     expect(places(cluster)).toBe("bb");

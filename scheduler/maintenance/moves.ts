@@ -23,6 +23,8 @@ interface MovePass {
   readonly state: ClusterState;
   readonly now: Millis;
   readonly busyNodes: BusyNodes;
+  /** The nodes with what this pass has planned. */
+  readonly pool: () => NodePool;
   readonly wakeAt: (atMs: Millis) => void;
 }
 
@@ -33,15 +35,14 @@ interface MovePass {
 export class Moves {
   readonly #pass: MovePass;
   readonly #obstacles: Obstacles;
-  /** The nodes without what this pass has planned. Most passes never need them. */
-  readonly #pool: () => NodePool;
   #hasRebalanced = false;
 
   constructor(pass: MovePass) {
     this.#pass = pass;
     let pool: NodePool | null = null;
-    this.#pool = () => (pool ??= new NodePool(pass.state, pass.busyNodes));
-    this.#obstacles = new Obstacles(pass.state, this.#pool);
+    // Obstacles ignore what this pass has planned. Most passes never need them.
+    const unplanned = (): NodePool => (pool ??= new NodePool(pass.state, pass.busyNodes));
+    this.#obstacles = new Obstacles(pass.state, unplanned);
   }
 
   /** Returns the steps that set and clear the marks of a job's tasks, or empty a node by force. */
@@ -102,10 +103,10 @@ export class Moves {
 
   #rebalance(job: Job): readonly PlanAction[] {
     if (!job.spec.services.some(({ rebalance }) => rebalance === "auto")) return [];
-    const { state, now, wakeAt } = this.#pass;
+    const { state, now, pool, wakeAt } = this.#pass;
     // The tasks of all other jobs change the balance too, so look again regularly.
     wakeAt(now + AUTO_PAUSE_MS);
-    const move = this.#hasRebalanced ? null : automaticMove(state, this.#pool, job, now);
+    const move = this.#hasRebalanced ? null : automaticMove(state, pool, job, now);
     if (move === null) return [];
     this.#hasRebalanced = true;
     const reason = { code: "moves", cause: "rebalance", nodeName: move.from.name } as const;

@@ -77,6 +77,9 @@ function applyToTask(
     case "stop":
       if (action.reason.code === "overdue")
         return stopTask(tables, { ...task, isOverdue: true }, action.reason, change);
+      // The node gets its task back when it is wanted again.
+      if (action.reason.code === "node-excluded" && task.spec.type === "system")
+        return stopTask(tables, { ...task, mustRestart: true }, action.reason, change);
       return stopTask(tables, task, action.reason, change);
     case "promote":
       return promote(tables, task, action, change);

@@ -115,7 +115,7 @@ export const taskSchema = z.object({
   currentIndex: countSchema.optional(),
   /** Set if a rollout or a move has stopped the task before its replacement started. */
   hasTurn: z.literal(true).optional(),
-  /** Set if a user wants a new task in its place, whatever the restart policy says. */
+  /** Set if a new task must take its place, whatever the restart policy says. */
   mustRestart: z.literal(true).optional(),
   /** Set if the container writes to a volume. Its image may declare one that the service lacks. */
   hasVolumes: z.literal(true).optional(),
