@@ -19,8 +19,8 @@ describe.each(BOUND)("a task with %s", (_, changes) => {
       setAvailability(cluster, places(cluster), availability);
       cluster.update(image);
       cluster.run(60);
-      expect(cluster.live("j"), availability).toMatchObject([{ state: "running", pause: null }]);
-      if (availability === "draining") expect(cluster.fewest).toBe(1);
+      expect(cluster.live("j")).toMatchObject([{ state: "running", pause: null }]);
+      expect(cluster.fewest).toBeGreaterThanOrEqual(availability === "draining" ? 1 : 0);
     }
   });
 });

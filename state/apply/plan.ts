@@ -11,7 +11,8 @@ import type { Reason } from "../reason.ts";
 import { chooseDevices, grantsOn } from "../devices.ts";
 import { batchFields, putTimetable } from "./batch.ts";
 import { applyClaim } from "./claims.ts";
-import { isGlobal, hasChangingSlots, mayHaveSlot } from "../slots.ts";
+import { PRIMARY_SLOT } from "../sidecar.ts";
+import { isBatch, isGlobal, hasChangingSlots, mayHaveSlot } from "../slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
 import type { Task, TaskPort } from "../task.ts";
@@ -77,8 +78,7 @@ function applyToTask(
     case "stop":
       if (action.reason.code === "overdue")
         return stopTask(tables, { ...task, isOverdue: true }, action.reason, change);
-      // The node gets its task back when it is wanted again.
-      if (action.reason.code === "node-excluded" && task.spec.type === "system")
+      if (isDisplaced(tables, task, action.reason))
         return stopTask(tables, { ...task, mustRestart: true }, action.reason, change);
       return stopTask(tables, task, action.reason, change);
     case "promote":
@@ -224,6 +224,13 @@ export function markMoving(
   const next = reason === null ? unmarked : { ...task, moving: reason };
   tables.putTask({ ...next, modifiedIndex: change.index }, change, reason ?? "stays on its node");
   return true;
+}
+
+/** Whether a task stops only because of its node. Its restart policy then does not count. */
+function isDisplaced(tables: Tables, task: Task, reason: Reason): boolean {
+  if (isBatch(task.spec)) return false;
+  if (reason.code !== "primary-changed") return reason.code === "node-excluded";
+  return tables.tasks.ofSlot(task.job, reason.service, PRIMARY_SLOT).at(-1)?.node !== task.node;
 }
 
 function lose(tables: Tables, task: Task, reason: Reason, change: Change): boolean {
