@@ -143,8 +143,16 @@ export function diffStopped(
 }
 
 export function newDiff(failed: FailedNodes): ServiceDiff {
-  const lists = { stops: [], placements: [], returns: [], forgets: [], failing: [] };
-  return { ...lists, failedNodes: failed, isReplacing: false, wakeAtMs: null };
+  return {
+    stops: [],
+    placements: [],
+    returns: [],
+    forgets: [],
+    failing: [],
+    failedNodes: failed,
+    isReplacing: false,
+    wakeAtMs: null,
+  };
 }
 
 function outdatedBy(job: Job): Reason {

@@ -44,6 +44,7 @@ export function nodePorts({ spec, ports }: Pick<Task, "spec" | "ports">): Task["
 }
 
 const NO_TASKS: readonly Task[] = [];
+const NO_DEVICES: DeviceUse = new Map();
 
 /** An allocation that is updated whenever a task is placed or ends. */
 export class NodeAllocation implements Allocation {
@@ -51,7 +52,7 @@ export class NodeAllocation implements Allocation {
   readonly addresses: Set<string> = new Set();
   resources: Resources = { cpuMilli: 0, memoryMib: 0, diskMib: 0 };
   unreserved: { readonly cpu: number; readonly memory: number } = { cpu: 0, memory: 0 };
-  devices: DeviceUse = new Map();
+  devices: DeviceUse = NO_DEVICES;
   claimants: readonly Task[] = NO_TASKS;
   tasks = 0;
   portCursor = 0;

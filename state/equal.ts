@@ -6,11 +6,11 @@ export function same(a: unknown, b: unknown): boolean {
     if (!Array.isArray(a) || !Array.isArray(b) || a.length !== b.length) return false;
     return a.every((item, i) => same(item, b[i]));
   }
-  const left = new Map<string, unknown>(Object.entries(a));
-  const right = new Map<string, unknown>(Object.entries(b));
-  if (left.size !== right.size) return false;
-  for (const [key, value] of left) {
-    if (!right.has(key) || !same(value, right.get(key))) return false;
-  }
-  return true;
+  const keys = Object.keys(a);
+  return keys.length === Object.keys(b).length && keys.every((key) => hasSameField(a, b, key));
+}
+
+/** Whether `b` also has this field of `a`, with an equal value. */
+export function hasSameField(a: object, b: object, key: string): boolean {
+  return Object.hasOwn(b, key) && same(Reflect.get(a, key), Reflect.get(b, key));
 }

@@ -69,9 +69,12 @@ export class JobHistory {
 
   /** Yields the services of all versions that have configs or secrets. */
   *withFiles(): Generator<{ readonly job: string; readonly spec: ServiceSpec }> {
-    for (const { job, versions } of this.#table.rows.values())
-      for (const spec of new Set(versions.flatMap(({ services }) => services)))
-        if (spec.files.length > 0) yield { job, spec };
+    for (const { job, versions } of this.#table.rows.values()) {
+      const specs = new Set<ServiceSpec>();
+      for (const { services } of versions)
+        for (const spec of services) if (spec.files.length > 0) specs.add(spec);
+      for (const spec of specs) yield { job, spec };
+    }
   }
 
   /** Adds the job's version if it is new. Returns the services of the versions that made room. */

@@ -1,4 +1,4 @@
-import { same } from "./equal.ts";
+import { hasSameField } from "./equal.ts";
 import type { ServiceSpec } from "./spec.ts";
 
 /** The fields of a service whose change restarts nothing, because containers do not have them. */
@@ -26,9 +26,11 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
 
 /** Whether a task of one service can stay when the service becomes the other. */
 export function hasSameTasks(a: ServiceSpec, b: ServiceSpec): boolean {
-  return a === b || same(taskPart(a), taskPart(b));
+  if (a === b) return true;
+  const keys = taskFields(a);
+  return keys.length === taskFields(b).length && keys.every((key) => hasSameField(a, b, key));
 }
 
-function taskPart(service: ServiceSpec): unknown {
-  return Object.fromEntries(Object.entries(service).filter(([key]) => !RESTARTS_NOTHING.has(key)));
+function taskFields(service: ServiceSpec): readonly string[] {
+  return Object.keys(service).filter((key) => !RESTARTS_NOTHING.has(key));
 }

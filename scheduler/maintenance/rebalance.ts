@@ -163,9 +163,9 @@ function plus(sum: Ask, { reservations }: ServiceSpec, sign: 1 | -1): Ask {
 }
 
 /** The reserved share of the node's CPU or memory, whichever is larger. */
-function fullness({ weight, record: { resources } }: NodeDraft, added: Ask): number {
+function fullness(draft: NodeDraft, added: Ask): number {
   return Math.max(
-    (weight.cpuMilli + added.cpuMilli) / Math.max(1, resources.cpuMilli),
-    (weight.memoryMib + added.memoryMib) / Math.max(1, resources.memoryMib),
+    (draft.weightCpuMilli + added.cpuMilli) / Math.max(1, draft.cpuMilli),
+    (draft.weightMemoryMib + added.memoryMib) / Math.max(1, draft.memoryMib),
   );
 }

@@ -85,8 +85,8 @@ export class NodeChoice {
     });
     const chosen = seen[avoided];
     if (chosen === undefined) return null;
-    const others = seen.filter((draft) => draft !== chosen).slice(0, DECISION_NODES - 1);
-    const decision = ranking.decision([chosen, ...others]);
+    const listed = avoided === 0 ? seen : [chosen, ...seen.toSpliced(avoided, 1)];
+    const decision = ranking.decision(listed.slice(0, DECISION_NODES));
     return this.take(chosen, avoided === 0 ? decision : { ...decision, avoided });
   }
 

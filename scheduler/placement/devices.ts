@@ -65,7 +65,7 @@ const STEP_MILLI = 100;
  */
 export function gpuWasteOf(service: ServiceSpec): ((draft: NodeDraft) => number) | null {
   if (service.strategy !== "pack") return null;
-  const measure = ({ record, devices, free: { cpuMilli }, gpuMix }: NodeDraft): number => {
+  const measure = ({ record, devices, freeCpuMilli: cpuMilli, gpuMix }: NodeDraft): number => {
     const gpus = record.devices?.filter(({ kind }) => kind === GPU) ?? [];
     if (gpus.length === 0 || gpuMix.length === 0) return 0;
     const model = gpus[0]?.model ?? null;

@@ -47,9 +47,9 @@ const NODE_FILTERS: readonly Filter[] = [
 const ROOM_FILTERS: readonly Filter[] = [
   maxReplicasRules,
   addressRules,
-  resourceFilter("cpu", "cpuMilli", ({ free }) => free.cpuMilli),
-  resourceFilter("memory", "memoryMib", ({ free }) => free.memoryMib),
-  resourceFilter("disk", "diskMib", ({ free }) => free.diskMib),
+  resourceFilter("cpu", "cpuMilli"),
+  resourceFilter("memory", "memoryMib"),
+  resourceFilter("disk", "diskMib"),
   deviceFilter("free-device"),
   hostPortRules,
   portRangeRules,
@@ -124,18 +124,19 @@ function addressRules(service: ServiceSpec): readonly Rule[] {
   return [plain("addresses", passes)];
 }
 
-function resourceFilter(
-  name: string,
-  resource: keyof Resources,
-  freeOf: (draft: NodeDraft) => number,
-): Filter {
+function freeOf(draft: NodeDraft, resource: keyof Resources): number {
+  if (resource === "cpuMilli") return draft.freeCpuMilli;
+  return resource === "memoryMib" ? draft.freeMemoryMib : draft.freeDiskMib;
+}
+
+function resourceFilter(name: string, resource: keyof Resources): Filter {
   return ({ reservations }) => {
     const needed = reservations[resource];
     const exclusion: Rule["exclusion"] = (drafts) => {
-      const bestFree = drafts.reduce((most, draft) => Math.max(most, freeOf(draft)), 0);
+      const bestFree = drafts.reduce((most, draft) => Math.max(most, freeOf(draft, resource)), 0);
       return { filter: "resource", nodes: drafts.length, resource, needed, bestFree };
     };
-    return [{ name, passes: (draft) => needed <= freeOf(draft), exclusion }];
+    return [{ name, passes: (draft) => needed <= freeOf(draft, resource), exclusion }];
   };
 }
 

@@ -35,7 +35,10 @@ export class NodeDraft {
   readonly index: number;
   readonly load: NodeLoad;
   /** Copies from the record. Rankings read them often, and the record is far away in memory. */
-  readonly capacity: Resources;
+  readonly name: string;
+  readonly cpuMilli: number;
+  readonly memoryMib: number;
+  readonly diskMib: number;
   readonly hasDiskPressure: boolean;
   /** How many tasks are placed here and have not ended. */
   tasks: number;
@@ -45,12 +48,15 @@ export class NodeDraft {
    * The resources that are not reserved. A number is negative if the node now has less than its
    * tasks reserve.
    */
-  free: Resources;
+  freeCpuMilli: number;
+  freeMemoryMib: number;
+  freeDiskMib: number;
   /**
    * The reserved resources as the score counts them. Tasks that reserve nothing count with
    * DEFAULT_ASK.
    */
-  weight: Resources;
+  weightCpuMilli: number;
+  weightMemoryMib: number;
   devices: DeviceUse;
   readonly claimants: Allocation["claimants"];
   readonly #portsBefore: Allocation["hostPorts"];
@@ -64,8 +70,10 @@ export class NodeDraft {
   constructor(record: NodeRecord, allocation: Allocation, { owner, index, load }: InPool) {
     const { resources, unreserved } = allocation;
     this.record = record;
-    const { cpuMilli, memoryMib, diskMib } = record.resources;
-    this.capacity = { cpuMilli, memoryMib, diskMib };
+    this.name = record.name;
+    this.cpuMilli = record.resources.cpuMilli;
+    this.memoryMib = record.resources.memoryMib;
+    this.diskMib = record.resources.diskMib;
     this.hasDiskPressure = record.diskPressure !== null;
     this.tasks = allocation.tasks;
     this.devices = allocation.devices;
@@ -75,12 +83,11 @@ export class NodeDraft {
     this.index = index;
     this.load = load;
     this.#source = resources;
-    this.free = minus(record.resources, resources);
-    this.weight = {
-      cpuMilli: resources.cpuMilli + unreserved.cpu * DEFAULT_ASK.cpuMilli,
-      memoryMib: resources.memoryMib + unreserved.memory * DEFAULT_ASK.memoryMib,
-      diskMib: resources.diskMib,
-    };
+    this.freeCpuMilli = this.cpuMilli - resources.cpuMilli;
+    this.freeMemoryMib = this.memoryMib - resources.memoryMib;
+    this.freeDiskMib = this.diskMib - resources.diskMib;
+    this.weightCpuMilli = resources.cpuMilli + unreserved.cpu * DEFAULT_ASK.cpuMilli;
+    this.weightMemoryMib = resources.memoryMib + unreserved.memory * DEFAULT_ASK.memoryMib;
     this.#portsBefore = allocation.hostPorts;
     this.#hadPorts = allocation.hostPorts.size > 0;
     this.#cursor = allocation.portCursor;
@@ -107,8 +114,11 @@ export class NodeDraft {
       this.addresses === other.addresses &&
       this.load.lacks === other.load.lacks &&
       this.load.points === other.load.points &&
-      isSame(this.free, other.free) &&
-      isSame(this.weight, other.weight)
+      this.freeCpuMilli === other.freeCpuMilli &&
+      this.freeMemoryMib === other.freeMemoryMib &&
+      this.freeDiskMib === other.freeDiskMib &&
+      this.weightCpuMilli === other.weightCpuMilli &&
+      this.weightMemoryMib === other.weightMemoryMib
     );
   }
 
@@ -172,13 +182,12 @@ export class NodeDraft {
     this.#changed();
     this.tasks += 1;
     if (needsAddress(service)) this.addresses += 1;
-    this.free = minus(this.free, ask);
+    this.freeCpuMilli -= ask.cpuMilli;
+    this.freeMemoryMib -= ask.memoryMib;
+    this.freeDiskMib -= ask.diskMib;
     this.devices = withGrants(this.devices, grantsOn(this.record, this.devices, service));
-    this.weight = {
-      cpuMilli: this.weight.cpuMilli + (ask.cpuMilli || DEFAULT_ASK.cpuMilli),
-      memoryMib: this.weight.memoryMib + (ask.memoryMib || DEFAULT_ASK.memoryMib),
-      diskMib: this.weight.diskMib + ask.diskMib,
-    };
+    this.weightCpuMilli += ask.cpuMilli || DEFAULT_ASK.cpuMilli;
+    this.weightMemoryMib += ask.memoryMib || DEFAULT_ASK.memoryMib;
     for (const [i, port] of ports.entries()) {
       if (ingressHost(service, i) !== null) continue;
       (this.#portsAdded ??= new Set()).add(portKey(port));
@@ -203,16 +212,4 @@ export class NodeDraft {
     }
     return null;
   }
-}
-
-function minus(a: Resources, b: Resources): Resources {
-  return {
-    cpuMilli: a.cpuMilli - b.cpuMilli,
-    memoryMib: a.memoryMib - b.memoryMib,
-    diskMib: a.diskMib - b.diskMib,
-  };
-}
-
-function isSame(a: Resources, b: Resources): boolean {
-  return a.cpuMilli === b.cpuMilli && a.memoryMib === b.memoryMib && a.diskMib === b.diskMib;
 }

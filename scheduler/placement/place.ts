@@ -155,6 +155,7 @@ export class ServicePlacer {
    * better choice. Otherwise an update would stop a task and be unable to replace it.
    */
   #pressedHome(slot: number, failed: FailedNodes, earlier: readonly Task[]): NodeDraft | undefined {
+    if (earlier.length === 0) return undefined;
     const home = earlier
       .flatMap(({ node }) => this.#pool.draftOf(node) ?? [])
       .findLast((draft) => !this.#choice.fits(draft) && this.#choice.exclusionOf(draft) === null);

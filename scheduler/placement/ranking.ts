@@ -51,6 +51,8 @@ export class Ranking {
   /** One row for each position. It is in one piece, because reading memory is slow. */
   readonly #cells: Int32Array;
   readonly #width: number;
+  /** See `firstRulesPassed`. It is much smaller than the rows, and so faster to read. */
+  readonly #firstPassed: Int16Array;
   /** How many nodes each rule excludes. The last number counts the nodes that fit. */
   readonly #tally: number[];
   #replicas = new Replicas([]);
@@ -76,11 +78,11 @@ export class Ranking {
     this.#cells = new Int32Array(size * width);
     this.#tally = [0, ...this.#rules.all.map(() => 0)];
     this.#tournament = new Tournament(size, refereeOf(levels, this.#cells, width));
-    const first = nodes.firstRulesPassed(service);
+    this.#firstPassed = nodes.firstRulesPassed(service);
     for (let at = 0; at < size; at++) {
       const index = this.#positions === null ? at : (drafts[at]?.index ?? 0);
       if (this.#positions !== null) this.#positions[index] = at;
-      const passed = first[index] ?? 0;
+      const passed = this.#firstPassed[index] ?? 0;
       this.#cells[at * width + PASSED] = passed;
       this.#cells[at * width + width - 1] = index;
       this.#tally[passed] = (this.#tally[passed] ?? 0) + 1;
@@ -91,15 +93,16 @@ export class Ranking {
 
   /** Brings the ranking up to date for the service that has these replicas. */
   update(replicas: Replicas): void {
-    if (this.#seenChanges !== this.#nodes.changes.count) this.#followNodes();
     const before = this.#replicas;
     if (before !== replicas) {
       this.#replicas = replicas;
       this.#seenReplicaChanges = 0;
-      for (const node of before.live.keys()) this.#recount(node);
+      for (const node of before.live.keys()) if (!replicas.live.has(node)) this.#recount(node);
       for (const node of replicas.live.keys()) this.#recount(node);
     } else for (const node of replicas.changes.slice(this.#seenReplicaChanges)) this.#recount(node);
     this.#seenReplicaChanges = replicas.changes.length;
+    // This comes last, so that a node with a new replica plays its matches only once.
+    if (this.#seenChanges !== this.#nodes.changes.count) this.#followNodes();
   }
 
   /** The best node. Undefined if none fits. */
@@ -115,10 +118,14 @@ export class Ranking {
   /** The figures by which a node that fits is compared. */
   figuresOf({ index }: NodeDraft): readonly number[] {
     const at = this.#positionOf(index);
-    const figures = this.#levels.map((groups) => groups[at]?.replicas ?? 0);
-    let cell = at * this.#width + COSTS;
-    for (const { sign } of this.#terms) figures.push(Math.imul(sign, this.#cells[cell++] ?? 0));
-    return figures;
+    const depth = this.#levels.length;
+    const first = at * this.#width + COSTS - depth;
+    // Each task keeps these lists. With `push`, they would have unused room.
+    return this.termNames.map((_, i) =>
+      i < depth
+        ? (this.#levels[i]?.[at]?.replicas ?? 0)
+        : Math.imul(this.#terms[i - depth]?.sign ?? 0, this.#cells[first + i] ?? 0),
+    );
   }
 
   /** Describes the choice of the first of these nodes. */
@@ -132,7 +139,7 @@ export class Ranking {
       fitting: this.#tally.at(-1) ?? 0,
       excluded: this.#excluded,
       terms: this.termNames,
-      best: best.map((draft) => [draft.record.name, this.figuresOf(draft)]),
+      best: best.map((draft) => [draft.name, this.figuresOf(draft)]),
     };
   }
 
@@ -160,6 +167,7 @@ export class Ranking {
       return;
     }
     for (const index of changes) {
+      if ((this.#firstPassed[index] ?? 0) < this.#rules.ofNode) continue;
       const at = this.#positionOf(index);
       if (this.#measure(at)) this.#tournament.replayOnly(at);
     }
@@ -185,7 +193,7 @@ export class Ranking {
     }
   }
 
-  /** Returns false if the node's record excludes it, so that its tasks do not matter. */
+  /** Fills a node's row. Returns whether its place in the order may have changed. */
   #measure(at: number): boolean {
     if ((this.#cells[at * this.#width + PASSED] ?? 0) < this.#rules.ofNode) return false;
     const draft = this.#draftAt(at);
@@ -202,12 +210,16 @@ export class Ranking {
       this.#tournament.enter(at, passed === rules.length);
     }
     this.#noFit = null;
-    if (passed < rules.length) return true;
+    let hasChanged = passed !== before;
+    if (passed < rules.length) return hasChanged;
     const staying = this.#cells[at * this.#width + STAYING] ?? 0;
     let cell = at * this.#width + COSTS;
-    for (const { sign, measure } of this.#terms)
-      this.#cells[cell++] = sign * measure(draft, staying);
-    return true;
+    for (const { sign, measure } of this.#terms) {
+      const cost = Math.imul(sign, measure(draft, staying));
+      hasChanged ||= cost !== this.#cells[cell];
+      this.#cells[cell++] = cost;
+    }
+    return hasChanged;
   }
 
   #positionOf(index: number): number {

@@ -63,12 +63,13 @@ function affinityOf({ affinity }: ServiceSpec): Measure | null {
  * Rates how empty a node would be with one more task. CPU, memory and disk give up to 1000 points
  * each, in proportion to the share that is not reserved. Measured load takes some points away.
  */
-function room({ capacity, weight, load }: NodeDraft, ask: Resources): number {
+function room(draft: NodeDraft, ask: Resources): number {
+  const { cpuMilli, memoryMib, diskMib } = draft;
   return (
-    freeShare(capacity.cpuMilli, weight.cpuMilli + (ask.cpuMilli || DEFAULT_ASK.cpuMilli)) +
-    freeShare(capacity.memoryMib, weight.memoryMib + (ask.memoryMib || DEFAULT_ASK.memoryMib)) +
-    freeShare(capacity.diskMib, weight.diskMib + ask.diskMib) -
-    load.points
+    freeShare(cpuMilli, draft.weightCpuMilli + (ask.cpuMilli || DEFAULT_ASK.cpuMilli)) +
+    freeShare(memoryMib, draft.weightMemoryMib + (ask.memoryMib || DEFAULT_ASK.memoryMib)) +
+    freeShare(diskMib, diskMib - draft.freeDiskMib + ask.diskMib) -
+    draft.load.points
   );
 }
 

@@ -53,10 +53,9 @@ export class Tournament {
       this.enter(best, false);
       this.replay(best);
     }
-    for (const player of visited) {
-      this.enter(player, true);
-      this.replayOnly(player);
-    }
+    // Each of them had won all its matches when it left, so no match needs to be played again.
+    for (let player = visited.pop(); player !== undefined; player = visited.pop())
+      for (let match = this.#leaves + player; match > 0; match >>= 1) this.#winners[match] = player;
   }
 
   #play(match: number): number {

@@ -131,11 +131,9 @@ function create(
     job: job.name,
     service: service.name,
     slot: action.slot,
-    ...version,
     node: action.node,
     ports: action.node === null ? [] : action.ports,
     address: action.node === null ? null : taskAddress(tables, action.node, service),
-    ...taskDevices(tables, action.node, service),
     usedVolumes: action.node === null ? [] : usedVolumes(tables, job.name, service, action.slot),
     state: action.node === null ? "pending" : "assigned",
     desired: "running",
@@ -150,11 +148,14 @@ function create(
     previous: action.previous,
     reinstatedIndex: null,
     rejections: action.rejections,
-    ...batch,
     createdAtMs: change.timeMs,
     startedAtMs: null,
     finishedAtMs: null,
     modifiedIndex: change.index,
+    // These come last, because V8 adds each field after a spread slowly.
+    ...version,
+    ...taskDevices(tables, action.node, service),
+    ...batch,
     ...(action.decision && { decision: action.decision }),
   };
   const current = action.previous === null ? undefined : tables.tasks.all.get(action.previous);
