@@ -64,3 +64,10 @@ test("every flag becomes a key of the file, and dollar signs stay the same", () 
 test("an invalid number of replicas is refused with the name of the flag", () => {
   expect(() => imageSubmission({ ...ALONE, replicas: "many" })).toThrow(/--replicas "many"/);
 });
+
+test.each(["cron", "global", ""])(
+  "the error for --type '%s' names the flag, not a file",
+  (type) => {
+    expect(() => imageSubmission({ ...ALONE, type })).toThrow(`Invalid --type "${type}"`);
+  },
+);

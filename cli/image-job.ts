@@ -35,7 +35,7 @@ export function imageSubmission(job: ImageJob): ComposeSubmission {
     // Set this explicitly. Otherwise the replicas and limits below would decide whether a finished
     // program is restarted.
     restart: job.type?.endsWith("batch") === true ? "on-failure:2" : "on-failure",
-    ...(job.type === undefined ? {} : { "x-orch": { type: job.type } }),
+    ...(job.type === undefined ? {} : { "x-orch": { type: serviceType(job.type) } }),
     ...(job.command.length === 0 ? {} : { command: job.command }),
     ...(job.publish.length === 0 ? {} : { ports: job.publish }),
     ...(job.env.length === 0 ? {} : { environment: job.env.map(withValue) }),
@@ -61,6 +61,13 @@ export function imageSubmission(job: ImageJob): ComposeSubmission {
 function imageName(image: string): string {
   const last = image.slice(image.lastIndexOf("/") + 1);
   return last.replace(/[:@].*$/, "");
+}
+
+function serviceType(text: string): string {
+  if (["service", "system", "batch", "system-batch"].includes(text)) return text;
+  const hint =
+    "Use service, system (in Swarm: global), batch (replicated-job) or system-batch (global-job). A schedule needs a file with `x-orch.schedule`.";
+  throw new OrchError(fault("usage", `Invalid --type "${text}"`, hint));
 }
 
 function replicaCount(text: string): number {

@@ -97,3 +97,16 @@ test("a change is reported once", () => {
   expect(changeLines([pending], seen)).toEqual([]);
   expect(changeLines([taskView()], seen)).toEqual(["hello.web.1 running on n1"]);
 });
+
+test("the progress tells the old and the new task of a slot apart", () => {
+  const tasks = [
+    taskView({ id: "a-0", version: 1 }),
+    taskView({ id: "b-0", version: 2, message: "on trial" }),
+    taskView({ id: "a-1", version: 1, slot: "hello.web.2" }),
+  ];
+  expect(changeLines(tasks, new Map())).toEqual([
+    "hello.web.1 running on n1 (version 1, task a-0)",
+    "hello.web.1 running on n1 (version 2, task b-0): on trial",
+    "hello.web.2 running on n1",
+  ]);
+});

@@ -136,6 +136,11 @@ export function newestOfSlots(tasks: readonly TaskView[]): TaskView[] {
  * `seen`. `seen` stores what was returned for each task.
  */
 export function changeLines(tasks: readonly TaskView[], seen: Map<string, string>): string[] {
+  // In an update, "web.1 stopped" alone would not say whether the old or the new task is meant.
+  const versions = new Map(tasks.map(({ slot, version }) => [slot, version]));
+  const mixed = new Set(
+    tasks.flatMap(({ slot, version }) => (versions.get(slot) === version ? [] : slot)),
+  );
   const lines = [];
   for (const task of tasks) {
     const now = `${task.state} ${task.message}`;
@@ -143,7 +148,8 @@ export function changeLines(tasks: readonly TaskView[], seen: Map<string, string
     seen.set(task.id, now);
     const where = task.nodeName === null ? "" : ` on ${task.nodeName}`;
     const why = task.message === "" ? "" : `: ${task.message}`;
-    lines.push(`${task.slot} ${stateWord(task)}${where}${why}`);
+    const which = mixed.has(task.slot) ? ` (version ${task.version}, task ${task.id})` : "";
+    lines.push(`${task.slot} ${stateWord(task)}${where}${which}${why}`);
   }
   return lines;
 }

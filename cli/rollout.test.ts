@@ -4,7 +4,7 @@ import { jobView } from "../node/core/views/job.ts";
 import type { JobView } from "../node/core/views/types.ts";
 import { RollingCluster } from "../test/fixtures/rolling-cluster.ts";
 import { assess } from "./job-progress.ts";
-import { rolloutError } from "./rollout.ts";
+import { rolloutError, timeoutHint } from "./rollout.ts";
 
 function viewOf({ state }: RollingCluster): JobView {
   return jobView(state, present(state.jobs.get("j"), "the job exists"));
@@ -28,4 +28,13 @@ test.each([
   );
   expect(rolloutError(viewOf(cluster), 3), "a later command has not failed").toBeNull();
   expect(assess(viewOf(cluster), [])).toEqual({ kind: "running" });
+});
+
+test("a timeout during a rollout does not suggest stopping the job", () => {
+  const cluster = new RollingCluster({});
+  expect(timeoutHint(viewOf(cluster))).toContain("orch stop");
+  cluster.update("dies");
+  cluster.run(1);
+  expect(timeoutHint(viewOf(cluster))).toContain("the rollout goes on");
+  expect(timeoutHint(viewOf(cluster))).not.toContain("orch stop");
 });

@@ -49,3 +49,14 @@ export function printRollouts(job: JobView): void {
   if (job.services.some(({ rollout }) => rollout?.state === "paused")) lines.push(waysOn(job));
   if (lines.length > 0) for (const line of ["", ...lines]) print(line);
 }
+
+/**
+ * Returns the hint for a wait that has timed out. During a rollout it does not suggest `orch stop`,
+ * because the job still serves its users.
+ */
+export function timeoutHint(job: JobView): string {
+  const { name } = job;
+  return rolloutProgress(job).length > 0
+    ? `Only the wait has ended, and the rollout goes on. \`orch job status ${name}\` shows its state.`
+    : `The cluster keeps trying to start it. \`orch job status ${name}\` shows its state. To stop the job, run \`orch stop ${name}\`.`;
+}

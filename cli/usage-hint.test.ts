@@ -54,6 +54,11 @@ test.each([
   ]),
   ["rm hello", "`orch run FILE` again"],
   ["rm hello", "`orch job rm`, `orch config rm` or `orch node rm`"],
+  ["node update --availability drain n1", "`orch node drain`, `cordon`"],
+  ["stack deploy -c shop.yml shop", "`orch run FILE --name JOB`"],
+  ["stack ps shop", "A stack is called a job"],
+  ["service update --image nginx:2 web", "`orch run FILE` again"],
+  ["service create nginx", "`orch run --image IMAGE`"],
   ["node update n1", "`orch node drain`"],
 ])("orch %s does not exist, and the hint says what to do instead: %s", async (line, hint) => {
   expect((await refusal(line)).hint).toContain(hint);

@@ -35,9 +35,12 @@ const CHANGES: Readonly<Record<string, string>> = {
 const INSTEAD: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   orch: {
     ...CHANGES,
+    stack:
+      "A stack is called a job here. `orch run FILE --name JOB` deploys one, and `orch job ls` lists them.",
     rm: `Did you mean \`orch job rm\`, \`orch config rm\` or \`orch node rm\`? To remove one service of a job, ${RUN_AGAIN}.`,
   },
   job: CHANGES,
+  service: { ...CHANGES, create: "Use `orch run FILE` or `orch run --image IMAGE`." },
   network: {
     create:
       "You need not create a network. In the overlay, it exists as soon as a job names it, also with `external: true`.",
@@ -53,9 +56,11 @@ const INSTEAD: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 export function usageFault(root: Command, words: readonly string[], error: CommanderError): Fault {
   const [sentence = ""] = error.message.replace(/^error: /, "").split("\n");
   const message = `${sentence.charAt(0).toUpperCase()}${sentence.slice(1)}`.replace(/\.$/, "");
-  const command = commandOf(root, words);
   const [, wrong = ""] = /'([^' ]+)'/.exec(sentence) ?? [];
   const isUnknown = error.code === "commander.unknownCommand";
+  // The words after an unknown command are its arguments, even if one is the name of a command.
+  const end = isUnknown ? words.indexOf(wrong) : -1;
+  const command = commandOf(root, end === -1 ? words : words.slice(0, end));
   const instead = isUnknown ? lookUp(INSTEAD[command.name()] ?? {}, wrong) : null;
   if (instead !== null) return fault("usage", message, instead);
   const meant = isUnknown

@@ -9,7 +9,7 @@ import type { Assessment } from "./job-progress.ts";
 import { note } from "./output.ts";
 import { startSpinner } from "./spinner.ts";
 import type { Spinner } from "./spinner.ts";
-import { rolloutError, rolloutProgress } from "./rollout.ts";
+import { rolloutError, rolloutProgress, timeoutHint } from "./rollout.ts";
 
 export interface JobSnapshot {
   readonly job: JobView;
@@ -172,7 +172,7 @@ function tooLate(job: JobView, timeoutMs: number, tasks: readonly TaskView[]): O
         ...rollouts,
         ...waiting.slice(0, 10).map(taskLine),
       ].join("\n"),
-      `The cluster keeps trying to start it. \`orch job status ${name}\` shows its state. To stop the job, run \`orch stop ${name}\`.`,
+      timeoutHint(job),
       {
         job: name,
         tasks: waiting.map(({ id, slot, state, message }) => ({ id, slot, state, message })),

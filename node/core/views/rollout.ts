@@ -39,7 +39,7 @@ export function rolloutField(
       const wait =
         stepText(job, slots) ??
         (updated === slots.length
-          ? "watches the new tasks"
+          ? "checks that the tasks stay up"
           : waitText(state, job, service, slots, rollout));
       return `${kind === "update" ? "updating" : "rolling back"}, ${progress}: ${wait}`;
     },
