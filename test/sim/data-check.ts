@@ -27,7 +27,7 @@ function oldHome(hosts: ReadonlyMap<NodeId, SimHost>): string | null {
 
 /**
  * Checks that each slot with data always runs on the machine that has the data, and that two tasks
- * of a slot never use the data at the same time. Also checks configs and devices.
+ * of a slot never write the data at the same time. Also checks configs and devices.
  */
 export class DataCheck {
   /** For each slot number, the name of the machine that has the data. */
@@ -42,7 +42,8 @@ export class DataCheck {
       for (const { spec, status } of machine.containers.values()) {
         if (spec.job !== DATA || status.state !== "running") continue;
         const other = running.get(spec.slot);
-        if (other !== undefined) {
+        // A service that only reads is updated start-first.
+        if (other !== undefined && spec.service !== "reader") {
           const text = `${spec.task} and ${other} use the data of ${spec.slot} at the same time`;
           throw new Violation("data keeps its service", text);
         }

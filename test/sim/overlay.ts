@@ -26,7 +26,7 @@ export class SimOverlay {
   readonly #prng: Prng;
   #busyUntilMs = 0;
   /** The tasks whose rows the node has ever received. */
-  readonly #known: Set<TaskId> = new Set();
+  readonly #known: Set<TaskId>;
   /** The tasks that the kernel has drained. An earlier manager may bring their old rows back. */
   readonly #drained: Set<TaskId> = new Set();
   /** When this node first saw that a task is to stop. */
@@ -37,6 +37,9 @@ export class SimOverlay {
   constructor(world: HostWorld, host: SimHost) {
     this.#world = world;
     this.#host = host;
+    // A clone has the rows that were on the disk of its original.
+    const original = world.hosts.get(host.id)?.overlay ?? null;
+    this.#known = new Set(original === null ? [] : original.#known);
     this.#prng = new Prng(world.options.seed ^ (world.hosts.size << 20));
   }
 
