@@ -38,3 +38,16 @@ test("a timeout during a rollout does not suggest stopping the job", () => {
   expect(timeoutHint(viewOf(cluster))).toContain("the rollout goes on");
   expect(timeoutHint(viewOf(cluster))).not.toContain("orch stop");
 });
+
+test("an update that waits for a slot without a node says what helps", () => {
+  const cluster = new RollingCluster({ ports: [{ container: 80, host: 80, protocol: "tcp" }] });
+  cluster.liveness("a", "down");
+  cluster.run(20);
+  cluster.update("v2");
+  cluster.run(1);
+  const text = JSON.stringify(assess(viewOf(cluster), []));
+  expect(text).toMatch(/waits for a node for slot \d \(.*port.*orch scale j\.web=2/u);
+  cluster.apply({ kind: "job-scale", job: "j", ifVersion: null, replicas: { web: 2 } });
+  cluster.run(20);
+  expect(cluster).toMatchObject({ images: "v2 v2", rollout: { state: "done" } });
+});

@@ -33,6 +33,7 @@ import {
 import { firstWait, type IsSeenRunning, isWaiting, mayRollOut, releasedAt } from "./start-order.ts";
 import { openRollout, versionAfter } from "../state/rollout.ts";
 import { Room } from "./rollout/room.ts";
+import { serviceAhead } from "./rollout/sequence.ts";
 import { planReplacements } from "./rollout/steps.ts";
 import { diffOf, diffsOf, goesFirst, NO_SLOTS } from "./service-diffs.ts";
 
@@ -360,7 +361,10 @@ class Pass {
       service,
       slots: slots.map((slot) => state.tasksOfSlot(job.name, service.name, slot)),
       now: this.#now,
-      mayUpdate: mayRollOut(state, job, service, this.#now),
+      mayUpdate:
+        mayRollOut(state, job, service, this.#now) &&
+        serviceAhead(state, job, service, this.#now) === null,
+      wait: firstWait(state, job, service),
       room: new Room(state, job, diff.failedNodes, () => this.#usePlacer()),
       isSeen: this.#isSeenRunning,
       hasLostEngine: (task) =>

@@ -172,14 +172,16 @@ function isRolledBackPast(job: Job, task: Task, wait: Wait): boolean {
  * the new tasks could not start. Null if `wait` has no timeout.
  */
 export function updatedAt(job: Job, wait: Wait | null): Millis | null {
+  if (wait?.condition === "completed") return null;
   // If a service waits for room, the update may be what makes room.
   if (wait === null || wait.isPending) return 0;
-  return wait.condition === "completed" ? null : job.updatedAtMs + LATE_MS;
+  return job.updatedAtMs + LATE_MS;
 }
 
 /**
  * Whether the rollout of a service may begin further turns. An update waits for the updates of the
- * services that it depends on, because it is given up if one of them fails. A rollback never waits.
+ * services that it depends on, because it is given up if one of them fails. A rollback waits only
+ * for a migration, and only if it replaces a version that works.
  */
 export function mayRollOut(
   state: ClusterState,
@@ -187,8 +189,9 @@ export function mayRollOut(
   service: ServiceSpec,
   now: Millis,
 ): boolean {
-  if (openRollout(job, service.name)?.kind === "rollback") return true;
+  const rollout = openRollout(job, service.name);
   const wait = firstWait(state, job, service);
+  if (rollout?.kind === "rollback") return rollout.from === null || wait?.condition !== "completed";
   const isUpdating = ({ service: name }: Dependency): boolean =>
     openRollout(job, name)?.kind === "update" && !job.stopped.includes(name);
   if (wait?.isPending !== true && service.dependsOn.some(isUpdating)) return false;

@@ -5,6 +5,8 @@ import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";
 
 const J = { job: "j", ifVersion: null } as const;
 const STEP = "web.pre-start-1";
+const STOP_FIRST = { update: { order: "stop-first" } } as const;
+const NOWHERE = { constraints: [{ attribute: "node.name", operator: "==", value: "z" }] } as const;
 
 function after(service: string, condition: "started" | "completed"): Partial<ServiceSpec> {
   return { dependsOn: [{ service, condition, isRequired: true, restarts: true }] };
@@ -83,14 +85,110 @@ test("a service that was rolled back does not wait for the migration of the fail
   cluster.run(1);
   cluster.report(cluster.task("j", STEP, 1), "complete");
   cluster.run(30);
-  const constraints = [{ attribute: "node.name", operator: "==", value: "z" }] as const;
-  cluster.update(
-    "v2",
-    { ...after(STEP, "completed"), constraints },
-    { ...step("v2"), constraints },
-  );
+  const more = { ...after(STEP, "completed"), replicas: 4, progressDeadlineMs: 15_000 };
+  cluster.update("v2", more, { ...step("v2"), ...NOWHERE });
   cluster.run(30);
   expect(cluster.rollout).toMatchObject({ kind: "rollback", state: "done" });
   restartTask(cluster, "web", 1);
   expect(cluster.task("j", "web", 1).state).toBe("running");
+});
+
+/** Returns a cluster whose single stop-first replica runs after its first migration. */
+function migrated(): RollingCluster {
+  const cluster = new RollingCluster({ ...STOP_FIRST, replicas: 1, progressDeadlineMs: 20_000 });
+  cluster.update("v1", after(STEP, "completed"), step("v1"));
+  migrate(cluster, 30);
+  return cluster;
+}
+
+function migrate(cluster: RollingCluster, thenSeconds: number): void {
+  cluster.run(1);
+  cluster.report(cluster.task("j", STEP, 1), "complete");
+  cluster.run(thenSeconds);
+}
+
+test("a migration without a node holds the update", () => {
+  const cluster = migrated();
+  const { id } = cluster.task("j", "web", 1);
+  cluster.update("v2", after(STEP, "completed"), { ...step("v2"), ...NOWHERE });
+  cluster.run(70);
+  expect(cluster.task("j", "web", 1)).toMatchObject({ id, state: "running" });
+});
+
+test("a user's rollback keeps the task until the migration has completed", () => {
+  const cluster = migrated();
+  cluster.update("v2", after(STEP, "completed"), step("v2"));
+  migrate(cluster, 30);
+  cluster.apply({ ...J, kind: "job-rollback", to: null });
+  cluster.run(10);
+  expect(cluster.images).toBe("v2");
+  migrate(cluster, 10);
+  expect(cluster.images).toBe("v1");
+});
+
+test("the progress deadline begins when the migration has completed", () => {
+  const cluster = migrated();
+  cluster.update("sick", { ...after(STEP, "completed"), replicas: 2 }, step("v2"));
+  cluster.run(40);
+  migrate(cluster, 19);
+  expect(cluster.rollout).toMatchObject({ kind: "update", failure: null });
+  cluster.run(3);
+  expect(cluster.rollout).toMatchObject({ kind: "rollback", failure: { cause: "deadline" } });
+});
+
+test("a new task does not wait for a failed migration beyond the deadline", () => {
+  const cluster = migrated();
+  cluster.update("v2", { ...after(STEP, "completed"), replicas: 2 }, step("v2"));
+  cluster.run(1);
+  cluster.report(cluster.task("j", STEP, 1), "failed");
+  cluster.run(30);
+  expect(cluster.rollout).toMatchObject({ kind: "rollback", state: "done" });
+});
+
+test.each([
+  [{}, "v2"],
+  [{}, "dies"],
+  [{ ...STOP_FIRST, replicas: 1 }, "v2"],
+])("an app with %j is not judged while its database is down for %s", (base, image) => {
+  const cluster = new RollingCluster(base);
+  cluster.update("v1", {}, serviceSpec("db", STOP_FIRST));
+  cluster.run(10);
+  cluster.update("v2", {}, serviceSpec("db", { ...STOP_FIRST, image }));
+  for (let second = 0; second < 40; second++) {
+    cluster.run(1);
+    if (cluster.task("j", "db", 1).trial === undefined) continue;
+    for (const task of cluster.live("j"))
+      if (task.service === "web" && task.trial !== undefined) cluster.report(task, "failed");
+  }
+  expect(cluster.rollout).toMatchObject({ kind: "update", state: "done" });
+  expect(cluster.state.jobs.get("j")?.rollouts?.map(({ state }) => state)).toEqual([
+    "done",
+    "done",
+  ]);
+});
+
+test.each([
+  [{}, 1_000, 3],
+  [STOP_FIRST, 1_000, 2],
+  [{}, 8_000, 2],
+])("with %j and no restarts, exit code 0 after %i ms is a failure", (base, lifeMs, fewest) => {
+  const cluster = new RollingCluster({ ...base, restart: step("v1").restart });
+  cluster.update("v2");
+  for (let second = 0; second < 30; second++) {
+    cluster.run(1);
+    for (const task of cluster.live("j"))
+      if (task.spec.image === "v2" && cluster.now - task.createdAtMs >= lifeMs)
+        cluster.report(task, "complete");
+  }
+  expect(cluster).toMatchObject({ images: "v1 v1 v1", fewest, rollout: { kind: "rollback" } });
+});
+
+test("exit code 0 is no failure if the old version ends in that way too", () => {
+  const cluster = new RollingCluster({ restart: step("v1").restart });
+  cluster.update("v2");
+  for (let second = 0; second < 20; second++) {
+    cluster.run(1);
+    for (const task of cluster.live("j")) cluster.report(task, "complete");
+  }
+  expect(cluster.rollout).toMatchObject({ kind: "update", state: "done" });
 });

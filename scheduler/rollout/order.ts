@@ -41,7 +41,7 @@ function mustBeSingle(job: Job, spec: ServiceSpec): boolean {
   );
 }
 
-function writesData({ volumes, options }: ServiceSpec): boolean {
+export function writesData({ volumes, options }: ServiceSpec): boolean {
   const isWritten = volumes.some((volume) => "readOnly" in volume && !volume.readOnly);
   return isWritten || options.volumesFrom !== undefined;
 }

@@ -3,6 +3,7 @@ import type { PlanAction } from "../../state/command.ts";
 import type { Job } from "../../state/job.ts";
 import {
   counts,
+  hasOldVersion,
   isLive,
   isOutdated,
   isSuccessor,
@@ -21,7 +22,7 @@ import { isTerminal, type Task } from "../../state/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
 import { hasHostPort, startsFirst } from "./order.ts";
 import type { Room } from "./room.ts";
-import { deadlineOf, failureOf, passesAt, startOf } from "./trial.ts";
+import { deadlineOf, failureOf, passesAt, startOf, type Terms } from "./trial.ts";
 import { needsAddress } from "../../state/overlay/membership.ts";
 
 /** How long a rollout waits for room before it fails. Other tasks may just be stopping. */
@@ -40,8 +41,9 @@ export interface StepContext {
   /** The tasks of each slot that the service should have. */
   readonly slots: readonly (readonly Task[])[];
   readonly now: Millis;
-  /** False while the new version waits for a service that it depends on. */
+  /** False while the new version waits for another service. */
   readonly mayUpdate: boolean;
+  readonly wait: Terms["wait"];
   readonly room: Room;
   /** Whether the manager knows from the task's own node that the task runs. */
   readonly isSeen: (task: Task) => boolean;
@@ -72,6 +74,7 @@ class Replacements {
   readonly #context: StepContext;
   readonly #rollout: Rollout | null;
   readonly #rules: RolloutRules;
+  readonly #terms: Terms;
   readonly #slots: readonly Slot[];
   /** When a task of this rollout last passed its trial. Null if none has. */
   #promotedAtMs: Millis | null = null;
@@ -80,6 +83,11 @@ class Replacements {
     this.#context = context;
     this.#rollout = openRollout(context.job, context.service.name);
     this.#rules = rulesOf(context.service, this.#rollout);
+    const { job, service, wait, slots } = context;
+    const hasCompleted = (task: Task): boolean =>
+      task.state === "complete" && task.desired === "running" && hasOldVersion(job, task);
+    const hasWorked = this.#rollout !== null && this.#rollout.from !== null;
+    this.#terms = { service, wait, mustLast: hasWorked && !slots.flat().some(hasCompleted) };
     this.#slots = context.slots.flatMap((tasks) => {
       const current = tasks.at(-1);
       if (current === undefined) return [];
@@ -122,7 +130,7 @@ class Replacements {
   }
 
   #isDue(atMs: Millis): boolean {
-    if (atMs > this.#context.now) this.#context.wakeAt(atMs);
+    if (atMs > this.#context.now && atMs !== Infinity) this.#context.wakeAt(atMs);
     return atMs <= this.#context.now;
   }
 
@@ -140,11 +148,11 @@ class Replacements {
   }
 
   #firstFailure(): RolloutFailure | null {
-    const { service, now } = this.#context;
+    const { now } = this.#context;
     for (const slot of this.#slots) {
       if (!mayAdvance(this.#rollout, slot.current.slot) || hasNoPlace(slot)) continue;
       const task = this.#needsUpdate(slot) ? slot.successor : slot.current;
-      const failure = task && this.#isNew(task) ? failureOf(task, service, now) : null;
+      const failure = task && this.#isNew(task) ? failureOf(task, this.#terms, now) : null;
       if (failure !== null) return failure;
     }
     return null;
@@ -156,7 +164,7 @@ class Replacements {
 
   /** Promotes the slot's task on trial when it has passed, or stops a needless successor. */
   #judge(slot: Slot): void {
-    const { job, service, now, add } = this.#context;
+    const { job, now, add } = this.#context;
     const { current, successor } = slot;
     if (current.trial === "alone" && !isOutdated(job, current)) this.#promote(current);
     if (successor === undefined) return;
@@ -165,20 +173,21 @@ class Replacements {
     const isWanted = isUpdate
       ? !isOutdated(job, successor)
       : isMove && isOutdated(job, successor) === isOutdated(job, current);
-    if (isWanted && failureOf(successor, service, now) === null) this.#promote(successor);
+    if (isWanted && failureOf(successor, this.#terms, now) === null) this.#promote(successor);
     else if (isLive(successor))
       add({ kind: "stop", task: successor.id, reason: { code: "trial-ended" } });
   }
 
   #promote(task: Task): void {
-    const { job, service, add } = this.#context;
+    if (task.state === "complete" && this.#terms.mustLast) return;
+    const { job, add } = this.#context;
     const { monitorMs } = this.#rules;
     const isRescue = this.#rollout?.kind === "rollback" && this.#rollout.failure !== null;
     const isProven = this.#promotedAtMs !== null || isRescue;
     const atMs = this.#isNew(task)
       ? passesAt(task, monitorMs, isProven)
       : passesAt(task, Math.min(monitorMs, MONITOR_MS), true);
-    if (atMs === null && isLive(task)) this.#isDue(deadlineOf(task, service));
+    if (atMs === null && isLive(task)) this.#isDue(deadlineOf(task, this.#terms));
     if (atMs === null || !this.#isDue(atMs)) return;
     // The task may have ended while the cluster had no manager to hear it.
     if (isLive(task) && !this.#isSeen(task)) return;
@@ -315,7 +324,10 @@ function isIdle({ state }: Task): boolean {
  * Whether the slot has never had a node, or its data is on a node that may never come back. A
  * rollout does not wait for such a slot.
  */
-function hasNoPlace({ tasks, current: { state, message } }: Slot): boolean {
+export function hasNoPlace({
+  tasks,
+  current: { state, message },
+}: Omit<Slot, "successor">): boolean {
   if (state !== "pending") return false;
   if (tasks.every(({ node }) => node === null)) return true;
   if (typeof message === "string" || message.code !== "data-elsewhere") return false;

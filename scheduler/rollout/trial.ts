@@ -2,6 +2,7 @@ import type { Millis } from "../../lib/millis.ts";
 import { isLive, isUp, MONITOR_MS, type RolloutFailure } from "../../state/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/task.ts";
+import type { Wait } from "../start-order.ts";
 
 /* Judges the new tasks of rollouts and moves. */
 
@@ -9,6 +10,15 @@ import type { Task } from "../../state/task.ts";
 export const PROGRESS_DEADLINE_MS = 600_000;
 /** A rejected task is tried again this often, because only some nodes may lack its image. */
 const RETRIES = 2;
+
+/** What the new tasks of a service are judged by. */
+export interface Terms {
+  readonly service: ServiceSpec;
+  /** The dependency that is not ready, or null. */
+  readonly wait: Wait | null;
+  /** Whether they replace a version that keeps running. Then even exit code 0 is a failure. */
+  readonly mustLast: boolean;
+}
 
 /**
  * Returns when a task passes its trial if it stays as it is. Null if it is not up. `isProven`:
@@ -26,25 +36,29 @@ export function startOf({ startedAtMs, createdAtMs }: Task): Millis {
   return startedAtMs ?? createdAtMs;
 }
 
-/** Returns when a task fails if it is not up by then. */
-export function deadlineOf(task: Task, { progressDeadlineMs, health }: ServiceSpec): Millis {
+/** Returns when a task fails if it is not up by then. Infinity while a dependency is on its way. */
+export function deadlineOf(task: Task, { service, wait }: Terms): Millis {
+  const isStuck = wait !== null && (wait.isPending || wait.trouble !== "");
+  if (task.released === null && task.node !== null && !isStuck) return Infinity;
+  const { progressDeadlineMs, health } = service;
   const usualMs = PROGRESS_DEADLINE_MS + (health?.startPeriodMs ?? 0);
-  return task.createdAtMs + (progressDeadlineMs ?? usualMs);
+  return (task.releasedAtMs ?? task.createdAtMs) + (progressDeadlineMs ?? usualMs);
 }
 
 /** Returns how a new task has failed, or null. The loss of its node is not its failure. */
-export function failureOf(task: Task, service: ServiceSpec, now: Millis): RolloutFailure | null {
+export function failureOf(task: Task, terms: Terms, now: Millis): RolloutFailure | null {
   const { slot, state, message: detail, trial } = task;
   if (task.desired === "stopped") return null;
   if (state === "rejected")
     return task.rejections < RETRIES ? null : { slot, cause: "rejected", detail };
   // A server that ends is broken, even with exit code 0, if it was to replace one that runs.
-  if (state === "failed" || (state === "complete" && trial !== undefined && !isSuccess(task)))
+  const mustRun = terms.mustLast || (trial !== undefined && !isSuccess(task));
+  if (state === "failed" || (state === "complete" && mustRun))
     return { slot, cause: "ended", detail };
   if (!isLive(task)) return null;
   if (task.pause === "restart" || (trial !== undefined && task.attempts > 1))
     return { slot, cause: state === "running" ? "ended" : "rejected", detail };
-  const isLate = trial !== undefined && !isUp(task) && now >= deadlineOf(task, service);
+  const isLate = trial !== undefined && !isUp(task) && now >= deadlineOf(task, terms);
   return isLate ? { slot, cause: "deadline", detail } : null;
 }
 

@@ -94,7 +94,8 @@ function applyToTask(
       const waits = task.released === null || task.pause === "order";
       if (!waits || task.released === task.attempts) return false;
       const released = { ...task, released: task.attempts, modifiedIndex: change.index };
-      tables.putTask(released, change, action.reason);
+      const time = task.trial === undefined ? {} : { releasedAtMs: change.timeMs };
+      tables.putTask({ ...released, ...time }, change, action.reason);
       return true;
     }
     case "forget": {

@@ -19,6 +19,6 @@ const configSchema = z.strictObject({
 export const rolloutFields = {
   update: configSchema.optional(),
   rollback: configSchema.optional(),
-  /** A new task of a rollout has failed if it is not up this long after its creation. */
+  /** A new task of a rollout has failed if it is not up this long after it was free to start. */
   progressDeadlineMs: durationMs.min(1).optional(),
 };

@@ -109,6 +109,8 @@ export const taskSchema = z.object({
    * the task that it replaces is still the slot's current one. `alone`: that task was stopped.
    */
   trial: z.enum(["beside", "alone"]).optional(),
+  /** When the wait of a task on trial for its dependencies ended. */
+  releasedAtMs: countSchema.optional(),
   /** When the task passed its trial. */
   promotedAtMs: countSchema.optional(),
   /** The log index at which the task passed its trial or got a successor. It orders the slot. */

@@ -1,4 +1,6 @@
-import { mayRollOut } from "../../../scheduler/start-order.ts";
+import { serviceAhead } from "../../../scheduler/rollout/sequence.ts";
+import { hasNoPlace } from "../../../scheduler/rollout/steps.ts";
+import { firstWait, mayRollOut } from "../../../scheduler/start-order.ts";
 import { wantedSlots } from "../../../scheduler/slots.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { Job } from "../../../state/job.ts";
@@ -37,6 +39,7 @@ export function rolloutField(
     paused: () => `the ${kind} is paused, ${progress}`,
     running: () => {
       const wait =
+        roomText(state, job, service, slots) ??
         stepText(job, slots) ??
         (updated === slots.length
           ? "checks that the tasks stay up"
@@ -58,6 +61,27 @@ export function rolloutField(
 
 type Slots = readonly (readonly Task[])[];
 
+/** Says what helps if the rollout waits for a new task that no node can take. */
+function roomText(
+  state: ClusterState,
+  job: Job,
+  service: ServiceSpec,
+  slots: Slots,
+): string | null {
+  for (const tasks of slots) {
+    const current = tasks.at(-1);
+    if (current?.state !== "pending" || current.trial === undefined) continue;
+    const { slot, message } = current;
+    if (typeof message === "string" || message.code !== "no-node-fits") continue;
+    if (hasNoPlace({ tasks, current })) continue;
+    const placed = slots.filter((each) => each.at(-1)?.state !== "pending").length;
+    const mayScale = service.type === "service" && placed > 0;
+    const scale = mayScale ? `, or run \`orch scale ${job.name}.${service.name}=${placed}\`` : "";
+    return `waits for a node for slot ${slot} (${messageText(message, state)}), and fails at the progress deadline. Bring back or add a node${scale}`;
+  }
+  return null;
+}
+
 function stepText(job: Job, slots: Slots): string | null {
   for (const task of slots.flat()) {
     const { slot, state, trial } = task;
@@ -77,8 +101,14 @@ function waitText(
   slots: Slots,
   rollout: Rollout,
 ): string {
-  if (!mayRollOut(state, job, service, state.timeMs))
-    return "waits for the services that it depends on";
+  if (!mayRollOut(state, job, service, state.timeMs)) {
+    const wait = firstWait(state, job, service);
+    return wait?.isPending === true
+      ? `waits for ${wait.service}, which has no node`
+      : "waits for the services that it depends on";
+  }
+  const ahead = serviceAhead(state, job, service, state.timeMs);
+  if (ahead !== null) return `waits for the rollout of ${ahead}`;
   const down = slots.flatMap((tasks) => tasks.slice(-1)).find((task) => !counts(task));
   if (down !== undefined) return `waits until slot ${down.slot} is healthy`;
   const { delayMs } = rulesOf(service, rollout);
