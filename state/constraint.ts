@@ -26,17 +26,21 @@ export function holds({ attribute, operator, value }: Constraint, node: NodeReco
   return order === 0 ? operator.endsWith("=") : order < 0 === operator.startsWith("<");
 }
 
-const NUMBER = /^-?\d+(?:\.\d+)?$/;
+const NEGATIVE = /^-\d+(?:\.\d+)?$/;
 const VERSION = /^v?(\d+(?:\.\d+)*)(?:[-+].*)?$/i;
 
 /** Whether `<` and `>` can compare with this value, because it is a number or a version. */
 export function isOrdered(value: string): boolean {
-  return NUMBER.test(value) || VERSION.test(value);
+  return NEGATIVE.test(value) || VERSION.test(value);
 }
 
-/** Compares two numbers, or else two versions. Returns null for other texts. */
+/**
+ * Compares two versions, so 6.10 is above 6.9. A whole number is a version with one part, and a
+ * negative number is below all versions. Returns null for other texts.
+ */
 function compare(a: string, b: string): number | null {
-  if (NUMBER.test(a) && NUMBER.test(b)) return Number(a) - Number(b);
+  if (NEGATIVE.test(a) || NEGATIVE.test(b))
+    return isOrdered(a) && isOrdered(b) ? belowZero(a) - belowZero(b) : null;
   const [left, right] = [a, b].map((text) => VERSION.exec(text)?.[1]?.split(".").map(Number));
   if (left === undefined || right === undefined) return null;
   for (let i = 0; i < Math.max(left.length, right.length); i++) {
@@ -44,6 +48,10 @@ function compare(a: string, b: string): number | null {
     if (order !== 0) return order;
   }
   return 0;
+}
+
+function belowZero(text: string): number {
+  return NEGATIVE.test(text) ? Number(text) : 0;
 }
 
 function isEqual(node: NodeRecord, attribute: string, value: string): boolean {

@@ -1,6 +1,7 @@
 import type { NodeFacts, NodeRecord } from "./node-record.ts";
 import { primariesOf } from "./sidecar.ts";
 import type { JobSpec, ServiceSpec } from "./spec.ts";
+import { isTerminal, type Task } from "./task.ts";
 import { dataMounts } from "./volume.ts";
 
 /**
@@ -13,29 +14,33 @@ export const EMPTYING_MS = 180_000;
 export const MAX_REBALANCE_MOVES = 200;
 
 type UserSettings = Partial<
-  Pick<NodeRecord, "availability" | "emptyByMs" | "declared" | "labels" | "datacenter">
+  Pick<
+    NodeRecord,
+    "availability" | "emptyByMs" | "declared" | "overridden" | "labels" | "datacenter"
+  >
 >;
 
 /**
- * Returns what users have set for a node, which outlasts its new `facts`. The last change wins: if
- * a label has changed in the node's own settings, it replaces the user's value.
+ * Returns what users have set for a node, which outlasts its new `facts`. A user's label wins,
+ * because a node could otherwise attract tasks that the user keeps away from it.
  */
 export function userSettings(old: NodeRecord | undefined, facts: NodeFacts): UserSettings {
   if (old === undefined) return {};
-  const { availability, emptyByMs, declared } = old;
+  const { availability, emptyByMs, overridden } = old;
   const kept = {
     ...(availability === undefined ? {} : { availability }),
     ...(emptyByMs === undefined ? {} : { emptyByMs }),
   };
-  if (declared === undefined) return kept;
+  if (overridden === undefined) return kept;
   const { labels, datacenter } = facts;
-  const removed = Object.keys(declared.labels).filter((key) => !Object.hasOwn(labels, key));
-  const changed = Object.entries(labels).filter(([key, value]) => declared.labels[key] !== value);
+  const values = new Map(Object.entries(old.labels));
+  const changes = overridden.labelKeys.map((key) => [key, values.get(key) ?? null] as const);
   return {
     ...kept,
     declared: { labels, datacenter },
-    labels: withLabels(old.labels, [...changed, ...removed.map((key) => [key, null] as const)]),
-    datacenter: datacenter === declared.datacenter ? old.datacenter : datacenter,
+    overridden,
+    labels: withLabels(labels, changes),
+    datacenter: overridden.hasDatacenter ? old.datacenter : datacenter,
   };
 }
 
@@ -56,6 +61,18 @@ export function withLabels(
 export function withoutDeadline(node: NodeRecord): NodeRecord {
   const { emptyByMs, ...rest } = node;
   return emptyByMs === undefined ? node : rest;
+}
+
+/**
+ * Whether a slot with these tasks may get its next task on a drained node, if no other node fits.
+ * It may if its last task has ended there, because only a drain by force may keep a slot down.
+ */
+export function mayReturnTo(node: NodeRecord, slot: readonly Task[]): boolean {
+  if (node.availability !== "draining" || node.emptyByMs !== undefined) return false;
+  const last = slot.findLast((task) => task.node !== null);
+  if (last?.node !== node.id || !isTerminal(last.state)) return false;
+  const wasForced = last.state === "stopped" && last.moving !== undefined;
+  return !wasForced || last.hasTurn === true || last.mustRestart === true;
 }
 
 /** Whether a rebalance may move the service's tasks. It never risks data or a pause of others. */

@@ -67,3 +67,30 @@ describe.each([
     }
   });
 });
+
+describe.each(BOUND)("a slot with %s on a drained node", (_, changes) => {
+  it.each(["v2", "dies", "missing"])("runs again if an update to %s had begun", (image) => {
+    const cluster = new RollingCluster({ replicas: 1, ...changes });
+    const home = places(cluster);
+    cluster.update(image);
+    cluster.pass();
+    setAvailability(cluster, home, "draining");
+    cluster.run(60);
+    expect(cluster.live("j")).toMatchObject([{ state: "running", pause: null }]);
+    expect(cluster.images).toBe(image === "v2" ? "v2" : "v1");
+  });
+
+  it("runs again after a restart of its task, but not after a drain by force", () => {
+    const cluster = new RollingCluster({ replicas: 1, ...changes });
+    const home = places(cluster);
+    setAvailability(cluster, home, "draining");
+    for (const { id } of cluster.live("j")) cluster.apply({ kind: "task-restart", task: id });
+    cluster.run(10);
+    expect(places(cluster)).toBe(home);
+    for (const availability of ["forced", "draining"] as const) {
+      setAvailability(cluster, home, availability);
+      cluster.run(10);
+      expect(places(cluster)).toBe("-");
+    }
+  });
+});

@@ -32,11 +32,12 @@ export class NodeChoice {
   readonly #pool: NodePool;
   readonly #service: ServiceSpec;
   #ranking: Ranking | null = null;
+  #drainedHome: NodeDraft | null = null;
 
-  constructor(pool: NodePool, service: ServiceSpec, slots: Iterable<readonly Task[]>) {
+  constructor(pool: NodePool, service: ServiceSpec, slots: Iterable<readonly Task[]> | Replicas) {
     this.#pool = pool;
     this.#service = service;
-    this.replicas = new Replicas(slots);
+    this.replicas = slots instanceof Replicas ? slots : new Replicas(slots);
   }
 
   /** The ranking as it is now. Do not keep it. */
@@ -52,7 +53,16 @@ export class NodeChoice {
 
   /** Returns why the node cannot take a task that is tied to it, or null if it can. */
   exclusionOf(draft: NodeDraft): Exclusion | null {
-    return exclusionOf(draft, this.#service, this.replicas.live.get(draft.record.id));
+    const replicas = this.replicas.live.get(draft.record.id);
+    return exclusionOf(draft, this.#service, replicas, draft === this.#drainedHome);
+  }
+
+  /** Calls `place`. Meanwhile, the drain of `home` does not exclude a task that is tied to it. */
+  despiteDrain<T>(home: NodeDraft, place: () => T): T {
+    this.#drainedHome = home;
+    const result = place();
+    this.#drainedHome = null;
+    return result;
   }
 
   explainNoFit(): NoNodeFits {

@@ -203,9 +203,15 @@ export function exclusionOf(
   draft: NodeDraft,
   service: ServiceSpec,
   replicas: number = 0,
+  despiteDrain: boolean = false,
 ): Exclusion | null {
   const { all } = rulesOf(service);
-  const failed = all.find((rule) => rule.isSoft !== true && !rule.passes(draft, replicas));
+  const failed = all.find(
+    (rule) =>
+      rule.isSoft !== true &&
+      !(despiteDrain && rule.name === "draining") &&
+      !rule.passes(draft, replicas),
+  );
   return failed?.exclusion([draft]) ?? null;
 }
 

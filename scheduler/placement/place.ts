@@ -2,6 +2,7 @@ import { present } from "../../lib/assert.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
+import { mayReturnTo } from "../../state/maintenance.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import type { Reason } from "../../state/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
@@ -13,6 +14,7 @@ import { BEST, NodeChoice, type Placement, type Rating, SPARE } from "./choice.t
 import { apart, chooseFound, type FoundVolume } from "./found-data.ts";
 import type { NodeDraft } from "./node-draft.ts";
 import type { NodePool } from "./node-pool.ts";
+import { Replicas } from "./replicas.ts";
 import { primariesOf } from "../../state/sidecar.ts";
 import { Primaries } from "../sidecars.ts";
 
@@ -22,6 +24,7 @@ export class Placer {
   readonly #data: DataPlaces;
   readonly #state: ClusterState;
   readonly #plannedPrimaries = new Map<string, NodeId>();
+  readonly #limited = new Map<string, Replicas>();
 
   /** `pool` must show the nodes as they are in the state. */
   constructor(state: ClusterState, pool: NodePool) {
@@ -41,7 +44,22 @@ export class Placer {
   for(job: Job, service: ServiceSpec, slots: Iterable<readonly Task[]>): ServicePlacer {
     const data = this.#data.of(job, service);
     const primaries = new Primaries(this.#state, job, this.#plannedPrimaries);
-    return new ServicePlacer(this.#pool, primaries, data, service, slots);
+    return new ServicePlacer(
+      this.#pool,
+      primaries,
+      data,
+      service,
+      this.#replicas(job, service, slots),
+    );
+  }
+
+  /** All placers of a service with a limit per node count together, or each would use it up. */
+  #replicas(job: Job, service: ServiceSpec, slots: Iterable<readonly Task[]>): Replicas {
+    if (service.maxPerNode === undefined) return new Replicas(slots);
+    const key = `${job.name}.${service.name}`;
+    const replicas = this.#limited.get(key) ?? new Replicas(slots);
+    this.#limited.set(key, replicas);
+    return replicas;
   }
 }
 
@@ -62,11 +80,11 @@ export class ServicePlacer {
     primaries: Primaries,
     data: ServiceData | null,
     service: ServiceSpec,
-    slots: Iterable<readonly Task[]>,
+    replicas: Replicas,
   ) {
     this.#pool = pool;
     this.#drafts = pool.drafts;
-    this.#choice = new NodeChoice(pool, service, slots);
+    this.#choice = new NodeChoice(pool, service, replicas);
     this.#primaries = primaries;
     this.#data = data;
     this.#service = service;
@@ -87,13 +105,22 @@ export class ServicePlacer {
   ): Placement | Reason {
     const { replicas } = this.#choice;
     replicas.countSlot(earlier, -1);
-    const place = isGlobal(this.#service)
-      ? this.#placeOnOwnNode(slot)
-      : this.#data === null
-        ? this.#nextAnywhere(slot, failed, before, earlier)
-        : this.#nextWithData(this.#data, slot, failed, before, earlier);
+    const choose = (): Placement | Reason =>
+      isGlobal(this.#service)
+        ? this.#placeOnOwnNode(slot)
+        : this.#data === null
+          ? this.#nextAnywhere(slot, failed, before, earlier)
+          : this.#nextWithData(this.#data, slot, failed, before, earlier);
+    const first = choose();
+    const home = "code" in first ? this.#drainedHome(earlier) : undefined;
+    const place = home === undefined ? first : this.#choice.despiteDrain(home, choose);
     if ("code" in place) replicas.countSlot(earlier, 1);
     return place;
+  }
+
+  #drainedHome(earlier: readonly Task[]): NodeDraft | undefined {
+    const home = this.#pool.draftOf(earlier.findLast(({ node }) => node !== null)?.node ?? null);
+    return home !== undefined && mayReturnTo(home.record, earlier) ? home : undefined;
   }
 
   #placeOnOwnNode(slot: number): Placement | Reason {

@@ -47,9 +47,13 @@ export class Room {
     const isHome = reason.code === "data-elsewhere" && reason.nodeName === draft.record.name;
     if (!isHome && reason.code !== "no-node-fits") return false;
     const others = new NodeAllocation();
-    for (const task of this.#state.tasksOfNode(draft.record.id))
-      if (task !== old && !isTerminal(task.state)) others.take(task);
-    return exclusionOf(draft.withOnly(others), spec) === null;
+    let replicas = 0;
+    for (const task of this.#state.tasksOfNode(draft.record.id)) {
+      if (task === old || isTerminal(task.state)) continue;
+      others.take(task);
+      if (task.job === old.job && task.service === old.service) replicas += 1;
+    }
+    return exclusionOf(draft.withOnly(others), spec, replicas) === null;
   }
 
   /** Returns the step that starts a task beside `old`. */

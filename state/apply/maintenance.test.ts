@@ -24,12 +24,28 @@ it.each(["node-facts", "node-admit"] as const)("what users have set outlasts %s"
   expect(setAvailability(cluster, "a", "forced")).toMatchObject({ changed: false });
 });
 
-it("a later change of the node's own settings wins", () => {
+it("a node changes only those of its settings that no user has set", () => {
   const cluster = labelled();
-  const facts = nodeFacts("a", { labels: { changed: "3", removed: "1" }, datacenter: "us" });
-  cluster.apply({ kind: "node-facts", node, facts });
-  const record = cluster.state.nodes.get(node);
-  expect([record?.labels, record?.datacenter]).toEqual([{ changed: "3", added: "2" }, "us"]);
+  for (const value of ["2", "3"]) {
+    const labels = { changed: value, removed: value, added: value, own: value };
+    cluster.apply({
+      kind: "node-facts",
+      node,
+      facts: nodeFacts("a", { labels, datacenter: "us" }),
+    });
+    const record = cluster.state.nodes.get(node);
+    expect(record?.labels).toEqual({ changed: "2", added: "2", own: value });
+    expect(record?.datacenter).toBe("eu");
+  }
+});
+
+it("a user's label wins even if the node had the same value", () => {
+  const cluster = labelled();
+  const command = { kind: "node-labels", node, labels: { kept: "1" }, datacenter: null } as const;
+  cluster.apply(command);
+  cluster.apply({ kind: "node-facts", node, facts: nodeFacts("a", { labels: {} }) });
+  expect(cluster.state.nodes.get(node)?.labels).toMatchObject({ kept: "1" });
+  expect(cluster.apply(command)).toMatchObject({ changed: false });
 });
 
 it("the number of labels has a limit", () => {

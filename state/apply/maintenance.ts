@@ -61,7 +61,18 @@ export function applyLabels(
   const changes = Object.entries(command.labels);
   const labels = withLabels(old.labels, changes);
   const datacenter = command.datacenter ?? old.datacenter;
-  if (same(labels, old.labels) && datacenter === old.datacenter) return UNCHANGED;
+  const before = old.overridden ?? { labelKeys: [], hasDatacenter: false };
+  const isSet = (key: string): boolean => Object.hasOwn(labels, key);
+  const named = Object.keys(command.labels).filter(
+    (key) => isSet(key) || Object.hasOwn(old.labels, key),
+  );
+  const keys = [...new Set([...before.labelKeys, ...named])];
+  const overridden = {
+    labelKeys: [...keys.filter((key) => !isSet(key)).slice(-MAX_LABELS), ...keys.filter(isSet)],
+    hasDatacenter: before.hasDatacenter || command.datacenter !== null,
+  };
+  if (same(labels, old.labels) && datacenter === old.datacenter && same(overridden, before))
+    return UNCHANGED;
   const count = Object.keys(labels).length;
   if (count > Math.max(MAX_LABELS, Object.keys(old.labels).length)) {
     const message = `Node ${old.name} would have ${count} labels, but at most ${MAX_LABELS} are allowed`;
@@ -70,8 +81,8 @@ export function applyLabels(
   }
   const declared = old.declared ?? { labels: old.labels, datacenter: old.datacenter };
   const words = changes.map(([key, value]) => (value === null ? `${key}-` : `${key}=${value}`));
-  if (datacenter !== old.datacenter) words.unshift(`datacenter ${datacenter}`);
-  const node = { ...old, labels, datacenter, declared, modifiedIndex: change.index };
+  if (command.datacenter !== null) words.unshift(`datacenter ${datacenter}`);
+  const node = { ...old, labels, datacenter, declared, overridden, modifiedIndex: change.index };
   tables.putNode(node, change, `${old.name} was labelled: ${words.join(", ").slice(0, 500)}`);
   return CHANGED;
 }

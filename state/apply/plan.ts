@@ -6,6 +6,7 @@ import { same } from "../equal.ts";
 import type { NodeId } from "../ids.ts";
 import { taskId } from "../ids.ts";
 import type { Job } from "../job.ts";
+import { mayReturnTo } from "../maintenance.ts";
 import { ingressHost, overlayHasRoom } from "../overlay/membership.ts";
 import type { Reason } from "../reason.ts";
 import { chooseDevices, grantsOn } from "../devices.ts";
@@ -122,7 +123,7 @@ function create(
   if (action.node !== null) {
     const { node, ports } = action;
     if (!hasRoom(tables, node, service, ports)) return false;
-    if (isDrained(tables, node, service)) return false;
+    if (isDrained(tables, node, service, action)) return false;
     if (dataElsewhere(tables, job.name, service, action.slot, node) !== null) return false;
   }
   const batch = batchFields(tables, job, service, action.slot, change);
@@ -194,7 +195,7 @@ function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: 
   const job = tables.jobs.rows.get(task.job);
   if (task.state !== "pending" || job === undefined || !mayRun(job, task)) return false;
   if (!hasRoom(tables, action.node, task.spec, action.ports)) return false;
-  if (isDrained(tables, action.node, task.spec)) return false;
+  if (isDrained(tables, action.node, task.spec, task)) return false;
   if (dataElsewhere(tables, task.job, task.spec, task.slot, action.node) !== null) return false;
   const placed: Task = {
     ...task,
@@ -270,8 +271,15 @@ export function mayRun(job: Job, task: Task): boolean {
 }
 
 /** A plan may be older than a drain, whose user may already have seen that the node is empty. */
-function isDrained(tables: Tables, id: NodeId, service: ServiceSpec): boolean {
-  return tables.nodes.rows.get(id)?.availability === "draining" && !isGlobal(service);
+function isDrained(
+  tables: Tables,
+  id: NodeId,
+  service: ServiceSpec,
+  { job, slot }: Pick<Task, "job" | "slot">,
+): boolean {
+  const node = tables.nodes.rows.get(id);
+  if (node?.availability !== "draining" || isGlobal(service)) return false;
+  return !mayReturnTo(node, tables.tasks.ofSlot(job, service.name, slot));
 }
 
 /** Whether the node can take one more task of the service with exactly these ports. */

@@ -1,6 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { Job } from "../job.ts";
 import { counts, isLive, isOutdated, MONITOR_MS, openRollout, type Rollout } from "../rollout.ts";
+import { serviceSchema } from "../schemas/service.ts";
 import { hasSameTasks } from "../service-change.ts";
 import { isBatch } from "../slots.ts";
 import type { ServiceSpec } from "../spec.ts";
@@ -73,7 +74,10 @@ function runsToEnd(job: Job, service: ServiceSpec): boolean {
 function carriedOver(old: Job, before: ServiceSpec, { replicas }: ServiceSpec): Rollout | null {
   const rollout = old.rollouts?.find(({ service }) => service === before.name) ?? null;
   if (rollout === null || rollout.from === null || replicas === before.replicas) return rollout;
-  return { ...rollout, from: { ...rollout.from, spec: { ...rollout.from.spec, replicas } } };
+  const spec = { ...rollout.from.spec, replicas };
+  // A snapshot with a spec that is not valid could not be read again.
+  if (!serviceSchema.safeParse(spec).success) return rollout;
+  return { ...rollout, from: { ...rollout.from, spec } };
 }
 
 /** Returns the version to which a failed update returns. Null if the service does not work now. */

@@ -138,6 +138,8 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
   emptyByMs: countSchema.optional(),
   /** The labels and datacenter in the node's own settings. Absent if no user has changed them. */
   declared: nodeFactsSchema.pick({ labels: true, datacenter: true }).optional(),
+  /** What users have set or removed. The node's own settings cannot change it. */
+  overridden: z.object({ labelKeys: z.array(z.string()), hasDatacenter: z.boolean() }).optional(),
   /**
    * When the node's Docker engine stopped answering, by the manager's clock. Null if it answers, or
    * if the node never had one.

@@ -34,3 +34,12 @@ it("each service has its rule for a lost node", () => {
     { rule: "not-replaced", afterMs: 0 },
   ]);
 });
+
+it("a drained node is not empty between two tasks of a slot that returns", () => {
+  const cluster = allOnA(serviceSpec("db", { volumes: [VOLUME] }));
+  setAvailability(cluster, "a", "draining");
+  for (const { id } of cluster.live("j")) cluster.apply({ kind: "task-restart", task: id });
+  cluster.work();
+  const node = present(cluster.state.findNode("a"), "a node");
+  expect(drainView(cluster.state, node).tasks).toMatchObject([{ step: "stops" }]);
+});

@@ -11,8 +11,9 @@ import { NodePool } from "../../../scheduler/placement/node-pool.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { slotName } from "../../../state/ids.ts";
 import { replacementDelayMs } from "../../../state/lease.ts";
+import { mayReturnTo } from "../../../state/maintenance.ts";
 import { isEmptying, type NodeRecord } from "../../../state/node-record.ts";
-import { isBatch, isGlobal } from "../../../state/slots.ts";
+import { hasChangingSlots, isBatch, isGlobal } from "../../../state/slots.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import { isTerminal, type Task } from "../../../state/task.ts";
 import type { DrainTaskView, DrainView, LossRuleView, RebalanceView } from "./maintenance-types.ts";
@@ -23,7 +24,7 @@ export function drainView(state: ClusterState, node: NodeRecord): DrainView {
   const pool = new NodePool(state, new Map());
   const obstacles = new Obstacles(state, () => pool);
   const stepOf = (task: Task): Pick<DrainTaskView, "step" | "message"> => {
-    if (task.desired === "stopped") return { step: "stops", message: "" };
+    if (task.desired === "stopped" || isTerminal(task.state)) return { step: "stops", message: "" };
     if (isBatch(task.spec)) return { step: "finishes", message: "" };
     if (isGlobal(task.spec)) return { step: "last", message: "" };
     const obstacle = obstacles.of(present(state.jobs.get(task.job), "a task has a job"), task);
@@ -31,13 +32,26 @@ export function drainView(state: ClusterState, node: NodeRecord): DrainView {
     const step = node.emptyByMs === undefined ? "stays" : "stops";
     return { step, message: obstacleText(state, node, obstacle) };
   };
-  const live = state.tasksOfNode(node.id).filter((task) => !isTerminal(task.state));
+  const live = state
+    .tasksOfNode(node.id)
+    .filter((task) => !isTerminal(task.state) || mayReturn(state, node, task));
   return {
     node: node.id,
     name: node.name,
     availability: isEmptying(node) ? "draining" : (node.availability ?? "active"),
     tasks: live.map((task) => ({ ...namesOf(task), ...stepOf(task) })),
   };
+}
+
+/** Whether an ended task is about to be replaced, perhaps on this node. It is not empty then. */
+function mayReturn(state: ClusterState, node: NodeRecord, task: Task): boolean {
+  if (task.hasTurn !== true && task.mustRestart !== true) return false;
+  const job = state.jobs.get(task.job);
+  const service = job?.spec.services.find(({ name }) => name === task.service);
+  if (service === undefined || job?.stopped.includes(service.name) === true) return false;
+  if (hasChangingSlots(service) || task.slot > service.replicas) return false;
+  const slot = state.tasksOfSlot(task.job, task.service, task.slot);
+  return slot.at(-1) === task && mayReturnTo(node, slot);
 }
 
 function replacementText(state: ClusterState, task: Task): string {
