@@ -4,6 +4,7 @@ import { z } from "zod";
 import { snapshotChunks } from "../../../state/snapshot/snapshot.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { jobPut, serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
+import { setAvailability } from "../../../test/fixtures/maintenance.ts";
 import { answerPlan } from "./plan.ts";
 
 const step = z.object({
@@ -107,4 +108,14 @@ test("a plan names the task of another job that would have to make room", () => 
     { action: "stop", slot: expect.stringMatching(/^j\./) },
     { action: "place", slot: "k.s.1" },
   ]);
+});
+
+test("a plan for a global service names each node that is not drained", () => {
+  const cluster = running(serviceSpec("agent", { type: "system" }));
+  setAvailability(cluster, "a", "draining");
+  setAvailability(cluster, "b", "cordoned");
+  settle(cluster);
+  const changed = serviceSpec("agent", { type: "system", environment: { A: "1" } });
+  const { steps } = plan(cluster, "j", changed);
+  expect(steps.map(({ action, to }) => `${action} ${to}`)).toEqual(["restart b", "restart c"]);
 });
