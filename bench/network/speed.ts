@@ -8,6 +8,8 @@ import { heading, row, spread } from "./table.ts";
 
 const CONNECTIONS = 16;
 const LOOKUPS = 1_000;
+/** Rows reach the same server from the same ports, so its closed sockets delay later rows. */
+const NO_TIME_WAIT = "net.ipv4.tcp_max_tw_buckets=0";
 
 /** Runs a caller and a web server on the first machine, and a web server on the second. */
 async function deploy(machines: Machines): Promise<Record<"caller" | "near" | "far", Container>> {
@@ -16,8 +18,8 @@ async function deploy(machines: Machines): Promise<Record<"caller" | "near" | "f
   await one.put("speed", {
     services: {
       caller: server(one),
-      near: server(one, { command: NGINX }),
-      far: server(two, { command: NGINX, ports }),
+      near: server(one, { command: NGINX, sysctls: [NO_TIME_WAIT] }),
+      far: server(two, { command: NGINX, ports, sysctls: [NO_TIME_WAIT] }),
     },
   });
   return {
@@ -39,7 +41,7 @@ export async function measureRequests(machines: Machines, seconds: number): Prom
   const { caller, near, far } = await deploy(machines);
   const [client, swarm] = [machines.client, machines.at(4)];
   await swarm.sh(`docker swarm init --advertise-addr ${swarm.host}
-    docker service create -d --no-resolve-image -p mode=host,published=8081,target=80 ${IMAGE} ${NGINX}`);
+    docker service create -d --no-resolve-image --sysctl ${NO_TIME_WAIT} -p mode=host,published=8081,target=80 ${IMAGE} ${NGINX}`);
   const paths = [
     ["same node: task address", caller, near.address],
     ["same node: service address", caller, (await caller.lookup("near")).join()],
