@@ -77,6 +77,7 @@ function applyToTask(
       return true;
     }
     case "stop":
+      if (action.reason.code === "scaled-down" && isScaledUp(tables, task)) return false;
       if (action.reason.code === "overdue")
         return stopTask(tables, { ...task, isOverdue: true }, action.reason, change);
       if (isDisplaced(tables, task, action.reason))
@@ -251,6 +252,12 @@ function lose(tables: Tables, task: Task, reason: Reason, change: Change): boole
   tables.putTask(lost, change, reason);
   updateData(tables, lost, change);
   return true;
+}
+
+/** Whether the slot of a task that a plan found surplus is needed again. */
+function isScaledUp(tables: Tables, task: Task): boolean {
+  const job = tables.jobs.rows.get(task.job);
+  return job !== undefined && isWanted(job, task);
 }
 
 /** Whether the slot of a task should run. */

@@ -43,6 +43,8 @@ export function retire(
   const slots = tables.tasks.services(task.job).get(task.service);
   if (job?.version !== version || slots?.get(task.slot)?.at(-1) !== task) return false;
   if (task.hasTurn === true || (task.moving === undefined && !isOutdated(job, task))) return false;
+  // A lost task may be reinstated. It would then keep its turn for ever, because nothing stops it.
+  if (task.state === "lost") return false;
   if (promised > 0 && counts(task)) {
     const healthy = [...slots.values()].filter((tasks) => counts(tasks.at(-1))).length;
     if (healthy <= promised) return false;
