@@ -6,7 +6,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/task.ts";
 import { wantedSlots } from "../slots.ts";
 import { mayRollOut } from "../start-order.ts";
-import { startsFirst, writesData } from "./order.ts";
+import { startsFirst, writesData } from "../../state/update-order.ts";
 
 /*
  * An update that takes a whole service down does not overlap with other updates of its job. Their

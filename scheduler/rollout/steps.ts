@@ -20,7 +20,7 @@ import {
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
-import { hasHostPort, startsFirst } from "./order.ts";
+import { hasHostPort, startsFirst } from "../../state/update-order.ts";
 import type { Room } from "./room.ts";
 import { deadlineOf, failureOf, passesAt, startOf, type Terms } from "./trial.ts";
 import { needsAddress } from "../../state/overlay/membership.ts";

@@ -96,3 +96,21 @@ test("a pull causes one event, however long it takes", () => {
   }
   expect(cluster.events).toMatchObject([{ message: "pulls a: 1" }]);
 });
+
+const SINGLE = { partition: "at-most-one" } as const;
+const VOLUME = { kind: "anonymous", target: "/data", readOnly: false } as const;
+
+test.each<[string, Partial<ServiceSpec>, Found, Found, Outcome["kind"]]>([
+  ["an unknown image, at most once", SINGLE, ["registry", A], null, "refused"],
+  ["an unknown image, with data", { volumes: [VOLUME] }, ["engine", BUILT], null, "refused"],
+  ["a known image", SINGLE, ["registry", A], ["registry", B], "done"],
+  ["an unknown image, start-first", {}, ["registry", A], null, "done"],
+  ["another image that was loaded by hand", SINGLE, null, null, "done"],
+])("an update of a running service to %s", (_, fields, before, after, kind) => {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  put(cluster, fields, before);
+  cluster.settle();
+  expect(put(cluster, { ...fields, image: "app:2" }, after).kind).toBe(kind);
+  expect(cluster.state.jobs.get("j")?.version).toBe(kind === "done" ? 2 : 1);
+});

@@ -1,7 +1,11 @@
+import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { type ImagePin, parseImage, type ResolvedImage } from "../image.ts";
 import type { Job } from "../job.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
+import type { Tables } from "../tables.ts";
+import type { Task } from "../task.ts";
+import { startsFirst } from "../update-order.ts";
 
 /**
  * Chooses the pin of each service of a submitted job: either its pin in `old` or the newly resolved
@@ -29,6 +33,34 @@ export function pinImages(
     return imagePin === undefined ? service : { ...service, imagePin };
   });
   return { spec: { ...spec, services }, ...(refreshed.length > 0 && { refreshed }) };
+}
+
+/**
+ * Refuses an update that would stop a working task for an image that nobody has found, because a
+ * mistyped tag must not take a database down. If the task's own image was not found either, the
+ * user loads images onto the nodes by hand, and the update goes ahead. `spec` has its pins.
+ */
+export function checkImages(tables: Tables, old: Job | undefined, spec: JobSpec): Fault | null {
+  for (const service of spec.services) {
+    const { name, image, imagePin, pull } = service;
+    if (old === undefined || image === null || imagePin !== undefined) continue;
+    if (pull?.kind === "never" || parseImage(image).digest !== null) continue;
+    const isAtRisk = (task: Task): boolean =>
+      task.state === "running" &&
+      task.desired === "running" &&
+      task.spec.imagePin !== undefined &&
+      // The new spec has no ports in the overlay yet, so they would look like host ports.
+      !startsFirst(old, task, { ...service, ports: [] }, service.update?.order ?? null);
+    const slots = tables.tasks.services(old.name).get(name)?.values() ?? [];
+    if (![...slots].flat().some(isAtRisk)) continue;
+    return fault(
+      "invalid",
+      `Neither this node nor a registry has confirmed the image ${image}, and ${old.name}.${name} would have to stop before it is tried. Nothing was changed`,
+      `Check the name with \`docker pull ${image}\` on this node, then try again. If only the task's own node has the image, run this command there.`,
+      { job: old.name, service: name, image },
+    );
+  }
+  return null;
 }
 
 /** The pin that the service has in the job, unless its image or its platform has changed. */

@@ -20,7 +20,7 @@ import { type NewVersion, pinFiles } from "./pins.ts";
 import { settlePaths } from "./relative-paths.ts";
 import { restoreData } from "./volumes.ts";
 import { joinOverlay, portConflict, withoutOverlay } from "./job-overlay.ts";
-import { pinImages } from "./images.ts";
+import { checkImages, pinImages } from "./images.ts";
 import { hasSameTasks } from "../service-change.ts";
 import { startRollouts } from "./rollout-start.ts";
 
@@ -54,7 +54,8 @@ export function applyJobPut(
     command.images ?? [],
     change.timeMs,
   );
-  const problem = checkModes(old, resolved) ?? checkAdded(tables, added);
+  const problem =
+    checkModes(old, resolved) ?? checkImages(tables, old, resolved) ?? checkAdded(tables, added);
   if (problem !== null) return refused(problem);
   const spec = joinOverlay(tables, old, resolved, { stopped: [], volumes: settled.records });
   if ("code" in spec) return refused(spec);

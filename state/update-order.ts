@@ -1,9 +1,9 @@
-import type { Job } from "../../state/job.ts";
-import { ingressHost } from "../../state/overlay/membership.ts";
-import type { RolloutRules } from "../../state/rollout.ts";
-import { primariesOf } from "../../state/sidecar.ts";
-import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
+import type { Job } from "./job.ts";
+import { ingressHost } from "./overlay/membership.ts";
+import type { RolloutRules } from "./rollout.ts";
+import { primariesOf } from "./sidecar.ts";
+import type { ServiceSpec } from "./spec.ts";
+import type { Task } from "./task.ts";
 
 /** Whether the task that replaces `old` starts before `old` is stopped. `next` is its spec. */
 export function startsFirst(
