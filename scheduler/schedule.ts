@@ -252,7 +252,8 @@ class Pass {
     if (wait !== null && firstWait(this.#state, job, service) === null) {
       this.#wakeAt(this.#now + SESSION_WAIT_MS);
     }
-    for (const task of waiting) {
+    const stopped = new Set(this.#actions.map((each) => (each.kind === "stop" ? each.task : null)));
+    for (const task of waiting.filter(({ id }) => !stopped.has(id))) {
       const dueMs = wait === null ? 0 : releasedAt(job, task, wait, tasks);
       if (dueMs !== null && dueMs <= this.#now) {
         const reason: Reason = { code: "released", isLate: wait !== null };

@@ -311,3 +311,10 @@ function needs(memoryMib: number): Partial<ServiceSpec> {
     restart: { condition: "on-failure", delayMs: 0, maxAttempts: 1, windowMs: 0 },
   };
 }
+
+test("a plan does not release a task that it also stops", () => {
+  const cluster = clusterWith({});
+  cluster.report(cluster.task("j", "db", 1), "running");
+  put(cluster, {}, { web: { replicas: 0 } });
+  expect(cluster.plan(10).actions.map(({ kind }) => kind)).toEqual(["stop"]);
+});
