@@ -173,6 +173,7 @@ export class Dispatcher implements ManagerPart {
     // The node is about to be declared down, so its tasks will be lost before these reports could
     // be applied. The worker sends the reports again later.
     if (liveness.isGoingDown(from)) return;
+    if (!sessions.takeBatch(from, batch)) return;
     sessions.reported(from, reports);
     const { state } = this.#context.replica;
     const changes = reports.filter((report) => {

@@ -474,3 +474,19 @@ describe("the updates of a session", () => {
     expect(due).toMatchObject([{ to: "id-b", message: { full: true, tasks: { upsert: [] } } }]);
   });
 });
+
+it("a late or repeated message does not hide that a task runs, which would stall a rollout", () => {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  cluster.put("j", serviceSpec("s"));
+  cluster.pass();
+  const [table, task] = [sessions(), cluster.task("j", "s", 1)];
+  const opening = { ...NEW, reports: [taskReport(task.id, "starting")] };
+  table.open(A, 1, opening, START);
+  expect(table.takeBatch(A, 2)).toBe(true);
+  table.reported(A, [taskReport(task.id, "running")]);
+  table.open(A, 1, opening, START);
+  expect([table.takeBatch(A, 1), table.isRunning(A, task.id)]).toEqual([false, true]);
+  table.open(A, 2, opening, START);
+  expect([table.takeBatch(A, 1), table.isRunning(A, task.id)]).toEqual([true, false]);
+});

@@ -31,6 +31,8 @@ interface WorkerSession {
   sentAtMs: Millis;
   /** The number of the last update that the worker has applied. */
   ackedSeq: number;
+  /** The number of the newest batch of reports. */
+  batch: number;
   sent: SentSections;
   /** Whether rows for this node may have changed since the last update. */
   dirty: boolean;
@@ -83,6 +85,8 @@ export class SessionTable {
   ): void {
     if (this.isPast(node, session)) return;
     const known = this.#sessions.get(node);
+    // An opening that comes twice has older reports than the batches in between.
+    const repeated = known?.session === session ? known : undefined;
     this.#expected.delete(node);
     this.#due.add(node);
     this.overlay.forget(node);
@@ -97,14 +101,23 @@ export class SessionTable {
       seq: 0,
       sentAtMs: now,
       ackedSeq: 0,
+      batch: repeated?.batch ?? 0,
       sent: nothingSent(),
       dirty: true,
       members: { revision: -1, baseRevision: opening.membersRevision, sentAtMs: 0 },
-      running: new Map(),
+      running: repeated?.running ?? new Map(),
       livenessUpdate: null,
       isDamped: false,
     });
-    this.reported(node, opening.reports);
+    if (this.takeBatch(node, 0)) this.reported(node, opening.reports);
+  }
+
+  /** Returns false if a newer batch has come before this one, which is then out of date. */
+  takeBatch(node: NodeId, batch: number): boolean {
+    const known = this.#sessions.get(node);
+    if (known === undefined || batch < known.batch) return false;
+    known.batch = batch;
+    return true;
   }
 
   reported(node: NodeId, reports: readonly TaskReport[]): void {
