@@ -78,7 +78,7 @@ function readType(reading: Reading, find: Find): ServiceSpec["type"] {
 
 /** Adapts a restart policy to a service that completes. */
 function readRetries(reading: Reading, find: Find, policy: RestartPolicy): RestartPolicy {
-  // With the usual window, work that fails after some minutes would be tried again for ever.
+  // The default window is long, because an attempt that outlasts it resets the count of retries.
   const hasWindow = find("deploy", "restart_policy", "window") !== undefined;
   const base = { ...policy, windowMs: hasWindow ? policy.windowMs : MAX_DURATION_MS };
   const field = find("x-orch", "retries");

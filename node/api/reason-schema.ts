@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { plainFilterSchema } from "../../state/schemas/reason.ts";
 import type { ReasonView } from "../core/views/types.ts";
 
 const count = z.int().min(0);
@@ -6,20 +7,7 @@ const nodes = count.describe("How many nodes are excluded by this filter");
 
 const exclusionSchema = z.discriminatedUnion("filter", [
   z.object({
-    filter: z.enum([
-      "down",
-      "leaving",
-      "cordoned",
-      "draining",
-      "takes-no-tasks",
-      "port-range",
-      "claimed",
-      "max-replicas",
-      "disk-pressure",
-      "overlay",
-      "addresses",
-      "network",
-    ]),
+    filter: plainFilterSchema,
     nodes,
   }),
   z

@@ -85,7 +85,7 @@ function retime(
   if (timing === old.timing) return null;
   if (timing === null) {
     const runs = ended(old, openRuns(old), "stopped", now);
-    return [{ timing, nextDateMs: null, runs }, "no more runs begin"];
+    return [{ timing, nextDateMs: null, runs }, "the schedule was stopped"];
   }
   const nextDateMs = calendar(schedule, now + state.dateOffsetMs);
   const when = nextDateMs === null ? "never due" : `due at ${isoTime(nextDateMs)}`;

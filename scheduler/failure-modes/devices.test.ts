@@ -64,7 +64,7 @@ describe("fragmentation", () => {
     expect(statesOf(cluster, "queue")).toBe("pending running running running");
   });
 
-  test("a task holds no node on which it would wait for ever", () => {
+  test("a waiting task does not claim a node whose tasks never end", () => {
     const cluster = gpuCluster(2);
     runOnGpus(cluster, "service", 1);
     runOnGpus(cluster, "large", 2, BATCH);

@@ -5,26 +5,29 @@ import { protocolSchema } from "./service.ts";
 /** How many nodes this filter excludes. */
 const nodes = countSchema;
 
+/** The filters whose exclusions have no details. */
+export const plainFilterSchema = z.enum([
+  "down",
+  "leaving",
+  "cordoned",
+  "draining",
+  "takes-no-tasks",
+  "port-range",
+  "claimed",
+  "max-replicas",
+  "disk-pressure",
+  "overlay",
+  "addresses",
+  "network",
+]);
+
 /**
  * One reason why nodes cannot take a task, and how many nodes it excludes. A node to which several
  * reasons apply counts only for the first.
  */
 export const exclusionSchema = z.discriminatedUnion("filter", [
   z.object({
-    filter: z.enum([
-      "down",
-      "leaving",
-      "cordoned",
-      "draining",
-      "takes-no-tasks",
-      "port-range",
-      "claimed",
-      "max-replicas",
-      "disk-pressure",
-      "overlay",
-      "addresses",
-      "network",
-    ]),
+    filter: plainFilterSchema,
     nodes,
   }),
   /** The node does not have the devices, or they are taken. `needed` is a text such as `2 gpu`. */

@@ -16,6 +16,7 @@ const TASKS = [
 ];
 const ROWS = [service("shop.db", TO_DB), service("shop.api", TO_API, { ports }), ...TASKS];
 const lab = new FirewallLab();
+// Skipped without root, network namespaces or iptables, because this uses the real kernel.
 const cannotRun = Nat.lacks() !== null;
 
 beforeAll(async () => (cannotRun ? undefined : lab.build(TASKS)), 120_000);

@@ -22,7 +22,10 @@ async function start(...ends: readonly TunnelEnd[]): Promise<void> {
   await Promise.all(ends.map((end) => end.start()));
 }
 
-describe.skipIf(Nat.lacks() !== null)("paths", () => {
+// Skipped without root, network namespaces or iptables, because this uses the real kernel.
+const cannotRun = Nat.lacks() !== null;
+
+describe.skipIf(cannotRun)("paths", () => {
   test("two nodes behind NAT go through a third, also after its reboot", async () => {
     const end = tunnelLab(1, 2);
     const [relay, a, b] = [end(0), end(1), end(2)];
@@ -76,7 +79,7 @@ describe.skipIf(Nat.lacks() !== null)("paths", () => {
   });
 });
 
-describe.skipIf(Nat.lacks() !== null)("the device", () => {
+describe.skipIf(cannotRun)("the device", () => {
   test("every kind of damage is repaired and named", async () => {
     const [a, b] = pair();
     await start(a, b);

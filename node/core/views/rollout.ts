@@ -119,7 +119,7 @@ function failureText(
   state: ClusterState,
   { version, service, slot, cause, detail }: NonNullable<Rollout["failure"]>,
 ): string {
-  // The restart that the worker announced is no part of the failure.
+  // Leave out "restarting in 5 s", because it does not say why the task failed.
   const text = messageText(detail, state).replace(/^restarting[^:]*: /u, "");
   return `version ${version} failed, because the new task of ${service}.${slot} ${CAUSES[cause]}${text === "" ? "" : ` (${text})`}`;
 }

@@ -50,7 +50,7 @@ export async function killAgents(folder: string): Promise<void> {
     } catch {
       continue;
     }
-    // The sockets close with the last thread. A zombie may stay for ever.
+    // A zombie with one thread counts as ended, because its sockets are closed by then.
     while (!/^$|State:\tZ.*Threads:\t1\n/s.test(await readProc(pid, "status"))) {
       if (performance.now() > untilMs) throw new Error(`the agent with pid ${pid} does not end`);
       await delay(LOOK_MS);

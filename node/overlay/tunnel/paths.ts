@@ -42,7 +42,7 @@ export function otherPeers(own: NodeId, rows: readonly PeerRow[]): readonly Peer
 /**
  * Chooses a relay for each node to which `own` has no direct path. Both ends must choose the same
  * one, because WireGuard accepts a subnet from only one peer. So only the rows count. The lowest
- * subnet wins, because a new node does not know yet whom it cannot reach.
+ * subnet wins, because it usually belongs to the oldest node. A new node has not tested its paths.
  */
 export function chooseRelays(
   own: NodeId,
