@@ -5,16 +5,17 @@ import type { OverlayChange } from "../../state/overlay/rows.ts";
 import { PendingRows } from "./pending-rows.ts";
 
 const key = fc.constantFrom("a", "b", "c", "d");
+// An update that names most keys would hide what the updates before it have left behind.
 const update = fc.record({
-  upsert: fc.uniqueArray(key),
-  remove: fc.uniqueArray(key),
+  upsert: fc.uniqueArray(key, { maxLength: 2 }),
+  remove: fc.uniqueArray(key, { maxLength: 2 }),
   address: fc.constantFrom("10.192.0.1", "10.192.0.2"),
   full: fc.boolean(),
   isMoved: fc.boolean(),
 });
 
 test("merged updates have the same result as one after the other, and report every change", () => {
-  const property = fc.property(fc.array(update), (updates) => {
+  const property = fc.property(fc.array(update, { minLength: 20 }), (updates) => {
     const [direct, merged, pending] = [new Directory(), new Directory(), new PendingRows()];
     const reported = new Map<string, unknown>();
     for (const { upsert, remove, address, full, isMoved } of updates) {
