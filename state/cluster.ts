@@ -36,6 +36,8 @@ import type { Index, NodeId, TaskId } from "./ids.ts";
 import { nodeId } from "./ids.ts";
 import type { Job } from "./job.ts";
 import type { JobVersion } from "./job-history.ts";
+import type { NetworkRecord } from "./network-record.ts";
+import { type ServiceRecord, serviceRecordKey } from "./service-record.ts";
 import type { NodeRecord } from "./node-record.ts";
 import type { Outcome, StateEvent } from "./outcome.ts";
 import type { Change, FrozenState } from "./tables.ts";
@@ -145,6 +147,14 @@ export class ClusterState {
 
   get jobs(): ReadonlyMap<string, Job> {
     return this.#tables.jobs.rows;
+  }
+
+  serviceRecord(job: string, service: string): ServiceRecord | undefined {
+    return this.#tables.serviceRecords.rows.get(serviceRecordKey(job, service));
+  }
+
+  get networks(): ReadonlyMap<string, NetworkRecord> {
+    return this.#tables.networks.rows;
   }
 
   /** The versions that the history has of a job. The last one is the present version. */

@@ -22,6 +22,7 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   "rebalance",
   // Metadata for other programs.
   "labels",
+  "spelling",
 ]);
 
 /** Whether a task of one service can stay when the service becomes the other. */

@@ -7,6 +7,8 @@ import type { Index, NodeId } from "./ids.ts";
 import { slotName } from "./ids.ts";
 import type { Job } from "./job.ts";
 import { HISTORIES, JobHistory } from "./job-history.ts";
+import { type NetworkRecord, NETWORKS } from "./network-record.ts";
+import { SERVICE_RECORDS, type ServiceRecord } from "./service-record.ts";
 import type { NodeRecord } from "./node-record.ts";
 import type { CachedOutcome, StateEvent } from "./outcome.ts";
 import { USUAL_RANGE } from "./overlay/addresses.ts";
@@ -172,6 +174,8 @@ export class Tables {
       return configBytes(kept?.data ?? "");
     },
   );
+  readonly serviceRecords: Table<string, ServiceRecord> = this.#table(SERVICE_RECORDS);
+  readonly networks: Table<string, NetworkRecord> = this.#table(NETWORKS);
   readonly tasks: TaskTable = this.#taskTable();
   readonly timetables: Table<string, Timetable> = this.#table(TIMETABLES);
   readonly volumes: Table<string, VolumeRecord> = this.#table(VOLUMES);

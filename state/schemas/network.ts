@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { VOLUME_DRIVER } from "../names.ts";
+import { countSchema } from "./ids.ts";
 import { keySchema, textSchema as text } from "./options.ts";
 
 /** The engine's option for the name of a container's network interface. */
@@ -63,3 +64,8 @@ export const networkSchema = z.strictObject({
   /** Options of the driver for the container's own end. */
   endpointOptions: record.optional(),
 });
+
+/** A network that a user has created. It exists even while no service joins it. */
+export const networkRecordSchema = networkSchema
+  .pick({ isInternal: true, isAttachable: true, driverOptions: true, labels: true })
+  .extend({ name: engineName, createdAtMs: countSchema, createdIndex: countSchema });

@@ -20,6 +20,7 @@ import { demandFields } from "./device.ts";
 import { keySchema, MAX_SIZE_MIB, optionsSchema, textSchema as text } from "./options.ts";
 import { primariesOf } from "../sidecar.ts";
 import { imagePinSchema, pullPolicySchema } from "./image.ts";
+import { swarmFields } from "./swarm.ts";
 import { rolloutFields } from "./rollout-config.ts";
 
 /*
@@ -315,6 +316,8 @@ export const containerFields = {
    * network, unless the option `networkMode` is set.
    */
   networks: z.array(networkSchema).min(1).max(MAX_NETWORKS).optional(),
+  /** If set, a mount of the engine's socket leads to the Docker API of the whole cluster. */
+  dockerApi: z.literal("swarm").optional(),
   /** Null means that the image's own health check is used, if it has one. */
   health: healthSchema.nullable(),
 };
@@ -352,6 +355,7 @@ const fields = z.strictObject({
   restart: restartSchema,
   ...rolloutFields,
   ...placementFields,
+  ...swarmFields,
   partition: partitionSchema,
   /** How long a slot waits for its lost node or engine before it gets a task elsewhere. */
   replaceAfterMs: durationSchema.min(1).optional(),

@@ -1,0 +1,86 @@
+import type { ClusterState } from "../../../state/cluster.ts";
+import type { Config, ConfigKind } from "../../../state/config.ts";
+import type { Job } from "../../../state/job.ts";
+import { isLoginName } from "../../../state/names.ts";
+import type { NetworkRecord } from "../../../state/network-record.ts";
+import type { NodeRecord } from "../../../state/node-record.ts";
+import { networkKey, networksOf } from "../../../state/overlay/networks.ts";
+import type { ServiceRecord } from "../../../state/service-record.ts";
+import type { NetworkSpec, ServiceSpec } from "../../../state/spec.ts";
+import {
+  swarmConfigId,
+  swarmNetworkId,
+  swarmNodeId,
+  swarmServiceId,
+} from "../../../state/swarm/ids.ts";
+import { swarmConfigName, swarmServiceName } from "../../../state/swarm/names.ts";
+
+/* The things of the state, under the ids and names that Docker's tools know. */
+
+interface Entry {
+  readonly id: string;
+  readonly name: string;
+}
+
+export interface ServiceEntry extends Entry {
+  readonly job: Job;
+  readonly spec: ServiceSpec;
+  readonly record: ServiceRecord;
+}
+
+export interface NodeEntry extends Entry {
+  readonly node: NodeRecord;
+}
+
+export interface ConfigEntry extends Entry {
+  readonly config: Config;
+}
+
+export interface NetworkEntry extends Entry {
+  /** Undefined if the network exists only because services join it. */
+  readonly record: NetworkRecord | undefined;
+  readonly members: readonly { readonly service: ServiceEntry; readonly network: NetworkSpec }[];
+}
+
+export function serviceEntries(state: ClusterState): readonly ServiceEntry[] {
+  return [...state.jobs.values()].flatMap((job) =>
+    job.spec.services.flatMap((spec) => {
+      const record = state.serviceRecord(job.name, spec.name);
+      if (record === undefined) return [];
+      const name = swarmServiceName(job.name, spec);
+      return { id: swarmServiceId(record), name, job, spec, record };
+    }),
+  );
+}
+
+export function nodeEntries(state: ClusterState): readonly NodeEntry[] {
+  return [...state.nodes.values()].map((node) => ({
+    id: swarmNodeId(node.id),
+    name: node.name,
+    node,
+  }));
+}
+
+export function configEntries(state: ClusterState, kind: ConfigKind): readonly ConfigEntry[] {
+  return [...(kind === "config" ? state.configs : state.secrets).values()]
+    .filter(({ name }) => !isLoginName(name))
+    .map((config) => ({ id: swarmConfigId(kind, config), name: swarmConfigName(config), config }));
+}
+
+/** A service outside a stack has no default network in Swarm, so that of its job is not shown. */
+export function shownNetworks(spec: ServiceSpec): readonly NetworkSpec[] {
+  return spec.swarmName !== undefined && spec.networks === undefined ? [] : networksOf(spec);
+}
+
+export function networkEntries(state: ClusterState): readonly NetworkEntry[] {
+  const members = Map.groupBy(
+    serviceEntries(state).flatMap((service) =>
+      shownNetworks(service.spec).map((network) => ({ service, network })),
+    ),
+    ({ service, network }) => networkKey(service.job.name, network),
+  );
+  return [...new Set([...state.networks.keys(), ...members.keys()])].map((name) => {
+    const record = state.networks.get(name);
+    return { id: swarmNetworkId(name, record), name, record, members: members.get(name) ?? [] };
+  });
+}

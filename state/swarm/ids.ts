@@ -1,0 +1,53 @@
+import type { Config, ConfigKind } from "../config.ts";
+import type { NetworkRecord } from "../network-record.ts";
+import type { ServiceRecord } from "../service-record.ts";
+import type { Task } from "../task.ts";
+
+/*
+ * The ids that Docker's tools see: 25 digits in base 36. They must never change, because running
+ * containers have them in their labels.
+ */
+
+const SEEDS = [0x811c9dc5, 0x9e3779b9, 0x7f4a7c15, 0x2545f491, 0x68e31da4];
+const DIGITS_PER_SEED = 5;
+
+export function swarmClusterId(clusterId: string): string {
+  return idOf(`cluster ${clusterId}`);
+}
+
+export function swarmNodeId(node: string): string {
+  return idOf(`node ${node}`);
+}
+
+export function swarmServiceId(
+  service: Pick<ServiceRecord, "job" | "name" | "createdVersion">,
+): string {
+  return idOf(`service ${service.job}.${service.name} ${service.createdVersion}`);
+}
+
+export function swarmTaskId({ id, createdAtMs }: Pick<Task, "id" | "createdAtMs">): string {
+  return idOf(`task ${id} ${createdAtMs}`);
+}
+
+/** `record` is undefined for a network that exists only because services join it. */
+export function swarmNetworkId(name: string, record: NetworkRecord | undefined): string {
+  return idOf(`network ${name} ${record?.createdIndex ?? 0}`);
+}
+
+export function swarmConfigId(kind: ConfigKind, { job, name, createdAtMs }: Config): string {
+  return idOf(`${kind} ${job ?? ""}/${name} ${createdAtMs}`);
+}
+
+function idOf(text: string): string {
+  let id = "";
+  for (const seed of SEEDS) {
+    let hash = seed;
+    for (const character of text) {
+      hash = Math.imul(hash ^ (character.codePointAt(0) ?? 0), 0x85ebca6b);
+      hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
+      hash ^= hash >>> 16;
+    }
+    id += ((hash >>> 0) % 36 ** DIGITS_PER_SEED).toString(36).padStart(DIGITS_PER_SEED, "0");
+  }
+  return id;
+}
