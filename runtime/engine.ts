@@ -113,6 +113,8 @@ export interface ContainerStatus {
   readonly health: Health | null;
   /** Set if the container is known to have a writable volume, also one that its image declares. */
   readonly hasVolumes?: true;
+  /** The engine's id of the container. Absent for a process. */
+  readonly containerId?: string;
   readonly startedAtMs: number | null;
   readonly finishedAtMs: number | null;
 }

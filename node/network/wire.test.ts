@@ -325,7 +325,8 @@ describe("a field", () => {
   const optional = optionalFields(jsonSchemaOf(serviceSchema));
   const OPTIONAL_OF_DATA =
     /(?:facts\.volumes|command\.(?:caller|volumes(?:\.\d+\.cause)?)|container\.jobCreatedAtMs)$/;
-  const OPTIONAL_OF_SCHEDULING = /(?:\.hasVolumes|facts\.(?:devices|gpuUse))$|command\.replicas\./;
+  const OPTIONAL_OF_SCHEDULING =
+    /(?:\.hasVolumes|\.containerId|facts\.(?:devices|gpuUse))$|command\.replicas\./;
   const OPTIONAL_OF_OVERLAY = /(?:overlay(?:Seq|Range|\.sharesMachine)?|\.isIngress)$/;
 
   it("that is missing, however deep, makes the message invalid", () => {

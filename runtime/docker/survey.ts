@@ -6,6 +6,7 @@ import type { OtherContainer, Owner } from "../owner.ts";
 import { textOf, withTimeout } from "./client.ts";
 import { doubtsOf, type Inspection, LastStatuses, SURVEY_MS } from "./last-statuses.ts";
 import { isOwn, otherContainer, statusFrom, TASK_LABEL } from "./spec.ts";
+import { containerIdSchema } from "../../state/schemas/task.ts";
 
 /** An engine that needs longer for its list counts as away. */
 const LIST_MS = 10_000;
@@ -64,7 +65,7 @@ export class Survey {
       });
     // A container that this node has just removed keeps its status until its events have arrived.
     const listed = new Set(all.filter((container) => isOwn(container, owner)).map(taskOf));
-    const known = [...this.statuses.all().values()];
+    const known = [...this.statuses.all().values()].map((status) => this.#withId(status));
     return { statuses: known.filter(({ task }) => listed.has(task) || this.ids.has(task)), others };
   }
 
@@ -118,7 +119,12 @@ export class Survey {
       this.ids.delete(status.task);
       this.#uninspected.delete(status.task);
     }
-    if (status.state !== "created") this.#parts.tell(status);
+    if (status.state !== "created") this.#parts.tell(this.#withId(status));
+  }
+
+  #withId(status: ContainerStatus): ContainerStatus {
+    const containerId = containerIdSchema.safeParse(this.ids.get(status.task)).data;
+    return containerId === undefined ? status : { ...status, containerId };
   }
 
   /** Brings the statuses up to date. Returns the engine's list. */

@@ -190,3 +190,9 @@ test("the report says that a container has volumes, because an update must then 
   bench.seen("running", { startedAtMs: T0, hasVolumes: true });
   expect(bench.report.hasVolumes).toBe(true);
 });
+
+test.each(["running", "exited"] as const)("the report has the id of a %s container", (state) => {
+  const bench = new WorkerBench().running(checked());
+  bench.seen(state, { startedAtMs: T0, containerId: "c0ffee" });
+  expect(bench.report.containerId).toBe("c0ffee");
+});

@@ -2,7 +2,8 @@ import type { Millis } from "../../lib/millis.ts";
 import type { ContainerStatus } from "../engine.ts";
 import type { EndedAttempt } from "./attempt.ts";
 import { endAttempt, addExitCode, recordStart } from "./attempt.ts";
-import type { Run, WorkerTask } from "./task.ts";
+import { type Run, updateReport, type WorkerTask } from "./task.ts";
+import { isTerminal } from "../../state/task.ts";
 
 /**
  * This file updates a task when the engine reports something about its container, in a list or in
@@ -80,7 +81,13 @@ function onRunning(task: WorkerTask, status: ContainerStatus, now: Millis): void
   if (task.step === "start") task.isStartObserved = true;
   task.newestStartMs = startedAtMs;
   if (task.startBeganAtMs === null) task.foundAtMs ??= now;
+  noteId(task, status);
   recordStart(task, startOf(task, status, now), now, status);
+}
+
+function noteId(task: WorkerTask, { containerId }: ContainerStatus): void {
+  if (containerId !== undefined && !isTerminal(task.report.state))
+    updateReport(task, { containerId });
 }
 
 function onExited(
@@ -116,6 +123,7 @@ function onExited(
   const uncertain = open ? isKnown || task.mayHaveRunBefore : isKnown && stale;
   if (task.step === "start") task.isStartObserved = true;
   task.newestStartMs = status.startedAtMs;
+  noteId(task, status);
   recordStart(task, startOf(task, status, now), now);
   task.container = uncertain ? "unknown" : "exited";
   endAttempt(task, endOf(task, status, isUnobserved || task.step === "stop", now), now);

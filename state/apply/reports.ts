@@ -48,6 +48,7 @@ function merge(task: Task, report: TaskReport, change: Change): Task {
     isFailing: report.isFailing || (task.isFailing && task.desired === "stopped"),
     exitCode: report.exitCode,
     ...(report.hasVolumes && { hasVolumes: true }),
+    ...(report.containerId !== undefined && { containerId: report.containerId }),
     message: plain(report.message).slice(0, MAX_MESSAGE_CHARACTERS),
     startedAtMs,
     finishedAtMs: isTerminal(report.state)
@@ -87,6 +88,7 @@ function isEqual(a: Task, b: Task): boolean {
     a.healthy === b.healthy &&
     a.pause === b.pause &&
     a.hasVolumes === b.hasVolumes &&
+    a.containerId === b.containerId &&
     a.attempts === b.attempts &&
     a.isFailing === b.isFailing &&
     a.exitCode === b.exitCode &&

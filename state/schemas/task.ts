@@ -46,6 +46,9 @@ const pauseSchema = z.enum(["restart", "order", "unseen"]).nullable();
  */
 const releasedSchema = countSchema.nullable();
 
+/** The engine's id of a task's container. Absent until it has run, and for a process. */
+export const containerIdSchema = z.string().max(64).optional();
+
 /** A port of a task that was placed on a node, so its host port is known. */
 export const taskPortSchema = z.object({
   container: portNumberSchema,
@@ -121,6 +124,7 @@ export const taskSchema = z.object({
   mustRestart: z.literal(true).optional(),
   /** Set if the container writes to a volume. Its image may declare one that the service lacks. */
   hasVolumes: z.literal(true).optional(),
+  containerId: containerIdSchema,
   /** Why the task is to be replaced on another node. Absent if it may stay. */
   moving: reasonSchema.optional(),
   /** The earlier task of the slot that this one replaces. */
@@ -172,6 +176,7 @@ export const taskReportSchema = z.object({
   isFailing: z.boolean(),
   exitCode: z.int().nullable(),
   message: z.string(),
+  containerId: containerIdSchema,
   hasVolumes: z.literal(true).optional(),
   startedAtMs: z.int().nullable(),
   finishedAtMs: z.int().nullable(),

@@ -12,6 +12,7 @@ export function isChange(report: TaskReport, task: Task): boolean {
     report.attempts !== task.attempts ||
     report.isFailing !== task.isFailing ||
     report.exitCode !== task.exitCode ||
+    (report.containerId ?? task.containerId) !== task.containerId ||
     report.message !== task.message
   );
 }
