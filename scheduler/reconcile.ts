@@ -1,6 +1,6 @@
 import { unreachable } from "../lib/assert.ts";
 import type { Millis } from "../lib/millis.ts";
-import type { Job } from "../state/job.ts";
+import { type Job, retryVersion } from "../state/job.ts";
 import type { Reason } from "../state/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { firstSlots, type SlotSet, surplusReason } from "./slots.ts";
@@ -194,7 +194,7 @@ function settleEnded(
     return;
   const isReturn = next.version < desired.version;
   const isSame = isReturn ? hasOldVersion(job, newest) : newest.version >= desired.version;
-  const jobVersion = isReturn && newest.state === "failed" ? 0 : job.version;
+  const jobVersion = isReturn && newest.state === "failed" ? 0 : retryVersion(job, service.name);
   const wantedMs = isSame && newest.hasTurn !== true ? replaceAt(newest, next.spec, jobVersion) : 0;
   if (wantedMs === null) return;
   // The way back to a version that worked must not wait for the failures of another one.

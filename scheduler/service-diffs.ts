@@ -2,11 +2,11 @@ import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import { inStartOrder, mustOutlast } from "../state/dependencies.ts";
 import { isUnknown } from "../state/engine.ts";
-import type { Job } from "../state/job.ts";
+import { isRemoved, type Job } from "../state/job.ts";
 import type { Reason } from "../state/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
-import type { Task } from "../state/task.ts";
-import { isBatch } from "../state/slots.ts";
+import { isTerminal, type Task } from "../state/task.ts";
+import { isBatch, mayHaveSlot } from "../state/slots.ts";
 import { reconcileBatch } from "./batch/reconcile.ts";
 import { wantedSlots } from "./slots.ts";
 import { forgetUnderPressure } from "./disk-pressure.ts";
@@ -37,14 +37,10 @@ export function* diffsOf(
     const reason: Reason = job.stopped.includes(name)
       ? { code: "service-stopped" }
       : { code: "service-removed", version: job.version };
-    yield [
-      null,
-      diffStopped(job, name, tasks, {
-        reason,
-        isHeld: mustOutlast(job, name, slots, hasEnded),
-        now,
-      }),
-    ];
+    const isHeld = mustOutlast(job, name, slots, hasEnded);
+    const diff = diffStopped(job, name, tasks, { reason, isHeld, now });
+    forgetRemoved(diff, job, null, tasks);
+    yield [null, diff];
   }
   // A waiting task keeps its reservation. So place each service before the services that wait for
   // it.
@@ -83,5 +79,23 @@ export function diffOf(
   }
   stopLeftBehind(state, job, service, diff);
   forgetUnderPressure(diff, slots.get(service.name)?.values() ?? [], state.nodes, now);
+  forgetRemoved(diff, job, service, slots.get(service.name) ?? NO_SLOTS);
   return diff;
+}
+
+/** As in Swarm, the tasks of a removed service disappear when they have ended. */
+function forgetRemoved(
+  { forgets }: ServiceDiff,
+  job: Job,
+  successor: ServiceSpec | null,
+  slots: typeof NO_SLOTS,
+): void {
+  if (job.removed === undefined || job.removed.length === 0) return;
+  const planned = new Set(forgets);
+  for (const [slot, tasks] of slots) {
+    // The next task of a slot needs the record of the newest one.
+    const isNeeded = successor !== null && mayHaveSlot(successor, slot);
+    for (const task of isNeeded ? tasks.slice(0, -1) : tasks)
+      if (isTerminal(task.state) && isRemoved(job, task) && !planned.has(task)) forgets.push(task);
+  }
 }

@@ -1,7 +1,7 @@
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import { isUnknown } from "../state/engine.ts";
-import type { Job } from "../state/job.ts";
+import { type Job, retryVersion } from "../state/job.ts";
 import type { Reason } from "../state/reason.ts";
 import { wantedSlots } from "./slots.ts";
 import type { Dependency, ServiceSpec } from "../state/spec.ts";
@@ -126,8 +126,9 @@ function troubleOf(
   condition: Dependency["condition"],
 ): string {
   const why = typeof task.message === "string" && task.message !== "" ? `: ${task.message}` : "";
-  if (task.state === "failed") return task.version < job.version ? "" : `it has failed${why}`;
-  if (task.isOverdue === true) return task.version < job.version ? "" : "its deadline has passed";
+  const isRetried = task.version < retryVersion(job, task.service);
+  if (task.state === "failed") return isRetried ? "" : `it has failed${why}`;
+  if (task.isOverdue === true) return isRetried ? "" : "its deadline has passed";
   if (condition !== "healthy") return "";
   if (task.state === "complete" && service.restart.condition !== "any") return "it has ended";
   const lacksCheck = task.state === "running" && task.pause === null && task.healthy === null;

@@ -37,7 +37,7 @@ import { nodeId } from "./ids.ts";
 import type { Job } from "./job.ts";
 import type { JobVersion } from "./job-history.ts";
 import type { NetworkRecord } from "./network-record.ts";
-import { type ServiceRecord, serviceRecordKey } from "./service-record.ts";
+import type { ServiceRecord } from "./service-record.ts";
 import type { NodeRecord } from "./node-record.ts";
 import type { Outcome, StateEvent } from "./outcome.ts";
 import type { Change, FrozenState } from "./tables.ts";
@@ -46,6 +46,7 @@ import type { Task, TaskState } from "./task.ts";
 import type { VolumeRecord } from "./volume.ts";
 import { usesOverlay } from "./apply/job-overlay.ts";
 import type { JobSpec } from "./spec.ts";
+import { applyServiceCommand, isServiceCommand } from "./apply/services.ts";
 
 /**
  * How many outcomes are remembered by their idempotency keys. This is enough for a few seconds of
@@ -150,7 +151,7 @@ export class ClusterState {
   }
 
   serviceRecord(job: string, service: string): ServiceRecord | undefined {
-    return this.#tables.serviceRecords.rows.get(serviceRecordKey(job, service));
+    return this.#tables.serviceRecords.of(job, service);
   }
 
   get networks(): ReadonlyMap<string, NetworkRecord> {
@@ -360,15 +361,12 @@ function forgottenFault(key: string | null): Fault {
 function hashOf(command: Command): number {
   const hash = new RollingHash();
   // A repeated request is the same write, even if a tag has moved or another node takes it.
-  hash.add(
-    JSON.stringify(
-      command.kind === "job-put" ? { ...command, images: undefined, caller: undefined } : command,
-    ),
-  );
+  hash.add(JSON.stringify({ ...command, images: undefined, caller: undefined }));
   return hash.number();
 }
 
 function dispatch(tables: Tables, command: Command, change: Change): Outcome {
+  if (isServiceCommand(command)) return applyServiceCommand(tables, command, change);
   switch (command.kind) {
     case "cluster-init":
       return applyInit(tables, command, change);

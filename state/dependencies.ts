@@ -2,6 +2,7 @@ import type { Job } from "./job.ts";
 import type { ServiceSpec } from "./spec.ts";
 import type { Task } from "./task.ts";
 import { isTerminal } from "./task.ts";
+import { referencesOf, withReferences } from "./sidecar.ts";
 
 /** The tasks of a job, by service and slot. */
 type Slots = ReadonlyMap<string, ReadonlyMap<number, readonly Task[]>>;
@@ -44,4 +45,28 @@ export function inStartOrder(services: readonly ServiceSpec[]): readonly Service
   };
   for (const service of services) add(service);
   return ordered;
+}
+
+/**
+ * Returns the services so that none requires a service that is not among them. A sidecar refers to
+ * a missing container instead, because it must not start outside the network of, say, its VPN.
+ */
+export function withoutMissing(services: readonly ServiceSpec[]): readonly ServiceSpec[] {
+  const names = new Set(services.map(({ name }) => name));
+  return services.map((service) => {
+    if (service.dependsOn.every((each) => !each.isRequired || names.has(each.service)))
+      return service;
+    const references = referencesOf(service.options).map((each) =>
+      each.kind === "service" && !names.has(each.name)
+        ? { ...each, kind: "container" as const, name: `removed-service-${each.name}` }
+        : each,
+    );
+    return {
+      ...service,
+      options: withReferences(service.options, references),
+      dependsOn: service.dependsOn.map((each) =>
+        names.has(each.service) ? each : { ...each, isRequired: false },
+      ),
+    };
+  });
 }

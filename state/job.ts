@@ -1,8 +1,27 @@
 import type { DataOf } from "./schemas/data.ts";
 import type { jobSchema, originSchema } from "./schemas/job.ts";
+import type { Task } from "./task.ts";
 
 /** A job in the replicated state. */
 export interface Job extends DataOf<typeof jobSchema> {}
 
 /** Where a job came from. */
 export type Origin = DataOf<typeof originSchema>;
+
+/**
+ * A slot whose task has given up before this version gets another try. That is the job's version,
+ * unless the latest versions were only for other services.
+ */
+export function retryVersion(job: Job, service: string): number {
+  return job.retryVersions?.[service] ?? job.version;
+}
+
+/** Returns the job without `retryVersions`, for a new version that concerns all its services. */
+export function retryingAll({ retryVersions: _dropped, ...job }: Job): Job {
+  return job;
+}
+
+/** Whether `service-remove` has removed the task's service. A new one may have the same name. */
+export function isRemoved({ removed }: Job, { service, version }: Task): boolean {
+  return removed?.some((each) => each.service === service && version < each.version) ?? false;
+}

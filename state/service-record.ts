@@ -2,14 +2,19 @@ import type { DataOf } from "./schemas/data.ts";
 import { serviceRecordRowSchema } from "./schemas/service-record.ts";
 import { accept } from "./snapshot/error.ts";
 import type { ServiceSpec } from "./spec.ts";
-import type { TableDescriptor } from "./table.ts";
+import { same } from "./equal.ts";
+import type { Job } from "./job.ts";
+import { openRollout } from "./rollout.ts";
+import { swarmServiceName } from "./swarm/names.ts";
+import type { Table, TableDescriptor } from "./table.ts";
+import type { Change } from "./tables.ts";
 
 /** Each service of a job has exactly one record, until the job's removal begins. */
 export interface ServiceRecord extends Omit<DataOf<typeof serviceRecordRowSchema>, "previous"> {
   readonly previous: ServiceSpec | null;
 }
 
-export function serviceRecordKey(job: string, service: string): string {
+function serviceRecordKey(job: string, service: string): string {
   return `${job}.${service}`;
 }
 
@@ -28,3 +33,82 @@ export const SERVICE_RECORDS: TableDescriptor<string, ServiceRecord> = {
   hashedText: ({ job, name, createdVersion, modifiedIndex, previous }) =>
     `${job}.${name} ${createdVersion} ${modifiedIndex} ${previous === null}`,
 };
+
+/** Keeps the records of services in step with their jobs. */
+export class ServiceRecords {
+  readonly #table: Table<string, ServiceRecord>;
+  readonly #jobs: ReadonlyMap<string, Job>;
+  /** The job of each service, by its Swarm name in lower case. Null if it is not computed yet. */
+  #holders: Map<string, string> | null = null;
+
+  constructor(table: Table<string, ServiceRecord>, jobs: ReadonlyMap<string, Job>) {
+    this.#table = table;
+    this.#jobs = jobs;
+  }
+
+  of(job: string, service: string): ServiceRecord | undefined {
+    return this.#table.rows.get(serviceRecordKey(job, service));
+  }
+
+  /** Returns the job of the service that Docker's tools know by this name, in any case. */
+  jobWith(swarmName: string): string | undefined {
+    this.#holders ??= new Map(
+      [...this.#jobs.values()].flatMap((job) => namesOf(job).map((name) => [name, job.name])),
+    );
+    return this.#holders.get(swarmName.toLowerCase());
+  }
+
+  /** Whether a previous spec in this job has configs or secrets. */
+  hasFiles(job: Job | undefined): boolean {
+    return (
+      job?.spec.services.some(({ name }) => this.of(job.name, name)?.previous?.files[0]) ?? false
+    );
+  }
+
+  /** Yields the previous specs that have configs or secrets. */
+  *withFiles(): Generator<{ readonly job: string; readonly spec: ServiceSpec }> {
+    for (const { job, previous: spec } of this.#table.rows.values())
+      if (spec !== null && spec.files.length > 0) yield { job, spec };
+  }
+
+  /** Records that `old` has become `job`. With `only`, no other service counts as changed. */
+  follow(old: Job | undefined, job: Job, only: string | null, change: Change): void {
+    for (const name of namesOf(old)) this.#holders?.delete(name);
+    for (const name of namesOf(job)) this.#holders?.set(name, job.name);
+    const left = new Map(servicesOf(old).map((service) => [service.name, service]));
+    for (const service of servicesOf(job)) {
+      const { name } = service;
+      const before = left.get(name);
+      left.delete(name);
+      if (old === undefined || before === undefined) this.#put(job, name, null, change);
+      else if ((only ?? name) === name) {
+        const isRenewed = old.serviceVersions[name] !== job.serviceVersions[name];
+        const isSwitched = old.stopped.includes(name) !== job.stopped.includes(name);
+        // As in Swarm, nobody can return to the spec that an automatic rollback has given up.
+        const hasFailed = isRenewed && (openRollout(job, name)?.failure ?? null) !== null;
+        if (isRenewed || isSwitched || !same(before, service))
+          this.#put(job, name, hasFailed ? null : before, change);
+      }
+    }
+    for (const name of left.keys()) this.#table.remove(serviceRecordKey(job.name, name));
+  }
+
+  /** Records an update that has left the service as it was. Swarm counts that as a change. */
+  touch(job: Job, name: string, change: Change): void {
+    this.#put(job, name, job.spec.services.find((each) => each.name === name) ?? null, change);
+  }
+
+  #put(job: Job, name: string, previous: ServiceSpec | null, { index, timeMs }: Change): void {
+    const { createdVersion = job.version, createdAtMs = timeMs } = this.of(job.name, name) ?? {};
+    const times = { createdAtMs, updatedAtMs: timeMs, modifiedIndex: index };
+    this.#table.put({ job: job.name, name, createdVersion, ...times, previous });
+  }
+}
+
+function servicesOf(job: Job | undefined): readonly ServiceSpec[] {
+  return job === undefined || job.removing ? [] : job.spec.services;
+}
+
+function namesOf(job: Job | undefined): readonly string[] {
+  return servicesOf(job).map((each) => swarmServiceName(job?.name ?? "", each).toLowerCase());
+}

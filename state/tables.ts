@@ -8,7 +8,7 @@ import { slotName } from "./ids.ts";
 import type { Job } from "./job.ts";
 import { HISTORIES, JobHistory } from "./job-history.ts";
 import { type NetworkRecord, NETWORKS } from "./network-record.ts";
-import { SERVICE_RECORDS, type ServiceRecord } from "./service-record.ts";
+import { SERVICE_RECORDS, ServiceRecords } from "./service-record.ts";
 import type { NodeRecord } from "./node-record.ts";
 import type { CachedOutcome, StateEvent } from "./outcome.ts";
 import { USUAL_RANGE } from "./overlay/addresses.ts";
@@ -174,7 +174,10 @@ export class Tables {
       return configBytes(kept?.data ?? "");
     },
   );
-  readonly serviceRecords: Table<string, ServiceRecord> = this.#table(SERVICE_RECORDS);
+  readonly serviceRecords: ServiceRecords = new ServiceRecords(
+    this.#table(SERVICE_RECORDS),
+    this.jobs.rows,
+  );
   readonly networks: Table<string, NetworkRecord> = this.#table(NETWORKS);
   readonly tasks: TaskTable = this.#taskTable();
   readonly timetables: Table<string, Timetable> = this.#table(TIMETABLES);
@@ -281,14 +284,17 @@ export class Tables {
 
   /**
    * Stores a job. `message` is the message of the event, or null if the change needs no event. A
-   * new version enters the history, with the message as its cause.
+   * new version enters the history, with the message as its cause. `service` is null unless the
+   * change is about one service.
    */
   putJob(job: Job, change: Change, service: string | null, message: string | null): void {
     this.#mayHaveUnused ||= this.jobs.rows.get(job.name)?.spec.services.some(hasFiles) === true;
     this.#dropTimetables(job.name, job.spec.services);
     this.#mayHaveUnused ||= job.rollouts !== undefined;
     const old = this.jobs.rows.get(job.name);
+    this.#mayHaveUnused ||= this.serviceRecords.hasFiles(old);
     this.jobs.put(job);
+    this.serviceRecords.follow(old, job, service, change);
     const cause = message?.replace(`version ${job.version} `, "") ?? "";
     if (this.history.record(job, cause).some(hasFiles)) this.#mayHaveUnused = true;
     for (const [first, last] of old === undefined ? [] : failedVersions(old, job, this.tasks))

@@ -1,4 +1,4 @@
-import type { Job } from "../../state/job.ts";
+import { type Job, retryVersion } from "../../state/job.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
 import type { Run } from "../../state/timetable.ts";
 
@@ -19,7 +19,7 @@ export function resultOf(
   if (task.mustRestart === true) return null;
   if (task.state === "complete") return "complete";
   // A new version of the job tries failed work again. With a schedule, the next run does that.
-  if (run === undefined && task.version < job.version) return null;
+  if (run === undefined && task.version < retryVersion(job, task.service)) return null;
   if (task.state === "stopped" && task.preempted !== undefined) return null;
   const wasInterrupted = task.state === "stopped" && task.startedAtMs !== null;
   if (wasInterrupted && task.spec.restart.condition === "none") return "failed";

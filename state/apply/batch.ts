@@ -1,5 +1,5 @@
 import type { PlanAction } from "../command.ts";
-import type { Job } from "../job.ts";
+import { type Job, retryVersion } from "../job.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
 import type { Task } from "../task.ts";
@@ -41,7 +41,10 @@ export function batchFields(
   if (deadlineMs === undefined) return {};
   // The replacement of a lost or rejected task gets no extra time.
   const previous = tables.tasks.ofSlot(job.name, name, slot).at(-1);
-  const isSameWork = previous?.version === job.version && previous.mustRestart !== true;
+  const isSameWork =
+    previous !== undefined &&
+    previous.version >= retryVersion(job, name) &&
+    previous.mustRestart !== true;
   const inheritedMs = isSameWork ? previous.deadlineAtMs : undefined;
   return { deadlineAtMs: inheritedMs ?? timeMs + deadlineMs };
 }

@@ -20,6 +20,8 @@ interface Circumstances {
   readonly stopped: readonly string[];
   /** The places of data that come with the job, and are not in the state yet. */
   readonly volumes?: readonly VolumeRecord[] | undefined;
+  /** If set, all other services stay as they are, and the job stays in or out of the overlay. */
+  readonly only?: string;
 }
 
 /**
@@ -31,14 +33,20 @@ export function joinOverlay(
   tables: Tables,
   old: Job | undefined,
   submitted: JobSpec,
-  { stopped, volumes = [] }: Circumstances,
+  { stopped, volumes = [], only }: Circumstances,
 ): JobSpec | Fault {
-  const bare = withoutOverlay(submitted);
-  if (!usesOverlay(tables, old, bare, volumes)) return portConflict(tables, bare, stopped) ?? bare;
+  const bare = withoutOverlay(submitted, only);
+  const settled = only === undefined ? undefined : old?.spec.services.find(mayJoinOverlay);
+  const isUsed = settled ? settled.overlay !== undefined : usesOverlay(tables, old, bare, volumes);
+  if (!isUsed) return portConflict(tables, bare, stopped) ?? bare;
   const before = new Map(old?.spec.services.map((service) => [service.name, service]));
   const choosePort = portChooser(tables, bare);
   const services: ServiceSpec[] = [];
   for (const service of bare.services) {
+    if (only !== undefined && service.name !== only) {
+      services.push(service);
+      continue;
+    }
     const joins = mayJoinOverlay(service);
     const earlier = before.get(service.name);
     const ports = service.ports.map((port) =>
@@ -49,7 +57,9 @@ export function joinOverlay(
     services.push(joins || service.image === null ? { ...service, overlay } : service);
   }
   const problem =
-    networkConflict(tables, bare) ?? portConflict(tables, { ...bare, services }, stopped);
+    networkConflict(tables, bare) ??
+    siblingConflict({ ...bare, services }, only) ??
+    portConflict(tables, { ...bare, services }, stopped);
   if (problem !== null) return problem;
   const addresses = serviceAddresses(tables, services.filter(isNew).length);
   if (addresses === null) return noFreeAddress(bare.name, tables.cluster.overlayRange);
@@ -64,11 +74,11 @@ function isNew(service: ServiceSpec): boolean {
   return mayJoinOverlay(service) && service.overlay?.address === null;
 }
 
-export function withoutOverlay(spec: JobSpec): JobSpec {
+export function withoutOverlay(spec: JobSpec, only?: string): JobSpec {
   if (spec.services.every(({ overlay }) => overlay === undefined)) return spec;
   const services = spec.services.map((service) => {
     const { overlay, ...bare } = service;
-    return overlay === undefined ? service : bare;
+    return overlay === undefined || (only ?? service.name) !== service.name ? service : bare;
   });
   return { ...spec, services };
 }
@@ -167,6 +177,18 @@ export function portConflict(
   for (const [key, own] of wanted) {
     const holder = own.isEverywhere ? chosenFor(tables, key, spec.name) : null;
     if (holder !== null) return portTaken(spec.name, own, holder);
+  }
+  return null;
+}
+
+/** Finds a port of the service `name` that another service of the same job already has. */
+function siblingConflict(spec: JobSpec, name: string | undefined): Fault | null {
+  const claims = name === undefined ? [] : claimsOf(spec, []);
+  for (const own of claims.filter(({ service }) => service === `${spec.name}.${name}`)) {
+    const other = claims.find(
+      (each) => each.service !== own.service && each.isEverywhere && same(each.port, own.port),
+    );
+    if (other !== undefined) return portTaken(spec.name, own, other.service);
   }
   return null;
 }

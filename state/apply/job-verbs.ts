@@ -2,7 +2,7 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
 import { slotName } from "../ids.ts";
-import type { Job } from "../job.ts";
+import { type Job, retryingAll } from "../job.ts";
 import { findVersion, type JobVersion, rollbackTarget } from "../job-history.ts";
 import type { Outcome } from "../outcome.ts";
 import { problemOf } from "../schemas/data.ts";
@@ -24,6 +24,7 @@ import {
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { dataOf, keyOfFile } from "./pins.ts";
 import { type Intent, startRollouts } from "./rollout-start.ts";
+import { checkSwarmNames } from "./swarm-names.ts";
 
 type Verb = CommandOf<"job-scale" | "job-restart" | "job-rollback">;
 
@@ -51,7 +52,7 @@ export function applyJobVerb(tables: Tables, command: Verb, change: Change): Out
     return { kind: "done", changed: false, version: old.version };
   const version = old.version + 1;
   const job: Job = {
-    ...old,
+    ...retryingAll(old),
     version,
     spec,
     stopped,
@@ -103,12 +104,15 @@ function scaled(tables: Tables, job: Job, counts: ReadonlyMap<string, number>): 
 }
 
 /** A step of `pre_start` has no replica if its service had none. It needs one when that changes. */
-function replicasOfStep(step: ServiceSpec, counts: ReadonlyMap<string, number>): 1 | undefined {
+export function replicasOfStep(
+  step: ServiceSpec,
+  counts: ReadonlyMap<string, number>,
+): 1 | undefined {
   const [, owner = ""] = /^(.+)\.pre-start-\d+$/.exec(step.name) ?? [];
   return step.replicas === 0 && (counts.get(owner) ?? 0) > 0 ? 1 : undefined;
 }
 
-function checkScale(job: string, service: ServiceSpec, replicas: number): Fault | null {
+export function checkScale(job: string, service: ServiceSpec, replicas: number): Fault | null {
   const { name, options, networks = [] } = service;
   const refusal = (why: string, hint: string): Fault =>
     fault("conflict", `${job}.${name} cannot be scaled to ${replicas}, because ${why}`, hint, {
@@ -158,6 +162,7 @@ function rolledBack(tables: Tables, job: Job, to: number | null): Draft | Fault 
     .filter((name) => isAllStopped || job.stopped.includes(name));
   const spec =
     checkFiles(tables, job.name, target) ??
+    checkSwarmNames(tables, { ...job.spec, services }) ??
     joinOverlay(tables, job, { ...job.spec, services }, { stopped });
   if ("code" in spec) return spec;
   return { spec, stopped, kind: "rollback", renewed: [], cause: `returns to version ${version}` };

@@ -3,7 +3,7 @@ import { fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
-import type { Job } from "../job.ts";
+import { type Job, retryingAll } from "../job.ts";
 import type { Outcome } from "../outcome.ts";
 import type { TaskMessage } from "../reason.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
@@ -23,6 +23,7 @@ import { joinOverlay, portConflict, withoutOverlay } from "./job-overlay.ts";
 import { checkImages, pinImages } from "./images.ts";
 import { hasSameTasks } from "../service-change.ts";
 import { startRollouts } from "./rollout-start.ts";
+import { checkStandalone, checkSwarmNames } from "./swarm-names.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -55,16 +56,16 @@ export function applyJobPut(
     change.timeMs,
   );
   const problem =
-    checkModes(old, resolved) ?? checkImages(tables, old, resolved) ?? checkAdded(tables, added);
+    checkStandalone(old, resolved) ??
+    checkSwarmNames(tables, resolved) ??
+    checkModes(old, resolved) ??
+    checkImages(tables, old, resolved) ??
+    checkAdded(tables, added);
   if (problem !== null) return refused(problem);
   const spec = joinOverlay(tables, old, resolved, { stopped: [], volumes: settled.records });
   if ("code" in spec) return refused(spec);
-  for (const record of settled.records)
-    tables.putVolume(
-      record,
-      change,
-      `the relative path ${record.name} stays on ${record.nodeName}`,
-    );
+  for (const path of settled.records)
+    tables.putVolume(path, change, `the relative path ${path.name} stays on ${path.nodeName}`);
   // To submit a job again resumes its paused rollouts.
   const paused = old?.rollouts?.filter(({ state }) => state === "paused") ?? [];
   if (old !== undefined && old.stopped.length + paused.length === 0 && same(old.spec, spec)) {
@@ -132,7 +133,7 @@ export function applyJobRestore(
   const pinned = pinFiles(tables, command.spec, command.contents ?? [], true);
   if ("code" in pinned) return refused(pinned);
   const { spec, added } = pinned;
-  const problem = checkRestored(old, { ...command, spec });
+  const problem = checkRestored(old, { ...command, spec }) ?? checkSwarmNames(tables, spec);
   if (problem !== null) return refused(problem);
   const full = checkAdded(tables, added);
   if (full !== null) return refused(full);
@@ -277,7 +278,7 @@ function start(
   const conflict = portConflict(tables, job.spec, stopped);
   if (conflict !== null) return refused(conflict);
   const version = job.version + 1;
-  const next = { ...job, version, stopped, updatedAtMs: change.timeMs };
+  const next = { ...retryingAll(job), version, stopped, updatedAtMs: change.timeMs };
   const message = `version ${version} ${how === "" ? "starts the job again" : how}`;
   tables.putJob({ ...next, modifiedIndex: change.index }, change, null, message);
   return { kind: "done", changed: true, version };

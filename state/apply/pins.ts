@@ -129,7 +129,7 @@ export function dropUnused(tables: Tables, change: Change): void {
       .map((config) => ({ kind, config })),
   );
   if (candidates.length === 0) return;
-  const used = usedVersions([...specsOf(tables), ...tables.history.withFiles()]);
+  const used = usedVersions([...specsOf(tables), ...earlierSpecs(tables)]);
   for (const { kind, config } of candidates) {
     const versions = used.get(`${kind} ${configKey(config.job, config.name)}`);
     const older = config.older.filter(({ version }) => versions?.has(version) === true);
@@ -156,7 +156,12 @@ export function historyOnlyBytes(tables: Tables): number {
 
 /** Whether a version in the history of any job has the config or secret with this name. */
 export function isInHistory(tables: Tables, kind: ConfigKind, name: string): boolean {
-  return usedVersions(tables.history.withFiles()).has(`${kind} ${name}`);
+  return usedVersions(earlierSpecs(tables)).has(`${kind} ${name}`);
+}
+
+/** The specs with files to which a rollback of a job or of one service can return. */
+function earlierSpecs(tables: Tables): { readonly job: string; readonly spec: ServiceSpec }[] {
+  return [...tables.history.withFiles(), ...tables.serviceRecords.withFiles()];
 }
 
 /** The versions that these services use, by the kind and key of the config or secret. */

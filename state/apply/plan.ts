@@ -5,7 +5,7 @@ import { isUnknown } from "../engine.ts";
 import { same } from "../equal.ts";
 import type { NodeId } from "../ids.ts";
 import { taskId } from "../ids.ts";
-import type { Job } from "../job.ts";
+import { isRemoved, type Job } from "../job.ts";
 import { mayReturnTo } from "../maintenance.ts";
 import { ingressHost, overlayHasRoom } from "../overlay/membership.ts";
 import type { Reason } from "../reason.ts";
@@ -274,6 +274,7 @@ export function isCurrent(job: Job, task: Task): boolean {
 
 /** Whether a task is current, or has the version in which its slot waits for a rollout. */
 export function mayRun(job: Job, task: Task): boolean {
+  if (isRemoved(job, task)) return false;
   return isCurrent(job, task) || (isWanted(job, task) && hasOldVersion(job, task));
 }
 

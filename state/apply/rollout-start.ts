@@ -35,7 +35,10 @@ export function startRollouts(
     if (before === undefined) return [];
     if (job.serviceVersions[name] !== job.version) return carriedOver(old, before, service) ?? [];
     if (old.stopped.includes(name) || runsToEnd(job, service)) return [];
-    const slots = [...(tables.tasks.services(job.name).get(name)?.values() ?? [])];
+    const since = tables.serviceRecords.of(job.name, name)?.createdVersion ?? 0;
+    const slots = Array.from(tables.tasks.services(job.name).get(name)?.values() ?? [], (tasks) =>
+      tasks.filter(({ version }) => version >= since),
+    );
     const current = slots.flatMap((tasks) => tasks.slice(-1));
     const open = openRollout(old, name);
     if (open === null && !current.some((task) => isLive(task) && task.state === "running"))

@@ -8,6 +8,7 @@ import type { Task } from "../task.ts";
 import { joinOverlay } from "./job-overlay.ts";
 import { stopTask } from "./jobs.ts";
 import { startRollouts } from "./rollout-start.ts";
+import { checkSwarmNames } from "./swarm-names.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -117,6 +118,7 @@ function rollBack(
   );
   const wanted = { ...job.spec, services };
   if (!jobSpecSchema.safeParse(wanted).success) return false;
+  if (checkSwarmNames(tables, wanted) !== null) return false;
   const spec = joinOverlay(tables, { ...job, spec: wanted }, wanted, job);
   if ("code" in spec) return false;
   const version = job.version + 1;

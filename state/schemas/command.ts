@@ -9,7 +9,7 @@ import { claimSchema } from "./device.ts";
 import { type Outline, outlineOf } from "./outline.ts";
 import { rangeSchema } from "./overlay.ts";
 import { reasonSchema } from "./reason.ts";
-import { MAX_REPLICAS } from "./service.ts";
+import { MAX_REPLICAS, nameSchema, serviceSchema } from "./service.ts";
 import { taskPortSchema, taskReportSchema } from "./task.ts";
 import { resolvedImageSchema } from "./image.ts";
 import { rolloutFailureSchema } from "./rollout.ts";
@@ -171,6 +171,23 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("job-restart"), job: text, service: text.nullable(), ifVersion }),
   /** Returns to an earlier version. `to` null: the newest that differs and has not failed. */
   z.object({ kind: z.literal("job-rollback"), job: text, to: countSchema.nullable(), ifVersion }),
+  /** Creates a service (`ifIndex` 0), or updates it if its record has this `modifiedIndex`. */
+  z.object({
+    kind: z.literal("service-put"),
+    job: nameSchema,
+    service: serviceSchema,
+    ifIndex: countSchema,
+    images: z.array(resolvedImageSchema).optional(),
+  }),
+  /** Returns to the previous spec in the record of a service. */
+  z.object({ kind: z.literal("service-rollback"), job: text, service: text, ifIndex: countSchema }),
+  /** Removes a service. `createdVersion` protects a later service of the same name. */
+  z.object({
+    kind: z.literal("service-remove"),
+    job: text,
+    service: text,
+    createdVersion: countSchema,
+  }),
   /** Stops one task. Its slot gets a new task, whatever the restart policy says. */
   z.object({ kind: z.literal("task-restart"), task: text.brand<"task">() }),
   /** Stops one task. Its slot gets a new task if the service still needs it. */

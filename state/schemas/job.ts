@@ -3,10 +3,11 @@ import { countSchema } from "./ids.ts";
 import { kindProblems } from "./kind-rules.ts";
 import { duplicateOf, nameSchema, serviceNameSchema, serviceSchema } from "./service.ts";
 import { rolloutSchema } from "./rollout.ts";
+import type { DataOf } from "./data.ts";
 
 export const MAX_SERVICES = 1000;
 
-type Service = z.infer<typeof serviceSchema>;
+type Service = DataOf<typeof serviceSchema>;
 
 /** A job as a user submits it. */
 export const jobSpecSchema = z
@@ -15,25 +16,33 @@ export const jobSpecSchema = z
     services: z.array(serviceSchema).min(1).max(MAX_SERVICES),
   })
   .superRefine(({ services }, context) => {
-    // Services find each other through DNS, which ignores case.
-    const index = duplicateOf(services.map(({ name }) => name.toLowerCase()));
-    if (index !== null) {
-      const message =
-        "must differ from the names of the other services, also without regard to case";
-      context.addIssue({ code: "custom", path: ["services", index, "name"], message });
-    }
-    const port = duplicateOf(hostPorts(services));
-    if (port !== null) {
-      const message = "must not publish a host port twice";
-      context.addIssue({ code: "custom", path: ["services"], message });
-    }
-    for (const [service, message] of kindProblems(services))
-      context.addIssue({ code: "custom", path: ["services", service], message });
-    for (const { service, dependency, message } of dependencyProblems(services)) {
-      const path = ["services", service, "dependsOn", dependency];
-      context.addIssue({ code: "custom", path, message });
-    }
+    for (const { path, message } of jobProblems(services))
+      context.addIssue({ code: "custom", path: ["services", ...path], message });
   });
+
+interface JobProblem {
+  /** Begins with the index of a service. Empty if the problem concerns several. */
+  readonly path: readonly (string | number)[];
+  readonly message: string;
+}
+
+/** Returns why services that are valid by themselves cannot be in one job. */
+export function jobProblems(services: readonly Service[]): readonly JobProblem[] {
+  const problems: JobProblem[] = [];
+  // Services find each other through DNS, which ignores case.
+  const index = duplicateOf(services.map(({ name }) => name.toLowerCase()));
+  if (index !== null) {
+    const message = "must differ from the names of the other services, also without regard to case";
+    problems.push({ path: [index, "name"], message });
+  }
+  if (duplicateOf(hostPorts(services)) !== null)
+    problems.push({ path: [], message: "must not publish a host port twice" });
+  for (const [service, message] of kindProblems(services))
+    problems.push({ path: [service], message });
+  for (const { service, dependency, message } of dependencyProblems(services))
+    problems.push({ path: [service, "dependsOn", dependency], message });
+  return problems;
+}
 
 interface DependingService {
   readonly name: string;
@@ -140,6 +149,10 @@ export const jobSchema = z.object({
    * version are replaced.
    */
   serviceVersions: z.record(serviceNameSchema, countSchema),
+  /** See `retryVersion`. Absent if the last version that a user made was for the whole job. */
+  retryVersions: z.record(serviceNameSchema, countSchema).optional(),
+  /** The services that were removed one by one. Their tasks are older than `version`. */
+  removed: z.array(z.object({ service: serviceNameSchema, version: countSchema })).optional(),
   /** The last rollout of each service that had one. */
   rollouts: z.array(rolloutSchema).optional(),
   /** When each service with the pull policy `refresh` last took its digest from the registry. */

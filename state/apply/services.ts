@@ -1,0 +1,287 @@
+import { type Fault, fault } from "../../lib/errors.ts";
+import type { Command, CommandOf } from "../command.ts";
+import { withoutMissing } from "../dependencies.ts";
+import { same } from "../equal.ts";
+import { type Job, retryVersion } from "../job.ts";
+import type { Outcome } from "../outcome.ts";
+import { openRollout } from "../rollout.ts";
+import { problemOf } from "../schemas/data.ts";
+import { jobProblems, MAX_SERVICES } from "../schemas/job.ts";
+import { serviceSchema } from "../schemas/service.ts";
+import { hasSameTasks } from "../service-change.ts";
+import type { ServiceRecord } from "../service-record.ts";
+import type { JobSpec, ServiceSpec } from "../spec.ts";
+import type { Change, Tables } from "../tables.ts";
+import { checkImages, pinImages } from "./images.ts";
+import { joinOverlay } from "./job-overlay.ts";
+import { applyJobRemove } from "./job-removal.ts";
+import { checkScale, replicasOfStep } from "./job-verbs.ts";
+import { stopTask } from "./jobs.ts";
+import { checkModes } from "./mode-change.ts";
+import { refused } from "./outcomes.ts";
+import { pinFiles } from "./pins.ts";
+import { startRollouts } from "./rollout-start.ts";
+import { checkNewName, checkSwarmNames } from "./swarm-names.ts";
+
+/* Commands for one service. They leave the other services of its job alone. See decision 0056. */
+
+/** A service with its pins, on its way into a job. */
+interface Draft extends Pick<Job, "refreshed"> {
+  readonly job: string;
+  readonly service: ServiceSpec;
+  readonly kind: "update" | "rollback";
+}
+
+type ServiceCommand = Extract<Command, { kind: `service-${string}` }>;
+
+export function isServiceCommand(command: Command): command is ServiceCommand {
+  return command.kind.startsWith("service-");
+}
+
+export function applyServiceCommand(
+  tables: Tables,
+  command: ServiceCommand,
+  change: Change,
+): Outcome {
+  if (command.kind === "service-put") return applyServicePut(tables, command, change);
+  if (command.kind === "service-remove") return applyServiceRemove(tables, command, change);
+  return applyServiceRollback(tables, command, change);
+}
+
+/** Creates or updates a service. It runs from now on, even if it was stopped or paused. */
+function applyServicePut(
+  tables: Tables,
+  { job, service: submitted, ifIndex, images = [] }: CommandOf<"service-put">,
+  change: Change,
+): Outcome {
+  const found =
+    ifIndex === 0
+      ? checkNewName(tables, job, submitted)
+      : recordAt(tables, job, submitted.name, ifIndex);
+  if (found !== null && "code" in found) return refused(found);
+  const old = liveJob(tables, job);
+  const pinned = pinFiles(tables, { name: job, services: [submitted] }, [], false);
+  if ("code" in pinned) return refused(pinned);
+  const { spec, refreshed: own = [] } = pinImages(old, pinned.spec, images, change.timeMs);
+  const problem = checkImages(tables, old, spec);
+  if (problem !== null) return refused(problem);
+  const [service = submitted] = spec.services;
+  const others = old?.refreshed?.filter((each) => each.service !== service.name) ?? [];
+  const times = own.length === 0 ? {} : { refreshed: [...others, ...own] };
+  return putService(tables, { job, service, kind: "update", ...times }, change);
+}
+
+/** Swaps the spec of a service with its previous one, which keeps its image and its files. */
+function applyServiceRollback(
+  tables: Tables,
+  { job, service: name, ifIndex }: CommandOf<"service-rollback">,
+  change: Change,
+): Outcome {
+  const record = recordAt(tables, job, name, ifIndex);
+  if ("code" in record) return refused(record);
+  const service = record.previous;
+  if (service === null) {
+    const message = `Service "${name}" of job "${job}" has no previous spec`;
+    const hint = `\`orch job history ${job}\` lists the versions of the whole job.`;
+    return refused(fault("conflict", message, hint, { job, service: name }));
+  }
+  const pinned = pinFiles(tables, { name: job, services: [service] }, [], false);
+  if ("code" in pinned) return refused(pinned);
+  return putService(tables, { job, service, kind: "rollback" }, change);
+}
+
+/** Removes a service, even if others depend on it. The last service takes its job along. */
+function applyServiceRemove(
+  tables: Tables,
+  { job, service: name, createdVersion }: CommandOf<"service-remove">,
+  change: Change,
+): Outcome {
+  const old = liveJob(tables, job);
+  if (old === undefined || tables.serviceRecords.of(job, name)?.createdVersion !== createdVersion)
+    return refused(noSuchService(job, name));
+  const services = withoutMissing(old.spec.services.filter((each) => each.name !== name));
+  if (services.length === 0) {
+    applyJobRemove(tables, { kind: "job-remove", job, force: true }, change);
+    return { kind: "done", changed: true, version: old.version };
+  }
+  const spec = { name: job, services };
+  const problem = checkSpec(old, spec);
+  if (problem !== null) return refused(problem);
+  const next = nextVersion(old, spec, name, change);
+  const { version } = next;
+  const rollouts = old.rollouts?.filter(({ service }) => service !== name) ?? [];
+  const removed = removeTasks(tables, next, [name], change);
+  tables.putJob({ ...next, rollouts, removed }, change, name, `version ${version} removes ${name}`);
+  return { kind: "done", changed: true, version };
+}
+
+function putService(tables: Tables, draft: Draft, change: Change): Outcome {
+  const { job: jobName, service, kind, ...times } = draft;
+  const { name } = service;
+  const present = liveJob(tables, jobName);
+  const old = present && { ...withoutDoneRollout(present, name), ...times };
+  const spec = specWith(tables, old, jobName, service);
+  if ("code" in spec) return refused(spec);
+  if (old === undefined) return createJob(tables, { spec, ...times }, name, change);
+  const isHalted = old.stopped.includes(name) || openRollout(old, name)?.state === "paused";
+  if (!isHalted && same(old.spec, spec)) {
+    const message = `${name} was submitted without a change`;
+    tables.putJob({ ...old, modifiedIndex: change.index }, change, name, message);
+    tables.serviceRecords.touch(old, name, change);
+    return { kind: "done", changed: false, version: old.version };
+  }
+  const before = serviceIn(old.spec, name);
+  const after = serviceIn(spec, name) ?? service;
+  const next = nextVersion(old, spec, name, change);
+  const { version } = next;
+  const isRenewed = isHalted || before === undefined || !hasSameTasks(before, after);
+  const serviceVersions = { ...next.serviceVersions, ...(isRenewed && { [name]: version }) };
+  const started = startRollouts(tables, old, { ...next, serviceVersions }, { kind }, change);
+  const cause = kind === "rollback" ? `rolls ${name} back` : causeOf(before, after);
+  tables.putJob(started, change, name, `version ${version} ${cause}`);
+  return { kind: "done", changed: true, version };
+}
+
+/** Clients would take the result of an earlier rollout for that of their own change. */
+function withoutDoneRollout(job: Job, name: string): Job {
+  const rollouts = job.rollouts?.filter((each) => each.service !== name || each.state !== "done");
+  return rollouts === undefined ? job : { ...job, rollouts };
+}
+
+function causeOf(before: ServiceSpec | undefined, after: ServiceSpec): string {
+  const { name, replicas } = after;
+  if (before === undefined) return `adds ${name}`;
+  const isScaled = before.replicas !== replicas && hasSameTasks(before, after);
+  return isScaled ? `scales ${name} to ${replicas}` : `updates ${name}`;
+}
+
+/** Returns the spec of the job with this service in it. A fault means that nothing was changed. */
+function specWith(
+  tables: Tables,
+  old: Job | undefined,
+  job: string,
+  service: ServiceSpec,
+): JobSpec | Fault {
+  const { name, replicas } = service;
+  const before = old && serviceIn(old.spec, name);
+  const counts = new Map([[name, replicas]]);
+  const known = (old?.spec.services ?? []).map((each) => {
+    if (each === before) return service;
+    return replicasOfStep(each, counts) === undefined ? each : { ...each, replicas: 1 };
+  });
+  const spec = { name: job, services: withoutMissing(before ? known : [...known, service]) };
+  const stopped = old?.stopped.filter((other) => other !== name) ?? [];
+  return (
+    checkModes(old, spec) ??
+    (replicas > 1 ? checkScale(job, service, replicas) : null) ??
+    checkSwarmNames(tables, spec) ??
+    checkSpec(old, spec) ??
+    joinOverlay(tables, old, spec, { stopped, only: name })
+  );
+}
+
+/** Checks what `jobSpecSchema` does, but skips the unchanged services, which may be hundreds. */
+function checkSpec(old: Job | undefined, { name: job, services }: JobSpec): Fault | null {
+  const known = new Set(old?.spec.services);
+  const [problem] = [
+    ...(services.length > MAX_SERVICES ? [`it has ${MAX_SERVICES} services already`] : []),
+    ...services.flatMap((each) => (known.has(each) ? [] : (problemOf(serviceSchema, each) ?? []))),
+    ...jobProblems(services).map(
+      ({ path: [index], message }) => `${services[Number(index)]?.name ?? "services"}: ${message}`,
+    ),
+  ];
+  if (problem === undefined) return null;
+  const hint = `\`orch job export ${job}\` shows the services of the job.`;
+  return fault("invalid", `Job "${job}" cannot be changed: ${problem}`, hint, { job });
+}
+
+/** Returns the next version of a job, which is new only for the service `name`. */
+function nextVersion(old: Job, spec: JobSpec, name: string, change: Change): Job {
+  const version = old.version + 1;
+  const byService = (of: (service: string) => number): Job["serviceVersions"] =>
+    Object.fromEntries(spec.services.map((each) => [each.name, of(each.name)]));
+  return {
+    ...old,
+    version,
+    spec,
+    stopped: old.stopped.filter((other) => other !== name),
+    serviceVersions: byService((each) => old.serviceVersions[each] ?? version),
+    retryVersions: byService((each) => (each === name ? version : retryVersion(old, each))),
+    updatedAtMs: change.timeMs,
+    modifiedIndex: change.index,
+  };
+}
+
+/** If a job of this name is still being removed, the new job takes over its stopping tasks. */
+function createJob(
+  tables: Tables,
+  content: Pick<Job, "spec" | "refreshed">,
+  service: string,
+  change: Change,
+): Outcome {
+  const { name } = content.spec;
+  const leaving = tables.jobs.rows.get(name);
+  if (leaving !== undefined) tables.removeJob(leaving, change);
+  const version = tables.cluster.jobFloor + 1;
+  const job: Job = {
+    name,
+    version,
+    ...content,
+    origin: null,
+    stopped: [],
+    removing: false,
+    serviceVersions: { [service]: version },
+    createdAtMs: change.timeMs,
+    updatedAtMs: change.timeMs,
+    modifiedIndex: change.index,
+  };
+  const removed = removeTasks(tables, job, [...tables.tasks.services(name).keys()], change);
+  tables.putJob({ ...job, removed }, change, service, `version ${version} adds ${service}`);
+  return { kind: "done", changed: true, version };
+}
+
+/** Stops the tasks of these services, and returns the job's new list of removed services. */
+function removeTasks(
+  tables: Tables,
+  { name, version, removed = [] }: Job,
+  services: readonly string[],
+  change: Change,
+): NonNullable<Job["removed"]> {
+  const slots = tables.tasks.services(name);
+  for (const service of services)
+    for (const task of [...(slots.get(service)?.values() ?? [])].flat())
+      stopTask(tables, task, { code: "service-removed", version }, change);
+  return [
+    ...removed.filter(({ service }) => slots.has(service) && !services.includes(service)),
+    ...services.map((service) => ({ service, version })),
+  ];
+}
+
+function liveJob(tables: Tables, name: string): Job | undefined {
+  const job = tables.jobs.rows.get(name);
+  return job?.removing === true ? undefined : job;
+}
+
+function serviceIn({ services }: JobSpec, name: string): ServiceSpec | undefined {
+  return services.find((service) => service.name === name);
+}
+
+function recordAt(
+  tables: Tables,
+  job: string,
+  service: string,
+  expected: number,
+): ServiceRecord | Fault {
+  const record = tables.serviceRecords.of(job, service);
+  if (record?.job !== job) return noSuchService(job, service);
+  const actual = record.modifiedIndex;
+  if (actual === expected) return record;
+  const message = `Service "${service}" of job "${job}" has the index ${actual}, not ${expected}`;
+  const hint = "Read the service again, and decide whether you still want this change.";
+  return fault("version-mismatch", message, hint, { job, service, expected, actual });
+}
+
+function noSuchService(job: string, service: string): Fault {
+  const hint = "It may just have been removed. `docker service ls` shows all services.";
+  return fault("not-found", `Job "${job}" has no service "${service}"`, hint, { job, service });
+}
