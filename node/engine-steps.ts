@@ -5,12 +5,14 @@ import type { FileStore } from "../runtime/file-store.ts";
 import type { TaskId } from "../state/ids.ts";
 import type { WatchdogClient } from "../runtime/lease-watchdog/client.ts";
 import type { Overlay } from "./overlay/overlay.ts";
+import type { SocketRelay } from "./socket-relay/relay.ts";
 
 export interface EngineStepsParts {
   readonly engines: Engines;
   readonly files: Pick<FileStore, "provide" | "sweep">;
   readonly watchdog: WatchdogClient;
   readonly overlay: Pick<Overlay, "concerns" | "prepare" | "started">;
+  readonly relay: Pick<SocketRelay, "prepare" | "mounted">;
   /** The containers of all tasks that are assigned to the node now. */
   readonly containers: () => readonly ContainerSpec[];
 }
@@ -35,11 +37,14 @@ export class EngineSteps {
   }
 
   perform(step: EngineStep, done: (outcome: StepOutcome) => void): void {
-    const { engines, watchdog, overlay } = this.#parts;
+    const { engines, watchdog, overlay, relay } = this.#parts;
     const container = this.#containerOf(step);
     const isGuarded = step.kind === "start" && watchdog.guards(step.task);
     const waits =
-      container !== undefined && (container.files.length > 0 || overlay.concerns(container));
+      container !== undefined &&
+      (container.files.length > 0 ||
+        container.dockerApi !== undefined ||
+        overlay.concerns(container));
     if (!isGuarded && !waits) {
       engines.perform(step, (outcome) => {
         done(outcome);
@@ -50,11 +55,14 @@ export class EngineSteps {
       return;
     }
     this.#prepare(container, isGuarded).then(
-      (prepared) =>
-        engines.perform(step.kind === "create" ? { ...step, ...prepared } : step, (outcome) => {
+      (prepared) => {
+        const whole =
+          step.kind === "create" ? { ...step, ...prepared, spec: relay.mounted(step.spec) } : step;
+        engines.perform(whole, (outcome) => {
           if (step.kind === "start" && container !== undefined) overlay.started(container);
           done(outcome);
-        }),
+        });
+      },
       (error: unknown) => done({ kind: "failed", fault: faultOf(error) }),
     );
   }
@@ -78,11 +86,12 @@ export class EngineSteps {
     container: ContainerSpec | undefined,
     isGuarded: boolean,
   ): Promise<{ sources: readonly string[]; attachment: Attachment | undefined }> {
-    const { files, watchdog, overlay } = this.#parts;
+    const { files, watchdog, overlay, relay } = this.#parts;
     if (container !== undefined) this.#waiting.add(container.task);
     const sources = container === undefined ? [] : await files.provide(container);
     const attachment = container === undefined ? undefined : await overlay.prepare(container);
     if (container !== undefined) this.#waiting.delete(container.task);
+    if (container?.dockerApi !== undefined) await relay.prepare(container.task);
     if (isGuarded) await watchdog.whenReady();
     return { sources, attachment };
   }

@@ -32,6 +32,7 @@ import { decodeKnownMembers, encodeKnownMembers } from "./network/known-members-
 import { decodeMessage, encodeMessage } from "./network/wire.ts";
 import type { Overlay } from "./overlay/overlay.ts";
 import type { Vault } from "./secrets/vault.ts";
+import type { SocketRelay } from "./socket-relay/relay.ts";
 
 /** How often the usage is measured. The core decides when to report it. */
 const USAGE_MS = 1_000;
@@ -57,6 +58,7 @@ export interface LoopParts {
   readonly vault: Pick<Vault, "login" | "mayFollow">;
   readonly watchdog: WatchdogClient;
   readonly overlay: Overlay;
+  readonly relay: SocketRelay;
   readonly measure: () => Usage;
   /** Called once, if the process cannot continue. The fault says why. */
   readonly fatal: (reason: Fault) => void;

@@ -53,6 +53,7 @@ import { newRange } from "./overlay/new-range.ts";
 import { Overlay } from "./overlay/overlay.ts";
 import { SealingKey } from "./secrets/sealing-key.ts";
 import { Vault } from "./secrets/vault.ts";
+import { SocketRelay } from "./socket-relay/relay.ts";
 
 /** How long a manager that shuts down waits until another node has taken over. */
 const TRANSFER_MS = 2_000;
@@ -132,6 +133,7 @@ export async function prepareNode(
       else await parts.loop.transferLeadership(TRANSFER_MS);
       if (settings.ephemeral || parts.loop.hasLeft) await parts.overlay.remove();
       await closers.run();
+      if (parts.loop.hasLeft) parts.relay.remove();
       if (!settings.ephemeral) noteOutliving(parts);
       if (settings.ephemeral) rmSync(parts.dataDir.path, { recursive: true, force: true });
     },
@@ -148,6 +150,7 @@ interface Parts {
   readonly vault: Vault;
   readonly watchdog: WatchdogClient;
   readonly overlay: Overlay;
+  readonly relay: SocketRelay;
   readonly loop: NodeLoop;
   readonly identity: Identity;
   readonly owner: Owner;
@@ -198,7 +201,8 @@ async function prepare(
   const watchdog = watchdogOf(dataDir, found, owner, options.log);
   const vault = new Vault(sealingKey, options.log);
   const files = new FileStore(runtimeFolder(dataDir.path), (job, file) => vault.content(job, file));
-  const shared = { disk: opened.disk, engines, files, vault, watchdog, overlay, log: options.log };
+  const helpers = { watchdog, overlay, relay: new SocketRelay(dataDir.path) };
+  const shared = { disk: opened.disk, engines, files, vault, ...helpers, log: options.log };
   const loop = new NodeLoop({
     ...shared,
     config: setupOf(settings, { identity, facts, leaseUntilMs: watchdog.leaseUntilMs() }),
@@ -280,6 +284,7 @@ async function start(settings: NodeSettings, parts: Parts, closers: Closers): Pr
   );
   closers.add(stopFollowing);
   if (settings.worker) closers.add(followDocker(parts));
+  closers.add(parts.relay.follow(parts));
   closers.add(followDisks(settings, parts));
   await writeSecret(join(dataDir.path, SETTINGS_FILE), `${JSON.stringify(settings.explicit)}\n`);
   await overlayBuilt;

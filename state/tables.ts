@@ -34,6 +34,7 @@ import { isTerminal, type Task } from "./task.ts";
 import { hashedText, taskSections } from "./task-sections.ts";
 import { TaskTable } from "./task-table.ts";
 import { volumeKey, type VolumeRecord } from "./volume.ts";
+import { socketNews } from "./swarm/socket.ts";
 
 /** The log entry that causes a change, and the events that the change causes. */
 export interface Change {
@@ -300,6 +301,8 @@ export class Tables {
     for (const [first, last] of old === undefined ? [] : failedVersions(old, job, this.tasks))
       this.history.fail(job.name, first, last);
     this.jobChanges.add(job.name);
+    for (const news of socketNews(old?.spec, job.spec))
+      change.events.push({ ...blank(change, "job"), ...news });
     if (message === null) return;
     change.events.push({ ...blank(change, "job"), job: job.name, service, message });
   }

@@ -90,12 +90,13 @@ const ROOMS: Readonly<Record<string, Room>> = {
       "state/devices.ts",
       "state/names.ts",
       "state/sidecar.ts",
+      "state/swarm/socket.ts",
       SCHEMAS,
     ],
     types: ["state/spec.ts"],
   },
   "compose/export/": {
-    imports: ["compose/document/", "compose/job/options.ts"],
+    imports: ["compose/document/", "compose/job/options.ts", "state/swarm/socket.ts"],
     types: ["state/spec.ts"],
   },
   "node/core/": { imports: CORE },
@@ -144,6 +145,10 @@ const ROOMS: Readonly<Record<string, Room>> = {
     imports: ["lib/", "state/", "node/api/", "node/overlay/", "node/core/views/check-step.ts"],
     types: ["node/core/", "node/event-loop.ts", "node/streams/"],
   },
+  "node/socket-relay/": {
+    imports: ["lib/", "state/", "node/api/socket.ts", "runtime/docker/address.ts"],
+    types: ["node/event-loop.ts", "runtime/"],
+  },
   "node/images/": {
     imports: ["lib/", "state/"],
     types: ["node/api/backend.ts", "node/core/", "node/secrets/", "runtime/"],
@@ -172,7 +177,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
   "node/container-lists.ts": { imports: ["node/repeated.ts"], types: ["runtime/", "node/core/"] },
   "node/engine-steps.ts": {
     imports: ["lib/"],
-    types: ["runtime/", "state/ids.ts", "node/overlay/"],
+    types: ["runtime/", "state/ids.ts", "node/overlay/", "node/socket-relay/"],
   },
   "node/event-loop.ts": {
     imports: [

@@ -45,6 +45,7 @@ import type { NodeArguments, NodeAsk, NodeStatus, NodeWatched } from "./messages
 import { median } from "./numbers.ts";
 import { readQuery, writeCommand } from "./operations.ts";
 import { Cutter, TurnWriter } from "./turn-writer.ts";
+import { SocketRelay } from "../../node/socket-relay/relay.ts";
 
 /**
  * A node like those of node/start.ts, with disk, event loop and libp2p, but without engines and
@@ -187,6 +188,7 @@ async function run(
     files: new FileStore(dir.path, (job, file) => vault.content(job, file)),
     vault,
     watchdog: new WatchdogClient({ folder: dir.path, docker: null, now: epochMs, log: say }),
+    relay: new SocketRelay(dir.path),
     overlay: new Overlay({
       node: identity.node,
       dataDir: dir.path,

@@ -98,6 +98,8 @@ const REST = `
     image: placed
     deploy: {placement: {constraints: [node.labels.a >= 2], preferences: [{spread: node.labels.z}], max_replicas_per_node: 2}}
     x-orch: {datacenters: [b, a], affinity: [{expr: 'node.name not in (a, b)', weight: -5}]}
+  proxy: {image: proxy, use_api_socket: true, deploy: {placement: {constraints: [node.role == manager]}}}
+  pruner: {image: pruner, use_api_socket: true, deploy: {mode: global, placement: {constraints: [node.role == worker]}}}
   agent: {image: agent, deploy: {mode: global}}
   backup: {image: backup, x-orch: {schedule: {cron: '@daily', time_zone: Asia/Tokyo, overlap: wait}, deadline: 1h, retries: 2}}
   train:

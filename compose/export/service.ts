@@ -13,6 +13,7 @@ import { fileEntry, mountEntry } from "./mounts.ts";
 import { batchEntries } from "./kind.ts";
 import { networkEntries } from "./networks.ts";
 import { durationText, type Section, section, sizeText, unless } from "./values.ts";
+import { withDockerApi } from "../../state/swarm/socket.ts";
 
 /** Writes a service with the keys of Compose. `allFiles`: the configs and secrets of its job. */
 export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFile[]): Section {
@@ -46,6 +47,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
       "x-orch": section({
         ...batchEntries(service),
         driver: image === null ? null : service.driver,
+        docker_api: service.dockerApi ?? (withDockerApi(service, []).dockerApi && "engine"),
         progress_deadline: durationText(service.progressDeadlineMs ?? null),
         rebalance: service.rebalance,
         replace_after: durationText(service.replaceAfterMs ?? null),

@@ -69,7 +69,8 @@ function translate(
   if (attribute === "node.role") {
     if (!valuesOf(operator, value).every((role) => /^(?:manager|worker)$/i.test(role)))
       return bad(`there is no role ${quote(value)}`, "Valid values: manager, worker.");
-    const message = "this constraint is ignored, because every node of orch can be the manager";
+    const message =
+      "this constraint excludes no node, because every node of orch can be the manager";
     const hint = "If the data is on one node, name that node, such as `node.hostname == n1`.";
     warn(reading, item, message, hint);
     return ok(null);

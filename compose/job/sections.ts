@@ -111,6 +111,7 @@ export const SERVICE_X_ORCH: SectionKeys = {
   supported: [
     "driver",
     "disk",
+    "docker_api",
     "partition",
     "progress_deadline",
     "rebalance",

@@ -36,6 +36,7 @@ import type { TopVolume } from "./top-volumes.ts";
 import { readVolumes, withApiSocket } from "./volumes.ts";
 import { readPullPolicy } from "./pull-policy.ts";
 import { readProgressDeadline } from "./rollout.ts";
+import { readDockerApi } from "./docker-api.ts";
 
 /**
  * What the services of a job have in common: the volumes, networks, configs and secrets that the
@@ -122,7 +123,8 @@ export function readService(
   at("build", (value) => noteBuild(reading, value, service));
   if (isProcess) refuseForProcess(reading, fields, service);
   else checkOptions(reading, fields, service);
-  return withApiSocket(reading, fields, withKind(reading, fields, service));
+  const whole = withApiSocket(reading, fields, withKind(reading, fields, service));
+  return readDockerApi(reading, field, whole);
 }
 
 function noteBuild(reading: Reading, field: Field, { image, pull }: ServiceSpec): void {

@@ -84,7 +84,7 @@ async function refuseLiving(path: string): Promise<void> {
  * Whether a process listens on the socket. A timeout also means yes, because it happens when the
  * queue of new connections is full.
  */
-async function answers(path: string): Promise<boolean> {
+export async function answers(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(path);
     const decide = (living: boolean): void => {

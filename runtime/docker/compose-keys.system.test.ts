@@ -16,6 +16,7 @@ import { nameOf } from "./address.ts";
 import { connect } from "./client.ts";
 import { DockerDriver } from "./driver.ts";
 import { isOlder } from "./needs.ts";
+import { identityOf } from "../../test/fixtures/swarm-identity.ts";
 
 /**
  * Tests every Compose key that is passed to the engine. A real engine creates the container, and
@@ -252,6 +253,7 @@ function containerOf(keys: object, number: number): ContainerSpec {
     ports: [],
     publishAddress: "127.0.0.1",
     newMounts: [],
+    swarm: identityOf(String(number)),
     usedVolumes: [],
     files: [],
   };

@@ -69,6 +69,7 @@ test("a container has its name, labels, limits and mounts", async () => {
     spec("echo kept >/data/file; cat /proc/mounts; pwd; " + FOREVER, {
       limits: { cpuMilli: 500, memoryMib: 64 },
       workingDir: "/tmp",
+      options: { labels: { "com.docker.swarm.task.id": "forged" } },
       volumes: [
         {
           kind: "named",
@@ -84,12 +85,14 @@ test("a container has its name, labels, limits and mounts", async () => {
     }),
   );
   const [found] = await client.listContainers({ filters: { label: ["orch.task=1-0"] } });
-  expect(found?.Names).toEqual(["/shop.web.1.1-0"]);
+  expect(found?.Names).toEqual(["/shop_web.1.1-0"]);
   expect(found?.Labels).toMatchObject({
     "orch.cluster": OWNER.clusterId,
     "orch.node": OWNER.nodeId,
     "orch.slot": "shop.web.1",
     "orch.job": "shop",
+    "com.docker.stack.namespace": "shop",
+    "com.docker.swarm.task.id": "1-0",
     "orch.service": "web",
   });
   const { HostConfig: host } = await client.getContainer(found?.Id ?? "").inspect();

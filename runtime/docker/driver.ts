@@ -47,6 +47,7 @@ import { requireSoleWriter, withImageVolumes } from "./volumes.ts";
 import { bareStatus } from "./last-statuses.ts";
 import { Survey } from "./survey.ts";
 import { watchContainers } from "./watch.ts";
+import { swarmTaskName } from "../../state/swarm/identity.ts";
 
 const REMOVE_MS = 30_000;
 /** The extra time that a stop may take after the task's stop grace is over. */
@@ -245,7 +246,7 @@ export class DockerDriver implements Driver {
     await createFolders(this.#options.address, spec);
     await requirePaths(this.#client, this.storage, spec);
     await createLabelled(this.#client, spec);
-    const name = `${spec.slot}.${spec.task}`;
+    const name = swarmTaskName(spec.swarm);
     const make = (as: string): Promise<void> =>
       this.images.use(
         { ...spec, image },

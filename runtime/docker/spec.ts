@@ -11,6 +11,7 @@ import { exitMessage } from "../exit-message.ts";
 import { mountFields } from "./mounts.ts";
 import { logConfig, withOptions } from "./options.ts";
 import { type OtherContainer, originOf, type Owner } from "../owner.ts";
+import { swarmLabels } from "../../state/swarm/identity.ts";
 
 type EngineCheck = NonNullable<ContainerCreateOptions["Healthcheck"]> & {
   readonly StartInterval: number;
@@ -82,6 +83,7 @@ export function createOptions(
     Image: spec.image,
     Env: Object.entries(spec.environment).map(([key, value]) => `${key}=${value}`),
     Labels: {
+      ...swarmLabels(spec.job, spec.swarm, owner.nodeId),
       [CLUSTER_LABEL]: owner.clusterId,
       [NODE_LABEL]: owner.nodeId,
       [RAFT_ID_LABEL]: String(owner.raftId),

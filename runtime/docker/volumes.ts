@@ -10,6 +10,7 @@ import type { Owner } from "../owner.ts";
 import type { EngineAddress } from "./address.ts";
 import { CALL_MS, connect, withTimeout } from "./client.ts";
 import { CLUSTER_LABEL, isOwn } from "./spec.ts";
+import { SERVICE_NAME_LABEL } from "../../state/swarm/identity.ts";
 
 /** How long the engine may take to list its volumes. A volume plugin can make it hang. */
 const LIST_MS = 5_000;
@@ -141,13 +142,12 @@ export async function requireSoleWriter(
 
 function isSameService(
   container: Docker.ContainerInfo,
-  { job, service, image }: ContainerSpec,
+  { swarm, service, image }: ContainerSpec,
   owner: Owner,
 ): boolean {
   const { Labels, Image } = container;
   if (isOwn(container, owner) || Labels[CLUSTER_LABEL] === owner.clusterId) return false;
   const name = Labels["com.docker.compose.service"] ?? Labels["orch.service"];
-  if (name === service || Labels["com.docker.swarm.service.name"] === `${job}_${service}`)
-    return true;
+  if (name === service || Labels[SERVICE_NAME_LABEL] === swarm.serviceName) return true;
   return Image === image;
 }

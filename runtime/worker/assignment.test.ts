@@ -5,6 +5,8 @@ import { containerSchema } from "../../state/schemas/task.ts";
 import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { type AssignmentChange, assignmentChange, type SentAssignments } from "./assignment.ts";
+import { swarmTaskName } from "../../state/swarm/identity.ts";
+import { swarmNodeId } from "../../state/swarm/ids.ts";
 
 const HTTP = { container: 80, host: 8080, protocol: "tcp" } as const;
 
@@ -176,7 +178,7 @@ describe("the templates of Docker Swarm", () => {
   it("are replaced in variables, the host name and the sources of mounts", () => {
     const volume = { target: "/d", readOnly: false, shared: true } as const;
     const {
-      task,
+      swarm,
       environment: found,
       options,
       volumes,
@@ -199,7 +201,10 @@ describe("the templates of Docker Swarm", () => {
         },
       ],
     });
-    expect(found).toMatchObject({ NODE: "a id-a", TASK: `web_front.1 ${task}` });
+    expect(found).toMatchObject({
+      NODE: `a ${swarmNodeId("id-a")}`,
+      TASK: `web_front.1 ${swarm.taskId}`,
+    });
     expect(found["PLATFORM"]).toMatch(/^linux\/(?:x86_64|aarch64)$/);
     expect(options).toEqual({ hostname: "db-1", user: "{{.Task.Slot}}" });
     expect(volumes).toMatchObject([{ source: "/srv/a" }, { engineName: "v-1" }]);
@@ -211,6 +216,9 @@ describe("the templates of Docker Swarm", () => {
     // Each task has its own volume, so a new task must not look for the previous task's data.
     ["{{.Task.ID}}", []],
     ["{{ .Task.Name }}", []],
+    ["{{.Service.ID}}", []],
+    ['{{index .Service.Labels "a"}}', []],
+    ["{{.Node.ID}}", [`v-${swarmNodeId("id-a")}`]],
   ])("are replaced in the names of volumes that must exist: %s", (template, expected) => {
     const worker = new Worker();
     const volume = { target: "/v", readOnly: false, shared: false, driver: null } as const;
@@ -227,6 +235,40 @@ describe("the templates of Docker Swarm", () => {
     const change = worker.change()?.upsert.find(({ task }) => task === next.id);
     expect(change?.container.usedVolumes).toEqual(expected);
   });
+
+  it.each([
+    ["{{.Service.ID}}", /^[0-9a-z]{25}$/],
+    ["{{.Task.Name}}", /^web_front\.1\.[0-9a-z]{25}$/],
+    ['{{ index .Service.Labels "com.docker.stack.namespace" }}', /^web$/],
+    ['{{.Service.Labels.tier}}{{index .Service.Labels "constructor"}}', /^gold$/],
+    ["{{.Service.Labels}}", /^map\[com.docker.stack.namespace:web tier:gold\]$/],
+  ])("include %s", (A, expected) => {
+    const container = containerOf({ labels: { tier: "gold" }, environment: { A } });
+    expect(container.environment["A"]).toMatch(expected);
+  });
+
+  it("have the node's id as the slot of a global service", () => {
+    const environment = { A: "{{.Service.Name}}.{{.Task.Slot}}.{{.Task.ID}}" };
+    const found = containerOf({ type: "system", swarmName: "Agent", environment });
+    expect(found.environment["A"]).toBe(`Agent.${swarmNodeId("id-a")}.${found.swarm.taskId}`);
+    expect(swarmTaskName(found.swarm)).toBe(found.environment["A"]);
+  });
+
+  it.each(["", "a b\n/", "x".repeat(4_000)])(
+    "never make an assignment invalid or huge: %#",
+    (a) => {
+      const label = "{{.Service.Labels.a}}";
+      const volume = { target: "/v", readOnly: false, shared: false, driver: null } as const;
+      const container = containerOf({
+        labels: { a },
+        options: { hostname: label },
+        environment: { A: label.repeat(100) },
+        volumes: [{ kind: "named", name: "v", engineName: label, ...volume }],
+      });
+      expect(containerSchema.safeParse(container).error).toBeUndefined();
+      expect(JSON.stringify(container).length).toBeLessThan(40_000);
+    },
+  );
 
   it("are left alone if they are not those of Swarm", () => {
     const texts = { A: "{{.Name}}", B: "{{ index .Labels }}", C: "{{", D: "{{.constructor}}" };

@@ -12,6 +12,7 @@ import { type Task, isTerminal } from "../../state/task.ts";
 import { newMounts } from "../../state/volume.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { fillTemplates } from "./templates.ts";
+import { swarmIdentity } from "../../state/swarm/identity.ts";
 
 /**
  * Whether the worker needs the assignment of this task. It also needs those of ended tasks, because
@@ -21,10 +22,11 @@ function concernsWorker(task: Task): boolean {
   return task.state !== "lost" && task.state !== "orphaned" && task.state !== "rejected";
 }
 
-type Known = Pick<ClusterState, "volumes" | "jobs">;
+type Known = Pick<ClusterState, "volumes" | "jobs" | "serviceRecord">;
 
 /** Builds the assignment of a task, including the ORCH_* variables that its program can read. */
-function assignmentOf(task: Task, node: NodeRecord, { volumes, jobs }: Known): Assignment {
+function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
+  const { volumes, jobs } = state;
   const { spec } = task;
   const isProcess = spec.image === null;
   const slot = slotName(task.job, task.service, task.slot);
@@ -37,14 +39,14 @@ function assignmentOf(task: Task, node: NodeRecord, { volumes, jobs }: Known): A
   const part = containerPartOf(spec);
   const filled = fillTemplates(
     { ...part, options: withDeviceIds(withHostname(task), task), usedVolumes: task.usedVolumes },
-    task,
-    node,
+    { task, node, state },
   );
   return {
     task: task.id,
     desired: desiredOf(task),
     container: {
       task: task.id,
+      swarm: swarmIdentity(task, node.id, state),
       slot,
       job: task.job,
       service: task.service,

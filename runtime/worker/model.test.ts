@@ -13,6 +13,7 @@ import type { Assignment, WorkerCheckpoint } from "./checkpoint.ts";
 import { MAX_CREATING, MAX_STARTING } from "./start-places.ts";
 import { Worker } from "./worker.ts";
 import type { WorkerOutput } from "./worker.ts";
+import { identityOf } from "../../test/fixtures/swarm-identity.ts";
 
 // A small model of everything around a worker: a manager that sends assignments, an engine that
 // answers late or not at all, containers that end or are removed, and a node that crashes and
@@ -45,6 +46,7 @@ function assignmentOf(n: number, desired: Assignment["desired"]): Assignment {
       stopGraceMs: 1_000,
       options: {},
       newMounts: [],
+      swarm: identityOf(String(n)),
       health: null,
     },
     restart: {

@@ -2,6 +2,11 @@ import { engineArchitecture } from "../../lib/architecture.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import type { Options, VolumeSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/task.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import { containerFields } from "../../state/schemas/service.ts";
+import { type SwarmIdentity, swarmIdentity, swarmTaskName } from "../../state/swarm/identity.ts";
+import { swarmNodeId } from "../../state/swarm/ids.ts";
+import { stackLabels } from "../../state/swarm/names.ts";
 
 /**
  * The templates of Docker Swarm, such as `{{.Node.Hostname}}`. They stand for values that are only
@@ -9,22 +14,50 @@ import type { Task } from "../../state/task.ts";
  * mounts.
  */
 
-type Place = Pick<NodeRecord, "id" | "name" | "os" | "arch">;
-type Owner = Pick<Task, "id" | "job" | "service" | "slot">;
+interface Subject {
+  readonly task: Task;
+  readonly node: Pick<NodeRecord, "id" | "name" | "os" | "arch">;
+  readonly state: Pick<ClusterState, "serviceRecord">;
+}
 
-const VALUES: Readonly<Record<string, (task: Owner, node: Place) => string>> = {
-  "Node.ID": (_, node) => node.id,
-  "Node.Hostname": (_, node) => node.name,
-  "Node.Platform.OS": (_, node) => node.os,
-  "Node.Platform.Architecture": (_, node) => engineArchitecture(node.arch),
-  "Service.Name": ({ job, service }) => `${job}_${service}`,
-  "Task.ID": ({ id }) => id,
-  "Task.Slot": ({ slot }) => String(slot),
-  "Task.Name": ({ job, service, slot, id }) => `${job}_${service}.${slot}.${id}`,
+const VALUES: Readonly<Record<string, (subject: Subject) => string>> = {
+  "Node.ID": ({ node }) => swarmNodeId(node.id),
+  "Node.Hostname": ({ node }) => node.name,
+  "Node.Platform.OS": ({ node }) => node.os,
+  "Node.Platform.Architecture": ({ node }) => engineArchitecture(node.arch),
+  "Service.ID": (subject) => identityOf(subject).serviceId,
+  "Service.Name": (subject) => identityOf(subject).serviceName,
+  "Service.Labels": (subject) => {
+    const labels = labelsOf(subject);
+    const pairs = [...labels.keys()].toSorted().map((name) => `${name}:${labels.get(name) ?? ""}`);
+    return `map[${pairs.join(" ")}]`;
+  },
+  "Task.ID": (subject) => identityOf(subject).taskId,
+  "Task.Slot": (subject) => identityOf(subject).slot,
+  "Task.Name": (subject) => swarmTaskName(identityOf(subject)),
 };
-/** These templates differ for each task, so a volume with one in its name is always new. */
-const OF_ONE_TASK = /\{\{\s*\.Task\.(?:ID|Name)\s*\}\}/;
-const TEMPLATE = /\{\{\s*\.([A-Za-z.]+)\s*\}\}/g;
+/** These templates may differ for the next task of a slot, so its volume may be a new one. */
+const MAY_CHANGE = /\{\{[^{}]*\.(?:Task\.(?:ID|Name)|Service\.(?:ID|Labels))/;
+const TEMPLATE = /\{\{([^{}]*)\}\}/g;
+const LABEL = /^(?:index\s+\.Service\.Labels\s+"([^"]*)"|\.Service\.Labels\.(\w+))$/;
+/** How much text the templates of a task may add, because an assignment must fit in a message. */
+const MAX_ADDED_CHARACTERS = 32_768;
+
+function identityOf({ task, node, state }: Subject): SwarmIdentity {
+  return swarmIdentity(task, node.id, state);
+}
+
+/** The labels from when the task was created, because a change of labels restarts nothing. */
+function labelsOf({ task: { job, spec } }: Subject): ReadonlyMap<string, string> {
+  return new Map(Object.entries({ ...spec.labels, ...stackLabels(job, spec) }));
+}
+
+function valueOf(expression: string, subject: Subject): string | undefined {
+  const [, quoted, label = quoted] = LABEL.exec(expression) ?? [];
+  if (label !== undefined) return labelsOf(subject).get(label) ?? "";
+  const name = expression.startsWith(".") ? expression.slice(1) : "";
+  return Object.hasOwn(VALUES, name) ? VALUES[name]?.(subject) : undefined;
+}
 
 /** The parts of a container that may have templates. */
 interface Texts {
@@ -39,27 +72,41 @@ interface Texts {
  * Replaces the templates. Other texts in double braces stay as they are, because programs have
  * templates of their own. Returns the same objects if there is nothing to replace.
  */
-export function fillTemplates(texts: Texts, task: Owner, node: Place): Texts {
+export function fillTemplates(texts: Texts, subject: Subject): Texts {
   const { environment, options, volumes, usedVolumes } = texts;
+  let room = MAX_ADDED_CHARACTERS;
   const fill = (text: string): string =>
-    text.replaceAll(TEMPLATE, (whole, name: string) =>
-      Object.hasOwn(VALUES, name) ? (VALUES[name]?.(task, node) ?? whole) : whole,
-    );
+    text.replaceAll(TEMPLATE, (whole, expression: string) => {
+      const value = room < 0 ? undefined : valueOf(expression.trim(), subject);
+      room -= value?.length ?? 0;
+      return value === undefined || room < 0 ? whole : value;
+    });
+  // A label can hold any text. The worker would refuse all its assignments if one were invalid.
+  const valid = <Key extends "environment" | "options" | "volumes">(
+    key: Key,
+    filled: Texts[Key],
+  ): Texts[Key] => (containerFields[key].safeParse(filled).success ? filled : texts[key]);
   const { hostname } = options;
   return {
-    environment: Object.values(environment).some(hasBraces)
-      ? Object.fromEntries(Object.entries(environment).map(([key, text]) => [key, fill(text)]))
-      : environment,
     options:
       hostname !== undefined && hasBraces(hostname)
-        ? { ...options, hostname: fill(hostname) }
+        ? valid("options", { ...options, hostname: fill(hostname) })
         : options,
     volumes: volumes.some((volume) => hasBraces(sourceOf(volume)))
-      ? volumes.map((volume) => withSource(volume, fill(sourceOf(volume))))
+      ? valid(
+          "volumes",
+          volumes.map((volume) => withSource(volume, fill(sourceOf(volume)))),
+        )
       : volumes,
     usedVolumes: usedVolumes.some(hasBraces)
-      ? usedVolumes.filter((name) => !OF_ONE_TASK.test(name)).map(fill)
+      ? usedVolumes.filter((name) => !MAY_CHANGE.test(name)).map(fill)
       : usedVolumes,
+    environment: Object.values(environment).some(hasBraces)
+      ? valid(
+          "environment",
+          Object.fromEntries(Object.entries(environment).map(([key, text]) => [key, fill(text)])),
+        )
+      : environment,
   };
 }
 

@@ -12,7 +12,7 @@ export function withHostname({ id, service, address, spec }: Task): Options {
   const hasSocket = volumes.some(
     (each) => each.kind === "bind" && each.source.endsWith("docker.sock"),
   );
-  if (hasSocket || "DOCKER_HOST" in environment) return options;
+  if (hasSocket || spec.dockerApi !== undefined || "DOCKER_HOST" in environment) return options;
   return {
     ...options,
     hostname: `${service.toLowerCase().replaceAll(/[._]/g, "-").slice(0, 40)}-${id}`,

@@ -58,7 +58,7 @@ export const MAX_SERVICE_CHARACTERS: number = 32 * 1024;
 
 /** Matches the name of a volume on the engine, which may contain templates. */
 const ENGINE_VOLUME_NAME =
-  /^(?:[A-Za-z0-9]|\{\{[ .A-Za-z]+\}\})(?:[A-Za-z0-9_.-]|\{\{[ .A-Za-z]+\}\})*$/;
+  /^(?:[A-Za-z0-9]|\{\{[ .\w"-]+\}\})(?:[A-Za-z0-9_.-]|\{\{[ .\w"-]+\}\})*$/;
 
 const IP_ADDRESS =
   /^(?:(?:\d|[1-9]\d|1\d\d|2[0-4]\d|25[0-5])(?:\.(?:\d|[1-9]\d|1\d\d|2[0-4]\d|25[0-5])){3}|[0-9a-fA-F]{0,4}(?::[0-9a-fA-F]{0,4}){2,7})$/;

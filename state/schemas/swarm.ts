@@ -16,3 +16,14 @@ export const swarmFields = {
   /** As JSON, the fields that a client of the Docker API wrote differently than orch would. */
   spelling: z.string().optional(),
 };
+
+/** What Docker's tools call a task and its service. */
+export const swarmIdentitySchema = z.object({
+  serviceName: z.string(),
+  /** Empty if the service was removed, so that the task only has to stop. */
+  serviceId: z.string(),
+  /** The number of the slot, or the node's id if the service is global. */
+  slot: z.string(),
+  taskId: z.string(),
+  isInStack: z.boolean(),
+});

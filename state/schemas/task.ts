@@ -13,6 +13,7 @@ import {
   restartSchema,
   serviceSchema,
 } from "./service.ts";
+import { swarmIdentitySchema } from "./swarm.ts";
 
 export const taskStateSchema = z.enum([
   "pending",
@@ -188,10 +189,8 @@ export const containerPartSchema = z.object(containerFields);
 /** Everything that a driver needs to create the container of one task. */
 export const containerSchema = containerPartSchema.extend({
   task: taskIdSchema,
-  /**
-   * The name of the slot, `<job>.<service>.<n>`. It becomes part of the container's name and
-   * labels.
-   */
+  swarm: swarmIdentitySchema,
+  /** The name of the slot, `<job>.<service>.<n>`. */
   slot: z.string(),
   job: z.string(),
   service: z.string(),

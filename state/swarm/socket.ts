@@ -1,5 +1,5 @@
 import { isGlobal } from "../slots.ts";
-import type { ServiceSpec, VolumeSpec } from "../spec.ts";
+import type { JobSpec, ServiceSpec, VolumeSpec } from "../spec.ts";
 
 /* Which containers get the Docker API of the cluster in place of their engine's socket. */
 
@@ -38,4 +38,38 @@ export function withDockerApi(
   const gets =
     asked === undefined ? isOnManager && service.volumes.some(isEngineSocket) : asked === "swarm";
   return gets && service.image !== null ? { ...others, dockerApi: "swarm" } : others;
+}
+
+/** Whether the label that asks for a socket is absent or has a known value. */
+export function hasValidChoice({ labels }: Pick<ServiceSpec, "labels">): boolean {
+  const value = labels?.[DOCKER_API_LABEL];
+  return value === undefined || DOCKER_API_CHOICES.some((each) => each === value);
+}
+
+/** Returns the mounts with `source` in place of the engine's socket. Adds a mount if none fits. */
+export function withSocketAt(
+  volumes: readonly VolumeSpec[],
+  source: string,
+): readonly VolumeSpec[] {
+  const socket = { kind: "bind", source, readOnly: false, shared: true } as const;
+  const fits = (volume: VolumeSpec): boolean =>
+    isEngineSocket(volume) || isSocketPath(volume.target);
+  if (!volumes.some(fits)) return [...volumes, { ...socket, target: ENGINE_SOCKET }];
+  return volumes.map((volume) =>
+    fits(volume) && volume.kind === "bind" ? { ...volume, source, shared: true } : volume,
+  );
+}
+
+/** Returns an event for each service that gets the Docker API now, and did not have it before. */
+export function socketNews(
+  before: JobSpec | undefined,
+  { name: job, services }: JobSpec,
+): readonly { readonly job: string; readonly service: string; readonly message: string }[] {
+  if (before?.services === services) return [];
+  const had = (name: string): boolean =>
+    before?.services.some((each) => each.name === name && each.dockerApi !== undefined) === true;
+  const message = "its Docker socket leads to the whole cluster, as on a manager of Swarm";
+  return services
+    .filter(({ name, dockerApi }) => dockerApi !== undefined && !had(name))
+    .map(({ name }) => ({ job, service: name, message }));
 }

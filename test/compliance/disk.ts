@@ -8,6 +8,7 @@ import { chunksOf, entriesFrom, entryAt, metaAt, snapshotOf } from "./disk-data.
 import type { DiskHarness } from "./disk-data.ts";
 import { snapshotCompliance } from "./disk-snapshots.ts";
 import { inboxCompliance } from "./snapshot-download.ts";
+import { identityOf } from "../fixtures/swarm-identity.ts";
 
 const MEBIBYTE = 1024 * 1024;
 
@@ -54,6 +55,7 @@ const WORKER: WorkerCheckpoint = {
         stopGraceMs: 10_000,
         options: {},
         newMounts: [],
+        swarm: identityOf("t"),
         health: null,
       },
     },

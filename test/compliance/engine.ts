@@ -12,6 +12,7 @@ import type {
   LogLine,
   StepOutcome,
 } from "../../runtime/engine.ts";
+import { identityOf } from "../fixtures/swarm-identity.ts";
 
 /**
  * What the tests need to know about a driver. Each driver has its own commands for the same
@@ -77,6 +78,7 @@ export function specOf(
     stopGraceMs: 10_000,
     options: {},
     newMounts: [],
+    swarm: identityOf(task),
     health: null,
     ...change,
   };

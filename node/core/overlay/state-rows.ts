@@ -71,7 +71,7 @@ export function endpointRow(
     isInternal: networks.every(
       (each) => each.isInternal === true || internal?.has(networkKey(job, each)) === true,
     ),
-    hostname: fillTemplates(texts, task, node).options.hostname ?? null,
+    hostname: fillTemplates(texts, { task, node, state: cluster }).options.hostname ?? null,
     resolvers: spec.options.dns ?? [],
     ...(dnsSearch === undefined ? {} : { searchDomains: dnsSearch }),
     ...(externalLinks === undefined ? {} : { links: externalLinks }),

@@ -1,0 +1,57 @@
+import { once } from "node:events";
+import { mkdirSync, rmSync, statSync } from "node:fs";
+import { connect, createServer, type Socket } from "node:net";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { SOCKET, TASKS } from "./paths.ts";
+
+/*
+ * The program of the socket relay. It holds the socket that containers mount, and copies bytes to
+ * and from the node's Docker API. It outlives its node, and ends when its socket is removed.
+ */
+
+const NODE_SOCKET = "../docker.sock";
+/** How long a connection waits for a node that restarts. */
+const WAIT_MS = 10_000;
+const RETRY_MS = 200;
+const LOOK_MS = 1_000;
+const MAX_CONNECTIONS = 4_096;
+
+async function dial(): Promise<Socket | null> {
+  const untilMs = performance.now() + WAIT_MS;
+  while (performance.now() < untilMs) {
+    const node = connect({ path: NODE_SOCKET, allowHalfOpen: true }).on("error", () => {});
+    await once(node, "connect").catch(() => node.destroy());
+    if (!node.destroyed) return node;
+    await delay(RETRY_MS);
+  }
+  return null;
+}
+
+async function relay(client: Socket): Promise<void> {
+  client.on("error", () => {});
+  const node = await dial();
+  if (node === null || client.destroyed) {
+    for (const socket of [client, node]) socket?.destroy();
+    return;
+  }
+  client.pipe(node).pipe(client);
+  client.on("close", () => node.destroySoon());
+  node.on("close", () => client.destroySoon());
+}
+
+const [, , folder = ""] = process.argv;
+process.umask(0o077);
+process.chdir(folder);
+for (const name of [TASKS, SOCKET]) rmSync(name, { recursive: true, force: true });
+mkdirSync(TASKS);
+// `docker exec -i` closes its input, and then still reads the output.
+const server = createServer({ allowHalfOpen: true }, (client) => void relay(client));
+server.maxConnections = MAX_CONNECTIONS;
+await once(server.listen(SOCKET), "listening");
+// A connection that cannot be accepted must not end the others.
+server.on("error", () => {});
+
+const { ino } = statSync(SOCKET);
+while (statSync(join(folder, SOCKET), { throwIfNoEntry: false })?.ino === ino) await delay(LOOK_MS);
+process.exit(0);

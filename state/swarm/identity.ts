@@ -1,0 +1,52 @@
+import type { ClusterState } from "../cluster.ts";
+import type { DataOf } from "../schemas/data.ts";
+import type { swarmIdentitySchema } from "../schemas/swarm.ts";
+import { isGlobal } from "../slots.ts";
+import type { Task } from "../task.ts";
+import { swarmNodeId, swarmServiceId, swarmTaskId } from "./ids.ts";
+import { STACK_LABEL, swarmServiceName } from "./names.ts";
+
+export interface SwarmIdentity extends DataOf<typeof swarmIdentitySchema> {}
+
+export const SERVICE_NAME_LABEL = "com.docker.swarm.service.name";
+export const TASK_ID_LABEL = "com.docker.swarm.task.id";
+
+/** Returns what Docker's tools call a task on this node. */
+export function swarmIdentity(
+  task: Task,
+  node: string,
+  state: Pick<ClusterState, "serviceRecord">,
+): SwarmIdentity {
+  const record = state.serviceRecord(task.job, task.service);
+  const isOwn = record !== undefined && record.createdVersion <= task.version;
+  return {
+    serviceName: swarmServiceName(task.job, task.spec),
+    serviceId: isOwn ? swarmServiceId(record) : "",
+    slot: isGlobal(task.spec) ? swarmNodeId(node) : String(task.slot),
+    taskId: swarmTaskId(task),
+    isInStack: task.spec.swarmName === undefined,
+  };
+}
+
+/** The name of a task and of its container, such as `shop_web.1.<task id>`. */
+export function swarmTaskName({ serviceName, slot, taskId }: SwarmIdentity): string {
+  return `${serviceName}.${slot}.${taskId}`;
+}
+
+/** The labels that Swarm gives to a container. */
+export function swarmLabels(
+  job: string,
+  identity: SwarmIdentity,
+  node: string,
+): Readonly<Record<string, string>> {
+  return {
+    ...(identity.isInStack && { [STACK_LABEL]: job }),
+    // An engine that leaves a real Swarm removes only containers with its own id in this label.
+    "com.docker.swarm.node.id": swarmNodeId(node),
+    "com.docker.swarm.service.id": identity.serviceId,
+    [SERVICE_NAME_LABEL]: identity.serviceName,
+    "com.docker.swarm.task": "",
+    [TASK_ID_LABEL]: identity.taskId,
+    "com.docker.swarm.task.name": swarmTaskName(identity),
+  };
+}
