@@ -191,7 +191,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
       "node/network/",
       "node/storage/",
     ],
-    types: ["runtime/", "node/secrets/", "node/overlay/"],
+    types: ["runtime/", "node/secrets/", "node/overlay/", "node/socket-relay/"],
   },
   "node/volume-follower.ts": { imports: ["runtime/", "state/"], types: ["node/event-loop.ts"] },
   "node/disk-follower.ts": {

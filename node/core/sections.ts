@@ -41,7 +41,7 @@ export type SectionChanges = { readonly [N in Name]?: Change<N> | undefined };
 export type SentSections = { readonly [N in Name]: Sections[N]["sent"] };
 
 /** The parts of the replicated state from which the sections are made. */
-export type Source = Pick<ClusterState, "tasksOfNode" | "volumes" | "jobs">;
+export type Source = Pick<ClusterState, "tasksOfNode" | "volumes" | "serviceRecord" | "jobs">;
 
 interface Section<N extends Name> {
   /**

@@ -236,6 +236,9 @@ describe("the templates of Docker Swarm", () => {
     expect(change?.container.usedVolumes).toEqual(expected);
   });
 
+});
+
+describe("the values of templates", () => {
   it.each([
     ["{{.Service.ID}}", /^[0-9a-z]{25}$/],
     ["{{.Task.Name}}", /^web_front\.1\.[0-9a-z]{25}$/],
@@ -248,8 +251,8 @@ describe("the templates of Docker Swarm", () => {
   });
 
   it("have the node's id as the slot of a global service", () => {
-    const environment = { A: "{{.Service.Name}}.{{.Task.Slot}}.{{.Task.ID}}" };
-    const found = containerOf({ type: "system", swarmName: "Agent", environment });
+    const A = "{{.Service.Name}}.{{.Task.Slot}}.{{.Task.ID}}";
+    const found = containerOf({ type: "system", swarmName: "Agent", environment: { A } });
     expect(found.environment["A"]).toBe(`Agent.${swarmNodeId("id-a")}.${found.swarm.taskId}`);
     expect(swarmTaskName(found.swarm)).toBe(found.environment["A"]);
   });
