@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import { expect, test } from "vitest";
+import { BREACHES } from "./fixtures/breaches.ts";
 
 /**
  * Checks rules for the source tree that no linter knows: which folders may import which, what the
@@ -428,47 +429,6 @@ test("tests wait for conditions, never for a fixed time", () => {
   });
   expect(sleeping).toEqual([]);
 });
-
-// Tests of the rules themselves: each of these violations must be found.
-const BREACHES: readonly (readonly [file: string, code: string])[] = [
-  ["state/a.ts", 'import { Raft } from "../consensus/raft.ts";'],
-  ["state/a.ts", 'import type { Raft } from "../consensus/raft.ts";'],
-  ["scheduler/a.ts", 'import {\n  Raft,\n  type Ready,\n} from "../consensus/raft.ts";'],
-  ["consensus/a.ts", 'export { Node } from "../node/core/node.ts";'],
-  ["consensus/a.ts", 'import { autopilot } from "./autopilot/autopilot.ts";'],
-  ["runtime/docker/a.ts", 'import "../../node/storage/disk.ts";'],
-  ["runtime/docker/a.ts", 'const disk = await import("../../node/storage/disk.ts");'],
-  ["runtime/docker/a.ts", "const disk = await import(name);"],
-  ["runtime/docker/a.ts", 'import { signalGroup } from "../process/shim.ts";'],
-  ["lib/a.ts", 'import { join } from "node:path";'],
-  ["state/a.ts", 'import { z } from "zod";'],
-  ["state/schemas/a.ts", 'import { parse } from "yaml";'],
-  ["node/core/a.ts", 'import { openDisk } from "../storage/disk.ts";'],
-  ["node/core/node.ts", 'import { DockerDriver } from "../../runtime/docker/driver.ts";'],
-  ["node/storage/a.ts", 'import { encodeMessage } from "../network/wire.ts";'],
-  ["node/network/a.ts", 'import { Node } from "../core/node.ts";'],
-  ["node/start.ts", 'import { World } from "../test/sim/world.ts";'],
-  ["node/event-loop.ts", 'import { main } from "../cli/main.ts";'],
-  ["node/event-loop.ts", 'import { parseCompose } from "../compose/job/parse.ts";'],
-  ["runtime/worker/a.ts", 'import { DockerDriver } from "../docker/driver.ts";'],
-  ["cli/a.ts", 'import { NodeDriver } from "../node/event-loop.ts";'],
-  ["cli/a.ts", 'import { eventView } from "../node/core/views/types.ts";'],
-  ["consensus/raft.ts", 'import { TestCluster } from "../test/fixtures/raft-cluster.ts";'],
-  ["state/a.ts", "const now = Date.now();"],
-  ["state/a.ts", "const now = new Date();"],
-  ["consensus/a.ts", "setTimeout(() => tick(), 100);"],
-  ["lib/a.ts", "const x = Math.random();"],
-  ["lib/a.ts", "const x = Math.exp(2);"],
-  ["scheduler/a.ts", "const x = load ** 2;"],
-  ["scheduler/a.ts", "names.sort((a, b) => a.localeCompare(b));"],
-  ["state/a.ts", "const text = amount.toLocaleString();"],
-  ["node/core/node.ts", "async function tick() {}"],
-  ["node/core/a.ts", "disk.write(write).then(done);"],
-  ["runtime/worker/worker.ts", 'const on = process.env["ORCH_X"];'],
-  ["runtime/worker/worker.ts", 'const on = process?.["env"];'],
-  ["runtime/memory/engine.ts", "const id = crypto.randomUUID();"],
-  ["node/core/ports/disk.ts", "export const now = (): number => performance.now();"],
-];
 
 test.each(BREACHES)("a violation in %s is found: %s", (file, code) => {
   expect(problems(file, code)).not.toEqual([]);

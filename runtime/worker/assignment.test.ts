@@ -235,7 +235,6 @@ describe("the templates of Docker Swarm", () => {
     const change = worker.change()?.upsert.find(({ task }) => task === next.id);
     expect(change?.container.usedVolumes).toEqual(expected);
   });
-
 });
 
 describe("the values of templates", () => {

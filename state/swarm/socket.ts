@@ -46,17 +46,19 @@ export function hasValidChoice({ labels }: Pick<ServiceSpec, "labels">): boolean
   return value === undefined || DOCKER_API_CHOICES.some((each) => each === value);
 }
 
+function isSocketMount(volume: VolumeSpec): boolean {
+  return isEngineSocket(volume) || isSocketPath(volume.target);
+}
+
 /** Returns the mounts with `source` in place of the engine's socket. Adds a mount if none fits. */
 export function withSocketAt(
   volumes: readonly VolumeSpec[],
   source: string,
 ): readonly VolumeSpec[] {
   const socket = { kind: "bind", source, readOnly: false, shared: true } as const;
-  const fits = (volume: VolumeSpec): boolean =>
-    isEngineSocket(volume) || isSocketPath(volume.target);
-  if (!volumes.some(fits)) return [...volumes, { ...socket, target: ENGINE_SOCKET }];
+  if (!volumes.some(isSocketMount)) return [...volumes, { ...socket, target: ENGINE_SOCKET }];
   return volumes.map((volume) =>
-    fits(volume) && volume.kind === "bind" ? { ...volume, source, shared: true } : volume,
+    isSocketMount(volume) && volume.kind === "bind" ? { ...volume, source, shared: true } : volume,
   );
 }
 

@@ -62,9 +62,15 @@ test("Portainer's agent gets the answers that it needs to start", async () => {
     expect(await get(agent, `/nodes/${NodeID}`)).toHaveProperty("ManagerStatus.Addr");
     const own = await get<Inspected>(agent, "/containers/$(hostname)/json");
     const { Networks } = own.NetworkSettings;
-    expect(Networks).toEqual({ tools_default: expect.objectContaining({ IPAddress: agent.address }) });
+    expect(Networks).toEqual({
+      tools_default: expect.objectContaining({ IPAddress: agent.address }),
+    });
     const { NetworkID } = present(Networks["tools_default"], "it was just checked");
-    expect(await get(agent, `/networks/${NetworkID}`)).toMatchObject({ Scope: "swarm", Driver: "overlay", Ingress: false });
+    expect(await get(agent, `/networks/${NetworkID}`)).toMatchObject({
+      Scope: "swarm",
+      Driver: "overlay",
+      Ingress: false,
+    });
     expect(await agent.sh(curl("/containers/json"))).toContain(NetworkID);
     const label = (name: string): string => own.Config.Labels[`com.docker.swarm.${name}`] ?? "";
     expect(await agent.lookup(`tasks.${label("service.name")}`)).toEqual(
@@ -79,6 +85,21 @@ test("Portainer's agent gets the answers that it needs to start", async () => {
   }
 });
 
+test("Portainer can take its snapshot", async () => {
+  const agent = present((await machines.containers("tools.agent", 2))[1], "there are two");
+  for (const [path, text] of Object.entries({
+    "/_ping": "OK",
+    "/services": '"com.docker.stack.namespace":"tools"',
+    "/nodes": "NanoCPUs",
+    "/containers/json?all=1": "/tools_proxy.1.",
+    "/images/json": "RepoTags",
+    "/volumes": "Volumes",
+    "/networks": "tools_default",
+    "/version": "ApiVersion",
+  }))
+    expect(await agent.sh(curl(path))).toContain(text);
+});
+
 test("a service that asks for no manager keeps the engine's socket", async () => {
   const info = await get(await machines.container("tools.local"), "/info");
   expect(info).toHaveProperty("Swarm.LocalNodeState", "inactive");
@@ -88,7 +109,9 @@ test("the engine's group may use the socket in a container, but not on the machi
   expect(await askProxy(`65534:${DOCKER_GID}`)).toContain("tools_agent");
   await expect(askProxy("65534:65534")).rejects.toThrow(/connect/);
   const member = `setpriv --reuid 65534 --regid ${DOCKER_GID} --clear-groups`;
-  await expect(two.sh(`cd orch/relay; ${member} ${curl("/_ping", "s")}`)).rejects.toThrow(/connect/);
+  await expect(two.sh(`cd orch/relay; ${member} ${curl("/_ping", "s")}`)).rejects.toThrow(
+    /connect/,
+  );
 });
 
 test("a command's output arrives after its input has ended", async () => {

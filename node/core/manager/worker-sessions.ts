@@ -299,7 +299,12 @@ export class SessionTable {
         ? { ...task, desired: "running" }
         : task;
     const { volumes, jobs } = state;
-    return { volumes, jobs, tasksOfNode: (node) => state.tasksOfNode(node).map(shown) };
+    return {
+      volumes,
+      jobs,
+      serviceRecord: (job, service) => state.serviceRecord(job, service),
+      tasksOfNode: (node) => state.tasksOfNode(node).map(shown),
+    };
   }
 
   /** Returns the updates that are due now, and counts them as sent. */
