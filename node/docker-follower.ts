@@ -31,10 +31,15 @@ interface Parts {
 export async function engineFacts(
   { names, docker, address }: EngineChoice,
   mayWork: boolean,
-): Promise<Pick<NodeFacts, "drivers" | "engineId" | "volumes">> {
+): Promise<Pick<NodeFacts, "drivers" | "engineId" | "engineVersion" | "volumes">> {
   const isBlocked = docker?.kind === "away" && address !== null;
   const engineId = docker?.kind === "there" ? docker.id : null;
-  return { drivers: mayWork && !isBlocked ? names : [], engineId, ...(await volumeFacts(docker)) };
+  return {
+    drivers: mayWork && !isBlocked ? names : [],
+    engineId,
+    ...versionFact(docker),
+    ...(await volumeFacts(docker)),
+  };
 }
 
 /**
@@ -94,5 +99,13 @@ export async function updateEngine(
   // The engine may have hung while listing the containers. If so, it already counts as unavailable
   // again.
   if (!isLatest()) return;
-  loop.deliver({ kind: "new-facts", facts: { drivers, engineId: docker.id } });
+  loop.deliver({
+    kind: "new-facts",
+    facts: { drivers, engineId: docker.id, ...versionFact(docker) },
+  });
+}
+
+function versionFact(docker: EnginePresence | null): Pick<NodeFacts, "engineVersion"> {
+  const engineVersion = docker?.kind === "there" ? docker.version : undefined;
+  return engineVersion === undefined ? {} : { engineVersion };
 }

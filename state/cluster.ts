@@ -11,7 +11,7 @@ import {
   applyJoinSecret,
   applyRecover,
 } from "./apply/cluster.ts";
-import { applyConfigPut, applyConfigRemove, applyConfigRestore } from "./apply/configs.ts";
+import { applyConfigCommand, isConfigCommand } from "./apply/configs.ts";
 import { applyJobRemove } from "./apply/job-removal.ts";
 import { applyJobVerb, applyTaskRestart } from "./apply/job-verbs.ts";
 import {
@@ -22,7 +22,13 @@ import {
   applyTaskStop,
 } from "./apply/jobs.ts";
 import { applyAdmit, applyFacts, applyLeave, applyLiveness, applyRemove } from "./apply/nodes.ts";
-import { applyAvailability, applyLabels, applyRebalance } from "./apply/maintenance.ts";
+import {
+  applyAvailability,
+  applyLabels,
+  applyNodeUpdate,
+  applyRebalance,
+} from "./apply/maintenance.ts";
+import { applyNetworkCreate, applyNetworkRemove } from "./apply/networks.ts";
 import { dropUnused } from "./apply/pins.ts";
 import { applyPlan } from "./apply/plan.ts";
 import { applyReports } from "./apply/reports.ts";
@@ -367,6 +373,7 @@ function hashOf(command: Command): number {
 
 function dispatch(tables: Tables, command: Command, change: Change): Outcome {
   if (isServiceCommand(command)) return applyServiceCommand(tables, command, change);
+  if (isConfigCommand(command)) return applyConfigCommand(tables, command, change);
   switch (command.kind) {
     case "cluster-init":
       return applyInit(tables, command, change);
@@ -386,6 +393,8 @@ function dispatch(tables: Tables, command: Command, change: Change): Outcome {
       return applyAvailability(tables, command, change);
     case "node-labels":
       return applyLabels(tables, command, change);
+    case "node-update":
+      return applyNodeUpdate(tables, command, change);
     case "rebalance":
       return applyRebalance(tables, command, change);
     case "node-leave":
@@ -414,18 +423,10 @@ function dispatch(tables: Tables, command: Command, change: Change): Outcome {
       return applyTaskStop(tables, command, change);
     case "volume-forget":
       return applyVolumeForget(tables, command, change);
-    case "config-put":
-      return applyConfigPut(tables, "config", command, change);
-    case "config-remove":
-      return applyConfigRemove(tables, "config", command, change);
-    case "config-restore":
-      return applyConfigRestore(tables, "config", command, change);
-    case "secret-put":
-      return applyConfigPut(tables, "secret", command, change);
-    case "secret-remove":
-      return applyConfigRemove(tables, "secret", command, change);
-    case "secret-restore":
-      return applyConfigRestore(tables, "secret", command, change);
+    case "network-create":
+      return applyNetworkCreate(tables, command, change);
+    case "network-remove":
+      return applyNetworkRemove(tables, command, change);
     case "plan":
       return { kind: "done", changed: applyPlan(tables, command, change), version: null };
     case "task-reports":

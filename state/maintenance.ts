@@ -16,7 +16,7 @@ export const MAX_REBALANCE_MOVES = 200;
 type UserSettings = Partial<
   Pick<
     NodeRecord,
-    "availability" | "emptyByMs" | "declared" | "overridden" | "labels" | "datacenter"
+    "availability" | "emptyByMs" | "declared" | "edit" | "overridden" | "labels" | "datacenter"
   >
 >;
 
@@ -26,8 +26,9 @@ type UserSettings = Partial<
  */
 export function userSettings(old: NodeRecord | undefined, facts: NodeFacts): UserSettings {
   if (old === undefined) return {};
-  const { availability, emptyByMs, overridden } = old;
+  const { availability, emptyByMs, overridden, edit } = old;
   const kept = {
+    ...(edit === undefined ? {} : { edit }),
     ...(availability === undefined ? {} : { availability }),
     ...(emptyByMs === undefined ? {} : { emptyByMs }),
   };
@@ -83,4 +84,18 @@ export function mayRebalance(job: JobSpec, service: ServiceSpec): boolean {
   if (service.volumes.some(({ kind }) => kind === "anonymous")) return false;
   if (primariesOf(service.options).length > 0) return false;
   return !job.services.some(({ options }) => primariesOf(options).includes(service.name));
+}
+
+/** The version of a node's labels and availability. The node's other facts do not change it. */
+export function editIndex({ edit, admittedIndex }: NodeRecord): number {
+  return Math.max(edit?.index ?? 0, admittedIndex);
+}
+
+/** Returns the node with a new `editIndex`. */
+export function edited(
+  node: NodeRecord,
+  { index, timeMs }: { readonly index: number; readonly timeMs: number },
+  title: string = node.edit?.title ?? "",
+): NodeRecord {
+  return { ...node, edit: { index, atMs: timeMs, title }, modifiedIndex: index };
 }

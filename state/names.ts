@@ -42,9 +42,9 @@ export function jobNameFrom(text: string): string {
 export const VOLUME_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/;
 
 /** The name of a config or a secret. Compose files use names such as `nginx.conf`. */
-export const CONFIG_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/;
+export const CONFIG_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$/;
 export const CONFIG_NAME_RULE =
-  "must have 1 to 63 characters (letters, digits, dots, dashes and underscores) and start with a letter or digit";
+  "must have 1 to 64 characters (letters, digits, dots, dashes and underscores) and start with a letter or digit";
 
 /** The host of a registry in lower case, with its port if it has one. */
 export const REGISTRY_HOST: RegExp =

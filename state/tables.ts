@@ -104,9 +104,19 @@ const CONFIGS: TableDescriptor<string, Config> = {
   format: plainRows<Config>(configSchema),
   // JSON would take twice as long, because it has to look for characters to escape in the content.
   // The contents of the older versions were hashed when they were new.
-  hashedText: ({ job, name, version, older, data, createdAtMs, updatedAtMs, modifiedIndex }) =>
+  hashedText: ({
+    job,
+    name,
+    version,
+    older,
+    data,
+    createdAtMs,
+    updatedAtMs,
+    modifiedIndex,
+    labels,
+  }) =>
     `${configKey(job, name)} ${version} ${older.map((each) => each.version).join()} ${createdAtMs} ` +
-    `${updatedAtMs} ${modifiedIndex} ${data}`,
+    `${updatedAtMs} ${modifiedIndex} ${labels === undefined ? "" : JSON.stringify(labels)}${data}`,
 };
 
 /** Their data is sealed, so nobody can read it without the sealing key. */
@@ -470,7 +480,8 @@ function bytesOf({ data, older }: Config): number {
   return older.reduce((sum, each) => sum + configBytes(each.data), configBytes(data));
 }
 
-function blank(change: Change, type: StateEvent["type"]): StateEvent {
+/** An event that names nothing yet. */
+export function blank(change: Change, type: StateEvent["type"]): StateEvent {
   return {
     index: change.index,
     nth: change.events.length + 1,

@@ -1,6 +1,7 @@
 import { createReadStream } from "node:fs";
 import { fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
 import type { ConfigView, JobView, WriteView } from "../../node/core/views/types.ts";
+import type { NetworkView } from "../../node/core/views/overlay-types.ts";
 import { presentData } from "../../state/apply/pins.ts";
 import type { Config } from "../../state/config.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";
@@ -20,7 +21,7 @@ export interface RestoreFlags {
 }
 
 interface Item {
-  readonly kind: "config" | "secret" | "job";
+  readonly kind: "config" | "secret" | "network" | "job";
   readonly name: string;
   /** The version that the item has in the backup. */
   readonly version: number;
@@ -95,21 +96,30 @@ function versions(all: readonly ConfigView[]): ReadonlyMap<string, number> {
 function itemsOf({ state }: Backup, key: string | null): Item[] {
   const configs = [...state.configs.values()]
     .filter(isShared)
-    .map(({ name, version, data }): Item => ({
+    .map(({ name, version, data, labels }): Item => ({
       kind: "config",
       name,
       version,
-      body: { data, version },
+      body: { data, version, labels },
       runs: false,
     }));
   const secrets = key === null ? [] : [...state.secrets.values()];
-  const sharedSecrets = secrets.filter(isShared).map(({ name, version, data }): Item => ({
+  const sharedSecrets = secrets.filter(isShared).map(({ name, version, data, labels }): Item => ({
     kind: "secret",
     name,
     version,
-    body: { data, version, key },
+    body: { data, version, key, labels },
     runs: false,
   }));
+  const networks = [...state.networks.values()].map(
+    ({ name, createdIndex, isInternal, isAttachable, driverOptions, labels }): Item => ({
+      kind: "network",
+      name,
+      version: createdIndex,
+      body: { isInternal, isAttachable, driverOptions, labels },
+      runs: false,
+    }),
+  );
   const contentsOf = (job: JobSpec): readonly JobContent[] => [
     ...[...state.configs.values()].flatMap(contentIn(job, "config")),
     ...secrets.flatMap(contentIn(job, "secret")),
@@ -130,8 +140,8 @@ function itemsOf({ state }: Backup, key: string | null): Item[] {
     },
     runs: stopped.length < spec.services.length,
   }));
-  // Jobs come last, because they use the configs and secrets.
-  return [...configs, ...sharedSecrets, ...jobs];
+  // Jobs come last, because they use the others.
+  return [...configs, ...sharedSecrets, ...networks, ...jobs];
 }
 
 /** Returns the job's volume records, so that its services do not start without their data. */
@@ -166,21 +176,25 @@ async function missingOf(
   items: readonly Item[],
   outcomes: Outcome[],
 ): Promise<Item[]> {
-  const [jobs, configs, secrets] = await Promise.all([
+  const [jobs, configs, secrets, networks] = await Promise.all([
     client.get<readonly JobView[]>("/v1/jobs"),
     client.get<readonly ConfigView[]>("/v1/configs"),
     client.get<readonly ConfigView[]>("/v1/secrets"),
+    items.some(({ kind }) => kind === "network")
+      ? client.get<readonly NetworkView[]>("/v1/networks")
+      : [],
   ]);
   const there = {
     job: new Map(jobs.map((job) => [job.name, job.version])),
     config: versions(configs),
     secret: versions(secrets),
+    network: new Map(networks.map(({ name }) => [name, null])),
   };
   const stopped = new Set(jobs.filter(isStopped).map(({ name }) => name));
   return items.filter(({ kind, name, version, runs }) => {
     const now = there[kind].get(name);
     if (now === undefined || (runs && stopped.has(name))) return true;
-    const reason = `the cluster already has it, at version ${now}`;
+    const reason = `the cluster already has it${now === null ? "" : `, at version ${now}`}`;
     outcomes.push({ kind, name, outcome: "skipped", version, reason });
     return false;
   });

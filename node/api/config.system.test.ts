@@ -139,7 +139,7 @@ test("content up to the limit is accepted, and larger content is refused", async
   expect((await contentOf("app")).length).toBe(MAX_CONFIG_BYTES);
 });
 
-test.each(["-a", ".a", "a%2Fb", "a%20b", "x".repeat(64)])(
+test.each(["-a", ".a", "a%2Fb", "a%20b", "x".repeat(65)])(
   "the name %s is refused",
   async (name) => {
     expectFault(await put(name, "a"), "invalid");

@@ -46,7 +46,11 @@ export async function externalWarnings(
   const known = z
     .array(networkSchema)
     .parse(read.body)
-    .filter((network) => network.services.some(({ name }) => !name.startsWith(`${job}.`)))
+    .filter(
+      (network) =>
+        network.created === true ||
+        network.services.some(({ name }) => !name.startsWith(`${job}.`)),
+    )
     .map(({ name }) => name);
   const names = new Map(external.map((network) => [networkKey(job, network), network.name]));
   return [...names].flatMap(([key, name]) => {

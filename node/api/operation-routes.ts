@@ -8,6 +8,8 @@ import { QUERY } from "./input.ts";
 import { EMPTY_BODY, NAME_SCHEMA, NO_PARAMS, WRITE_QUERY, writeRoute } from "./plain-routes.ts";
 import { clusterSchema, nodeSchema } from "./schemas.ts";
 import { jobSpecSchema, originSchema, restoredVersionSchema } from "../../state/schemas/job.ts";
+import { configLabelsSchema } from "../../state/schemas/cluster.ts";
+import { newNetworkSchema } from "../../state/schemas/network.ts";
 import { contentSchema } from "../../state/schemas/command.ts";
 import { configNameSchema, nameSchema } from "../../state/schemas/service.ts";
 import { configKey } from "../../state/config.ts";
@@ -163,10 +165,22 @@ const restoreRoutes: readonly Route[] = [
     query: WRITE_QUERY,
     body: z.strictObject({
       data: z.string().describe("The content in base64url without padding"),
+      labels: configLabelsSchema.exactOptional(),
       version: restoredVersionSchema,
     }),
     faults: ["conflict", "too-large"],
     command: ({ params, body }) => ({ kind: "config-restore", name: params.name, ...body }),
+  }),
+  writeRoute({
+    id: "restoreNetwork",
+    method: "POST",
+    path: "/v1/networks/{name}/restore",
+    summary: "Creates a network from a backup, unless there is a network of this name",
+    params: newNetworkSchema.pick({ name: true }),
+    query: WRITE_QUERY,
+    body: newNetworkSchema.omit({ name: true }),
+    faults: ["conflict", "too-large"],
+    command: ({ params, body }) => ({ kind: "network-create", network: { ...params, ...body } }),
   }),
 ];
 

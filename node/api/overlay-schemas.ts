@@ -68,6 +68,7 @@ const endpoint = z.object({
 export const networkSchema: z.ZodType<NetworkView> = z.object({
   name: text,
   driver: text.describe("Any driver but overlay means a network of each node's engine"),
+  created: z.boolean().optional().describe("Set if the network also exists without services"),
   internal: z.boolean(),
   services: z.array(z.object({ name: text, address, aliases: texts, tasks: z.array(endpoint) })),
 });

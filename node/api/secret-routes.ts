@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { MAX_SECRET_BYTES } from "../../state/config.ts";
+import { configLabelsSchema } from "../../state/schemas/cluster.ts";
 import { restoredVersionSchema } from "../../state/schemas/job.ts";
 import { configNameSchema, storedNameSchema } from "../../state/schemas/service.ts";
 import type { Route } from "./call.ts";
@@ -79,11 +80,12 @@ export const SECRET_ROUTES: readonly Route[] = [
       data: z.string().describe("The sealed content, as it is in the backup"),
       key: backupKeySchema.describe("The key that was made from the backup's passphrase"),
       version: restoredVersionSchema,
+      labels: configLabelsSchema.exactOptional(),
     }),
     faults: ["conflict", "too-large", "key-missing", "unreachable"],
-    command: async ({ cluster, params: { name }, body }) => {
-      const data = await cluster.seal(name, openBackup(body.key, name, body.data));
-      return { kind: "secret-restore", name, data, version: body.version };
+    command: async ({ cluster, params: { name }, body: { key, ...body } }) => {
+      const data = await cluster.seal(name, openBackup(key, name, body.data));
+      return { kind: "secret-restore", ...body, name, data };
     },
   }),
 ];

@@ -128,13 +128,13 @@ test("every answer matches its schema in the document", async () => {
       path: "/v1/jobs/back/restore",
       body: { spec: jobSpec("back", serviceSpec("web")), stopped: [], version: 3 },
     },
+    restoreNetwork: { path: "/v1/networks/back/restore", body: { isInternal: true } },
     restoreConfig: { path: "/v1/configs/back/restore", body: { data: "YQ", version: 3 } },
     transferManager: { path: "/v1/cluster/transfer", body: { node: "a" } },
     leaveCluster: { path: "/v1/nodes/b/leave" },
     removeNode: { path: "/v1/nodes/c?force=true" },
   };
-  await call("PUT", "/v1/configs/app", "a", OCTETS);
-  await call("PUT", "/v1/secrets/db", "a", OCTETS);
+  for (const path of ["/v1/configs/app", "/v1/secrets/db"]) await call("PUT", path, "a", OCTETS);
   await call("PUT", "/v1/jobs/data", { compose: WITH_DATA });
   // A volume can be forgotten only if no task uses it.
   await call("DELETE", "/v1/nodes/d?force=true");

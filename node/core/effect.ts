@@ -14,7 +14,10 @@ import type { Request, Response } from "./request.ts";
 
 /** The facts about a machine that can change while its node runs. */
 export type ChangingFacts = Partial<
-  Pick<NodeFacts, "addresses" | "drivers" | "engineId" | "volumes" | "diskPressure" | "overlay">
+  Pick<
+    NodeFacts,
+    "addresses" | "drivers" | "engineId" | "engineVersion" | "volumes" | "diskPressure" | "overlay"
+  >
 >;
 
 /** Everything that can happen to a node. */

@@ -28,7 +28,7 @@ function capacity(settings: NodeSettings): Resources {
 
 export function nodeFacts(
   settings: NodeSettings,
-  engines: Pick<NodeFacts, "drivers" | "engineId" | "volumes">,
+  engines: Pick<NodeFacts, "drivers" | "engineId" | "engineVersion" | "volumes">,
   orchVersion: string,
 ): NodeFacts {
   return {

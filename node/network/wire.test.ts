@@ -327,6 +327,7 @@ describe("a field", () => {
     /(?:facts\.volumes|command\.(?:caller|volumes(?:\.\d+\.cause)?)|container\.jobCreatedAtMs)$/;
   const OPTIONAL_OF_SCHEDULING =
     /(?:\.hasVolumes|\.containerId|facts\.(?:devices|gpuUse))$|command\.replicas\./;
+  const OPTIONAL_OF_OBJECTS = /\.engineVersion$|command\.(?:labels|network\.(?!name))/;
   const OPTIONAL_OF_OVERLAY = /(?:overlay(?:Seq|Range|\.sharesMachine)?|\.isIngress)$/;
 
   it("that is missing, however deep, makes the message invalid", () => {
@@ -336,6 +337,7 @@ describe("a field", () => {
         // node/core/sections.ts). A job may leave out `contents`.
         fc.pre(path.join() !== "tasks" && path.at(-1) !== "contents");
         fc.pre(!OPTIONAL_OF_DATA.test(path.join(".")));
+        fc.pre(!OPTIONAL_OF_OBJECTS.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OVERLAY.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_SCHEDULING.test(path.join(".")));
         const isOfService = path.includes("container") || path.includes("services");

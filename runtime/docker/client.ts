@@ -18,6 +18,7 @@ export interface FoundDocker {
   readonly address: EngineAddress;
   /** The id that the engine gave itself. Null if it has none, as with Podman. */
   readonly id: string | null;
+  readonly version?: string;
 }
 
 /**
@@ -40,7 +41,9 @@ export async function askEngine(
   if (known !== undefined) return known;
   // Podman invents a new id for each answer, and starts several programs to describe itself.
   if (await isPodman(client, limitMs)) return { address, id: null };
-  return { address, id: idIn(await withTimeout(limitMs, () => client.info())) };
+  const info: unknown = await withTimeout(limitMs, () => client.info());
+  const version = lineIn(info, "ServerVersion");
+  return { address, id: lineIn(info, "ID"), ...(version === null ? {} : { version }) };
 }
 
 const podmans = new WeakMap<Docker, boolean>();
@@ -68,9 +71,9 @@ export async function isPodman(client: Docker, limitMs: number = CALL_MS): Promi
   return found;
 }
 
-function idIn(info: unknown): string | null {
-  const id: unknown = typeof info === "object" && info !== null ? Reflect.get(info, "ID") : null;
-  return typeof id === "string" && id !== "" && isLine(id) ? id : null;
+function lineIn(info: unknown, field: string): string | null {
+  const text: unknown = typeof info === "object" && info !== null ? Reflect.get(info, field) : null;
+  return typeof text === "string" && text !== "" && isLine(text) ? text : null;
 }
 
 /**

@@ -5,7 +5,12 @@ import { type EngineAddress, engineAddresses } from "./address.ts";
 
 /** Whether the machine has a Docker engine that answers. */
 export type EnginePresence =
-  | { readonly kind: "there"; readonly address: EngineAddress; readonly id: string | null }
+  | {
+      readonly kind: "there";
+      readonly address: EngineAddress;
+      readonly id: string | null;
+      readonly version?: string;
+    }
   | { readonly kind: "away"; readonly reason: string };
 
 /** How often the engine is asked. */

@@ -138,7 +138,7 @@ describe("a config", () => {
 });
 
 describe("a config is refused", () => {
-  it.each(["", "a b", "-a", ".b", "a/b", "ä", "x".repeat(64)])("with the name %j", (name) => {
+  it.each(["", "a b", "-a", ".b", "a/b", "ä", "x".repeat(65)])("with the name %j", (name) => {
     const cluster = new Configs();
     expect(cluster.set(name, "")).toBe("invalid");
     expect(cluster.restore(name, "", 1)).toBe("invalid");

@@ -1,7 +1,7 @@
 import type { Fault } from "../../lib/errors.ts";
 import { fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
-import type { CommandOf } from "../command.ts";
+import type { Command, CommandOf } from "../command.ts";
 import {
   checkConfig,
   type Config,
@@ -13,18 +13,48 @@ import {
   titleOf,
 } from "../config.ts";
 import type { Outcome } from "../outcome.ts";
+import { swarmServiceName } from "../swarm/names.ts";
 import type { Change, Tables } from "../tables.ts";
 import { CHANGED, refused } from "./outcomes.ts";
-import { historyOnlyBytes, isInHistory, userOf } from "./pins.ts";
+import { historyOnlyBytes, isInHistory, servicesNeeding, userOf } from "./pins.ts";
+
+type ConfigCommand = Extract<Command, { kind: `${ConfigKind}-${string}` }>;
+
+export function isConfigCommand(command: Command): command is ConfigCommand {
+  return command.kind.startsWith("config-") || command.kind.startsWith("secret-");
+}
+
+export function applyConfigCommand(
+  tables: Tables,
+  command: ConfigCommand,
+  change: Change,
+): Outcome {
+  switch (command.kind) {
+    case "config-put":
+      return applyConfigPut(tables, "config", command, change);
+    case "config-remove":
+      return applyConfigRemove(tables, "config", command, change);
+    case "config-restore":
+      return applyConfigRestore(tables, "config", command, change);
+    case "secret-put":
+      return applyConfigPut(tables, "secret", command, change);
+    case "secret-remove":
+      return applyConfigRemove(tables, "secret", command, change);
+    case "secret-restore":
+      return applyConfigRestore(tables, "secret", command, change);
+    case "config-labels":
+      return applyConfigLabels(tables, command, change);
+  }
+}
 
 /** Creates a config or secret, or gives it a new version, even if the content is the same. */
-export function applyConfigPut(
+function applyConfigPut(
   tables: Tables,
   kind: ConfigKind,
   command: Omit<CommandOf<"config-put">, "kind">,
   change: Change,
 ): Outcome {
-  const { name, data, ifVersion } = command;
+  const { name, data, ifVersion, labels } = command;
   const problem =
     checkConfig(kind, name, data) ??
     checkVersion(tables, kind, name, ifVersion) ??
@@ -34,11 +64,27 @@ export function applyConfigPut(
   const version = current + 1;
   const message = `version ${version} was set`;
   const keepsOld = userOf(tables, kind, name) !== null || isInHistory(tables, kind, name);
-  putVersion(tables, kind, { name, job: null, data, version }, keepsOld, change, message);
+  putVersion(tables, kind, { name, job: null, data, version, labels }, keepsOld, change, message);
   return { kind: "done", changed: true, version };
 }
 
-export function applyConfigRemove(
+/** Replaces the labels. The version stays, so that no task restarts. */
+function applyConfigLabels(
+  tables: Tables,
+  { of: kind, key, labels, ifIndex }: CommandOf<"config-labels">,
+  change: Change,
+): Outcome {
+  const old = tables.configsOf(kind).rows.get(key);
+  if (old?.modifiedIndex !== ifIndex) {
+    const message = `${titleOf(kind)} "${key}" was changed or removed in the meantime`;
+    return refused(fault("version-mismatch", message, `Read the ${kind} again.`, { [kind]: key }));
+  }
+  const config = { ...old, labels, updatedAtMs: change.timeMs, modifiedIndex: change.index };
+  tables.putConfig(kind, config, change, "its labels were changed");
+  return CHANGED;
+}
+
+function applyConfigRemove(
   tables: Tables,
   kind: ConfigKind,
   command: Omit<CommandOf<"config-remove">, "kind">,
@@ -48,17 +94,19 @@ export function applyConfigRemove(
   const problem = checkVersion(tables, kind, name, ifVersion);
   if (problem !== null) return refused(problem);
   const old = tables.configsOf(kind).rows.get(name);
-  if (old === undefined) {
+  if (old?.job !== null) {
     const known = [...tables.configsOf(kind).rows.values()].filter(({ job }) => job === null);
     const names = known.map((config) => config.name);
     const hint = didYouMean(name, names, `orch ${kind} ls`);
     return refused(fault("not-found", `There is no ${kind} "${name}"`, hint, { [kind]: name }));
   }
-  const user = userOf(tables, kind, name);
-  if (user !== null) {
+  const users = servicesNeeding(tables, kind, name);
+  const user = users[0]?.job;
+  if (user !== undefined) {
+    const services = users.map(({ job, spec }) => swarmServiceName(job, spec));
     const message = `${titleOf(kind)} "${name}" is used by job "${user}"`;
     const hint = `Remove it from the job's file and run the job again, or remove the job with \`orch job rm ${user}\`.`;
-    return refused(fault("conflict", message, hint, { [kind]: name, job: user }));
+    return refused(fault("conflict", message, hint, { [kind]: name, job: user, services }));
   }
   tables.removeConfig(kind, old, change);
   return CHANGED;
@@ -68,13 +116,13 @@ export function applyConfigRemove(
  * Creates a config or secret with its version from the backup. It gets a later version if this
  * cluster may have used the same name and version for one that was removed.
  */
-export function applyConfigRestore(
+function applyConfigRestore(
   tables: Tables,
   kind: ConfigKind,
   command: Omit<CommandOf<"config-restore">, "kind">,
   change: Change,
 ): Outcome {
-  const { name, data } = command;
+  const { name, data, labels } = command;
   const problem =
     checkConfig(kind, name, data) ??
     checkIsNew(tables, kind, name) ??
@@ -82,7 +130,7 @@ export function applyConfigRestore(
   if (problem !== null) return refused(problem);
   const version = Math.max(command.version, tables.cluster.configFloor + 1);
   const message = `version ${version} was restored from a backup`;
-  putVersion(tables, kind, { name, job: null, data, version }, false, change, message);
+  putVersion(tables, kind, { name, job: null, data, version, labels }, false, change, message);
   return { kind: "done", changed: true, version };
 }
 
@@ -93,18 +141,22 @@ export function applyConfigRestore(
 export function putVersion(
   tables: Tables,
   kind: ConfigKind,
-  content: Pick<Config, "name" | "job" | "version" | "data">,
+  content: Pick<Config, "name" | "job" | "version" | "data"> & {
+    readonly labels?: Config["labels"] | undefined;
+  },
   keepsOld: boolean,
   change: Change,
   message: string,
 ): void {
   const { name, job, version, data } = content;
   const old = tables.configsOf(kind).rows.get(configKey(job, name));
+  const labels = content.labels ?? old?.labels;
   const config: Config = {
     name,
     job,
     version,
     data,
+    ...(labels === undefined ? {} : { labels }),
     older:
       old === undefined || !keepsOld
         ? []

@@ -11,6 +11,7 @@ import type { Tables } from "../tables.ts";
 import { isTerminal } from "../task.ts";
 import type { VolumeRecord } from "../volume.ts";
 import { serviceAddresses } from "./addresses.ts";
+import { withCreatedNetworks } from "./networks.ts";
 
 /** Where a port without a number is published. Docker Swarm uses the same range. */
 const INGRESS_RANGE = { first: 30_000, last: 32_767 };
@@ -35,7 +36,7 @@ export function joinOverlay(
   submitted: JobSpec,
   { stopped, volumes = [], only }: Circumstances,
 ): JobSpec | Fault {
-  const bare = withoutOverlay(submitted, only);
+  const bare = withCreatedNetworks(tables, withoutOverlay(submitted, only));
   const settled = only === undefined ? undefined : old?.spec.services.find(mayJoinOverlay);
   const isUsed = settled ? settled.overlay !== undefined : usesOverlay(tables, old, bare, volumes);
   if (!isUsed) return portConflict(tables, bare, stopped) ?? bare;

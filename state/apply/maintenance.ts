@@ -2,6 +2,8 @@ import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
 import {
+  edited,
+  editIndex,
   EMPTYING_MS,
   MAX_REBALANCE_MOVES,
   mayRebalance,
@@ -32,12 +34,7 @@ export function applyAvailability(
 ): Outcome {
   const old = tables.nodes.rows.get(id);
   if (old === undefined) return noSuchNode(id);
-  if (old.leaving) {
-    const hint = "When it has left, `orch node rejoin` on its machine brings it back.";
-    return refused(
-      fault("conflict", `Node ${old.name} is leaving the cluster`, hint, { node: id }),
-    );
-  }
+  if (old.leaving) return isLeaving(old);
   const { availability = "active", ...active } = withoutDeadline(old);
   if (wanted === (old.emptyByMs === undefined ? availability : "forced")) return UNCHANGED;
   const nodes: Readonly<Record<typeof wanted, NodeRecord>> = {
@@ -46,8 +43,40 @@ export function applyAvailability(
     draining: { ...active, availability: "draining" },
     forced: { ...active, availability: "draining", emptyByMs: change.timeMs + EMPTYING_MS },
   };
-  const node = { ...nodes[wanted], modifiedIndex: change.index };
+  const node = edited(nodes[wanted], change);
   tables.putNode(node, change, `${node.name} ${EVENTS[wanted]}`);
+  return CHANGED;
+}
+
+function isLeaving({ id, name }: NodeRecord): Outcome {
+  const hint = "When it has left, `orch node rejoin` on its machine brings it back.";
+  return refused(fault("conflict", `Node ${name} is leaving the cluster`, hint, { node: id }));
+}
+
+/** Changes the labels and the availability of a node. A refusal changes neither. */
+export function applyNodeUpdate(
+  tables: Tables,
+  { node, ifIndex, labels, availability, title }: CommandOf<"node-update">,
+  change: Change,
+): Outcome {
+  const old = tables.nodes.rows.get(node);
+  if (old === undefined) return noSuchNode(node);
+  if (editIndex(old) !== ifIndex) {
+    const message = `Node ${old.name} was changed in the meantime`;
+    return refused(fault("version-mismatch", message, "Read the node again.", { node }));
+  }
+  if (old.leaving && availability !== null) return isLeaving(old);
+  const outcome = applyLabels(
+    tables,
+    { kind: "node-labels", node, labels, datacenter: null },
+    change,
+  );
+  if (outcome.kind === "refused") return outcome;
+  if (availability !== null)
+    applyAvailability(tables, { kind: "node-availability", node, availability }, change);
+  const now = tables.nodes.rows.get(node) ?? old;
+  if (now === old || now.edit?.title !== title)
+    tables.putNode(edited(now, change, title), change, `${old.name} was updated`);
   return CHANGED;
 }
 
@@ -82,7 +111,7 @@ export function applyLabels(
   const declared = old.declared ?? { labels: old.labels, datacenter: old.datacenter };
   const words = changes.map(([key, value]) => (value === null ? `${key}-` : `${key}=${value}`));
   if (command.datacenter !== null) words.unshift(`datacenter ${datacenter}`);
-  const node = { ...old, labels, datacenter, declared, overridden, modifiedIndex: change.index };
+  const node = edited({ ...old, labels, datacenter, declared, overridden }, change);
   tables.putNode(node, change, `${old.name} was labelled: ${words.join(", ").slice(0, 500)}`);
   return CHANGED;
 }

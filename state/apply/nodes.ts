@@ -5,7 +5,7 @@ import type { CommandOf } from "../command.ts";
 import { describePressure } from "../disk-pressure.ts";
 import { same } from "../equal.ts";
 import type { NodeId } from "../ids.ts";
-import { EMPTYING_MS, userSettings, withoutDeadline } from "../maintenance.ts";
+import { edited, EMPTYING_MS, userSettings, withoutDeadline } from "../maintenance.ts";
 import type { NodeFacts, NodeRecord } from "../node-record.ts";
 import type { Outcome } from "../outcome.ts";
 import { whyNoOverlay } from "../overlay/membership.ts";
@@ -124,7 +124,9 @@ export function applyFacts(
   const next: NodeRecord = { ...facts, ...kept, id, raftId, ...lives, ...departure, ...times };
   if (same(old, next)) return UNCHANGED;
   const message = describeOverlay(tables, old, next) ?? describeChange(old, next);
-  const node = { ...next, modifiedIndex: change.index };
+  const node = same(old.labels, next.labels)
+    ? { ...next, modifiedIndex: change.index }
+    : edited(next, change);
   tables.putNode(node, change, message);
   adoptData(tables, node, change);
   return CHANGED;

@@ -179,6 +179,32 @@ function usedVersions(
   return used;
 }
 
+/**
+ * Returns the services that may still start a container with the config or secret of this name.
+ * Tasks that were told to stop, or whose service was removed, do not count.
+ */
+export function servicesNeeding(
+  tables: Tables,
+  kind: ConfigKind,
+  name: string,
+): readonly { readonly job: string; readonly spec: ServiceSpec }[] {
+  const uses = ({ files }: ServiceSpec): boolean =>
+    files.some((file) => file.external && file.kind === kind && file.name === name);
+  return [...tables.jobs.rows.values()].flatMap(({ name: job, ...record }) => {
+    if (record.removing) return [];
+    const tasks = tables.tasks
+      .ofJob(job)
+      .filter(
+        ({ desired, state }) => desired === "running" && (!isTerminal(state) || state === "lost"),
+      );
+    const earlier = [...tasks, ...(record.rollouts ?? []).flatMap(({ from }) => from ?? [])];
+    const names = new Set(earlier.filter(({ spec }) => uses(spec)).map(({ spec }) => spec.name));
+    return record.spec.services
+      .filter((spec) => uses(spec) || names.has(spec.name))
+      .map((spec) => ({ job, spec }));
+  });
+}
+
 /** Returns a job that uses the config or secret with this name, or null if there is none. */
 export function userOf(tables: Tables, kind: ConfigKind, name: string): string | null {
   for (const { job, spec } of specsOf(tables)) {

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { BASE64URL, MAX_CONFIG_CHARACTERS } from "../config.ts";
 import { faultSchema } from "./fault.ts";
 import { countSchema } from "./ids.ts";
+import { keySchema, textSchema } from "./options.ts";
 import { rangeSchema } from "./overlay.ts";
 import { storedNameSchema, nameSchema } from "./service.ts";
 
@@ -44,6 +45,9 @@ const data = z
   .max(MAX_CONFIG_CHARACTERS)
   .regex(BASE64URL, "must be base64url without padding");
 
+/** The labels of a config or secret. Only clients of the Docker API read them. */
+export const configLabelsSchema = z.record(keySchema, textSchema);
+
 /** A config or secret: a piece of content with a name and a version. */
 export const configSchema = z.object({
   name: storedNameSchema,
@@ -51,6 +55,7 @@ export const configSchema = z.object({
   job: nameSchema.nullable(),
   version: countSchema.min(1),
   data,
+  labels: configLabelsSchema.optional(),
   /** The earlier versions that jobs or tasks still use, oldest first. */
   older: z.array(z.object({ version: countSchema.min(1), data })),
   createdAtMs: countSchema,

@@ -1,8 +1,10 @@
 import { z } from "zod";
+import { configLabelsSchema } from "./cluster.ts";
+import { newNetworkSchema } from "./network.ts";
 import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
-import { labelChangeSchema, nodeFactsSchema } from "./node.ts";
+import { labelChangeSchema, nodeFactsSchema, nodeTitleSchema } from "./node.ts";
 import { volumeRecordSchema } from "./volume.ts";
 import { timetableSchema } from "./batch.ts";
 import { claimSchema } from "./device.ts";
@@ -22,9 +24,11 @@ const slotNumber = z.int();
  */
 const ifVersion = countSchema.nullable();
 
+/** Absent means that the labels stay as they are. */
+const labels = configLabelsSchema.optional();
 /** `data` is base64url without padding. The data of a secret is sealed. */
-const put = { name: text, data: text, ifVersion };
-const restored = { name: text, data: text, version: restoredVersionSchema };
+const put = { name: text, data: text, ifVersion, labels };
+const restored = { name: text, data: text, version: restoredVersionSchema, labels };
 
 /** The content of a config or secret that comes with a job. */
 export const contentSchema = z.object({
@@ -133,6 +137,8 @@ export const jobPutSchema = z.object({
   contents,
 });
 
+const availability = z.enum(["active", "cordoned", "draining", "forced"]);
+
 /** The number of replicas, by the name of the service. */
 export const replicaCountsSchema = z.record(text.max(256), countSchema.max(MAX_REPLICAS));
 
@@ -204,6 +210,17 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("secret-put"), ...put }),
   z.object({ kind: z.literal("secret-remove"), name: text, ifVersion }),
   z.object({ kind: z.literal("secret-restore"), ...restored }),
+  /** Replaces the labels of a config or secret, if its `modifiedIndex` is still `ifIndex`. */
+  z.object({
+    kind: z.literal("config-labels"),
+    of: contentSchema.shape.kind,
+    key: text,
+    labels: configLabelsSchema,
+    ifIndex: countSchema,
+  }),
+  /** The `version` of the outcome is the network's `createdIndex`. */
+  z.object({ kind: z.literal("network-create"), network: newNetworkSchema }),
+  z.object({ kind: z.literal("network-remove"), name: text, createdIndex: countSchema }),
   /**
    * Replaces the join secret, so that nobody can join with an older token. `joinSecret` is 32
    * random bytes in base64url.
@@ -224,9 +241,18 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   z.object({
     kind: z.literal("node-availability"),
     node: text.brand<"node">(),
-    availability: z.enum(["active", "cordoned", "draining", "forced"]),
+    availability,
   }),
   labelChangeSchema.extend({ kind: z.literal("node-labels"), node: text.brand<"node">() }),
+  /** Does both at once, if the node's `editIndex` is still `ifIndex`. Null changes nothing. */
+  z.object({
+    kind: z.literal("node-update"),
+    node: text.brand<"node">(),
+    ifIndex: countSchema,
+    labels: labelChangeSchema.shape.labels,
+    availability: availability.nullable(),
+    title: nodeTitleSchema,
+  }),
   /** Moves these tasks to emptier nodes. Tasks that have ended or may not move are skipped. */
   z.object({ kind: z.literal("rebalance"), tasks: z.array(text.brand<"task">()) }),
   /**

@@ -65,7 +65,13 @@ export const networkSchema = z.strictObject({
   endpointOptions: record.optional(),
 });
 
-/** A network that a user has created. It exists even while no service joins it. */
-export const networkRecordSchema = networkSchema
+/** What a user says about a new network. */
+export const newNetworkSchema = networkSchema
   .pick({ isInternal: true, isAttachable: true, driverOptions: true, labels: true })
-  .extend({ name: engineName, createdAtMs: countSchema, createdIndex: countSchema });
+  .extend({ name: engineName });
+
+/** A network that a user has created. It exists even while no service joins it. */
+export const networkRecordSchema = newNetworkSchema.extend({
+  createdAtMs: countSchema,
+  createdIndex: countSchema,
+});

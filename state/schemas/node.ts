@@ -67,6 +67,8 @@ export const nodeFactsSchema = z.object({
   drivers: z.array(driverSchema),
   /** The id that the node's Docker engine gave itself. Null if the node has no such engine. */
   engineId: line.nullable(),
+  /** Absent if the node has no engine, or does not know its version. */
+  engineVersion: line.optional(),
   /** The names of the engine's volumes, sorted. Absent if the node does not know them now. */
   volumes: z.array(line.max(255)).max(MAX_NODE_VOLUMES).optional(),
   /** Null if the node's disks have enough room. */
@@ -95,6 +97,9 @@ export const labelChangeSchema = z.object({
   /** Null if the datacenter stays. */
   datacenter: line.min(1).nullable(),
 });
+
+/** The name that a client of the Docker API gave to a node, or empty. Nothing else reads it. */
+export const nodeTitleSchema = line;
 
 /** A member of the cluster, in the replicated state. */
 export const nodeRecordSchema = nodeFactsSchema.extend({
@@ -138,6 +143,8 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
   emptyByMs: countSchema.optional(),
   /** The labels and datacenter in the node's own settings. Absent if no user has changed them. */
   declared: nodeFactsSchema.pick({ labels: true, datacenter: true }).optional(),
+  /** The last change of the labels, the availability or the title. */
+  edit: z.object({ index: countSchema, atMs: countSchema, title: nodeTitleSchema }).optional(),
   /** What users have set or removed. The node's own settings cannot change it. */
   overridden: z.object({ labelKeys: z.array(z.string()), hasDatacenter: z.boolean() }).optional(),
   /**

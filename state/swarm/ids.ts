@@ -30,12 +30,31 @@ export function swarmTaskId({ id, createdAtMs }: Pick<Task, "id" | "createdAtMs"
 }
 
 /** `record` is undefined for a network that exists only because services join it. */
-export function swarmNetworkId(name: string, record: NetworkRecord | undefined): string {
-  return idOf(`network ${name} ${record?.createdIndex ?? 0}`);
+export function swarmNetworkId(
+  name: string,
+  record: Pick<NetworkRecord, "createdIndex"> | undefined,
+): string {
+  const id = idOf(`network ${name} ${record?.createdIndex ?? 0}`);
+  return record === undefined ? marked("network", id) : id;
 }
 
 export function swarmConfigId(kind: ConfigKind, { job, name, createdAtMs }: Config): string {
-  return idOf(`${kind} ${job ?? ""}/${name} ${createdAtMs}`);
+  const id = idOf(`${kind} ${job ?? ""}/${name} ${createdAtMs}`);
+  return job === null ? id : marked(kind, id);
+}
+
+/**
+ * Whether this is the id of a thing that came with a job, and so disappears with its services.
+ * `docker stack rm` removes such a thing by its id when it is already gone, and that must succeed.
+ */
+export function cameWithJob(kind: ConfigKind | "network", id: string): boolean {
+  return marked(kind, id) === id;
+}
+
+/** Replaces the last digits of an id with a checksum of the others. */
+function marked(kind: string, id: string): string {
+  const head = id.slice(0, -DIGITS_PER_SEED);
+  return head + idOf(`${kind} ${head}`).slice(-DIGITS_PER_SEED);
 }
 
 function idOf(text: string): string {

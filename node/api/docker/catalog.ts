@@ -1,3 +1,4 @@
+import { presentData } from "../../../state/apply/pins.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { Config, ConfigKind } from "../../../state/config.ts";
 import type { Job } from "../../../state/job.ts";
@@ -61,10 +62,26 @@ export function nodeEntries(state: ClusterState): readonly NodeEntry[] {
   }));
 }
 
+/**
+ * One that came with a job is shown while the job's services use it. If its usual name is taken, it
+ * is called `<job>/<name>`.
+ */
 export function configEntries(state: ClusterState, kind: ConfigKind): readonly ConfigEntry[] {
-  return [...(kind === "config" ? state.configs : state.secrets).values()]
-    .filter(({ name }) => !isLoginName(name))
-    .map((config) => ({ id: swarmConfigId(kind, config), name: swarmConfigName(config), config }));
+  const rows = kind === "config" ? state.configs : state.secrets;
+  const taken = new Set(rows.keys());
+  return [...rows].flatMap(([key, config]) => {
+    if (isLoginName(config.name) || shownData(state, kind, config) === null) return [];
+    const name = taken.has(swarmConfigName(config)) ? key : swarmConfigName(config);
+    taken.add(name);
+    return { id: swarmConfigId(kind, config), name, config };
+  });
+}
+
+/** The content that services get now. Null if it came with a job that no longer uses it. */
+export function shownData(state: ClusterState, kind: ConfigKind, config: Config): string | null {
+  if (config.job === null) return config.data;
+  const job = state.jobs.get(config.job);
+  return job === undefined || job.removing ? null : presentData(job.spec, kind, config);
 }
 
 /** A service outside a stack has no default network in Swarm, so that of its job is not shown. */

@@ -42,6 +42,7 @@ function outline(facts: NodeFacts): string {
     facts.gpuUse,
     facts.drivers,
     facts.engineId,
+    facts.engineVersion,
     facts.diskPressure?.disk,
     facts.diskPressure?.lacks,
     facts.publishAddress,

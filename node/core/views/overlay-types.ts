@@ -71,6 +71,8 @@ export interface NetworkView {
   /** Any driver but `overlay` means a network of each node's engine. */
   readonly driver: string;
   readonly internal: boolean;
+  /** Set if a user has created the network, so that it also exists without services. */
+  readonly created?: boolean | undefined;
   readonly services: readonly {
     readonly name: string;
     readonly address: string | null;

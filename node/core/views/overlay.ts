@@ -107,16 +107,21 @@ function portsOnNodes(
   return [...new Map(ports.map((port) => [portName(port), port])).values()];
 }
 
-/** Lists the networks of all services that are not stopped, or returns the one with this name. */
+/** Lists the created networks and those of services that are not stopped, or returns one. */
 export function listNetworks(state: ClusterState, only: string | null): QueryResult {
   const joins = allServices(state).flatMap((member) =>
     isStopped(member) ? [] : networksOf(member.service).map((network) => ({ member, network })),
   );
   const groups = Map.groupBy(joins, ({ member, network }) => networkKey(member.job.name, network));
+  for (const name of state.networks.keys()) groups.set(name, groups.get(name) ?? []);
   const internal = internalNetworks(state);
   const viewOf = (name: string): NetworkView => {
     const group = groups.get(name) ?? [];
-    const usual = group.some(({ member }) => needsAddress(member.service)) ? "overlay" : "bridge";
+    const isOverlay =
+      group.length === 0
+        ? [...state.nodes.values()].some(carries)
+        : group.some(({ member }) => needsAddress(member.service));
+    const usual = isOverlay ? "overlay" : "bridge";
     const services = group.map(({ member, network }) => ({
       name: member.key,
       address: member.service.overlay?.address ?? null,
@@ -128,7 +133,8 @@ export function listNetworks(state: ClusterState, only: string | null): QueryRes
     return {
       name,
       driver: group.flatMap(({ network }) => network.driver ?? [])[0] ?? usual,
-      internal: internal.has(name),
+      internal: internal.has(name) || state.networks.get(name)?.isInternal === true,
+      ...(state.networks.has(name) ? { created: true } : {}),
       services: services.toSorted(byName),
     };
   };
