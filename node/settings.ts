@@ -5,6 +5,7 @@ import { parse } from "yaml";
 import { parseDurationMs } from "../lib/duration.ts";
 import type { DriverName } from "../state/spec.ts";
 import { DEVICE_SETTINGS, type DeviceSettings, readDeviceSettings } from "./device-settings.ts";
+import { DOCKER_SETTINGS, type DockerSettings, readDockerSettings } from "./docker-settings.ts";
 import { fault, messageOf, OrchError } from "../lib/errors.ts";
 import { isLoopbackHost } from "../lib/loopback.ts";
 import { MASS_FAILURE_PERCENT, REPLACE_AFTER_MS } from "./core/timing.ts";
@@ -21,6 +22,7 @@ export interface NodeSettings {
   /** Whether this node looks for other nodes by multicast DNS, and can be found by them. */
   readonly discovery: boolean;
   readonly api: { readonly host: string; readonly port: number };
+  readonly dockerApi: DockerSettings;
   readonly dataDir: string;
   readonly datacenter: string;
   readonly labels: Readonly<Record<string, string>>;
@@ -129,6 +131,7 @@ export const SETTINGS = [
     help: "address of the HTTP API; loopback only, because it has no TLS (default: 127.0.0.1:7401)",
     fallback: () => "127.0.0.1:7401",
   },
+  ...DOCKER_SETTINGS,
   DATA_DIR,
   {
     flag: "datacenter",
@@ -316,6 +319,7 @@ function settingsOf(raw: Raw): Omit<NodeSettings, "explicit"> {
     advertise: all("advertise").map((word) => listenAddress("advertise", word)),
     discovery: !isOn("no-discovery", one("no-discovery")),
     api: apiAddress(one("api")),
+    dockerApi: readDockerSettings(one, isRoot()),
     dataDir: one("data-dir"),
     datacenter: one("datacenter"),
     labels: Object.fromEntries(all("label").map(label)),

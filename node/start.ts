@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { type Fault, fault, OrchError } from "../lib/errors.ts";
 import { ClusterState } from "../state/cluster.ts";
 import { epochMs } from "../runtime/clock.ts";
+import { type EngineAddress, engineAddresses } from "../runtime/docker/address.ts";
 import { WatchdogClient } from "../runtime/lease-watchdog/client.ts";
 import { type EngineChoice, type Engines, findEngines, runtimeFolder } from "../runtime/engines.ts";
 import { FileStore } from "../runtime/file-store.ts";
@@ -15,6 +16,7 @@ import { admit } from "./network/admission.ts";
 import { joinCluster, type Newcomer } from "./network/join-cluster.ts";
 import { type Api, startApi } from "./api/server.ts";
 import { ClusterBackend } from "./api/cluster-backend.ts";
+import { DockerSockets } from "./api/docker/server/sockets.ts";
 import { newClusterId, newSecret } from "./network/cluster-id.ts";
 import { type NodeSettings, SETTINGS_FILE } from "./settings.ts";
 import { bootstrap } from "./core/bootstrap.ts";
@@ -119,7 +121,7 @@ export async function prepareNode(
     }
   };
   const parts = await orElseClose(prepare(settings, mode, options, closers));
-  let started: Promise<Api> | null = null;
+  let started: Promise<Apis> | null = null;
   return {
     start: async () => {
       started = orElseClose(start(settings, parts, closers));
@@ -139,6 +141,8 @@ export async function prepareNode(
     },
   };
 }
+
+type Apis = Api & { readonly dockerPath: string };
 
 /** The parts of a node that exist before it listens. */
 interface Parts {
@@ -268,15 +272,23 @@ function watchdogOf(
   return new WatchdogClient({ folder: runtimeFolder(path), docker, now: epochMs, log });
 }
 
-async function start(settings: NodeSettings, parts: Parts, closers: Closers): Promise<Api> {
-  const { dataDir, disk, engines, loop, vault } = parts;
-  const network = await connect(settings, parts);
+async function start(settings: NodeSettings, parts: Parts, closers: Closers): Promise<Apis> {
+  const { dataDir, loop } = parts;
+  const { network, backend } = await connect(settings, parts);
   closers.add(() => network.close());
-  const backend = new ClusterBackend(loop, network, engines, disk, vault);
+  const docker = new DockerSockets({
+    ...parts,
+    network,
+    backend,
+    engineAddresses: () => possibleEngines(parts.found),
+  });
+  closers.add(() => docker.close());
+  const dockerPath = await docker.open(dataDir.path, settings.dockerApi);
   const api = await serve(settings, dataDir, backend);
   closers.add(() => api.close());
   const overlayBuilt = parts.overlay.start(loop);
   loop.start(network);
+  backend.docker = docker;
   const stopFollowing = followAddresses(
     () => ownAddresses(settings, network.addresses()),
     (addresses) => loop.deliver({ kind: "new-facts", facts: { addresses } }),
@@ -290,7 +302,12 @@ async function start(settings: NodeSettings, parts: Parts, closers: Closers): Pr
   await overlayBuilt;
   const provider = new TraefikProvider(loop, parts.log);
   closers.add(() => provider.close());
-  return api;
+  return { ...api, dockerPath };
+}
+
+function possibleEngines({ docker, address }: EngineChoice): readonly EngineAddress[] {
+  if (docker === null) return [];
+  return address === null ? engineAddresses(process.env) : [address];
 }
 
 /** Tells the person who stopped the node that its tasks still run. */
@@ -311,9 +328,12 @@ async function end({ engines, files, watchdog, loop }: Parts, api: Api | undefin
   watchdog.end();
 }
 
-function apiLines(api: Api): string[] {
+function apiLines(api: Apis): string[] {
   const { socketPath, url } = api.addresses;
-  return [`  API: unix://${socketPath}${url === null ? "" : `, ${url} (token in admin.token)`}`];
+  return [
+    `  API: unix://${socketPath}${url === null ? "" : `, ${url} (token in admin.token)`}`,
+    `  Docker API: export DOCKER_HOST=unix://${api.dockerPath}`,
+  ];
 }
 
 /**
@@ -386,10 +406,10 @@ async function enter(
 async function connect(
   settings: NodeSettings,
   { key, loop, identity, engines, disk, vault, log }: Parts,
-): Promise<Network> {
+): Promise<{ network: Network; backend: ClusterBackend }> {
   const { clusterId, memberSecret } = identity;
   // The network needs the backend to serve bulk streams, but the backend can only be created after
-  // the network. So it is created when the first bulk stream arrives.
+  // the network. So it is created when it is first needed.
   let backend: ClusterBackend | null = null;
   const network = await createNetwork({
     key,
@@ -423,7 +443,8 @@ async function connect(
     },
   });
   vault.begin({ node: loop.node, network });
-  return network;
+  backend ??= new ClusterBackend(loop, network, engines, disk, vault);
+  return { network, backend };
 }
 
 async function serve(

@@ -128,6 +128,12 @@ const ROOMS: Readonly<Record<string, Room>> = {
     ],
     types: ["node/event-loop.ts", "runtime/"],
   },
+  "node/api/docker/server/": {
+    imports: ["lib/", "state/", "node/api/", "node/network/", "runtime/docker/credentials.ts"],
+    types: ["node/", "runtime/"],
+  },
+  "node/api/docker/system/": { imports: ["lib/", "state/", "node/api/", "node/network/"] },
+  "node/api/docker/endpoints.ts": { imports: ["node/api/docker/"] },
   "node/streams/": {
     imports: ["lib/", "state/", "node/api/"],
     types: ["node/core/", "node/event-loop.ts", "runtime/"],
@@ -204,8 +210,15 @@ const ROOMS: Readonly<Record<string, Room>> = {
     types: ["state/node-record.ts", "node/event-loop.ts", "node/overlay/"],
   },
   "node/device-settings.ts": { imports: ["lib/", "state/"] },
+  "node/docker-settings.ts": { imports: [] },
   "node/settings.ts": {
-    imports: ["lib/", "state/", "node/core/timing.ts", "node/device-settings.ts"],
+    imports: [
+      "lib/",
+      "state/",
+      "node/core/timing.ts",
+      "node/device-settings.ts",
+      "node/docker-settings.ts",
+    ],
   },
   "node/main.ts": {
     imports: [

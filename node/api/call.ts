@@ -254,7 +254,8 @@ function headersOf(
   };
 }
 
-function clusterOf(backend: Backend, timeoutMs: number, stale: boolean): Cluster {
+/** Access to the cluster, with one deadline for all calls. */
+export function clusterOf(backend: Backend, timeoutMs: number, stale: boolean): Cluster {
   const deadlineMs = performance.now() + timeoutMs;
   const left = (): number => Math.max(1, Math.ceil(deadlineMs - performance.now()));
   const ask = async (
@@ -304,7 +305,7 @@ function clusterOf(backend: Backend, timeoutMs: number, stale: boolean): Cluster
 }
 
 /** Returns the value of the promise, or null if it takes longer than `limitMs`. */
-async function within<T>(promise: Promise<T>, limitMs: number): Promise<T | null> {
+export async function within<T>(promise: Promise<T>, limitMs: number): Promise<T | null> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<null>((resolve) => {
     timer = setTimeout(() => resolve(null), limitMs);

@@ -71,6 +71,7 @@ const BulkRequest = z.discriminatedUnion("kind", [
   }),
   z.object({ kind: z.literal("image-digest"), image: imageSchema }),
   z.object({ kind: z.literal("inspect"), question: questionSchema, node: z.string().nullable() }),
+  z.object({ kind: z.literal("docker"), asked: z.unknown() }),
   SnapshotRequest,
   ...VaultRequest.options,
 ]);
@@ -113,6 +114,9 @@ type Secrets = Pick<Vault, "answer" | "login" | "open" | "seal">;
 export class ClusterBackend implements Backend {
   readonly registries: ImageResolver;
   readonly inspector: NodeInspector;
+  /** Answers for the Docker API. Null while the node starts. */
+  docker: { answerPeer(asked: unknown, signal: AbortSignal): Promise<Iterable<unknown>> } | null =
+    null;
   readonly #local: LocalNode;
   readonly #network: PeerStreams;
   readonly #output: TaskOutput;
@@ -381,6 +385,10 @@ export class ClusterBackend implements Backend {
       case "backup":
         for await (const line of this.#ownBackup(request.secrets, request.timeoutMs))
           yield text.encode(line);
+        return;
+      case "docker":
+        if (this.docker === null) throw noManager();
+        yield* jsonLines(await this.docker.answerPeer(request.asked, signal));
         return;
       case "image-digest":
         yield* jsonLines([await this.registries.askRegistry(request.image)]);

@@ -1,6 +1,5 @@
-import { chmod, lstat, mkdtemp, rename, rm } from "node:fs/promises";
-import type { Server } from "node:http";
-import { connect } from "node:net";
+import { chmod, chown, lstat, mkdtemp, rename, rm } from "node:fs/promises";
+import { connect, type Server } from "node:net";
 import { dirname, join } from "node:path";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 
@@ -33,14 +32,29 @@ export async function listenOnSocket(server: Server, path: string): Promise<() =
     );
   }
   await refuseLiving(path);
+  return bindSocket(server, path);
+}
+
+export interface SocketAccess {
+  readonly mode: number;
+  readonly gid?: number;
+}
+
+/** Like `listenOnSocket`, but replaces any file. Only the path of the folder must be short. */
+export async function bindSocket(
+  server: Server,
+  path: string,
+  { mode, gid }: SocketAccess = { mode: 0o600 },
+): Promise<() => Promise<void>> {
   // The socket is created in a private folder, gets its mode there, and is then moved to its path.
   // Otherwise other users could connect before the mode is set. The temporary path is as long as
-  // the final one, so that both have the same limit.
+  // that of orch.sock, so that both have the same limit.
   const folder = await mkdtemp(`${dirname(path)}/.`).catch(unwritable(path));
   try {
     const bound = join(folder, "s");
     await listenAt(server, bound).catch(unwritable(path));
-    await chmod(bound, 0o600);
+    if (gid !== undefined) await chown(bound, -1, gid).catch(unwritable(path));
+    await chmod(bound, mode);
     await rename(bound, path).catch(unwritable(path));
   } catch (error) {
     server.close();

@@ -38,7 +38,25 @@ export interface EngineAnswer {
   readonly body: unknown;
 }
 
+export interface EngineVersion {
+  /** The minor numbers of the API versions that the engine speaks. */
+  readonly oldest: number;
+  readonly newest: number;
+  /** The other fields of its answer to `/version`. */
+  readonly about: Readonly<Record<string, unknown>>;
+}
+
+/** What the node with the client's connection can tell without a manager. */
+export interface AskedNode {
+  readonly members: readonly { readonly id: string; readonly addresses: readonly string[] }[];
+  /** Null if no engine has answered yet. */
+  engineVersion(): Promise<EngineVersion | null>;
+  /** Asks a registry, for a few seconds at most. `auth` is X-Registry-Auth. Throws OrchError. */
+  describeImage(image: string, auth: string): Promise<EngineAnswer>;
+}
+
 export interface DockerCall {
+  readonly node: AskedNode;
   readonly request: DockerRequest;
   /** The parsed JSON, or null if the request has no body. */
   readonly body: unknown;
@@ -75,7 +93,7 @@ export type Reply =
 
 export interface Endpoint {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
-  /** Without the version, such as `/services/{id}/update`. */
+  /** Without the version, such as `/services/{id}/update`. `{id...}` may contain slashes. */
   readonly path: string;
   /** The questions that `run` asks. */
   readonly questions: readonly Question<unknown>[];

@@ -4,6 +4,8 @@ import { ERRORS, type Fault, fault, OrchError } from "../../../lib/errors.ts";
 
 const RPC_STATUS = { InvalidArgument: 400, FailedPrecondition: 400, AlreadyExists: 409 };
 const OUT_OF_SEQUENCE = "rpc error: code = Unknown desc = update out of sequence";
+const NO_LEADER =
+  "rpc error: code = Unknown desc = The swarm does not have a leader. It's possible that too few managers are online. `orch cluster status` shows which voters are missing.";
 
 /** An error that the client gets with exactly this status and text. */
 export function dockerError(status: number, message: string): OrchError {
@@ -35,6 +37,9 @@ export function errorAnswer({ code, message, hint, details }: Fault): {
 } {
   const status = details["dockerStatus"];
   if (typeof status === "number") return { status, message };
+  if (code === "no-manager") return { status: 503, message: NO_LEADER };
+  // The hint is about idempotency keys, which Docker's clients do not have.
+  if (code === "unknown") return { status: ERRORS[code].status, message };
   if (code === "version-mismatch") return { status: 500, message: OUT_OF_SEQUENCE };
   return { status: ERRORS[code].status, message: hint === "" ? message : `${message}. ${hint}` };
 }
