@@ -1,6 +1,7 @@
 import { isInRange } from "../lib/ip-range.ts";
 import type { NodeRecord } from "./node-record.ts";
 import type { Constraint } from "./spec.ts";
+import { swarmNodeId } from "./swarm/ids.ts";
 
 /** Writes a constraint as a Compose file may have it: `node.labels.zone==eu`. */
 export function constraintText({ attribute, operator, value }: Constraint): string {
@@ -56,6 +57,7 @@ function belowZero(text: string): number {
 
 function isEqual(node: NodeRecord, attribute: string, value: string): boolean {
   if (attribute === "node.ip") return hasAddress(node, value);
+  if (attribute === "node.id" && isAlike(swarmNodeId(node.id), value)) return true;
   return isAlike(attributeOf(node, attribute), value);
 }
 

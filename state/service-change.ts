@@ -23,6 +23,10 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   // Metadata for other programs.
   "labels",
   "spelling",
+  // It changes only when a client changes the label of the stack.
+  "swarmName",
+  // Clients send it only when they have asked a registry.
+  "architectures",
 ]);
 
 /** Whether a task of one service can stay when the service becomes the other. */

@@ -13,11 +13,19 @@ export function startsFirst(
   order: RolloutRules["order"],
 ): boolean {
   const specs = [old.spec, next];
-  if (old.state !== "running" || specs.some((spec) => mustBeSingle(job, spec))) return false;
+  if (old.state !== "running" || specs.some((spec) => mustBeSingle(job.spec.services, spec)))
+    return false;
   if (order !== null) return order === "start-first";
   if (specs.some(writesData)) return false;
   // Tasks on different nodes do not compete for the things of a machine.
   return old.moving !== undefined || !(old.hasVolumes === true || specs.some(usesMachine));
+}
+
+/** The order of an update that asks for none, as far as the service's own spec tells. */
+export function usualOrder(spec: ServiceSpec): NonNullable<RolloutRules["order"]> {
+  return mustBeSingle([], spec) || writesData(spec) || usesMachine(spec)
+    ? "stop-first"
+    : "start-first";
 }
 
 /** Whether only one task of the service fits on a node, because of a port. */
@@ -28,7 +36,7 @@ export function hasHostPort(spec: ServiceSpec): boolean {
 }
 
 /** Even `order: start-first` cannot let two tasks of one slot of such a service run. */
-function mustBeSingle(job: Job, spec: ServiceSpec): boolean {
+function mustBeSingle(siblings: readonly ServiceSpec[], spec: ServiceSpec): boolean {
   const hasAddress = spec.networks?.some(
     (each) => (each.ipv4Address ?? each.ipv6Address ?? each.macAddress) !== undefined,
   );
@@ -37,7 +45,7 @@ function mustBeSingle(job: Job, spec: ServiceSpec): boolean {
     hasAddress === true ||
     spec.options.macAddress !== undefined ||
     primariesOf(spec.options).length > 0 ||
-    job.spec.services.some(({ options }) => primariesOf(options).includes(spec.name))
+    siblings.some(({ options }) => primariesOf(options).includes(spec.name))
   );
 }
 

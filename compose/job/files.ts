@@ -38,7 +38,10 @@ interface TopFile {
 export type TopFiles = Readonly<Record<Kind, ReadonlyMap<string, TopFile>>>;
 
 /** Where a file without an absolute target appears in the container. */
-const FOLDERS: Readonly<Record<Kind, string>> = { config: "/", secret: "/run/secrets/" };
+export const FILE_FOLDERS: Readonly<Record<Kind, string>> = {
+  config: "/",
+  secret: "/run/secrets/",
+};
 const DEFAULT_MODE = 0o444;
 const MODE_HINT = "Write it in octal notation, such as 0440.";
 
@@ -192,7 +195,7 @@ function readFile(
     const field = fields.get(key);
     return field === undefined ? otherwise : readParsed(reading, field, parse);
   };
-  const target = at("target", (text) => parseTarget(kind, text), `${FOLDERS[kind]}${source}`);
+  const target = at("target", (text) => parseTarget(kind, text), `${FILE_FOLDERS[kind]}${source}`);
   const uid = at("uid", parseOwner, 0);
   const gid = at("gid", parseOwner, 0);
   const modeField = fields.get("mode");
@@ -203,7 +206,7 @@ function readFile(
 }
 
 function parseTarget(kind: Kind, text: string): Parsed<string> {
-  const target = text.startsWith("/") ? text : `${FOLDERS[kind]}${text}`;
+  const target = text.startsWith("/") ? text : `${FILE_FOLDERS[kind]}${text}`;
   return parseWith(mountTargetSchema, target, "Write an absolute path in the container.");
 }
 

@@ -27,7 +27,7 @@ const SCHEDULE: SectionKeys = {
 };
 const USUAL_HISTORY = 5;
 /** The delay doubles each time, so these retries outlast the start of a database. */
-const USUAL_RETRIES = 6;
+export const USUAL_RETRIES = 6;
 
 /** Finds a key of the service by its path. */
 type Find = (key: string, ...below: readonly string[]) => Field | undefined;

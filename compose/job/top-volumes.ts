@@ -27,7 +27,7 @@ export type TopVolume = Pick<
 >;
 
 /** Types of file systems that the engine's driver `local` mounts over the network. */
-const NETWORK_FILE_SYSTEMS: ReadonlySet<string> = new Set(
+export const NETWORK_FILE_SYSTEMS: ReadonlySet<string> = new Set(
   "nfs nfs4 cifs smb3 smbfs ceph glusterfs fuse.glusterfs fuse.sshfs lustre beegfs".split(" "),
 );
 

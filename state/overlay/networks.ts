@@ -60,8 +60,11 @@ export function internalKeys({ name, services }: JobSpec): readonly string[] {
 }
 
 /** The further names of a service in one network, with its `container_name` and `hostname`. */
-export function aliasesIn({ aliases = [] }: NetworkSpec, { options }: Joining): readonly string[] {
-  const everywhere = [options.containerName, options.hostname].flatMap((alias) =>
+export function aliasesIn(
+  { aliases = [] }: NetworkSpec,
+  { options, swarmName }: Pick<ServiceSpec, "options" | "swarmName">,
+): readonly string[] {
+  const everywhere = [swarmName, options.containerName, options.hostname].flatMap((alias) =>
     alias === undefined || alias.includes("{{") ? [] : alias,
   );
   return [...aliases, ...everywhere];

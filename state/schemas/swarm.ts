@@ -13,6 +13,12 @@ export const swarmFields = {
     .optional(),
   /** A change of this counter replaces the tasks, as in `docker service update --force`. */
   forceUpdate: countSchema.min(1).optional(),
+  /** The processor architectures for which the image exists. New tasks need such a node. */
+  architectures: z
+    .array(z.string().regex(/^[\w/.-]{1,32}$/, "must be an architecture, such as amd64"))
+    .min(1)
+    .max(32)
+    .optional(),
   /** As JSON, the fields that a client of the Docker API wrote differently than orch would. */
   spelling: z.string().optional(),
 };

@@ -84,9 +84,13 @@ export function shownData(state: ClusterState, kind: ConfigKind, config: Config)
   return job === undefined || job.removing ? null : presentData(job.spec, kind, config);
 }
 
-/** A service outside a stack has no default network in Swarm, so that of its job is not shown. */
+/** The network of a service for which a client has asked for none. No other service is in it. */
+export function loneNetwork({ name }: Pick<ServiceSpec, "name">): NetworkSpec {
+  return { name: `${name}.alone` };
+}
+
 export function shownNetworks(spec: ServiceSpec): readonly NetworkSpec[] {
-  return spec.swarmName !== undefined && spec.networks === undefined ? [] : networksOf(spec);
+  return networksOf(spec).filter(({ name }) => name !== loneNetwork(spec).name);
 }
 
 export function networkEntries(state: ClusterState): readonly NetworkEntry[] {

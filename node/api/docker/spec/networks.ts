@@ -1,0 +1,96 @@
+import { isIngress, networkKey } from "../../../../state/overlay/networks.ts";
+import { duplicateOf } from "../../../../state/schemas/service.ts";
+import type { NetworkSpec, ServiceSpec } from "../../../../state/spec.ts";
+import { loneNetwork, shownNetworks } from "../catalog.ts";
+import { rpcError, unsupported } from "../errors.ts";
+import { nameInStack } from "./names.ts";
+import { checkChoice, type Context, type Fields, type Row, unlessEmpty } from "./row.ts";
+import type { DockerSpec, DockerTask } from "./shape.ts";
+
+type Attachment = NonNullable<DockerTask["Networks"]>[number];
+
+export const NETWORKS_ROW: Row<DockerTask["Networks"]> = { read: readNetworks, show: showNetworks };
+
+export const ENDPOINT_ROW: Row<DockerSpec["EndpointSpec"]> = {
+  read: readEndpoint,
+  show: ({ endpointMode, ports }) => ({
+    Mode: endpointMode,
+    Ports: ports.map((port) => ({
+      Protocol: port.protocol,
+      TargetPort: port.container,
+      PublishedPort: port.host,
+      PublishMode: isIngress(port) ? "ingress" : "host",
+    })),
+  }),
+};
+
+function readNetworks(attachments: DockerTask["Networks"], context: Context): Fields {
+  if (attachments === undefined) return { networks: [loneNetwork(context)] };
+  const names = attachments.map(({ Target }) => Target);
+  const [first] = names;
+  if (names.length === 1 && (first === "host" || first === "bridge"))
+    return { options: { networkMode: first } };
+  if (names.includes("ingress"))
+    context.refuse(
+      rpcError(
+        "InvalidArgument",
+        'Service cannot be explicitly attached to the ingress network "ingress"',
+      ),
+    );
+  if (names.includes("host"))
+    context.refuse(
+      unsupported(
+        "the network host beside other Networks",
+        "the engine cannot combine them",
+        "Remove host, or remove the others.",
+      ),
+    );
+  const networks = attachments.map((attachment) => ({
+    ...networkOf(attachment, context),
+    // A service always has its own name.
+    aliases: unlessEmpty(attachment.Aliases?.filter((alias) => alias !== context.name)),
+    endpointOptions: attachment.DriverOpts,
+  }));
+  return { networks: networks.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
+}
+
+function networkOf({ Target: key }: Attachment, { job, references, old }: Context): NetworkSpec {
+  const joined = old && shownNetworks(old).find((each) => networkKey(job, each) === key);
+  if (joined) return joined;
+  const { job: owner = job, settings } = references.networks.find(({ name }) => name === key) ?? {};
+  const own = owner === job ? nameInStack(job, key) : null;
+  if (own !== null) return { name: own, ...settings };
+  const isTaken = references.networks.some(({ name }) => name === `${job}_${key}`);
+  const names = { name: isTaken ? `named-${key}` : key, engineName: key };
+  return owner === job ? { ...names, ...settings } : { ...names, isExternal: true };
+}
+
+function showNetworks(service: ServiceSpec, job: string): readonly object[] {
+  const { networkMode } = service.options;
+  if (networkMode === "host") return [{ Target: "host" }];
+  if (networkMode === "bridge" || networkMode === "default") return [{ Target: "bridge" }];
+  const own = service.swarmName === undefined ? [service.name] : [];
+  return shownNetworks(service).map((network) => ({
+    Target: networkKey(job, network),
+    Aliases: [...(network.aliases ?? []), ...own],
+    DriverOpts: network.endpointOptions,
+  }));
+}
+
+function readEndpoint(endpoint: DockerSpec["EndpointSpec"], context: Context): Fields {
+  const { Mode, Ports = [] } = endpoint ?? {};
+  checkChoice(context, Mode, ["vip", "dnsrr"], `invalid resolution mode: "${Mode}"`);
+  const ports = Ports.map((port) => ({
+    container: port.TargetPort ?? 0,
+    host: port.PublishedPort ?? null,
+    protocol: port.Protocol,
+    mode: port.PublishMode === "host" ? "host" : undefined,
+  }));
+  const refuse = (reason: string): void =>
+    context.refuse(rpcError("InvalidArgument", `EndpointSpec: ${reason}`));
+  if (Mode === "dnsrr" && ports.some(({ mode }) => mode === undefined))
+    refuse("port published with ingress mode can't be used with dnsrr mode");
+  const published = ports.flatMap(({ host, protocol }) => (host === null ? [] : host + protocol));
+  if (duplicateOf(published) !== null) refuse("duplicate published ports provided");
+  return { ports, endpointMode: Mode === "dnsrr" ? Mode : undefined };
+}
