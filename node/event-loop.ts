@@ -362,7 +362,7 @@ export class NodeLoop {
   #engine(step: EngineStep): void {
     const task = step.kind === "create" ? step.spec.task : step.task;
     const pulling: PullContext = {
-      login: (host) => this.#parts.vault.login(host),
+      login: (source) => this.#parts.vault.login(source),
       progress: (text) => this.deliver({ kind: "pulling", task, text }),
       isWanted: () => !this.#stopped && this.node.worker.wants(task),
     };

@@ -64,8 +64,8 @@ export interface Attachment {
 
 /** What a driver needs from its node while it pulls the image of a task. */
 export interface PullContext {
-  /** The cluster's login to a registry, or null if it has none. Throws if the lookup fails. */
-  login(host: string): Promise<Login | null>;
+  /** The cluster's login for a repository, or null if it has none. Throws if the lookup fails. */
+  login(repository: string): Promise<Login | null>;
   /** Takes a short text that says how far the pull is. */
   progress(text: string): void;
   /** Whether the task should still run. */

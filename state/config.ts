@@ -19,8 +19,8 @@ export interface Config extends DataOf<typeof configSchema> {}
 export type ConfigKind = ServiceFile["kind"];
 
 /**
- * The key of a config or secret in its table. `job`: the job that it belongs to, or null. No other
- * name contains a slash, so the keys never collide.
+ * The key of a config or secret in its table. `job`: the job that it belongs to, or null. The keys
+ * never collide, because only the names of logins have a slash, and no job's name has their colon.
  */
 export function configKey(job: string | null, name: string): string {
   return job === null ? name : `${job}/${name}`;

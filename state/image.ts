@@ -6,6 +6,8 @@ export interface ResolvedImage extends DataOf<typeof resolvedImageSchema> {}
 export type Login = DataOf<typeof loginSchema>;
 
 export const DOCKER_HUB = "docker.io";
+/** As in Docker, this user name says that the password is an identity token. */
+export const TOKEN_USER = "<token>";
 const HUB_ALIASES: ReadonlySet<string> = new Set(["index.docker.io", "registry-1.docker.io"]);
 
 /** How a task's message begins while its image is pulled. */

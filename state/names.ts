@@ -51,12 +51,13 @@ export const REGISTRY_HOST: RegExp =
   /^(?:[a-z0-9][a-z0-9.-]{0,127}|\[[0-9a-f:]{2,45}\])(?::\d{1,5})?$/;
 /**
  * The login to a registry is the secret `registry:<host>`. No job can mount it, because CONFIG_NAME
- * allows no colon.
+ * allows no colon. A login that came through the Docker API is `registry:<host>/<path>`.
  */
 export const LOGIN_PREFIX = "registry:";
 
 export function isLoginName(name: string): boolean {
-  return name.startsWith(LOGIN_PREFIX) && REGISTRY_HOST.test(name.slice(LOGIN_PREFIX.length));
+  const host = name.slice(LOGIN_PREFIX.length).replace(/\/[a-z0-9][a-z0-9._/-]{0,254}$/, "");
+  return name.startsWith(LOGIN_PREFIX) && REGISTRY_HOST.test(host);
 }
 
 /** The name of the engine's driver for a volume. A plugin has a name like that of an image. */

@@ -26,7 +26,7 @@ export interface Backend {
    */
   events(since: number, signal: AbortSignal): AsyncIterable<EventView>;
   /** Yields the output of a task, read from the node that runs it. */
-  logs(task: TaskView, options: TaskLogOptions, signal: AbortSignal): AsyncIterable<LogLine>;
+  logs(task: LoggedTask, options: TaskLogOptions, signal: AbortSignal): AsyncIterable<LogLine>;
   /**
    * Opens a channel to a task on the node that runs it. Both ends send the messages of
    * lib/channel.ts.
@@ -65,6 +65,8 @@ export interface BackupSecrets {
   readonly salt: string;
 }
 
+export type LoggedTask = Pick<TaskView, "id" | "node" | "state" | "startedAt" | "message">;
+
 export interface TaskLogOptions {
   readonly follow: boolean;
   readonly tail: number | null;
@@ -75,6 +77,11 @@ export interface TaskLogOptions {
 export interface Registries {
   /** Resolves the image tags of a job. Never throws. */
   resolve(job: JobSpec, leftMs: number): Promise<Resolution>;
+  /**
+   * The same for one of many requests in a row, such as those of `docker stack deploy`. It does not
+   * wait again for a registry that has just been slow to fail.
+   */
+  resolveInSeries(job: JobSpec, leftMs: number): Promise<Resolution>;
   /** See `ImageSource.checkLogin`. */
   checkLogin(host: string, login: Login, leftMs: number): Promise<string | null>;
 }

@@ -22,7 +22,7 @@ import { SnapshotRequest, serveSnapshot } from "../storage/snapshot-transfer.ts"
 import { PeerPaths } from "../streams/peer-paths.ts";
 import { TaskChannels } from "../streams/task-channels.ts";
 import { TaskMeter } from "../streams/task-meter.ts";
-import type { Backend, BackupSecrets, TaskLogOptions } from "./backend.ts";
+import type { Backend, BackupSecrets, LoggedTask, TaskLogOptions } from "./backend.ts";
 import { backupSecrets, backupText } from "./backup.ts";
 import { eventFeed } from "./event-feed.ts";
 import { joinedTexts } from "./joined-texts.ts";
@@ -93,7 +93,7 @@ const text = new TextEncoder();
 const utf8 = new TextDecoder();
 
 /** Whether a task ended without ever starting. Such a task has no output. */
-function hasNeverStarted({ state, startedAt }: TaskView): boolean {
+function hasNeverStarted({ state, startedAt }: LoggedTask): boolean {
   return startedAt === null && (state === "rejected" || state === "stopped");
 }
 
@@ -193,7 +193,7 @@ export class ClusterBackend implements Backend {
   }
 
   async *logs(
-    task: TaskView,
+    task: LoggedTask,
     options: TaskLogOptions,
     signal: AbortSignal,
   ): AsyncGenerator<LogLine> {

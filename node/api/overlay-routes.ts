@@ -120,14 +120,19 @@ export async function checkNetworking(
   spec: JobSpec,
   cluster: Cluster,
 ): Promise<readonly ProblemView[]> {
+  const unchecked = await checkPorts(spec, cluster);
+  return [...(await externalWarnings(spec, cluster)), ...traefikWarnings(spec), ...unchecked];
+}
+
+/** Throws OrchError `conflict` if a program has a port of the job. Warns about silent nodes. */
+export async function checkPorts(spec: JobSpec, cluster: Cluster): Promise<readonly ProblemView[]> {
   const silent = await cluster.inspector.requireFreePorts(spec, () => true, cluster.left());
-  const warnings = [...(await externalWarnings(spec, cluster)), ...traefikWarnings(spec)];
-  if (silent.length === 0) return warnings;
+  if (silent.length === 0) return [];
   const names = silent.length > 5 ? `${silent.length} nodes` : listInWords(silent);
   const message = `the check for programs on the published ports got no answer from ${names}`;
   const hint =
     "Such a program keeps its port. `orch node inspect` shows the ports that a node does not answer.";
-  return [...warnings, { file: "", line: 0, column: 0, path: "", message, hint }];
+  return [{ file: "", line: 0, column: 0, path: "", message, hint }];
 }
 
 function traefikWarnings({ name, services }: JobSpec): readonly ProblemView[] {

@@ -5,7 +5,7 @@ import { isLoginName, LOGIN_PREFIX } from "../../state/names.ts";
 import { loginSchema, registryHostSchema } from "../../state/schemas/image.ts";
 import type { ProblemView } from "../core/views/types.ts";
 import type { Resolution } from "./backend.ts";
-import { json, NO_BODY, type Route, route } from "./call.ts";
+import { type ClusterReply, json, NO_BODY, type Route, route } from "./call.ts";
 import { NO_PARAMS, READ_QUERY, WRITE_QUERY } from "./plain-routes.ts";
 import { writeSchema } from "./schemas.ts";
 
@@ -69,13 +69,15 @@ export const REGISTRY_ROUTES: readonly Route[] = [
     faults: ["not-found", "no-manager", "unknown"],
     run: async ({ cluster, params, key }) => {
       const host = registryHost(params.host);
-      const command = {
-        kind: "secret-remove",
-        name: LOGIN_PREFIX + host,
-        ifVersion: null,
-      } as const;
-      const done = await cluster.write(command, key).catch((error: unknown) => {
+      const remove = (name: string, once: string): Promise<ClusterReply> =>
+        cluster.write({ kind: "secret-remove", name, ifVersion: null }, once);
+      let last: ClusterReply | null = null;
+      for (const { name } of secretsSchema.parse((await cluster.read({ kind: "secrets" })).body))
+        if (name.startsWith(`${LOGIN_PREFIX}${host}/`))
+          last = await remove(name, crypto.randomUUID());
+      const done = await remove(LOGIN_PREFIX + host, key).catch((error: unknown) => {
         if (faultOf(error).code !== "not-found") throw error;
+        if (last !== null) return last;
         const hint = "`orch registry ls` shows all logins.";
         throw new OrchError(
           fault("not-found", `The cluster has no login for ${host}`, hint, { host }),

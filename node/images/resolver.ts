@@ -13,6 +13,9 @@ import type { Vault } from "../secrets/vault.ts";
 
 /** How long a request waits for engines and registries. Docker Hub often needs two seconds. */
 const LIMIT_MS = 5_000;
+/** A registry that needs longer than SLOW_MS to fail counts as silent for SILENT_MS. */
+const SLOW_MS = 2_500;
+const SILENT_MS = 60_000;
 const PARALLEL_SERVICES = 16;
 /** How many other nodes are asked whether they have an engine. More than there are log holders. */
 const MAX_PEERS = 10;
@@ -44,12 +47,43 @@ export interface ResolverParts {
 /** Resolves a job's image tags before the job is submitted. See docs/decisions/0043. */
 export class ImageResolver implements Registries {
   readonly #parts: ResolverParts;
+  /** Until when a series of requests does not ask each registry. */
+  readonly #silent = new Map<string, number>();
 
   constructor(parts: ResolverParts) {
     this.#parts = parts;
   }
 
-  async resolve(job: JobSpec, leftMs: number): Promise<Resolution> {
+  resolve(job: JobSpec, leftMs: number): Promise<Resolution> {
+    return this.#resolve(job, leftMs, (image, signal) => this.#askAnywhere(image, signal));
+  }
+
+  resolveInSeries(job: JobSpec, leftMs: number): Promise<Resolution> {
+    return this.#resolve(job, leftMs, async (image, signal) => {
+      const { host } = parseImage(image);
+      const beginMs = performance.now();
+      for (const [each, untilMs] of this.#silent) if (untilMs <= beginMs) this.#silent.delete(each);
+      const silent = {
+        kind: "failed",
+        reason: `${host} did not answer in time`,
+        hint: "",
+      } as const;
+      if (this.#silent.has(host)) return silent;
+      const answer = await Promise.race([
+        this.#askAnywhere(image, signal),
+        whenAborted(signal, silent),
+      ]);
+      const isSlow = answer.kind === "failed" && performance.now() - beginMs > SLOW_MS;
+      if (answer === silent || isSlow) this.#silent.set(host, beginMs + SILENT_MS);
+      return answer;
+    });
+  }
+
+  async #resolve(
+    job: JobSpec,
+    leftMs: number,
+    askOnce: (image: string, signal: AbortSignal) => Promise<Answer>,
+  ): Promise<Resolution> {
     const signal = AbortSignal.timeout(limitMsOf(leftMs));
     const late = whenAborted(signal, {
       kind: "failed",
@@ -59,7 +93,7 @@ export class ImageResolver implements Registries {
     // Services with the same tag get the same answer, even if the tag moves right now.
     const answers = new Map<string, Promise<Answer>>();
     const ask = (image: string): Promise<Answer> => {
-      const answer = answers.get(image) ?? this.#askAnywhere(image, signal);
+      const answer = answers.get(image) ?? askOnce(image, signal);
       answers.set(image, answer);
       return answer;
     };
@@ -131,7 +165,7 @@ export class ImageResolver implements Registries {
       vault,
     } = this.#parts;
     if (images === undefined) return { kind: "no-engine" };
-    const login = await vault.login(parseImage(image).host).catch(() => null);
+    const login = await vault.login(parseImage(image).repository).catch(() => null);
     try {
       return { kind: "digest", digest: await images.remote(image, login) };
     } catch (error) {

@@ -12,7 +12,7 @@ import type { Node } from "../core/node.ts";
 import type { Network } from "../core/ports/network.ts";
 import { open, seal } from "./sealing.ts";
 import type { SealingKey } from "./sealing-key.ts";
-import { type Login, parseImage } from "../../state/image.ts";
+import { type Login, parseImage, registryHost } from "../../state/image.ts";
 import { LOGIN_PREFIX } from "../../state/names.ts";
 import { loginSchema } from "../../state/schemas/image.ts";
 
@@ -29,7 +29,7 @@ export const VaultRequest = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("seal"), name: z.string(), content: z.string() }),
   /** A node needs a config or secret of one of its tasks. */
   z.object({ kind: z.literal("content"), job: z.string(), file: fileSchema }),
-  /** A node needs the login to a registry. The answer is empty if the cluster has none. */
+  /** A node needs a login. `host` may have a repository's path. An empty answer means none. */
   z.object({ kind: z.literal("login"), host: z.string() }),
 ]);
 export type VaultRequest = z.infer<typeof VaultRequest>;
@@ -119,6 +119,7 @@ export class Vault {
   /**
    * Returns the cluster's login to a registry, or null if it has none. Throws OrchError if no log
    * holder answers, or if this node has neither the log nor a task with an image of the registry.
+   * `host` may have the path of a repository.
    */
   async login(host: string): Promise<Login | null> {
     const { node, network } = this.#surroundings;
@@ -132,8 +133,11 @@ export class Vault {
     return bytes.length === 0 ? null : loginSchema.parse(JSON.parse(Buffer.from(bytes).toString()));
   }
 
-  #readLogin(host: string): Uint8Array {
-    const secret = this.#node.replica.state.secrets.get(LOGIN_PREFIX + host);
+  /** An operator's login to the whole registry comes first, because a pipeline's token expires. */
+  #readLogin(source: string): Uint8Array {
+    const { secrets } = this.#node.replica.state;
+    const secret =
+      secrets.get(LOGIN_PREFIX + registryHost(source)) ?? secrets.get(LOGIN_PREFIX + source);
     return secret === undefined ? new Uint8Array() : this.open(secret.name, secret.data);
   }
 
@@ -264,5 +268,7 @@ function noKey(): OrchError {
 function pullsFrom({ image, pull, volumes }: ServiceSpec, host: string): boolean {
   const own = image === null || pull?.kind === "never" ? [] : [image];
   const mounted = volumes.flatMap((volume) => (volume.kind === "image" ? volume.source : []));
-  return [...own, ...mounted].some((name) => parseImage(name).host === host);
+  return [...own, ...mounted]
+    .map(parseImage)
+    .some((name) => name.host === host || name.repository === host);
 }

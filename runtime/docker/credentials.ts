@@ -4,7 +4,7 @@ import { homedir } from "node:os";
 import { join } from "node:path";
 import { z } from "zod";
 import { messageOf } from "../../lib/errors.ts";
-import { DOCKER_HUB, type Login, registryHost } from "../../state/image.ts";
+import { DOCKER_HUB, type Login, registryHost, TOKEN_USER } from "../../state/image.ts";
 import { helperNameSchema } from "../../state/schemas/image.ts";
 
 /** How long a credential helper may take. Many of them ask a service in the network. */
@@ -51,7 +51,7 @@ export async function credentialsFor(
     if (login === null) return await ofNode(server, environment);
     if (login.kind === "password") {
       const { username, password } = login;
-      return found(server, { username, password }, `the cluster's login as ${username}`);
+      return found(server, authOf(username, password), `the cluster's login as ${username}`);
     }
     const given = await ofHelper(login.helper, server, environment);
     if (given.kind !== "none") return given;
@@ -126,8 +126,11 @@ async function ofHelper(
     `the answer of ${program}`,
   );
   if (password === "") return { kind: "none" };
-  const auth = username === "<token>" ? { identitytoken: password } : { username, password };
-  return found(server, auth, `the login from ${program}`);
+  return found(server, authOf(username, password), `the login from ${program}`);
+}
+
+function authOf(username: string, password: string): Auth {
+  return username === TOKEN_USER ? { identitytoken: password } : { username, password };
 }
 
 /** The parser's own message is dropped, because it quotes the text with its passwords. */

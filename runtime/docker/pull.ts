@@ -85,9 +85,9 @@ export class Pulls {
     context: PullContext,
     transfer: Transfer,
   ): Promise<PullOutcome> {
-    const { host } = parseImage(image);
+    const { host, repository } = parseImage(image);
     // A public image must not wait for a cluster that does not answer.
-    const login = await context.login(host).catch(messageOf);
+    const login = await context.login(repository).catch(messageOf);
     const isUnknown = typeof login === "string";
     const credentials = await credentialsFor(host, isUnknown ? null : login, process.env);
     try {

@@ -56,6 +56,7 @@ export function startRollouts(
       kind,
       state: "running",
       startedAtMs: change.timeMs,
+      ...(isBack && intent.kind !== "rollback" && { isSubmitted: true }),
       // An old version may no longer work, so a rollback from a settled one keeps that too.
       from: !isCalledOff && from?.spec.type === service.type ? from : null,
       failedSlots: [],

@@ -78,7 +78,8 @@ export function advanceRollout(
     return true;
   };
   const { step } = action;
-  if (step === "done") return put({ state: "done", from: null }, "is complete");
+  if (step === "done")
+    return put({ state: "done", from: null, finishedAtMs: change.timeMs }, "is complete");
   if (step === "pause") return put({ state: "paused" }, "is paused: only failed slots are left");
   if (rollout.failedSlots.includes(step.slot)) return false;
   const version = job.serviceVersions[service.name] ?? job.version;

@@ -30,6 +30,7 @@ interface Draft extends Pick<Job, "refreshed"> {
   readonly job: string;
   readonly service: ServiceSpec;
   readonly kind: "update" | "rollback";
+  readonly staysStopped?: boolean;
 }
 
 type ServiceCommand = Extract<Command, { kind: `service-${string}` }>;
@@ -48,10 +49,10 @@ export function applyServiceCommand(
   return applyServiceRollback(tables, command, change);
 }
 
-/** Creates or updates a service. It runs from now on, even if it was stopped or paused. */
+/** Creates or updates a service. Unless it `staysStopped`, it runs from now on. */
 function applyServicePut(
   tables: Tables,
-  { job, service: submitted, ifIndex, images = [] }: CommandOf<"service-put">,
+  { job, service: submitted, ifIndex, images = [], staysStopped }: CommandOf<"service-put">,
   change: Change,
 ): Outcome {
   const found =
@@ -63,12 +64,17 @@ function applyServicePut(
   const pinned = pinFiles(tables, { name: job, services: [submitted] }, [], false);
   if ("code" in pinned) return refused(pinned);
   const { spec, refreshed: own = [] } = pinImages(old, pinned.spec, images, change.timeMs);
-  const problem = checkImages(tables, old, spec);
+  // A client that asks for stop-first accepts the gap, and expects its `failure_action` to be taken.
+  const problem = submitted.update?.order === "stop-first" ? null : checkImages(tables, old, spec);
   if (problem !== null) return refused(problem);
   const [service = submitted] = spec.services;
   const others = old?.refreshed?.filter((each) => each.service !== service.name) ?? [];
   const times = own.length === 0 ? {} : { refreshed: [...others, ...own] };
-  return putService(tables, { job, service, kind: "update", ...times }, change);
+  return putService(
+    tables,
+    { job, service, kind: "update", staysStopped: staysStopped === true, ...times },
+    change,
+  );
 }
 
 /** Swaps the spec of a service with its previous one, which keeps its image and its files. */
@@ -116,11 +122,12 @@ function applyServiceRemove(
 }
 
 function putService(tables: Tables, draft: Draft, change: Change): Outcome {
-  const { job: jobName, service, kind, ...times } = draft;
+  const { job: jobName, service, kind, staysStopped = false, ...times } = draft;
   const { name } = service;
   const present = liveJob(tables, jobName);
   const old = present && { ...withoutDoneRollout(present, name), ...times };
-  const spec = specWith(tables, old, jobName, service);
+  const stopped = old?.stopped.filter((other) => staysStopped || other !== name) ?? [];
+  const spec = specWith(tables, old, jobName, service, stopped);
   if ("code" in spec) return refused(spec);
   if (old === undefined) return createJob(tables, { spec, ...times }, name, change);
   const isHalted = old.stopped.includes(name) || openRollout(old, name)?.state === "paused";
@@ -136,7 +143,13 @@ function putService(tables: Tables, draft: Draft, change: Change): Outcome {
   const { version } = next;
   const isRenewed = isHalted || before === undefined || !hasSameTasks(before, after);
   const serviceVersions = { ...next.serviceVersions, ...(isRenewed && { [name]: version }) };
-  const started = startRollouts(tables, old, { ...next, serviceVersions }, { kind }, change);
+  const started = startRollouts(
+    tables,
+    old,
+    { ...next, serviceVersions, stopped },
+    { kind },
+    change,
+  );
   const cause = kind === "rollback" ? `rolls ${name} back` : causeOf(before, after);
   tables.putJob(started, change, name, `version ${version} ${cause}`);
   return { kind: "done", changed: true, version };
@@ -161,6 +174,7 @@ function specWith(
   old: Job | undefined,
   job: string,
   service: ServiceSpec,
+  stopped: readonly string[],
 ): JobSpec | Fault {
   const { name, replicas } = service;
   const before = old && serviceIn(old.spec, name);
@@ -170,7 +184,6 @@ function specWith(
     return replicasOfStep(each, counts) === undefined ? each : { ...each, replicas: 1 };
   });
   const spec = { name: job, services: withoutMissing(before ? known : [...known, service]) };
-  const stopped = old?.stopped.filter((other) => other !== name) ?? [];
   return (
     checkModes(old, spec) ??
     (replicas > 1 ? checkScale(job, service, replicas) : null) ??

@@ -180,6 +180,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   /** Creates a service (`ifIndex` 0), or updates it if its record has this `modifiedIndex`. */
   z.object({
     kind: z.literal("service-put"),
+    /** If set, a stopped service is not started. */
+    staysStopped: z.literal(true).optional(),
     job: nameSchema,
     service: serviceSchema,
     ifIndex: countSchema,

@@ -16,6 +16,10 @@ export const rolloutSchema = z.object({
   kind: z.enum(["update", "rollback"]),
   state: z.enum(["running", "paused", "done"]),
   startedAtMs: countSchema,
+  /** Set when the rollout is done. */
+  finishedAtMs: countSchema.optional(),
+  /** Set if it is a rollback only because a user has submitted the last version that worked. */
+  isSubmitted: z.literal(true).optional(),
   /**
    * The last version that worked. Slots that are not updated yet get it when they lose their task.
    * Null if there is none to return to, or if the rollout is done.

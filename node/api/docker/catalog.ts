@@ -43,13 +43,17 @@ export interface NetworkEntry extends Entry {
   readonly members: readonly { readonly service: ServiceEntry; readonly network: NetworkSpec }[];
 }
 
+const serviceIds = new WeakMap<ServiceRecord, string>();
+
 export function serviceEntries(state: ClusterState): readonly ServiceEntry[] {
   return [...state.jobs.values()].flatMap((job) =>
     job.spec.services.flatMap((spec) => {
       const record = state.serviceRecord(job.name, spec.name);
       if (record === undefined) return [];
       const name = swarmServiceName(job.name, spec);
-      return { id: swarmServiceId(record), name, job, spec, record };
+      const id = serviceIds.get(record) ?? swarmServiceId(record);
+      serviceIds.set(record, id);
+      return { id, name, job, spec, record };
     }),
   );
 }

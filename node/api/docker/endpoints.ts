@@ -1,5 +1,8 @@
 import type { Endpoint } from "./endpoint.ts";
 import { OBJECT_ENDPOINTS } from "./objects/endpoints.ts";
+import { SERVICE_READS } from "./services/lists.ts";
+import { SERVICE_LOGS } from "./services/logs.ts";
+import { SERVICE_WRITES } from "./services/writes.ts";
 import { ABOUT_ENDPOINTS } from "./system/about.ts";
 import { SWARM_ENDPOINTS } from "./system/swarm.ts";
 
@@ -7,5 +10,8 @@ import { SWARM_ENDPOINTS } from "./system/swarm.ts";
 export const ENDPOINTS: readonly Endpoint[] = [
   ...ABOUT_ENDPOINTS,
   ...SWARM_ENDPOINTS,
+  ...SERVICE_READS,
+  ...SERVICE_LOGS,
+  ...SERVICE_WRITES,
   ...OBJECT_ENDPOINTS,
 ];

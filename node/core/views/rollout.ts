@@ -115,7 +115,7 @@ function waitText(
   return delayMs > 0 ? `waits ${delayMs / 1000} s between tasks` : "waits for a node";
 }
 
-function failureText(
+export function failureText(
   state: ClusterState,
   { version, service, slot, cause, detail }: NonNullable<Rollout["failure"]>,
 ): string {

@@ -1,0 +1,94 @@
+import type { ServiceSpec } from "../../../../state/spec.ts";
+import { stackLabels } from "../../../../state/swarm/names.ts";
+import { nodeEntries, type ServiceEntry } from "../catalog.ts";
+import type { DockerRequest, Endpoint, World } from "../endpoint.ts";
+import { dockerError } from "../errors.ts";
+import { inspecting, listing } from "../reads.ts";
+import { byLabels, byPrefix, byValue, filtersOf, isSet, matcher, pick } from "../select.ts";
+import { withDefaults } from "../spec/show.ts";
+import { sceneOf } from "./scene.ts";
+import { serviceStatus, showService } from "./service-shape.ts";
+import {
+  allTasks,
+  pickTask,
+  shownNode,
+  type TaskEntry,
+  taskName,
+  tasksOf,
+  upToDateTasks,
+} from "./task-entries.ts";
+import { showTask } from "./task-shape.ts";
+
+const MODES = {
+  service: "replicated",
+  system: "global",
+  batch: "replicated-job",
+  "system-batch": "global-job",
+};
+const TASK_STATE =
+  /^(?:new|pending|assigned|accepted|preparing|ready|starting|running|complete|shutdown|failed|rejected|remove|orphaned)$/i;
+
+export const SERVICE_READS: readonly Endpoint[] = [
+  listing("/services", listServices),
+  inspecting("/services/{id}", ({ state }, request) => {
+    const scene = sceneOf(state);
+    const service = scene.pick(request.id);
+    const shown = showService(scene, service);
+    return isSet(request, "insertDefaults")
+      ? { ...shown, Spec: withDefaults(shown.Spec, service.spec) }
+      : shown;
+  }),
+  listing("/tasks", listTasks),
+  inspecting("/tasks/{id}", ({ state }, { id }) => {
+    const scene = sceneOf(state);
+    return showTask(scene, pickTask(scene, id));
+  }),
+];
+
+function labelsOf(job: string, spec: ServiceSpec): Readonly<Record<string, string>> {
+  return { ...spec.labels, ...stackLabels(job, spec) };
+}
+
+function listServices({ state }: World, request: DockerRequest): readonly object[] {
+  const scene = sceneOf(state);
+  const matches = matcher<ServiceEntry>(request, {
+    id: byPrefix(({ id }) => id),
+    name: byPrefix(({ name }) => name),
+    label: byLabels(({ job, spec }) => labelsOf(job.name, spec)),
+    mode: byValue(({ spec }) => MODES[spec.type]),
+    runtime: byValue(() => "container"),
+  });
+  const show = (service: ServiceEntry): object => ({
+    ...showService(scene, service),
+    ServiceStatus: isSet(request, "status") ? serviceStatus(scene, service) : undefined,
+  });
+  return scene.services.filter(matches).map(show);
+}
+
+function listTasks({ state }: World, request: DockerRequest): readonly object[] {
+  const scene = sceneOf(state);
+  const filters = filtersOf(request);
+  const services = filters.get("service")?.map((reference) => scene.pick(reference));
+  const nodes = new Set(
+    filters.get("node")?.map((each) => pick("node", nodeEntries(state), each).id),
+  );
+  const wrong = filters.get("desired-state")?.find((value) => !TASK_STATE.test(value));
+  if (wrong !== undefined) throw dockerError(500, `Invalid desired-state filter: '${wrong}'`);
+  const matches = matcher<TaskEntry>(request, {
+    id: byPrefix(({ id }) => id),
+    name: byPrefix((entry) => taskName(scene, entry)),
+    label: byLabels(({ task, service }) => labelsOf(task.job, (service ?? task).spec)),
+    node: ({ task }) => nodes.has(shownNode(scene, task) ?? ""),
+    "desired-state": ({ desired }, values) => values.some((each) => each.toLowerCase() === desired),
+    runtime: (_, values) => values.includes("container") || values.includes(""),
+    // These two choose the candidates below.
+    service: () => true,
+    "_up-to-date": () => true,
+  });
+  const choose = filters.has("_up-to-date") ? upToDateTasks : tasksOf;
+  const candidates =
+    services === undefined && choose === tasksOf
+      ? allTasks(scene)
+      : [...new Set(services ?? scene.services)].flatMap((service) => choose(scene, service));
+  return candidates.filter(matches).map((entry) => showTask(scene, entry));
+}

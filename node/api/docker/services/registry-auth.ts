@@ -1,0 +1,60 @@
+import { z } from "zod";
+import { parseJson } from "../../../../lib/json.ts";
+import { type Login, parseImage, TOKEN_USER } from "../../../../state/image.ts";
+import { LOGIN_PREFIX } from "../../../../state/names.ts";
+import { loginSchema } from "../../../../state/schemas/image.ts";
+import type { DockerCall } from "../endpoint.ts";
+import { unsupported } from "../errors.ts";
+
+const text = z.string().catch("");
+const authSchema = z.object({
+  username: text,
+  password: text,
+  auth: text,
+  identitytoken: text,
+  registrytoken: text,
+});
+
+/**
+ * Stores the login of `--with-registry-auth` for the image's repository alone, because the token of
+ * a pipeline is often valid for one project only.
+ */
+export async function storeLogin({ headers, cluster }: DockerCall, image: string): Promise<void> {
+  const login = loginIn(headers["x-registry-auth"] ?? "");
+  if (login === null) return;
+  const name = LOGIN_PREFIX + parseImage(image).repository;
+  const data = await cluster.seal(name, Buffer.from(JSON.stringify(login)));
+  await cluster.write({ kind: "secret-put", name, data, ifVersion: null }, crypto.randomUUID());
+}
+
+/** Returns null for a header that is empty or not valid, because Docker ignores it too. */
+export function loginIn(header: string): Login | null {
+  const { auth, identitytoken, registrytoken, ...plain } = authSchema.parse(fieldsIn(header));
+  const [username, ...rest] = Buffer.from(auth, "base64").toString().split(":");
+  const forms = [
+    { username: TOKEN_USER, password: identitytoken },
+    plain,
+    { username, password: rest.join(":") },
+  ];
+  for (const form of forms) {
+    const login = loginSchema.safeParse({ kind: "password", ...form });
+    if (login.success) return login.data;
+  }
+  if (registrytoken === "") return null;
+  throw unsupported(
+    "registrytoken in X-Registry-Auth",
+    "nodes log in for each pull",
+    "Send a user name and a password.",
+  );
+}
+
+function fieldsIn(header: string): object {
+  try {
+    const fields = z.looseObject({}).parse(parseJson(Buffer.from(header, "base64url").toString()));
+    return Object.fromEntries(
+      Object.entries(fields).map(([name, value]) => [name.toLowerCase(), value]),
+    );
+  } catch {
+    return {};
+  }
+}

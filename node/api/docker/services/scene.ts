@@ -1,0 +1,87 @@
+import type { ClusterState } from "../../../../state/cluster.ts";
+import { networkKey } from "../../../../state/overlay/networks.ts";
+import { ingressPorts } from "../../../../state/overlay/membership.ts";
+import type { ServiceSpec } from "../../../../state/spec.ts";
+import {
+  type NetworkEntry,
+  networkEntries,
+  type ServiceEntry,
+  serviceEntries,
+  shownNetworks,
+} from "../catalog.ts";
+import { INGRESS } from "../objects/network-shape.ts";
+import { pick } from "../select.ts";
+import { type References, referencesOf } from "../spec/references.ts";
+import { showSpec } from "../spec/show.ts";
+import type { DockerSpec } from "../spec/shape.ts";
+
+const scenes = new WeakMap<ClusterState, Scene>();
+
+export function sceneOf(state: ClusterState): Scene {
+  const known = scenes.get(state);
+  if (known?.index === state.lastIndex) return known;
+  const scene = new Scene(state);
+  scenes.set(state, scene);
+  return scene;
+}
+
+/**
+ * The look-ups for a state until its next change. Requests share them, because a proxy asks for the
+ * tasks of each service separately.
+ */
+export class Scene {
+  readonly state: ClusterState;
+  readonly index: number;
+  readonly services: readonly ServiceEntry[];
+  readonly references: References;
+  readonly #byKey: ReadonlyMap<string, ServiceEntry>;
+  readonly #networks: ReadonlyMap<string, NetworkEntry>;
+
+  constructor(state: ClusterState) {
+    this.state = state;
+    this.index = state.lastIndex;
+    this.services = serviceEntries(state);
+    this.references = referencesOf(state);
+    this.#byKey = new Map(
+      this.services.map((each) => [`${each.job.name}.${each.spec.name}`, each]),
+    );
+    this.#networks = new Map(networkEntries(state).map((each) => [each.name, each]));
+  }
+
+  /** Finds a service by a client's reference. Throws if there is none. */
+  pick(reference: string): ServiceEntry {
+    return pick("service", this.services, reference);
+  }
+
+  service(job: string, name: string): ServiceEntry | undefined {
+    return this.#byKey.get(`${job}.${name}`);
+  }
+
+  show(job: string, spec: ServiceSpec): DockerSpec {
+    return showSpec(this.references, job, spec);
+  }
+
+  /** `isOverlay` is false for a network such as macvlan, in which the engine chooses addresses. */
+  networks(
+    job: string,
+    spec: ServiceSpec,
+  ): readonly { readonly entry: NetworkEntry; readonly isOverlay: boolean }[] {
+    const joined = shownNetworks(spec).flatMap((network) => {
+      const entry = this.#networks.get(networkKey(job, network));
+      return entry === undefined ? [] : { entry, isOverlay: network.driver === undefined };
+    });
+    return ingressPorts(spec).length === 0
+      ? joined
+      : [{ entry: INGRESS, isOverlay: true }, ...joined];
+  }
+}
+
+export function isStopped({ job, spec }: ServiceEntry): boolean {
+  return job.stopped.includes(spec.name);
+}
+
+/** The spec that clients see. Swarm has no stopped services, so they have no replicas. */
+export function apparentSpec(service: ServiceEntry): ServiceSpec {
+  const { spec } = service;
+  return isStopped(service) && spec.type === "service" ? { ...spec, replicas: 0 } : spec;
+}

@@ -1,0 +1,106 @@
+import { wantedSlots } from "../../../../scheduler/slots.ts";
+import { isLive, isOutdated, openRollout } from "../../../../state/rollout.ts";
+import { isBatch, isGlobal, mayHaveSlot, slotOfNode } from "../../../../state/slots.ts";
+import { swarmNodeId, swarmTaskId } from "../../../../state/swarm/ids.ts";
+import { swarmServiceName } from "../../../../state/swarm/names.ts";
+import { isTerminal, type Task } from "../../../../state/task.ts";
+import type { ServiceEntry } from "../catalog.ts";
+import { pick } from "../select.ts";
+import type { Scene } from "./scene.ts";
+
+/* Which tasks Docker's tools see. */
+
+export interface TaskEntry {
+  readonly id: string;
+  readonly task: Task;
+  /** Undefined if the task's service was removed. */
+  readonly service: ServiceEntry | undefined;
+  readonly desired: "running" | "complete" | "shutdown" | "remove";
+}
+
+const ids = new WeakMap<Task, string>();
+
+function idOf(task: Task): string {
+  const id = ids.get(task) ?? swarmTaskId(task);
+  ids.set(task, id);
+  return id;
+}
+
+/**
+ * As in Swarm, a task whose service or slot was removed disappears when it ends. Otherwise
+ * `docker stack rm --detach=false` could wait for ever.
+ */
+function entriesOf(scene: Scene, tasks: readonly Task[]): readonly TaskEntry[] {
+  return tasks.flatMap((task) => {
+    const named = scene.service(task.job, task.service);
+    const service = named && task.version >= named.record.createdVersion ? named : undefined;
+    const isRemoved = service === undefined || !mayHaveSlot(service.spec, task.slot);
+    if (isRemoved && isTerminal(task.state)) return [];
+    return { id: idOf(task), task, service, desired: isRemoved ? "remove" : desiredOf(task) };
+  });
+}
+
+function desiredOf(task: Task): TaskEntry["desired"] {
+  if (isBatch(task.spec))
+    return isLive(task) || task.state === "complete" ? "complete" : "shutdown";
+  return isLive(task) ? "running" : "shutdown";
+}
+
+export function allTasks(scene: Scene): readonly TaskEntry[] {
+  return entriesOf(scene, [...scene.state.tasks.values()]);
+}
+
+export function tasksOf(scene: Scene, service: ServiceEntry): readonly TaskEntry[] {
+  const slots = scene.state.slotsOfJob(service.job.name).get(service.spec.name)?.values() ?? [];
+  return entriesOf(scene, [...slots].flat()).filter((entry) => entry.service === service);
+}
+
+/** The tasks by which the Docker CLI decides whether a service has converged. */
+export function upToDateTasks(scene: Scene, service: ServiceEntry): readonly TaskEntry[] {
+  const { job, spec } = service;
+  const tasks = tasksOf(scene, service);
+  if (spec.type !== "system") return tasks.filter(({ task }) => !isOutdated(job, task));
+  // The CLI waits for exactly those nodes that have a task in this list. So it must see the nodes
+  // that wait for their turn, and it must not see those that should no longer have a task.
+  const wanted = wantedSlots(scene.state, job, spec);
+  const isRolling = openRollout(job, spec.name) !== null;
+  return tasks.flatMap((entry): TaskEntry | readonly [] => {
+    if (!wanted.has(entry.task.slot)) return [];
+    if (!isOutdated(job, entry.task)) return entry;
+    return isRolling || isLive(entry.task) ? { ...entry, desired: "shutdown" } : [];
+  });
+}
+
+/** Finds a task by a client's reference. Throws if there is none. */
+export function pickTask(scene: Scene, reference: string): TaskEntry {
+  // The name of a task ends with its id.
+  const start = reference.slice(reference.lastIndexOf(".") + 1);
+  const tasks = [...scene.state.tasks.values()].filter((task) => idOf(task).startsWith(start));
+  const named = entriesOf(scene, tasks).map((entry) => ({
+    id: entry.id,
+    name: taskName(scene, entry),
+    entry,
+  }));
+  return pick("task", named, reference).entry;
+}
+
+/** Swarm counts the slots of a job from 0, and leaves out a 0. */
+export function shownSlot({ spec, slot }: Task): number | undefined {
+  if (isGlobal(spec)) return undefined;
+  if (!isBatch(spec)) return slot;
+  return slot === 1 ? undefined : slot - 1;
+}
+
+/** A global task belongs to its node even while it is pending. */
+export function shownNode({ state }: Scene, { node, spec, slot }: Task): string | undefined {
+  if (node !== null) return swarmNodeId(node);
+  const own = isGlobal(spec)
+    ? [...state.nodes.values()].find((each) => slotOfNode(each) === slot)
+    : undefined;
+  return own && swarmNodeId(own.id);
+}
+
+export function taskName(scene: Scene, { id, task }: TaskEntry): string {
+  const place = shownSlot(task) ?? shownNode(scene, task) ?? "";
+  return `${swarmServiceName(task.job, task.spec)}.${place}.${id}`;
+}

@@ -1,0 +1,228 @@
+import { z } from "zod";
+import { faultOf } from "../../../../lib/errors.ts";
+import { serviceSchema } from "../../../../state/schemas/service.ts";
+import { hasSameTasks } from "../../../../state/service-change.ts";
+import type { ServiceSpec } from "../../../../state/spec.ts";
+import { swarmServiceId } from "../../../../state/swarm/ids.ts";
+import { swarmServiceName } from "../../../../state/swarm/names.ts";
+import type { UserCommand } from "../../../core/request.ts";
+import { checkPorts } from "../../overlay-routes.ts";
+import type { ServiceEntry } from "../catalog.ts";
+import {
+  type DockerCall,
+  type DockerRequest,
+  type Endpoint,
+  ok,
+  type Question,
+  type Reply,
+} from "../endpoint.ts";
+import { dockerError, outOfSequence, rpcError } from "../errors.ts";
+import { versionOf } from "../select.ts";
+import { readSpec } from "../spec/read.ts";
+import { storeLogin } from "./registry-auth.ts";
+import { apparentSpec, isStopped, type Scene, sceneOf } from "./scene.ts";
+import { endpointPorts } from "./service-shape.ts";
+
+/** A request as the state understands it. */
+interface Draft {
+  readonly job: string;
+  readonly service: ServiceSpec;
+  readonly ifIndex: number;
+  readonly warnings: readonly string[];
+  readonly hasNewTasks: boolean;
+  readonly staysStopped: boolean;
+}
+
+const draftSchema: z.ZodType<Draft> = z.object({
+  job: z.string(),
+  service: serviceSchema,
+  ifIndex: z.int(),
+  warnings: z.array(z.string()),
+  hasNewTasks: z.boolean(),
+  staysStopped: z.boolean(),
+});
+
+const CREATION: Question<Draft> = {
+  name: "service-creation",
+  schema: draftSchema,
+  answer: ({ state }, _, body) => {
+    const scene = sceneOf(state);
+    const { job, service, warnings } = readSpec(scene.references, body, null);
+    const name = swarmServiceName(job, service);
+    requireOwnPorts(scene, service, null);
+    if (scene.services.some((other) => other.name.toLowerCase() === name.toLowerCase()))
+      throw rpcError(
+        "AlreadyExists",
+        `name conflicts with an existing object: service ${name} already exists`,
+      );
+    return [{ job, service, warnings, ifIndex: 0, hasNewTasks: true, staysStopped: false }];
+  },
+};
+
+const UPDATE: Question<Draft> = {
+  name: "service-update",
+  schema: draftSchema,
+  answer: ({ state }, request, body) => {
+    const scene = sceneOf(state);
+    const ifIndex = versionOf(request, "service");
+    const old = scene.pick(request.id);
+    const job = old.job.name;
+    if (old.record.modifiedIndex !== ifIndex) throw outOfSequence();
+    checkAuthSource(request, old);
+    const apparent = apparentSpec(old);
+    const { service: asked, warnings } = isRollback(request)
+      ? { service: old.record.previous, warnings: [] }
+      : readSpec(scene.references, body, { job, spec: apparent, minor: request.minor });
+    if (asked === null)
+      throw rpcError("FailedPrecondition", `service ${old.id} does not have a previous spec`);
+    const staysStopped = apparent !== old.spec && asked.replicas === 0;
+    const service = staysStopped ? { ...asked, replicas: old.spec.replicas } : asked;
+    if (!staysStopped) requireOwnPorts(scene, service, old);
+    const hasNewTasks = !hasSameTasks(asSubmitted(old.spec), asSubmitted(service));
+    return [{ job, service, warnings, ifIndex, hasNewTasks, staysStopped }];
+  },
+};
+
+const identitySchema = z.object({ job: z.string(), service: z.string(), createdVersion: z.int() });
+
+const REMOVAL: Question<z.infer<typeof identitySchema>> = {
+  name: "service-removal",
+  schema: identitySchema,
+  answer: ({ state }, { id }) => {
+    const { job, name, createdVersion } = sceneOf(state).pick(id).record;
+    return [{ job, service: name, createdVersion }];
+  },
+};
+
+export const SERVICE_WRITES: readonly Endpoint[] = [
+  { method: "POST", path: "/services/create", questions: [CREATION], run: create },
+  { method: "POST", path: "/services/{id}/update", questions: [UPDATE], run: update },
+  { method: "DELETE", path: "/services/{id}", questions: [REMOVAL], run: remove },
+];
+
+async function create(call: DockerCall): Promise<Reply> {
+  const draft = await call.askOne(CREATION, call.body);
+  const { command, warnings } = await prepare(call, draft);
+  const createdVersion = await write(call, command, CREATION);
+  const id = swarmServiceId({ job: draft.job, name: draft.service.name, createdVersion });
+  return ok({ ID: id, Warnings: warnings.length > 0 ? warnings : undefined }, 201);
+}
+
+async function update(call: DockerCall): Promise<Reply> {
+  const draft = await call.askOne(UPDATE, call.body);
+  const { job, service, ifIndex } = draft;
+  const { command, warnings } = isRollback(call.request)
+    ? {
+        command: { kind: "service-rollback", job, service: service.name, ifIndex } as const,
+        warnings: await portWarnings(call, draft),
+      }
+    : await prepare(call, draft);
+  await write(call, command, UPDATE);
+  return ok({ Warnings: warnings.length > 0 ? warnings : null });
+}
+
+async function remove(call: DockerCall): Promise<Reply> {
+  await write(call, { kind: "service-remove", ...(await call.askOne(REMOVAL)) }, REMOVAL);
+  return { kind: "empty", status: 200 };
+}
+
+async function prepare(
+  call: DockerCall,
+  draft: Draft,
+): Promise<{ readonly command: UserCommand; readonly warnings: readonly string[] }> {
+  const { cluster } = call;
+  const { job, service, ifIndex, hasNewTasks, staysStopped } = draft;
+  const warnings = [...draft.warnings, ...(await portWarnings(call, draft))];
+  if (service.image !== null) await storeLogin(call, service.image);
+  // To scale a service must not restart it, even if its tag has moved.
+  const { images, failures } = hasNewTasks
+    ? await cluster.registries.resolveInSeries({ name: job, services: [service] }, cluster.left())
+    : { images: [], failures: [] };
+  for (const { image, reason, hint } of failures)
+    warnings.push(`The digest of ${image} was not found: ${reason}. ${hint}`.trim());
+  return {
+    command: {
+      kind: "service-put",
+      job,
+      service,
+      ifIndex,
+      images,
+      ...(staysStopped && { staysStopped }),
+    },
+    warnings,
+  };
+}
+
+async function portWarnings(
+  { cluster }: DockerCall,
+  { job, service, staysStopped }: Draft,
+): Promise<readonly string[]> {
+  const problems = staysStopped
+    ? []
+    : await checkPorts({ name: job, services: [service] }, cluster);
+  return problems.map(({ message, hint }) => `${message}. ${hint}`);
+}
+
+/** Returns the version of the job after the command. */
+async function write(
+  call: DockerCall,
+  command: UserCommand,
+  question: Question<unknown>,
+): Promise<number> {
+  try {
+    const { body } = await call.cluster.write(command, crypto.randomUUID());
+    return z.object({ version: z.int() }).parse(body).version;
+  } catch (error) {
+    // If another client was faster, the question now throws the refusal in Swarm's words.
+    if (["conflict", "invalid", "not-found"].includes(faultOf(error).code))
+      await call.ask(question, call.body);
+    throw error;
+  }
+}
+
+function asSubmitted({ imagePin: _pin, overlay: _overlay, ...service }: ServiceSpec): ServiceSpec {
+  return service;
+}
+
+function isRollback({ query: { rollback = "" } }: DockerRequest): boolean {
+  if (!["", "none", "previous"].includes(rollback))
+    throw dockerError(500, `unrecognized rollback option ${rollback}`);
+  return rollback === "previous";
+}
+
+/** Both sources lead to the right login, because a login stays with the repository of its image. */
+function checkAuthSource(
+  { query: { registryAuthFrom = "" } }: DockerRequest,
+  { record }: ServiceEntry,
+): void {
+  if (!["", "spec", "previous-spec"].includes(registryAuthFrom))
+    throw dockerError(500, "unsupported registryAuthFrom value");
+  if (registryAuthFrom === "previous-spec" && record.previous === null)
+    throw dockerError(500, "service does not have a previous spec");
+}
+
+/** Throws if another service has a port that this one newly asks for. Host ports may be shared. */
+function requireOwnPorts(scene: Scene, service: ServiceSpec, old: ServiceEntry | null): void {
+  const kept = new Set(
+    old === null || isStopped(old)
+      ? []
+      : endpointPorts(old.spec).map((port) => JSON.stringify(port)),
+  );
+  for (const own of endpointPorts(asSubmitted(service))) {
+    if (own.PublishedPort === undefined || kept.has(JSON.stringify(own))) continue;
+    for (const other of scene.services) {
+      const taken = endpointPorts(other.spec).find(
+        (port) =>
+          port.PublishedPort === own.PublishedPort &&
+          port.Protocol === own.Protocol &&
+          (port.PublishMode === "ingress" || own.PublishMode === "ingress"),
+      );
+      if (taken === undefined || other === old || isStopped(other)) continue;
+      const kind = taken.PublishMode === "ingress" ? "an ingress" : "a host-published";
+      throw rpcError(
+        "InvalidArgument",
+        `port '${own.PublishedPort}' is already in use by service '${other.name}' (${other.id}) as ${kind} port`,
+      );
+    }
+  }
+}
