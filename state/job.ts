@@ -1,12 +1,31 @@
 import type { DataOf } from "./schemas/data.ts";
-import type { jobSchema, originSchema } from "./schemas/job.ts";
+import { jobRowSchema, type jobSchema, type originSchema } from "./schemas/job.ts";
 import type { Task } from "./task.ts";
+import { accept } from "./snapshot/error.ts";
+import type { TableDescriptor } from "./table.ts";
 
 /** A job in the replicated state. */
 export interface Job extends DataOf<typeof jobSchema> {}
 
 /** Where a job came from. */
 export type Origin = DataOf<typeof originSchema>;
+
+export const JOBS: TableDescriptor<string, Job> = {
+  name: "jobs",
+  keyOf: ({ name }) => name,
+  format: {
+    write: (job, services) => {
+      const numbers = job.spec.services.map((service) => services.of(service));
+      return { ...job, spec: { ...job.spec, services: numbers } };
+    },
+    read: (value, shared) => {
+      accept(jobRowSchema, value);
+      const services = value.spec.services.map((number) => shared.service(number));
+      return { ...value, name: shared.text(value.name), spec: { ...value.spec, services } };
+    },
+  },
+  hashedText: JSON.stringify,
+};
 
 /**
  * A slot whose task has given up before this version gets another try. That is the job's version,

@@ -3,6 +3,7 @@ import type { Index, NodeId, TaskId } from "./ids.ts";
 import type { TaskMessage } from "./reason.ts";
 import type { cachedOutcomeSchema, outcomeSchema } from "./schemas/cluster.ts";
 import type { DataOf } from "./schemas/data.ts";
+import type { SwarmEvent } from "./swarm/events.ts";
 
 /** The result of a command: it was done, or it was refused with a reason. */
 export type Outcome = DataOf<typeof outcomeSchema>;
@@ -31,4 +32,8 @@ export interface StateEvent {
   /** The state of the task or node after the event. Null if the state did not change. */
   readonly to: string | null;
   readonly message: TaskMessage;
+  /** What the clients of the Docker API are told. */
+  readonly swarm?: readonly SwarmEvent[] | undefined;
+  /** Set if the job was removed since. Only the clients of the Docker API still get the event. */
+  readonly isSwarmOnly?: true | undefined;
 }

@@ -8,6 +8,7 @@ import { openRollout } from "./rollout.ts";
 import { swarmServiceName } from "./swarm/names.ts";
 import type { Table, TableDescriptor } from "./table.ts";
 import type { Change } from "./tables.ts";
+import { serviceEvent, type ServiceInJob, type SwarmEvent } from "./swarm/events.ts";
 
 /** Each service of a job has exactly one record, until the job's removal begins. */
 export interface ServiceRecord extends Omit<DataOf<typeof serviceRecordRowSchema>, "previous"> {
@@ -72,25 +73,39 @@ export class ServiceRecords {
   }
 
   /** Records that `old` has become `job`. With `only`, no other service counts as changed. */
-  follow(old: Job | undefined, job: Job, only: string | null, change: Change): void {
+  follow(old: Job | undefined, job: Job, only: string | null, change: Change): SwarmEvent[] {
     for (const name of namesOf(old)) this.#holders?.delete(name);
     for (const name of namesOf(job)) this.#holders?.set(name, job.name);
-    const left = new Map(servicesOf(old).map((service) => [service.name, service]));
-    for (const service of servicesOf(job)) {
-      const { name } = service;
-      const before = left.get(name);
-      left.delete(name);
-      if (old === undefined || before === undefined) this.#put(job, name, null, change);
-      else if ((only ?? name) === name) {
-        const isRenewed = old.serviceVersions[name] !== job.serviceVersions[name];
-        const isSwitched = old.stopped.includes(name) !== job.stopped.includes(name);
-        // As in Swarm, nobody can return to the spec that an automatic rollback has given up.
-        const hasFailed = isRenewed && (openRollout(job, name)?.failure ?? null) !== null;
-        if (isRenewed || isSwitched || !same(before, service))
-          this.#put(job, name, hasFailed ? null : before, change);
-      }
+    const left = new Map(servicesOf(old).map((spec) => [spec.name, { job: old ?? job, spec }]));
+    const events = servicesOf(job).flatMap((spec) => {
+      const before = left.get(spec.name);
+      left.delete(spec.name);
+      if (before === undefined)
+        return serviceEvent("create", this.#put(job, spec.name, null, change), { job, spec });
+      return (only ?? spec.name) === spec.name ? this.#update(before, { job, spec }, change) : [];
+    });
+    for (const [name, service] of left) {
+      const record = this.of(job.name, name);
+      if (record !== undefined) events.push(serviceEvent("remove", record, service));
+      this.#table.remove(serviceRecordKey(job.name, name));
     }
-    for (const name of left.keys()) this.#table.remove(serviceRecordKey(job.name, name));
+    return events;
+  }
+
+  #update(before: ServiceInJob, after: ServiceInJob, change: Change): SwarmEvent[] {
+    const { job, spec } = after;
+    const { name } = spec;
+    const rollout = openRollout(job, name);
+    const isRenewed = before.job.serviceVersions[name] !== job.serviceVersions[name];
+    const isSwitched = before.job.stopped.includes(name) !== job.stopped.includes(name);
+    // As in Swarm, nobody can return to the spec that an automatic rollback has given up.
+    const hasFailed = isRenewed && rollout !== null && rollout.failure !== null;
+    if (isRenewed || isSwitched || !same(before.spec, spec))
+      this.#put(job, name, hasFailed ? null : before.spec, change);
+    const record = this.of(job.name, name);
+    const hasMoved = openRollout(before.job, name)?.state !== rollout?.state;
+    if (record === undefined || (record.modifiedIndex !== change.index && !hasMoved)) return [];
+    return [serviceEvent("update", record, after, before)];
   }
 
   /** Records an update that has left the service as it was. Swarm counts that as a change. */
@@ -98,10 +113,17 @@ export class ServiceRecords {
     this.#put(job, name, job.spec.services.find((each) => each.name === name) ?? null, change);
   }
 
-  #put(job: Job, name: string, previous: ServiceSpec | null, { index, timeMs }: Change): void {
+  #put(
+    job: Job,
+    name: string,
+    previous: ServiceSpec | null,
+    { index, timeMs }: Change,
+  ): ServiceRecord {
     const { createdVersion = job.version, createdAtMs = timeMs } = this.of(job.name, name) ?? {};
     const times = { createdAtMs, updatedAtMs: timeMs, modifiedIndex: index };
-    this.#table.put({ job: job.name, name, createdVersion, ...times, previous });
+    const record = { job: job.name, name, createdVersion, ...times, previous };
+    this.#table.put(record);
+    return record;
   }
 }
 

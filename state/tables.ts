@@ -5,7 +5,7 @@ import { type Config, configBytes, configKey, type ConfigKind } from "./config.t
 import { failedVersions } from "./failed-versions.ts";
 import type { Index, NodeId } from "./ids.ts";
 import { slotName } from "./ids.ts";
-import type { Job } from "./job.ts";
+import { type Job, JOBS } from "./job.ts";
 import { HISTORIES, JobHistory } from "./job-history.ts";
 import { type NetworkRecord, NETWORKS } from "./network-record.ts";
 import { SERVICE_RECORDS, ServiceRecords } from "./service-record.ts";
@@ -17,11 +17,9 @@ import { cachedOutcomeSchema, type clusterRecordSchema, configSchema } from "./s
 import type { DataOf } from "./schemas/data.ts";
 import { raftIdSchema } from "./schemas/ids.ts";
 import { type Timetable, timetableKey, TIMETABLES } from "./timetable.ts";
-import { jobRowSchema } from "./schemas/job.ts";
 import { nodeRecordSchema } from "./schemas/node.ts";
 import { addressCursorSchema } from "./schemas/overlay.ts";
 import { volumeRecordSchema } from "./schemas/volume.ts";
-import { accept } from "./snapshot/error.ts";
 import {
   type FrozenSection,
   plainRows,
@@ -35,6 +33,7 @@ import { hashedText, taskSections } from "./task-sections.ts";
 import { TaskTable } from "./task-table.ts";
 import { volumeKey, type VolumeRecord } from "./volume.ts";
 import { socketNews } from "./swarm/socket.ts";
+import { configEvents, nodeEvents } from "./swarm/events.ts";
 
 /** The log entry that causes a change, and the events that the change causes. */
 export interface Change {
@@ -79,23 +78,6 @@ const RETIRED_RAFT_IDS: TableDescriptor<number, number> = {
   keyOf: (id) => id,
   format: plainRows(raftIdSchema),
   hashedText: String,
-};
-
-const JOBS: TableDescriptor<string, Job> = {
-  name: "jobs",
-  keyOf: ({ name }) => name,
-  format: {
-    write: (job, services) => {
-      const numbers = job.spec.services.map((service) => services.of(service));
-      return { ...job, spec: { ...job.spec, services: numbers } };
-    },
-    read: (value, shared) => {
-      accept(jobRowSchema, value);
-      const services = value.spec.services.map((number) => shared.service(number));
-      return { ...value, name: shared.text(value.name), spec: { ...value.spec, services } };
-    },
-  },
-  hashedText: JSON.stringify,
 };
 
 const CONFIGS: TableDescriptor<string, Config> = {
@@ -262,6 +244,7 @@ export class Tables {
       node: node.id,
       from: moved ? (old?.liveness ?? null) : null,
       to: moved ? node.liveness : null,
+      swarm: nodeEvents(old === undefined ? "create" : "update", node, old),
       message,
     });
   }
@@ -275,8 +258,9 @@ export class Tables {
     this.#nodeIds?.delete(node.name);
     this.retiredRaftIds.put(node.raftId);
     this.cluster.membersIndex = change.index;
+    const swarm = nodeEvents("remove", node);
     const moved = { from: node.liveness, to: node.leaving ? "left" : "removed" };
-    change.events.push({ ...blank(change, "node"), node: node.id, ...moved, message });
+    change.events.push({ ...blank(change, "node"), node: node.id, ...moved, message, swarm });
   }
 
   /** Finds a node by its name, which no other node has. */
@@ -305,7 +289,7 @@ export class Tables {
     const old = this.jobs.rows.get(job.name);
     this.#mayHaveUnused ||= this.serviceRecords.hasFiles(old);
     this.jobs.put(job);
-    this.serviceRecords.follow(old, job, service, change);
+    const swarm = this.serviceRecords.follow(old, job, service, change);
     const cause = message?.replace(`version ${job.version} `, "") ?? "";
     if (this.history.record(job, cause).some(hasFiles)) this.#mayHaveUnused = true;
     for (const [first, last] of old === undefined ? [] : failedVersions(old, job, this.tasks))
@@ -314,7 +298,7 @@ export class Tables {
     for (const news of socketNews(old?.spec, job.spec))
       change.events.push({ ...blank(change, "job"), ...news });
     if (message === null) return;
-    change.events.push({ ...blank(change, "job"), job: job.name, service, message });
+    change.events.push({ ...blank(change, "job"), job: job.name, service, message, swarm });
   }
 
   /** Removes the record of a job that has no tasks. Another job can then get its name. */
@@ -383,8 +367,9 @@ export class Tables {
     const oldBytes = old === undefined ? 0 : bytesOf(old);
     this.#configsBytes = this.configsBytes() - oldBytes + bytesOf(config);
     table.put(config);
-    if (message !== null)
-      change.events.push({ ...blank(change, kind), job, config: config.name, message });
+    if (message === null) return;
+    const swarm = configEvents(old === undefined ? "create" : "update", kind, config);
+    change.events.push({ ...blank(change, kind), job, config: config.name, message, swarm });
   }
 
   removeConfig(kind: ConfigKind, config: Config, change: Change): void {
@@ -393,7 +378,8 @@ export class Tables {
     this.configsOf(kind).remove(configKey(job, config.name));
     this.cluster.configFloor = Math.max(this.cluster.configFloor, config.version);
     const message = `removed at version ${config.version}`;
-    change.events.push({ ...blank(change, kind), job, config: config.name, message });
+    const swarm = configEvents("remove", kind, config);
+    change.events.push({ ...blank(change, kind), job, config: config.name, message, swarm });
   }
 
   /**

@@ -100,6 +100,7 @@ const REST = `
     x-orch: {datacenters: [b, a], affinity: [{expr: 'node.name not in (a, b)', weight: -5}]}
   proxy: {image: proxy, use_api_socket: true, deploy: {placement: {constraints: [node.role == manager]}}}
   pruner: {image: pruner, use_api_socket: true, deploy: {mode: global, placement: {constraints: [node.role == worker]}}}
+  single: {image: single, x-orch: {swarm_name: Single}}
   agent: {image: agent, deploy: {mode: global}}
   backup: {image: backup, x-orch: {schedule: {cron: '@daily', time_zone: Asia/Tokyo, overlap: wait}, deadline: 1h, retries: 2}}
   train:
@@ -230,6 +231,7 @@ function setFields(value: unknown): readonly string[] {
 test("every field of a service has an example above, and is exported", () => {
   const set = new Set(KEYS.flat().flatMap((keys) => setFields(roundTrip([keys], "a: $b\n  c\n"))));
   // The cluster sets these, so no file has them.
-  for (const path of ["overlay", "overlay.address", "overlay.ports"]) set.add(path);
+  for (const path of ["forceUpdate", "spelling", "overlay", "overlay.address", "overlay.ports"])
+    set.add(path);
   expect(fieldsOf(jsonSchemaOf(serviceSchema)).filter((path) => !set.has(path))).toEqual([]);
 });

@@ -48,6 +48,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
         ...batchEntries(service),
         driver: image === null ? null : service.driver,
         docker_api: service.dockerApi ?? (withDockerApi(service, []).dockerApi && "engine"),
+        swarm_name: service.swarmName,
         progress_deadline: durationText(service.progressDeadlineMs ?? null),
         rebalance: service.rebalance,
         replace_after: durationText(service.replaceAfterMs ?? null),

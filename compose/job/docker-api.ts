@@ -7,9 +7,10 @@ import {
 } from "../../state/swarm/socket.ts";
 import type { Reading } from "../document/problem.ts";
 import { below } from "./demand.ts";
-import { type Field, readChoice, refuse } from "./reading.ts";
+import { type Field, parseWith, readChoice, readParsed, refuse } from "./reading.ts";
+import { swarmFields } from "../../state/schemas/swarm.ts";
 
-/** Reads whether the containers of a service get the Docker API of the cluster. */
+/** Reads a service's name in the Docker API, and whether its containers get that API. */
 export function readDockerApi(reading: Reading, field: Field, service: ServiceSpec): ServiceSpec {
   const key = below(field, "x-orch", "docker_api");
   const choice = key && readChoice(reading, key, DOCKER_API_CHOICES);
@@ -26,5 +27,13 @@ export function readDockerApi(reading: Reading, field: Field, service: ServiceSp
   const constraints = (list?.kind === "list" ? list.items : []).flatMap((item) =>
     item.kind === "scalar" ? String(item.value) : [],
   );
-  return withDockerApi(service, constraints, choice);
+  return withDockerApi({ ...service, ...readSwarmName(reading, field) }, constraints, choice);
+}
+
+function readSwarmName(reading: Reading, field: Field): Pick<ServiceSpec, "swarmName"> {
+  const key = below(field, "x-orch", "swarm_name");
+  const schema = swarmFields.swarmName.unwrap();
+  const hint = "Write the name that `docker service ls` should show.";
+  const swarmName = key && readParsed(reading, key, (text) => parseWith(schema, text, hint));
+  return swarmName === null ? {} : { swarmName };
 }

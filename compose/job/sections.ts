@@ -112,6 +112,7 @@ export const SERVICE_X_ORCH: SectionKeys = {
     "driver",
     "disk",
     "docker_api",
+    "swarm_name",
     "partition",
     "progress_deadline",
     "rebalance",

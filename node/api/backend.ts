@@ -1,4 +1,4 @@
-import type { EventView, LocalView, TaskStatsView, TaskView } from "../core/views/types.ts";
+import type { LocalView, TaskStatsView, TaskView } from "../core/views/types.ts";
 import type { Request, Response } from "../core/request.ts";
 import type { HistogramView } from "../../lib/histogram.ts";
 import type { Moment } from "../../lib/moment.ts";
@@ -6,6 +6,7 @@ import type { ChannelRequest, LogLine } from "../../runtime/engine.ts";
 import type { Login, ResolvedImage } from "../../state/image.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import type { CheckStepView, LiveOverlayView, Trial } from "../core/views/overlay-types.ts";
+import type { FedEvent } from "./event-feed.ts";
 
 /** What the HTTP API needs from its node. Every call works on every node of the cluster. */
 export interface Backend {
@@ -22,9 +23,9 @@ export interface Backend {
   seal(name: string, content: Uint8Array): Promise<string>;
   /**
    * Yields the events after the log index `since`, and then new events as they happen, until
-   * `signal` aborts.
+   * `signal` aborts. With `isSwarmPast`, yields only the past events that the Docker API shows.
    */
-  events(since: number, signal: AbortSignal): AsyncIterable<EventView>;
+  events(since: number, signal: AbortSignal, isSwarmPast?: boolean): AsyncIterable<FedEvent>;
   /** Yields the output of a task, read from the node that runs it. */
   logs(task: LoggedTask, options: TaskLogOptions, signal: AbortSignal): AsyncIterable<LogLine>;
   /**

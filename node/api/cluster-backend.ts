@@ -24,9 +24,8 @@ import { TaskChannels } from "../streams/task-channels.ts";
 import { TaskMeter } from "../streams/task-meter.ts";
 import type { Backend, BackupSecrets, LoggedTask, TaskLogOptions } from "./backend.ts";
 import { backupSecrets, backupText } from "./backup.ts";
-import { eventFeed } from "./event-feed.ts";
+import { eventFeed, type FedEvent, fedEventSchema } from "./event-feed.ts";
 import { joinedTexts } from "./joined-texts.ts";
-import { eventSchema } from "./schemas.ts";
 import { ImageResolver } from "../images/resolver.ts";
 import { imageSchema } from "../../state/schemas/service.ts";
 import { NodeInspector, questionSchema } from "../inspection/inspector.ts";
@@ -63,7 +62,11 @@ const BulkRequest = z.discriminatedUnion("kind", [
     /** The node that has the tasks; null if this is the receiver. */
     node: z.string().nullable(),
   }),
-  z.object({ kind: z.literal("events"), since: z.number() }),
+  z.object({
+    kind: z.literal("events"),
+    since: z.number(),
+    isSwarmPast: z.boolean().default(false),
+  }),
   z.object({
     kind: z.literal("backup"),
     secrets: z.object({ key: z.string(), salt: z.string() }).nullable(),
@@ -227,18 +230,19 @@ export class ClusterBackend implements Backend {
     return this.#meter.measure(tasks);
   }
 
-  async *events(since: number, signal: AbortSignal): AsyncGenerator<EventView> {
+  async *events(since: number, signal: AbortSignal, isSwarmPast = false): AsyncGenerator<FedEvent> {
     let last: EventView | null = null;
     while (!signal.aborted) {
       if (this.#local.hasLeft) throw new OrchError(leftFault());
       // One log entry may cause several events. After the stream breaks, the last entry is read
       // again, and those of its events that were already sent are skipped.
       const from: number = last === null ? since : last.index - 1;
-      for await (const event of this.#eventsOnce(from, signal)) {
+      for await (const event of this.#eventsOnce(from, signal, isSwarmPast)) {
         if (event.index === last?.index && event.nth <= last.nth) continue;
         last = event;
         yield event;
       }
+      if (isSwarmPast) return;
       await pause(RETRY_MS, signal);
     }
   }
@@ -249,7 +253,11 @@ export class ClusterBackend implements Backend {
    * Throws OrchError `overloaded` if this node reads too many streams from the manager already,
    * because the client would otherwise wait for events that never come.
    */
-  async *#eventsOnce(since: number, signal: AbortSignal): AsyncGenerator<EventView> {
+  async *#eventsOnce(
+    since: number,
+    signal: AbortSignal,
+    isSwarmPast: boolean,
+  ): AsyncGenerator<EventView> {
     const { holdsLog, manager } = this.#local.node;
     const over = new AbortController();
     const check = setInterval(() => {
@@ -258,11 +266,11 @@ export class ClusterBackend implements Backend {
     const either = AbortSignal.any([signal, over.signal]);
     try {
       if (holdsLog) {
-        yield* this.#ownEvents(since, either);
+        yield* this.#ownEvents(since, either, isSwarmPast);
       } else if (manager !== null) {
-        const request: BulkRequest = { kind: "events", since };
+        const request: BulkRequest = { kind: "events", since, isSwarmPast };
         for await (const event of this.#bulk(manager, request, either))
-          yield eventSchema.parse(event);
+          yield fedEventSchema.parse(event);
       }
     } catch (error) {
       const isTransient = error instanceof OrchError && error.fault.code !== "overloaded";
@@ -272,8 +280,15 @@ export class ClusterBackend implements Backend {
     }
   }
 
-  async *#ownEvents(since: number, signal: AbortSignal): AsyncGenerator<EventView> {
-    for await (const event of eventFeed(this.#local, since, signal)) {
+  async *#ownEvents(
+    since: number,
+    signal: AbortSignal,
+    isSwarmPast: boolean,
+  ): AsyncGenerator<EventView> {
+    const events = isSwarmPast
+      ? this.#local.node.eventsSince(since).filter(({ swarm }) => swarm?.[0] !== undefined)
+      : eventFeed(this.#local, since, signal);
+    for await (const event of events) {
       yield eventView(event, this.#local.node.replica.state);
     }
   }
@@ -394,7 +409,7 @@ export class ClusterBackend implements Backend {
         yield* jsonLines([await this.registries.askRegistry(request.image)]);
         return;
       case "events":
-        yield* jsonLines(this.#ownEvents(request.since, signal));
+        yield* jsonLines(this.#ownEvents(request.since, signal, request.isSwarmPast));
         return;
       case "logs":
         if (request.node !== null) yield* this.#relay(request.node, request, signal);

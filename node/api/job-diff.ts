@@ -31,6 +31,7 @@ function keysOf(service: ServiceSpec): ReadonlyMap<string, string> {
   if (!isGlobal(service)) keys.set("deploy.replicas", String(service.replicas));
   const pin = service.imagePin?.digest ?? service.imagePin?.id ?? null;
   if (pin !== null) keys.set("image.digest", pin);
+  if (service.forceUpdate !== undefined) keys.set("forced updates", String(service.forceUpdate));
   for (const { kind, name, version } of service.files)
     keys.set(`${kind}s.${name}`, `version ${version}`);
   // These keys are at the top of a Compose file, but they change the service too.

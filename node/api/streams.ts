@@ -5,6 +5,7 @@ import type { EventView, LogLineView } from "../core/views/types.ts";
 import type { HttpStream } from "./call.ts";
 import type { EventPosition } from "./input.ts";
 import { joinedTexts } from "./joined-texts.ts";
+import type { FedEvent } from "./event-feed.ts";
 
 /** Answers that are sent piece by piece: events, task output and backups. */
 
@@ -40,11 +41,12 @@ export function eventStream(
 }
 
 async function* eventPieces(
-  events: AsyncIterable<EventView>,
+  events: AsyncIterable<FedEvent>,
   skip: EventPosition | null,
   sinceMs: number | null,
 ): AsyncGenerator<string> {
-  for await (const event of events) {
+  for await (const { swarm: _forDocker, isSwarmOnly, ...event } of events) {
+    if (isSwarmOnly === true) continue;
     const { index, nth } = event;
     if (skip !== null && index === skip.index && nth <= skip.seen) continue;
     if (sinceMs !== null && Date.parse(event.time) < sinceMs) continue;

@@ -7,7 +7,7 @@ import { EVENTS_KEPT } from "./timing.ts";
  * has more. Events without a job share the room of one job.
  *
  * When a job is removed, its earlier events are dropped, so that another job with this name does
- * not seem to have a past.
+ * not seem to have a past. Only the Docker API keeps its part of them, because it has ids.
  */
 export class RecentEvents {
   #events: StateEvent[] = [];
@@ -16,7 +16,9 @@ export class RecentEvents {
     for (const event of events) {
       const { type, job, to } = event;
       if (type === "job" && to === "removed") {
-        this.#events = this.#events.filter((other) => other.job !== job);
+        this.#events = this.#events
+          .filter((other) => other.job !== job || other.swarm?.[0] !== undefined)
+          .map((other) => (other.job === job ? { ...other, isSwarmOnly: true } : other));
       }
       this.#events.push(event);
     }

@@ -29,6 +29,9 @@ export function applyJobRemove(
       return refused(fault("conflict", message, hint, { job: name }));
     }
     applyJobStop(tables, { kind: "job-stop", job: name, service: null }, change);
+    // For the clients of the Docker API, the services are not scaled to 0 first.
+    const [stop] = change.events;
+    if (stop !== undefined) change.events[0] = { ...stop, swarm: [] };
   }
   const stopped = tables.jobs.rows.get(name) ?? job;
   const next = { ...stopped, removing: true, updatedAtMs: change.timeMs };

@@ -24,7 +24,7 @@ import {
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { dataOf, keyOfFile } from "./pins.ts";
 import { type Intent, startRollouts } from "./rollout-start.ts";
-import { checkSwarmNames } from "./swarm-names.ts";
+import { checkStandalone, checkSwarmNames } from "./swarm-names.ts";
 
 type Verb = CommandOf<"job-scale" | "job-restart" | "job-rollback">;
 
@@ -162,6 +162,7 @@ function rolledBack(tables: Tables, job: Job, to: number | null): Draft | Fault 
     .filter((name) => isAllStopped || job.stopped.includes(name));
   const spec =
     checkFiles(tables, job.name, target) ??
+    checkStandalone(job, { ...job.spec, services }) ??
     checkSwarmNames(tables, { ...job.spec, services }) ??
     joinOverlay(tables, job, { ...job.spec, services }, { stopped });
   if ("code" in spec) return spec;

@@ -23,7 +23,7 @@ import { joinOverlay, portConflict, withoutOverlay } from "./job-overlay.ts";
 import { checkImages, pinImages } from "./images.ts";
 import { hasSameTasks } from "../service-change.ts";
 import { startRollouts } from "./rollout-start.ts";
-import { checkStandalone, checkSwarmNames } from "./swarm-names.ts";
+import { checkStandalone, checkSwarmNames, withSwarmFields } from "./swarm-names.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -34,7 +34,7 @@ export function applyJobPut(
   command: CommandOf<"job-put">,
   change: Change,
 ): Outcome {
-  const { ifVersion, origin } = command;
+  const { ifVersion, origin, images = [] } = command;
   const old = tables.jobs.rows.get(command.spec.name);
   const current = old?.version ?? 0;
   if (old?.removing === true) return refused(beingRemoved(old.name));
@@ -49,12 +49,7 @@ export function applyJobPut(
   const pinned = pinFiles(tables, settled.spec, command.contents ?? [], false);
   if ("code" in pinned) return refused(pinned);
   const { added } = pinned;
-  const { spec: resolved, ...times } = pinImages(
-    old,
-    pinned.spec,
-    command.images ?? [],
-    change.timeMs,
-  );
+  const { spec: resolved, ...times } = pinImages(old, pinned.spec, images, change.timeMs);
   const problem =
     checkStandalone(old, resolved) ??
     checkSwarmNames(tables, resolved) ??
@@ -62,8 +57,9 @@ export function applyJobPut(
     checkImages(tables, old, resolved) ??
     checkAdded(tables, added);
   if (problem !== null) return refused(problem);
-  const spec = joinOverlay(tables, old, resolved, { stopped: [], volumes: settled.records });
-  if ("code" in spec) return refused(spec);
+  const joined = joinOverlay(tables, old, resolved, { stopped: [], volumes: settled.records });
+  if ("code" in joined) return refused(joined);
+  const spec = withSwarmFields(old, joined);
   for (const path of settled.records)
     tables.putVolume(path, change, `the relative path ${path.name} stays on ${path.nodeName}`);
   // To submit a job again resumes its paused rollouts.

@@ -133,8 +133,8 @@ function putService(tables: Tables, draft: Draft, change: Change): Outcome {
   const isHalted = old.stopped.includes(name) || openRollout(old, name)?.state === "paused";
   if (!isHalted && same(old.spec, spec)) {
     const message = `${name} was submitted without a change`;
-    tables.putJob({ ...old, modifiedIndex: change.index }, change, name, message);
     tables.serviceRecords.touch(old, name, change);
+    tables.putJob({ ...old, modifiedIndex: change.index }, change, name, message);
     return { kind: "done", changed: false, version: old.version };
   }
   const before = serviceIn(old.spec, name);

@@ -3,6 +3,7 @@ import type { Job } from "../job.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
 import { swarmServiceName } from "../swarm/names.ts";
 import type { Tables } from "../tables.ts";
+import { same } from "../equal.ts";
 
 /** Refuses a job if Docker's tools would see two services of one name. They ignore case. */
 export function checkSwarmNames(tables: Tables, { name: job, services }: JobSpec): Fault | null {
@@ -32,11 +33,24 @@ export function checkStandalone(
 ): Fault | null {
   for (const { name, swarmName } of old?.spec.services ?? []) {
     if (swarmName === undefined || services.some((each) => each.swarmName === swarmName)) continue;
-    const message = `Job "${job}" has the service "${swarmName}", which was created through the Docker API and would be lost`;
-    const hint = `Choose another name for the job with \`--name\`, or run \`docker service rm ${swarmName}\` first.`;
+    const message = `Job "${job}" has the service "${swarmName}", which is not part of its stack and would be lost`;
+    const hint = `Remove it first with \`docker service rm ${swarmName}\`, or run the job under another name.`;
     return fault("conflict", message, hint, { job, service: name });
   }
   return null;
+}
+
+/** Keeps what no Compose file can say, so that running an exported job changes nothing. */
+export function withSwarmFields(old: Job | undefined, spec: JobSpec): JobSpec {
+  const earlier = new Map(old?.spec.services.map((service) => [service.name, service]));
+  const services = spec.services.map((service) => {
+    const before = earlier.get(service.name);
+    if (before === undefined) return service;
+    const { forceUpdate, spelling } = before;
+    const next = forceUpdate === undefined ? service : { forceUpdate, ...service };
+    return spelling !== undefined && same(before, { spelling, ...next }) ? before : next;
+  });
+  return { ...spec, services };
 }
 
 function nameTaken(job: string, service: ServiceSpec, holder: string): Fault {

@@ -33,3 +33,11 @@ export const swarmIdentitySchema = z.object({
   taskId: z.string(),
   isInStack: z.boolean(),
 });
+
+/** A change as `docker events` shows it. */
+export const swarmEventSchema = z.object({
+  type: z.enum(["service", "node", "config", "secret", "network"]),
+  action: z.enum(["create", "update", "remove"]),
+  id: z.string(),
+  attributes: z.record(z.string(), z.string()),
+});

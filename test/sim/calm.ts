@@ -21,6 +21,7 @@ export const CALM = {
   hasOldData: false,
   hasOperator: false,
   hasFiles: false,
+  editsServices: false,
   usesVerbs: false,
   hasOrder: false,
   hasKinds: false,

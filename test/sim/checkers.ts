@@ -18,6 +18,7 @@ import { StartOrder } from "./start-order.ts";
 import { CacheCheck } from "./cache-check.ts";
 import { Violation } from "./violation.ts";
 import { watchPromises } from "../fixtures/rollout-promises.ts";
+import { checkRecords } from "./services.ts";
 
 /** A host's state after its last turn, for comparison with its state after the next turn. */
 interface Seen {
@@ -224,6 +225,7 @@ export class Checkers {
     }
     this.#hashes.set(appliedIndex, hash);
     checkLevel(host, state);
+    if (known === undefined) checkRecords(state);
     this.#changes.applied(host, raft);
   }
 

@@ -75,6 +75,8 @@ export interface SimOptions {
   readonly hasOrder: boolean;
   /** Whether users also scale, restart and roll back their jobs. */
   readonly usesVerbs: boolean;
+  /** Whether users also put, roll back and remove single services. */
+  readonly editsServices: boolean;
   /** Whether users also submit a job in which one service uses the container of another. */
   readonly hasSidecars: boolean;
   /** Whether users also run global services, batch services and a schedule. */
@@ -218,6 +220,7 @@ export function drawOptions(seed: number): SimOptions {
     hasData: prng.chance(600),
     hasOperator: seed % 5 === 2,
     hasOldData: seed % 4 === 3,
+    editsServices: new Prng(seed ^ 0x5e7c).chance(200),
     usesVerbs: new Prng(seed ^ 0x7e4b).chance(400),
     hasFiles: seed % 2 === 0,
     hasKinds: new Prng(seed ^ 0xc407).chance(150),

@@ -1,5 +1,5 @@
 import type { Prng } from "../../lib/prng.ts";
-import type { Request, Response } from "../../node/core/request.ts";
+import type { Request, Response, UserCommand } from "../../node/core/request.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import { KINDS, withKinds } from "./kinds.ts";
@@ -8,6 +8,8 @@ import { GPU_JOBS, withGpus } from "./devices.ts";
 import type { SimOptions } from "./options.ts";
 import { Violation } from "./violation.ts";
 import { withRolloutRules } from "./rollout-rules.ts";
+import type { SimHost } from "./host.ts";
+import { checkServiceWrites, serviceCommand, STACK } from "./services.ts";
 
 /**
  * Simulates users and remembers the answers that they get. No acknowledged write may be lost, and
@@ -37,6 +39,7 @@ export interface Ask {
 interface Written {
   readonly key: string;
   readonly job: string;
+  readonly command: UserCommand;
   /** Null until the write is acknowledged. */
   version: number | null;
 }
@@ -46,6 +49,7 @@ export class Workload {
   readonly #mayRemove: () => boolean;
   readonly #jobs: readonly string[];
   readonly #removesJobs: boolean;
+  readonly #editsServices: boolean;
   readonly #usesVerbs: boolean;
   /** The jobs that a user has tried to remove. */
   readonly #removed: Set<string> = new Set();
@@ -78,6 +82,7 @@ export class Workload {
       | "hasKinds"
       | "removesJobs"
       | "usesVerbs"
+      | "editsServices"
       | "hasDevices"
     >,
   ) {
@@ -94,16 +99,19 @@ export class Workload {
       ...(options.hasKinds ? [KINDS, KINDS, KINDS, KINDS] : []),
     ];
     this.#removesJobs = removesJobs;
+    this.#editsServices = options.editsServices;
     this.#usesVerbs = options.usesVerbs;
   }
 
   /** The next request of a user. */
-  next(): Ask {
+  next(hosts: ReadonlyMap<string, SimHost>): Ask {
     const prng = this.#prng;
     const unsettled = prng.chance(300) ? this.#unsettled.shift() : undefined;
     if (unsettled !== undefined) return this.#ask(unsettled.request, unsettled.written);
     const roll = prng.below(100);
     const job = prng.pick(this.#jobs);
+    const asked = this.#editsServices && prng.chance(400) ? prng.pick([...hosts.values()]) : null;
+    if (asked?.node?.holdsLog === true) return this.#editService(job, asked.node.replica.state);
     if (roll < 40) return this.#read(job);
     if (roll < 45 && this.#mayRemove()) return this.#scratch();
     if (roll < 50) return this.#write(job, { kind: "job-stop", job, service: null });
@@ -121,6 +129,14 @@ export class Workload {
       origin: null,
       isNameGuessed: false,
     });
+  }
+
+  #editService(drawn: string, state: ClusterState): Ask {
+    const job = ["alpha", "fixed", ONCE, DATA].includes(drawn) ? drawn : STACK;
+    const spec = withRolloutRules(jobSpec(this.#prng, job), this.#keys);
+    const command = serviceCommand(this.#prng, state, spec);
+    if (command.kind === "service-remove") this.#removed.add(job);
+    return this.#write(job, command);
   }
 
   #read(job: string): Ask {
@@ -197,7 +213,7 @@ export class Workload {
 
   #write(job: string, command: Extract<Request, { kind: "write" }>["command"]): Ask {
     this.#keys += 1;
-    const written: Written = { key: `key-${this.#keys}`, job, version: null };
+    const written: Written = { key: `key-${this.#keys}`, job, command, version: null };
     this.#writes.push(written);
     return this.#ask({ kind: "write", key: written.key, command }, written);
   }
@@ -235,6 +251,7 @@ export class Workload {
    */
   check(state: ClusterState | undefined): void {
     if (state !== undefined) checkHistory(state);
+    if (state !== undefined) checkServiceWrites(state, this.#writes);
     const versionOf = (job: string): number => state?.jobs.get(job)?.version ?? 0;
     for (const { key, job, version } of this.#writes) {
       if (versionOf(job) === 0 && this.#removed.has(job)) continue;

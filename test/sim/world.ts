@@ -423,7 +423,7 @@ export class SimWorld implements HostWorld {
    */
   ask(asked: SimHost | null): void {
     const source = this.#prng.chance(500) ? this.#workload : this.#registers;
-    const { request, done } = source.next();
+    const { request, done } = source.next(this.hosts);
     // Some users have a short timeout, so more of their requests end without a result.
     const mostMs = this.#prng.chance(300) ? 1_500 : 10_000;
     const host = asked ?? this.#prng.pick(this.running());
