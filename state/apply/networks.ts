@@ -1,12 +1,13 @@
-import { fault } from "../../lib/errors.ts";
+import { type Fault, fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
 import type { Outcome } from "../outcome.ts";
 import { networkKey, networkKeys, networksOf } from "../overlay/networks.ts";
-import type { JobSpec, NetworkSpec } from "../spec.ts";
+import type { JobSpec, NetworkSpec, ServiceSpec } from "../spec.ts";
 import { blank, type Change, type Tables } from "../tables.ts";
 import { CHANGED, refused } from "./outcomes.ts";
+import { networkEvents } from "../swarm/events.ts";
 
 /*
  * A network is neither created nor removed while a service joins it. So services can have a copy of
@@ -28,8 +29,13 @@ export function applyNetworkCreate(
     const message = `The cluster already has ${MAX_CREATED_NETWORKS} networks`;
     return refused(fault("too-large", message, "Remove unused ones with `docker network prune`."));
   }
-  tables.networks.put({ ...network, createdAtMs: change.timeMs, createdIndex: change.index });
-  change.events.push({ ...blank(change, "cluster"), message: `the network ${name} was created` });
+  const record = { ...network, createdAtMs: change.timeMs, createdIndex: change.index };
+  tables.networks.put(record);
+  change.events.push({
+    ...blank(change, "cluster"),
+    message: `the network ${name} was created`,
+    swarm: networkEvents("create", record),
+  });
   return { kind: "done", changed: true, version: change.index };
 }
 
@@ -39,7 +45,8 @@ export function applyNetworkRemove(
   change: Change,
 ): Outcome {
   const details = { network: name };
-  if (tables.networks.rows.get(name)?.createdIndex !== createdIndex) {
+  const record = tables.networks.rows.get(name);
+  if (record?.createdIndex !== createdIndex) {
     const hint = didYouMean(name, tables.networks.rows.keys(), "orch network ls");
     return refused(fault("not-found", `There is no network "${name}"`, hint, details));
   }
@@ -49,7 +56,11 @@ export function applyNetworkRemove(
     return refused(fault("conflict", message, "Remove the service first.", details));
   }
   tables.networks.remove(name);
-  change.events.push({ ...blank(change, "cluster"), message: `the network ${name} was removed` });
+  change.events.push({
+    ...blank(change, "cluster"),
+    message: `the network ${name} was removed`,
+    swarm: networkEvents("remove", record),
+  });
   return CHANGED;
 }
 
@@ -83,4 +94,17 @@ export function withCreatedNetworks(tables: Tables, spec: JobSpec): JobSpec {
     return same(networks, networksOf(service)) ? service : { ...service, networks };
   });
   return { ...spec, services };
+}
+
+/**
+ * Refuses a service if one of its external networks has just been removed, because it would lack
+ * that network's settings. Any other network lives on with the settings in the service.
+ */
+export function checkExternal(tables: Tables, job: string, service: ServiceSpec): Fault | null {
+  const network = networksOf(service)
+    .flatMap((each) => (each.isExternal === true ? networkKey(job, each) : []))
+    .find((key) => !tables.networks.rows.has(key) && memberOf(tables, key) === null);
+  if (network === undefined) return null;
+  const hint = "Create it with `docker network create`.";
+  return fault("not-found", `There is no network "${network}"`, hint, { network });
 }

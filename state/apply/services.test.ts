@@ -178,6 +178,18 @@ describe("a removal", () => {
   });
 });
 
+it("a service cannot join a network that was removed in the meantime", () => {
+  const stack = new Stack(a);
+  const member = serviceSpec("b", {
+    networks: [{ name: "n", engineName: "net", isExternal: true }],
+  });
+  stack.apply({ kind: "network-create", network: { name: "net" } });
+  const removal = { kind: "network-remove", name: "net", createdIndex: stack.log.length } as const;
+  expect([stack.set(member).kind, stack.apply(removal).kind]).toEqual(["done", "refused"]);
+  stack.remove("b");
+  expect([stack.apply(removal).kind, stack.set(member).kind]).toEqual(["done", "refused"]);
+});
+
 it("no command takes the Swarm name of another service", () => {
   const stack = new Stack(serviceSpec("x_A"));
   const taken = { fault: { code: "conflict", details: { nameTaken: true } } };

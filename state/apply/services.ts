@@ -18,6 +18,7 @@ import { applyJobRemove } from "./job-removal.ts";
 import { checkScale, replicasOfStep } from "./job-verbs.ts";
 import { stopTask } from "./jobs.ts";
 import { checkModes } from "./mode-change.ts";
+import { checkExternal } from "./networks.ts";
 import { refused } from "./outcomes.ts";
 import { pinFiles } from "./pins.ts";
 import { startRollouts } from "./rollout-start.ts";
@@ -187,6 +188,7 @@ function specWith(
   return (
     checkModes(old, spec) ??
     (replicas > 1 ? checkScale(job, service, replicas) : null) ??
+    checkExternal(tables, job, service) ??
     checkSwarmNames(tables, spec) ??
     checkSpec(old, spec) ??
     joinOverlay(tables, old, spec, { stopped, only: name })

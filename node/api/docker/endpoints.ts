@@ -1,4 +1,5 @@
 import type { Endpoint } from "./endpoint.ts";
+import { EVENT_ENDPOINTS } from "./events/endpoints.ts";
 import { OBJECT_ENDPOINTS } from "./objects/endpoints.ts";
 import { SERVICE_READS } from "./services/lists.ts";
 import { SERVICE_LOGS } from "./services/logs.ts";
@@ -8,6 +9,7 @@ import { SWARM_ENDPOINTS } from "./system/swarm.ts";
 
 /** All endpoints that orch answers. Any other request goes to the node's own engine. */
 export const ENDPOINTS: readonly Endpoint[] = [
+  ...EVENT_ENDPOINTS,
   ...ABOUT_ENDPOINTS,
   ...SWARM_ENDPOINTS,
   ...SERVICE_READS,
