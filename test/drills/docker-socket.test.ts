@@ -19,6 +19,8 @@ beforeAll(async () => {
   await machines.form(2);
   const volumes = [`${SOCKET}:${SOCKET}`];
   await one.run("tools", {
+    // A slow restart of a node must not be the reason why a task is replaced.
+    "x-orch": { replace_after: "10m" },
     services: {
       agent: server(null, { volumes, deploy: { mode: "global" } }),
       local: server(two, { volumes }),

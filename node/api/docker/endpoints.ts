@@ -1,3 +1,4 @@
+import { CONTAINER_ENDPOINTS } from "./containers/endpoints.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { EVENT_ENDPOINTS } from "./events/endpoints.ts";
 import { OBJECT_ENDPOINTS } from "./objects/endpoints.ts";
@@ -11,6 +12,7 @@ import { SWARM_ENDPOINTS } from "./system/swarm.ts";
 export const ENDPOINTS: readonly Endpoint[] = [
   ...EVENT_ENDPOINTS,
   ...ABOUT_ENDPOINTS,
+  ...CONTAINER_ENDPOINTS,
   ...SWARM_ENDPOINTS,
   ...SERVICE_READS,
   ...SERVICE_LOGS,

@@ -5,7 +5,12 @@ import { boundMessage, problemOf } from "../../../../state/schemas/data.ts";
 import { serviceSchema } from "../../../../state/schemas/service.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { swarmServiceName } from "../../../../state/swarm/names.ts";
-import { DOCKER_API_LABEL, isEngineSocket, withDockerApi } from "../../../../state/swarm/socket.ts";
+import {
+  DOCKER_API_LABEL,
+  hasValidChoice,
+  isEngineSocket,
+  withDockerApi,
+} from "../../../../state/swarm/socket.ts";
 import { dockerError, rpcError, unsupported } from "../errors.ts";
 import { pick } from "../select.ts";
 import { isAlike, merge } from "./merge.ts";
@@ -67,6 +72,8 @@ export function examineSpec(
     return { kind: "refused", refusals: [dockerError(400, problem)] };
   }
   const refusals = [...identityErrors(decoded.data, old)];
+  if (!hasValidChoice({ labels: decoded.data.Labels }))
+    refusals.push(dockerError(400, `the label ${DOCKER_API_LABEL} must be swarm or engine`));
   const shown = old && spelledSpec(old.job, old.spec);
   const named = withNames(references, decoded.data, refusals);
   const sent = old && shown ? withNewerFields(named, shown, old.minor) : named;
