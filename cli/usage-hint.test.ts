@@ -22,7 +22,7 @@ test.each([
   ["delete hello", "Did you mean `orch stop`?"],
   [
     "network create public",
-    "You need not create a network. In the overlay, it exists as soon as a job names it, also with `external: true`.",
+    "You need not create a network. In the overlay, it exists as soon as a job names it, also with `external: true`. `docker network create -d overlay` works too, with DOCKER_HOST=unix:///run/orch/docker.sock.",
   ],
   ["top", "Did you mean `orch node ls`?"],
   ["status", "Did you mean `orch job status` or `orch cluster status`?"],

@@ -31,20 +31,31 @@ const CHANGES: Readonly<Record<string, string>> = {
   update: `To change a job, ${RUN_AGAIN}.`,
 };
 
+function orDocker(command: string, hint: string): string {
+  return `${hint} \`docker ${command}\` works too, with DOCKER_HOST=unix:///run/orch/docker.sock.`;
+}
+
 /** What to do instead of a command that `orch` does not have, by the command's group. */
 const INSTEAD: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   orch: {
     ...CHANGES,
-    stack:
+    stack: orDocker(
+      "stack",
       "A stack is called a job here. `orch run FILE --name JOB` deploys one, and `orch job ls` lists them.",
+    ),
     rm: `Did you mean \`orch job rm\`, \`orch config rm\` or \`orch node rm\`? To remove one service of a job, ${RUN_AGAIN}.`,
   },
   job: CHANGES,
-  service: { ...CHANGES, create: "Use `orch run FILE` or `orch run --image IMAGE`." },
+  service: {
+    update: orDocker("service update", `To change a job, ${RUN_AGAIN}.`),
+    create: orDocker("service create", "Use `orch run FILE` or `orch run --image IMAGE`."),
+  },
   network: {
-    create:
+    create: orDocker(
+      "network create -d overlay",
       "You need not create a network. In the overlay, it exists as soon as a job names it, also with `external: true`.",
-    rm: "You need not remove a network. It ends with the last job that names it.",
+    ),
+    rm: "You need not remove a network. It ends with the last job that names it. If `docker network create` made it, use `docker network rm`.",
   },
   node: {
     update:

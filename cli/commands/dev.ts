@@ -205,8 +205,10 @@ async function show(
     print(`Ready after ${secondsSince(startedMs)} s. Ctrl-C ends the cluster and its tasks.`);
     print("In another terminal, this program finds the cluster by itself:");
     print(`  ${PROGRAM} ps`);
-    print("Other programs need this variable:");
+    print("Other programs need these variables:");
     print(`  export ORCH_HOST=${cluster.hosts.join(",")}`);
+    for (const { dataDir } of cluster.nodes.slice(0, 1))
+      print(`  export DOCKER_HOST=unix://${dataDir}/docker.sock`);
     print(`The logs of the nodes are ${cluster.folder}/*.log`);
   } finally {
     await client.close();

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { messageOf } from "../../lib/errors.ts";
-import { type EngineAddress, engineAddresses } from "./address.ts";
+import { type EngineAddress, engineAddresses, whyNoSocket } from "./address.ts";
 
 /** Whether the machine has a Docker engine that answers. */
 export type EnginePresence =
@@ -62,7 +62,7 @@ export async function askEngines(
   last?: EnginePresence,
 ): Promise<EnginePresence> {
   const known = last?.kind === "there" ? last : undefined;
-  let reason = "its socket does not exist";
+  let reason: string | undefined;
   for (const address of addresses) {
     if (address.kind === "socket" && !existsSync(address.path)) continue;
     try {
@@ -77,5 +77,5 @@ export async function askEngines(
       reason = messageOf(error);
     }
   }
-  return { kind: "away", reason };
+  return { kind: "away", reason: reason ?? whyNoSocket(process.env) };
 }

@@ -11,6 +11,7 @@ import { dockerError, errorAnswer } from "../errors.ts";
 import { engineGet, LOOP_HEADER, OwnEngine } from "./engine.ts";
 import { Exchange } from "./exchange.ts";
 import { BrokenConnection, HttpConnection } from "./http.ts";
+import { refuseNewer } from "./old-engine.ts";
 import { peerRequestSchema } from "./peers.ts";
 import { CLUSTER_MS, Questions } from "./questions.ts";
 import { ImageLookup, type LookupParts } from "./registries.ts";
@@ -99,13 +100,18 @@ export class DockerServer {
 
   async #answer(exchange: Exchange): Promise<void> {
     if (LOOP_HEADER in exchange.headers) throw dockerError(508, LOOP);
+    const version = await this.#engine.version();
     exchange.answerLines.push(
-      `Api-Version: 1.${offeredMinor(await this.#engine.version())}`,
+      `Api-Version: 1.${offeredMinor(version)}`,
       "Docker-Experimental: false",
       "Ostype: linux",
       "Server: orch",
     );
-    const to = route(exchange.request.method, exchange.request.target);
+    const { method, target } = exchange.request;
+    const to = route(method, target);
+    const text = to.kind === "endpoint" ? await exchange.text() : "";
+    const body = method === "POST" || method === "PUT" ? bodyOf(text) : null;
+    refuseNewer(target, body, version);
     if (to.kind === "engine") return exchange.pass(this.#engine);
     if (to.kind === "redirect") return exchange.answer(301, [`Location: ${to.location}`]);
     if (to.kind === "ping") {
@@ -113,8 +119,6 @@ export class DockerServer {
       const lines = builder === undefined ? [] : [`Builder-Version: ${builder}`];
       return exchange.answer(200, [...PING_LINES, ...lines], "OK");
     }
-    const text = await exchange.text();
-    const body = ["POST", "PUT"].includes(to.endpoint.method) ? bodyOf(text) : null;
     const reply = await to.endpoint.run(this.#callOf(exchange, to.request, body));
     switch (reply.kind) {
       case "json":

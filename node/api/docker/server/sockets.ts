@@ -36,7 +36,7 @@ export class DockerSockets {
     const access = gid === null ? undefined : { mode: 0o660, gid };
     // Look before listening, because a link from the last run would lead to this process.
     const isTaken = link !== null && (await answers(link));
-    await this.listen(path, access);
+    await this.#listen(path, access);
     if (link === null || resolve(link) === path) return path;
     try {
       if (isTaken) throw new Error("another process uses it");
@@ -48,9 +48,8 @@ export class DockerSockets {
     }
   }
 
-  /** Listens at a further path, and replaces what is there. Throws OrchError `data-unwritable`. */
-  async listen(path: string, access?: SocketAccess): Promise<void> {
-    const listener = createServer({ allowHalfOpen: true }, (socket) => this.accept(socket));
+  async #listen(path: string, access?: SocketAccess): Promise<void> {
+    const listener = createServer({ allowHalfOpen: true }, (socket) => this.#accept(socket));
     listener.maxConnections = MAX_CONNECTIONS;
     listener.once("drop", () =>
       this.#parts.log(`${path} refuses connections while it has ${MAX_CONNECTIONS}`),
@@ -63,8 +62,7 @@ export class DockerSockets {
     });
   }
 
-  /** Serves a connection, which must allow half-open use. */
-  accept(socket: Socket): void {
+  #accept(socket: Socket): void {
     this.#clients.add(socket);
     socket.on("error", () => undefined).once("close", () => this.#clients.delete(socket));
     this.#load().then(
@@ -93,7 +91,7 @@ export class DockerSockets {
     if (old !== null && !old.isSymbolicLink() && !old.isSocket())
       throw new Error("another file is there");
     // A link would not help the group, because only the owner can enter the data folder.
-    if (access !== undefined) return this.listen(link, access);
+    if (access !== undefined) return this.#listen(link, access);
     if (old !== null) await rm(link);
     await symlink(path, link);
     this.#closers.push(async () => {

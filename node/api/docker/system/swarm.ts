@@ -8,7 +8,7 @@ import { ok } from "../endpoint.ts";
 import { dockerError, outOfSequence, rpcError, unsupported } from "../errors.ts";
 import { inspecting } from "../reads.ts";
 import { isSet, versionOf } from "../select.ts";
-import { valuesAt } from "./fields.ts";
+import { valuesAt } from "../server/fields.ts";
 
 /** The settings of a Swarm, each with the reason why orch does not have it. */
 const SETTINGS: Readonly<Record<string, string>> = {

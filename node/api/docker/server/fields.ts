@@ -15,6 +15,6 @@ export function valuesAt(body: unknown, path: string): readonly unknown[] {
   );
 }
 
-export function entriesOf(value: unknown): [string, unknown][] {
+function entriesOf(value: unknown): [string, unknown][] {
   return typeof value === "object" && value !== null ? Object.entries(value) : [];
 }
