@@ -15,7 +15,7 @@ import { backupText } from "../node/api/backup.ts";
 import { ClusterState } from "../state/cluster.ts";
 import type { Finished } from "../test/fixtures/api.ts";
 import { orch, sendJson, TestApi } from "../test/fixtures/api.ts";
-import { jobPut, serviceSpec } from "../test/fixtures/cluster.ts";
+import { jobPut, serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
 
 let api: TestApi | null = null;
 let folder = "";
@@ -180,4 +180,28 @@ test.each([
     code: 0,
     stdout: "would restore job shop, version 1\n",
   });
+});
+
+test("restore sends networks and labels", async () => {
+  const cluster = new TestCluster();
+  const labels = { team: "a" };
+  cluster.apply({ kind: "config-put", name: "app", data: "YQ", ifVersion: null, labels });
+  cluster.apply({ kind: "network-create", network: { name: "back", isInternal: true, labels } });
+  const text = backupText(cluster.state.freeze(), { index: 2, orchVersion: "0.1.0" }, null);
+  const file = join(folder, "b");
+  writeFileSync(file, (await Array.fromAsync(text)).join("\n"));
+  const paths = ["jobs", "configs", "secrets", "networks", "configs/app", "networks/back"];
+  api = await TestApi.start({
+    ...Object.fromEntries(paths.map((path) => [`GET /v1/${path}`, sendJson([])])),
+    "POST /v1/configs/app/restore": sendJson({ version: 1, changed: true }),
+    "POST /v1/networks/back/restore": sendJson({ version: 2, changed: true }),
+  });
+  await orch(["cluster", "restore", file], { ORCH_HOST: api.host });
+  const bodies = api.seen
+    .filter(({ method }) => method === "POST")
+    .map(({ body }) => JSON.parse(body));
+  expect(bodies).toEqual([
+    { data: "YQ", version: 1, labels },
+    { isInternal: true, labels },
+  ]);
 });

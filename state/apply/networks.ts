@@ -64,11 +64,9 @@ export function applyNetworkRemove(
   return CHANGED;
 }
 
-/** A service outside a stack that names no network does not count, because Swarm gives it none. */
 function memberOf(tables: Tables, network: string): string | null {
   for (const { name, spec, removing } of tables.jobs.rows.values()) {
     for (const service of removing ? [] : spec.services) {
-      if (service.swarmName !== undefined && service.networks === undefined) continue;
       if (networkKeys(name, service).includes(network)) return `${name}.${service.name}`;
     }
   }
@@ -89,7 +87,6 @@ export function withCreatedNetworks(tables: Tables, spec: JobSpec): JobSpec {
     return record.isInternal === true ? { ...own, isInternal: true } : own;
   };
   const services = spec.services.map((service) => {
-    if (service.swarmName !== undefined && service.networks === undefined) return service;
     const networks = networksOf(service).map(settle);
     return same(networks, networksOf(service)) ? service : { ...service, networks };
   });

@@ -103,6 +103,7 @@ function busy(): TestCluster {
   cluster.report(cluster.task("k", "t", 1), "failed", { message: "cut \ud83d", exitCode: 3 });
   cluster.liveness("c", "down");
   cluster.apply({ kind: "hold-release" });
+  cluster.apply({ kind: "network-create", network: { name: "back", labels: { a: "b" } } });
   cluster.apply({ kind: "job-stop", job: "gone", service: null }, "refused");
   cluster.apply({ kind: "job-stop", job: "j", service: "t" }, "done");
   return cluster;

@@ -1,6 +1,9 @@
 import { Prng } from "../../lib/prng.ts";
 import type { UserCommand } from "../../node/core/request.ts";
 import type { ClusterState } from "../../state/cluster.ts";
+import type { NodeId } from "../../state/ids.ts";
+import { editIndex } from "../../state/maintenance.ts";
+import { FILES } from "./workload.ts";
 import type { SimWorld } from "./world.ts";
 
 const REQUEST_MS = 2_000;
@@ -30,9 +33,31 @@ export class Operator {
       world.count("maintenance");
       if (prng.chance(600)) this.#write({ kind: "node-availability", node, availability });
       else if (prng.chance(500)) this.#write({ kind: "rebalance", tasks });
+      else if (this.#keys % 2 === 0) this.#useDockerApi(node, labels);
       else this.#write({ kind: "node-labels", node, labels, datacenter: null });
       this.begin();
     });
+  }
+
+  /** Sends the commands that carry a version, which may be stale when they arrive. */
+  #useDockerApi(node: NodeId, labels: { readonly disk: string | null }): void {
+    const state = this.#state;
+    const record = state?.nodes.get(node);
+    if (state === undefined || record === undefined) return;
+    const ifIndex = editIndex(record);
+    this.#write({ kind: "node-update", node, ifIndex, labels, availability: "active", title: "" });
+    const name = this.#prng.pick(["spare", `${FILES}_default`]);
+    const createdIndex = state.networks.get(name)?.createdIndex;
+    if (createdIndex === undefined) this.#write({ kind: "network-create", network: { name } });
+    else this.#write({ kind: "network-remove", name, createdIndex });
+    for (const [key, config] of [...state.configs].slice(0, 1))
+      this.#write({
+        kind: "config-labels",
+        of: "config",
+        key,
+        labels: { node },
+        ifIndex: config.modifiedIndex,
+      });
   }
 
   /** Lets nodes take tasks again. A forced drain must first have emptied its node. */

@@ -1,4 +1,3 @@
-import { isIP } from "node:net";
 import { engineArchitecture } from "../../../../lib/architecture.ts";
 import { editIndex } from "../../../../state/maintenance.ts";
 import { isEmptying, type NodeRecord } from "../../../../state/node-record.ts";
@@ -6,19 +5,14 @@ import { dateOf } from "../../../core/views/date.ts";
 import type { NodeEntry } from "../catalog.ts";
 import type { World } from "../endpoint.ts";
 
-/** Where other machines reach a node. Its published address is preferred if it listens there. */
-export function addressOf({ addresses, publishAddress }: NodeRecord): {
+/** Where other machines reach a node. An advertised address comes before the others. */
+export function addressOf({ addresses: [first = ""] }: Pick<NodeRecord, "addresses">): {
   readonly host: string;
   readonly withPort: string;
 } {
-  const all = addresses.map((address) => {
-    const parts = address.split("/");
-    const host = parts[2] ?? "";
-    return { host, withPort: `${isIP(host) === 6 ? `[${host}]` : host}:${parts[4]}` };
-  });
-  const outer = all.filter(({ host }) => !/^(?:127\.|::1$)/.test(host));
-  const best = outer.find(({ host }) => host === publishAddress) ?? outer[0] ?? all[0];
-  return best ?? { host: publishAddress, withPort: publishAddress };
+  const [, kind, host = "", , port] = first.split("/");
+  if (port === undefined) return { host, withPort: "" };
+  return { host, withPort: kind === "ip6" ? `[${host}]:${port}` : `${host}:${port}` };
 }
 
 export function availabilityOf(node: NodeRecord): "active" | "pause" | "drain" {

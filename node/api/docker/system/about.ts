@@ -3,6 +3,7 @@ import { z } from "zod";
 import { swarmNodeId } from "../../../../state/swarm/ids.ts";
 import { within } from "../../call.ts";
 import { type DockerCall, type Endpoint, ok, type Reply } from "../endpoint.ts";
+import { addressOf } from "../objects/node-shape.ts";
 import { offeredMinor, OLDEST_MINOR } from "../server/versions.ts";
 import { clusterInfo } from "./swarm.ts";
 
@@ -46,13 +47,13 @@ async function info(call: DockerCall): Promise<Reply> {
     ...(engine ?? machineInfo()),
     Swarm: {
       NodeID: swarmNodeId(id),
-      NodeAddr: addresses[0]?.split("/")[2] ?? "",
+      NodeAddr: addressOf({ addresses }).host,
       LocalNodeState: "active",
       ControlAvailable: true,
       Error: "",
       RemoteManagers: members.map((member) => ({
         NodeID: swarmNodeId(member.id),
-        Addr: hostAndPort(member.addresses[0] ?? ""),
+        Addr: addressOf(member).withPort,
       })),
       Nodes: members.length,
       Managers: members.length,
@@ -73,12 +74,6 @@ function machineInfo(): object {
     SystemTime: new Date().toISOString(),
     IndexServerAddress: "https://index.docker.io/v1/",
   };
-}
-
-function hostAndPort(multiaddr: string): string {
-  const [, kind, host, , port] = multiaddr.split("/");
-  if (port === undefined) return "";
-  return kind === "ip6" ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 async function distribution({ node, request, headers }: DockerCall): Promise<Reply> {

@@ -1,0 +1,99 @@
+import { describe, expect, test } from "vitest";
+import { jobPut, serviceSpec, TestCluster } from "../../../../test/fixtures/cluster.ts";
+import { dockerRequest as send } from "../../../../test/fixtures/docker-api.ts";
+import { BACKUP_KEY } from "../../../../test/fixtures/secrets.ts";
+import { seal } from "../../../secrets/sealing.ts";
+
+const STACK = { "com.docker.stack.namespace": "shop" };
+const SPEC = { Name: "shop_db", Labels: STACK, Data: btoa("hunter2") };
+
+describe.each(["config", "secret"] as const)("a %s", (kind) => {
+  const create = `POST /${kind}s/create`;
+
+  /** Runs the job `shop`. The file comes with the job unless it is `external`. */
+  async function shop(external: boolean, cluster = new TestCluster()): Promise<TestCluster> {
+    cluster.admit("a");
+    if (external) await send(cluster, create, SPEC);
+    const name = external ? "shop_db" : "db";
+    const files = [
+      { kind, external, name, version: 0, target: "/db", uid: 0, gid: 0, mode: 0o444 },
+    ];
+    const plain = Buffer.from("hunter2");
+    const data =
+      kind === "secret" ? seal(BACKUP_KEY, "shop/db", plain) : plain.toString("base64url");
+    const put = jobPut("shop", serviceSpec("web", { files }), serviceSpec("api", { files }));
+    cluster.apply({ ...put, contents: external ? [] : [{ kind, name, data }] });
+    cluster.settle();
+    return cluster;
+  }
+
+  test("is created once by two clients, and only a config can be read", async () => {
+    const cluster = new TestCluster();
+    const lower = { name: SPEC.Name, data: SPEC.Data, labels: STACK, Driver: null, Other: 1 };
+    const [first, second] = await Promise.all(
+      [lower, SPEC].map((spec) => send(cluster, create, spec)),
+    );
+    expect([first?.status, second?.status]).toEqual([201, 409]);
+    const { body } = await send(cluster, `GET /${kind}s/${first?.body.ID}`);
+    expect(body.Spec).toEqual({ ...SPEC, Data: kind === "config" ? SPEC.Data : undefined });
+    expect(JSON.stringify(cluster.log).includes(SPEC.Data.slice(0, 8))).toBe(kind === "config");
+  });
+
+  test.each([
+    [{ Name: "x".repeat(64) }, 201],
+    [{ Name: "x".repeat(65) }, 400],
+    [{ Name: "registry:docker.io" }, 400],
+    [{ Data: "" }, 400],
+    [{ Data: "not base64!!" }, 400],
+    [{ Labels: 7 }, 400],
+    [{ Templating: { Name: "golang" } }, 501],
+  ])("with %j gets the status %i", async (changes, status) => {
+    expect(await send(new TestCluster(), create, { ...SPEC, ...changes })).toMatchObject({
+      status,
+    });
+  });
+
+  test.each([true, false])("(external: %s) changes only its labels", async (external) => {
+    const cluster = await shop(external);
+    const { ID, Version } = (await send(cluster, `GET /${kind}s/shop_db`)).body;
+    const statuses = [];
+    for (const changes of [{}, { Data: "eA==" }, { Name: "x" }, { Labels: { a: "b" } }, {}]) {
+      const line = `POST /${kind}s/${ID}/update?version=${Version.Index}`;
+      statuses.push((await send(cluster, line, { ...SPEC, ...changes })).status);
+    }
+    expect(statuses).toEqual([200, 400, 400, 200, 500]);
+    const listed = await send(cluster, `GET /${kind}s?filters={"label":["a=b"]}`);
+    expect(listed.body).toMatchObject([{ ID }]);
+    expect([...cluster.state[`${kind}s`].values()]).toMatchObject([{ version: 1 }]);
+  });
+
+  test.each([true, false])(
+    "(external: %s) can be removed while its tasks stop",
+    async (external) => {
+      const cluster = await shop(external);
+      const remove = `DELETE /${kind}s/${(await send(cluster, `GET /${kind}s/shop_db`)).body.ID}`;
+      expect((await send(cluster, remove)).body.message).toMatch(/services: shop_web, shop_api$/);
+      for (const service of ["web", "api"])
+        cluster.apply({ kind: "service-remove", job: "shop", service, createdVersion: 1 });
+      expect(cluster.live("shop")).toHaveLength(2);
+      expect((await send(cluster, remove)).status).toBe(204);
+      expect((await send(cluster, create, SPEC)).status).toBe(201);
+      cluster.settle();
+      expect([...cluster.state[`${kind}s`].keys()]).toEqual(["shop_db"]);
+    },
+  );
+
+  test("stays while an update can still return to it", async () => {
+    const cluster = await shop(true);
+    cluster.put("shop", serviceSpec("web"));
+    expect((await send(cluster, `DELETE /${kind}s/shop_db`)).status).toBe(400);
+    cluster.settle();
+    expect((await send(cluster, `DELETE /${kind}s/shop_db`)).status).toBe(204);
+  });
+
+  test("never has the name of another", async () => {
+    expect((await send(await shop(false), create, SPEC)).status).toBe(409);
+    const { body } = await send(await shop(false, await shop(true)), `GET /${kind}s`);
+    expect(body).toMatchObject([{ Spec: { Name: "shop_db" } }, { Spec: { Name: "shop/db" } }]);
+  });
+});
