@@ -1,7 +1,16 @@
 import { isInRange } from "../lib/ip-range.ts";
 import type { NodeRecord } from "./node-record.ts";
-import type { Constraint } from "./spec.ts";
+import type { Constraint, ServiceSpec } from "./spec.ts";
 import { swarmNodeId } from "./swarm/ids.ts";
+
+/** All that a node must meet to get a task of the service. */
+export function constraintsOf({ constraints, architectures }: ServiceSpec): readonly Constraint[] {
+  if (architectures === undefined) return constraints;
+  return [
+    ...constraints,
+    { attribute: "node.platform.arch", operator: "in", value: architectures.join(",") },
+  ];
+}
 
 /** Writes a constraint as a Compose file may have it: `node.labels.zone==eu`. */
 export function constraintText({ attribute, operator, value }: Constraint): string {

@@ -1,7 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { PlanAction } from "../../state/command.ts";
-import { holds } from "../../state/constraint.ts";
+import { constraintsOf, holds } from "../../state/constraint.ts";
 import { isUnknown } from "../../state/engine.ts";
 import { same } from "../../state/equal.ts";
 import type { Job } from "../../state/job.ts";
@@ -74,7 +74,7 @@ export class Moves {
 
   #causeOf(job: Job, task: Task, node: NodeRecord): Cause | null {
     const { spec, moving } = task;
-    const matches = spec.constraints.every((each) => holds(each, node));
+    const matches = constraintsOf(spec).every((each) => holds(each, node));
     const cause = emptyingCause(node) ?? (matches ? null : "mismatch");
     if (cause === null) {
       const isRebalanced = moving?.code === "moves" && moving.cause === "rebalance";

@@ -1,4 +1,4 @@
-import { constraintText, holds } from "../../state/constraint.ts";
+import { constraintsOf, constraintText, holds } from "../../state/constraint.ts";
 import { hasDriver, neededDriver } from "../../state/engine.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import { carries, ingressHost, overlayHasRoom } from "../../state/overlay/membership.ts";
@@ -66,7 +66,7 @@ export function classOf(service: ServiceSpec): string {
     neededDriver(service),
     isGlobal(service),
     service.overlay && [service.overlay.address === null, service.overlay.ports],
-    service.constraints,
+    constraintsOf(service),
     service.reservations,
     asksOf(service),
     service.strategy,
@@ -101,8 +101,8 @@ function driverRules(service: ServiceSpec): readonly Rule[] {
   ];
 }
 
-function constraintRules({ constraints }: ServiceSpec): readonly Rule[] {
-  return constraints.map((each) => {
+function constraintRules(service: ServiceSpec): readonly Rule[] {
+  return constraintsOf(service).map((each) => {
     const constraint = constraintText(each);
     return {
       name: constraint,
@@ -192,7 +192,7 @@ export function fits(draft: NodeDraft, service: ServiceSpec, replicas: number = 
 export function isEligible(node: NodeRecord, service: ServiceSpec): boolean {
   if (node.leaving || !node.mayWork || !hasDriver(node, neededDriver(service))) return false;
   if (service.overlay !== undefined && !carries(node)) return false;
-  return hasDevices(node, service) && service.constraints.every((each) => holds(each, node));
+  return hasDevices(node, service) && constraintsOf(service).every((each) => holds(each, node));
 }
 
 /**

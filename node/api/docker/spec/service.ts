@@ -1,3 +1,5 @@
+import { same } from "../../../../state/equal.ts";
+import { MONITOR_MS } from "../../../../state/rollout.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { stackLabels } from "../../../../state/swarm/names.ts";
 import { usualOrder } from "../../../../state/update-order.ts";
@@ -76,7 +78,9 @@ function readRollout(
   // A default that the client only sends back must stay a default. Otherwise two tasks would write
   // to a volume that the service gets later.
   const isEcho =
-    old !== null && old[direction]?.order === undefined && Order === orderOf(old, direction);
+    old !== null &&
+    old[direction] === undefined &&
+    same({ Delay: 0, ...config }, showRollout(old, direction, MONITOR_MS));
   return {
     parallelism: Parallelism,
     delayMs: toMilli(Delay),
@@ -104,7 +108,7 @@ export function showRollout(
     Delay: toNano(config.delayMs),
     FailureAction: config.failureAction ?? (direction === "update" ? "rollback" : "pause"),
     Monitor: toNano(config.monitorMs ?? usualMonitorMs),
-    MaxFailureRatio: config.maxFailureRatio,
+    MaxFailureRatio: config.maxFailureRatio ?? 0,
     Order: orderOf(service, direction),
   };
 }
