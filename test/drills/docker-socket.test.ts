@@ -121,12 +121,15 @@ test("a command's output arrives after its input has ended", async () => {
   expect(await two.sh(`head -c 3000000 /dev/zero | ${exec} wc -c`)).toBe("3000000");
 });
 
-test.for(["KILL", "TERM"] as const)("the socket outlives a node that gets %s", async (signal) => {
-  const { pid } = await machines.container("tools.proxy");
-  await two.end("node", signal);
-  await two.startNode("start");
-  await expect.poll(() => askProxy(), PATIENCE).toContain("tools_agent");
-  expect((await machines.container("tools.proxy")).pid).toBe(pid);
+// The nodes take turns, because a node that goes down three times loses its tasks.
+test.for([
+  ["KILL", 2],
+  ["TERM", 1],
+] as const)("the socket outlives a node that gets %s", async ([signal, number]) => {
+  const agent = present((await machines.containers("tools.agent", 2))[number - 1], "there are two");
+  await agent.machine.end("node", signal);
+  await agent.machine.startNode("start");
+  await expect.poll(() => agent.sh(curl("/services")), PATIENCE).toContain("tools_agent");
 });
 
 test("if the relay dies with its node, only the tasks with its socket are replaced", async () => {
@@ -136,6 +139,7 @@ test("if the relay dies with its node, only the tasks with its socket are replac
   await expect(askProxy()).rejects.toThrow(/connect/);
   await two.startNode("start");
   await expect.poll(() => askProxy(), PATIENCE).toContain("tools_agent");
+  expect(two.log("node")).toContain("the relay of its Docker socket has ended");
   expect((await machines.container("tools.local")).pid).toBe(pid);
 });
 
