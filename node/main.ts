@@ -100,6 +100,9 @@ async function run(
   }
   // The node starts other processes, which must not inherit the token.
   delete process.env["ORCH_JOIN_TOKEN"];
+  // The operator's shell may point Docker's tools at this node, which is not an engine.
+  if (process.env["DOCKER_HOST"] === `unix://${settings.dockerApi.link}`)
+    delete process.env["DOCKER_HOST"];
   process.on("uncaughtException", (error) => {
     if (isIgnorableNetworkError(error)) log(`Ignored: ${error.message}`);
     else die(faultOf(error));

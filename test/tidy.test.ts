@@ -129,7 +129,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
     types: ["node/event-loop.ts", "runtime/"],
   },
   "node/api/docker/server/": {
-    imports: ["lib/", "state/", "node/api/", "node/network/", "runtime/docker/credentials.ts"],
+    imports: ["lib/", "state/", "node/api/", "node/network/", "runtime/docker/"],
     types: ["node/", "runtime/"],
   },
   "node/api/docker/system/": { imports: ["lib/", "state/", "node/api/", "node/network/"] },

@@ -7,6 +7,9 @@ import { fault, OrchError } from "../../lib/errors.ts";
  * machine without Docker need not load that large module.
  */
 
+/** Marks requests to the engine, so that a node notices if they come back to orch. */
+export const LOOP_HEADER = "orch-to-engine";
+
 /** The address on which an engine listens. */
 export type EngineAddress =
   | { readonly kind: "socket"; readonly path: string }

@@ -7,7 +7,7 @@ import Docker from "dockerode";
 import type { Fault } from "../../lib/errors.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { isLine } from "../../state/names.ts";
-import { type EngineAddress, nameOf } from "./address.ts";
+import { type EngineAddress, LOOP_HEADER, nameOf } from "./address.ts";
 
 /**
  * The time limit for most calls to an engine. Slower calls, such as a pull, have their own limits.
@@ -34,6 +34,7 @@ export async function askEngine(
   known?: FoundDocker,
 ): Promise<FoundDocker> {
   const client = connect(address);
+  Object.assign(client.modem, { headers: { [LOOP_HEADER]: "1" } });
   const containers: unknown = await withTimeout(limitMs, (abortSignal) =>
     client.listContainers({ limit: 1, abortSignal }),
   );

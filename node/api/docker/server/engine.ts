@@ -7,14 +7,11 @@ import { z } from "zod";
 import { fault, messageOf, OrchError } from "../../../../lib/errors.ts";
 import { parseJson } from "../../../../lib/json.ts";
 import { LineDecoder } from "../../../../lib/line-buffer.ts";
-import type { EngineAddress } from "../../../../runtime/docker/address.ts";
+import { type EngineAddress, LOOP_HEADER } from "../../../../runtime/docker/address.ts";
 import { within } from "../../call.ts";
 import type { EngineAnswer, EngineVersion } from "../endpoint.ts";
 import { answerFraming, HttpConnection, statusOf } from "./http.ts";
 import { engineTarget, OLDEST_MINOR } from "./versions.ts";
-
-/** Marks requests to the engine, so that a node notices if they come back to orch. */
-export const LOOP_HEADER = "orch-to-engine";
 
 const CONNECT_MS = 5_000;
 const VERSION_MS = 15_000;

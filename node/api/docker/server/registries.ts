@@ -7,14 +7,16 @@ import type { NodeLoop } from "../../../event-loop.ts";
 import type { Vault } from "../../../secrets/vault.ts";
 import { within } from "../../call.ts";
 import type { EngineAnswer } from "../endpoint.ts";
-import { dockerError } from "../errors.ts";
 import { engineGet, noEngine, type OwnEngine } from "./engine.ts";
 import { askPeer } from "./peers.ts";
 
 /** A client that gets an error deploys without a digest, so a long wait gains little. */
 const LOOKUP_MS = 5_000;
-/** A silent registry is left alone this long, because a deploy asks once for each service. */
-const SILENT_MS = 30_000;
+/** A slow failure is remembered this long, because a deploy asks once for each service. */
+const REMEMBER_MS = 30_000;
+const SLOW_MS = 300;
+/** Other failures may concern only one image. */
+const UNREACHABLE = /dial tcp|timeout|did not answer/i;
 const MAX_PEERS = 10;
 
 const answerSchema = z.object({ status: z.int().min(200).max(599), body: z.unknown() });
@@ -29,7 +31,7 @@ export interface LookupParts {
 export class ImageLookup {
   readonly #parts: LookupParts;
   readonly #engine: OwnEngine;
-  readonly #silentHosts = new Set<string>();
+  readonly #slowFailures = new Map<string, EngineAnswer>();
 
   constructor(parts: LookupParts, engine: OwnEngine) {
     this.#parts = parts;
@@ -39,13 +41,19 @@ export class ImageLookup {
   /** See `AskedNode.describeImage`. */
   async describe(image: string, auth: string, signal: AbortSignal): Promise<EngineAnswer> {
     const { host } = parseImage(image);
-    if (!this.#silentHosts.has(host)) {
-      const answer = await within(this.#anywhere(image, auth, signal), LOOKUP_MS);
-      if (answer !== null) return answer;
-      this.#silentHosts.add(host);
-      setTimeout(() => this.#silentHosts.delete(host), SILENT_MS).unref();
+    const failure = this.#slowFailures.get(host);
+    if (failure !== undefined) return failure;
+    const slowAtMs = performance.now() + SLOW_MS;
+    const answer = (await within(this.#anywhere(image, auth, signal), LOOKUP_MS)) ?? {
+      status: 500,
+      body: { message: `the registry ${host} did not answer within ${LOOKUP_MS / 1000} s` },
+    };
+    const isUnreachable = answer.status >= 500 && UNREACHABLE.test(JSON.stringify(answer.body));
+    if (isUnreachable && performance.now() > slowAtMs) {
+      this.#slowFailures.set(host, answer);
+      setTimeout(() => this.#slowFailures.delete(host), REMEMBER_MS).unref();
     }
-    throw dockerError(500, `the registry ${host} did not answer within ${LOOKUP_MS / 1000} s`);
+    return answer;
   }
 
   /** Asks through this node's engine. Returns null if there is none. */

@@ -10,6 +10,7 @@ import { buffer, text } from "node:stream/consumers";
 import { Client } from "undici";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { engineAddresses } from "../../../../runtime/docker/address.ts";
+import { askEngine } from "../../../../runtime/docker/client.ts";
 import { memoryBackend, MemoryNode } from "../../../../test/fixtures/api-server.ts";
 import type { DockerAnswer } from "../../../../test/fixtures/docker-api.ts";
 import { NodeWorld } from "../../../../test/fixtures/node-world.ts";
@@ -204,6 +205,27 @@ test.each([
   const headers = { "x-registry-auth": btoa(JSON.stringify({ username: "client", password })) };
   const { body } = await ask(path, "GET /distribution/r.example/a/b:1/json", undefined, headers);
   expect(body).toMatchObject({ username });
+});
+
+test("a deploy waits only once for a registry that cannot be reached", async () => {
+  let asked = 0;
+  const path = await start((_, response) => {
+    asked++;
+    setTimeout(() => response.writeHead(500).end('{"message":"dial tcp: no route"}'), 350);
+  });
+  for (const name of ["a", "b"])
+    expect((await ask(path, `GET /distribution/r.example/${name}/json`)).status).toBe(500);
+  expect(asked).toBe(1);
+});
+
+test("an old engine is not asked to remove what a new client wants to keep", async () => {
+  const path = await start((_, response) => response.end("[]"));
+  expect((await ask(path, "DELETE /v1.54/images/a?platforms=x")).status).toBe(400);
+});
+
+test("the socket of another node does not count as an engine, whatever its path is", async () => {
+  const path = await start((_, response) => response.end("[]"));
+  await expect(askEngine({ kind: "socket", path }, 10_000)).rejects.toThrow("Docker API of orch");
 });
 
 test("the link replaces a dead one, stays with a living node, and ends with it", async () => {
