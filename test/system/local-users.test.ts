@@ -130,6 +130,7 @@ describe("the arguments of processes", () => {
 async function atTerminal(words: readonly string[], line: string): Promise<string> {
   const command = ["bin/orch", ...words].map((word) => `'${word}'`).join(" ");
   const child = spawn(SCRIPT, ["-qec", command, "/dev/null"], {
+    env: { ...process.env, ORCH_DOCKER_LINK: "none" },
     stdio: ["pipe", "pipe", "inherit"],
   });
   let shown = "";

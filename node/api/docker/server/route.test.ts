@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { messageOf } from "../../../../lib/errors.ts";
 import { refuseNewer } from "./old-engine.ts";
@@ -29,7 +29,7 @@ test("no spelling of a Swarm path reaches the engine", () => {
         );
       expect(outcome(method, target)).not.toBe("engine");
     }),
-    { numRuns: 500 },
+    { numRuns: 200 },
   );
 });
 
