@@ -5,6 +5,7 @@ import type { ServiceSpec } from "./spec.ts";
 const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   // How many tasks there are.
   "replicas",
+  "maxConcurrent",
   // Only later tasks get it.
   "deadlineMs",
   // How tasks compete for room.

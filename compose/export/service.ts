@@ -46,6 +46,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
       deploy: deployEntry(service),
       "x-orch": section({
         ...batchEntries(service),
+        max_concurrent: service.maxConcurrent,
         driver: image === null ? null : service.driver,
         docker_api: service.dockerApi ?? (withDockerApi(service, []).dockerApi && "engine"),
         swarm_name: service.swarmName,

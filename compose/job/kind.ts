@@ -1,6 +1,6 @@
 import { MAX_RUN_HISTORY } from "../../state/schemas/batch.ts";
 import { kindProblems } from "../../state/schemas/kind-rules.ts";
-import { MAX_DURATION_MS, MAX_RESTARTS } from "../../state/schemas/service.ts";
+import { MAX_DURATION_MS, MAX_REPLICAS, MAX_RESTARTS } from "../../state/schemas/service.ts";
 import type { RestartPolicy, ServiceSpec } from "../../state/spec.ts";
 import { MODES } from "../document/limits.ts";
 import type { Reading } from "../document/problem.ts";
@@ -40,7 +40,7 @@ export function withKind(reading: Reading, fields: Fields, service: ServiceSpec)
   };
   const type = readType(reading, find);
   if (type === "service" || type === "system") {
-    for (const key of ["deadline", "retries"]) {
+    for (const key of ["deadline", "retries", "max_concurrent"]) {
       const field = find("x-orch", key);
       const hint = "Write `mode: replicated-job` under deploy.";
       if (field !== undefined) refuse(reading, field, "is only for a service that completes", hint);
@@ -50,9 +50,12 @@ export function withKind(reading: Reading, fields: Fields, service: ServiceSpec)
   const schedule = find("x-orch", "schedule");
   const deadline = find("x-orch", "deadline");
   const deadlineMs = (deadline && readParsed(reading, deadline, parseComposeDurationMs)) ?? 0;
+  const most = find("x-orch", "max_concurrent");
+  const maxConcurrent = (most && readInteger(reading, most, { min: 1, max: MAX_REPLICAS })) ?? null;
   return {
     ...service,
     type,
+    ...(maxConcurrent === null ? {} : { maxConcurrent }),
     restart: readRetries(reading, find, service.restart),
     ...(schedule === undefined ? {} : { schedule: readSchedule(reading, schedule) }),
     ...(deadlineMs === 0 ? {} : { deadlineMs }),

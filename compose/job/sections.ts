@@ -123,6 +123,7 @@ export const SERVICE_X_ORCH: SectionKeys = {
     "schedule",
     "deadline",
     "retries",
+    "max_concurrent",
     "gpu",
     "priority",
     "strategy",

@@ -13,3 +13,11 @@ test("a folder of a volume is never replaced by the whole volume, whatever else 
     });
   }
 });
+
+test("a volume of a stack gets the stack's label", () => {
+  const spec = specOf({ image: "nginx", commands: { forever: ["serve"] } }, taskId("1-0"));
+  const volume = { kind: "named", name: "v", target: "/v", readOnly: false, driver: null } as const;
+  expect(mountFields({ ...spec, volumes: [{ ...volume, shared: false }] }, [])).toMatchObject({
+    Mounts: [{ VolumeOptions: { Labels: { "com.docker.stack.namespace": spec.job } } }],
+  });
+});

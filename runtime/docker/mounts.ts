@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import type { HostConfig, MountSettings } from "dockerode";
 import { present } from "../../lib/assert.ts";
 import type { VolumeSpec } from "../../state/spec.ts";
+import { STACK_LABEL } from "../../state/swarm/names.ts";
 import { engineVolumeName } from "../../state/volume.ts";
 import type { ContainerSpec } from "../engine.ts";
 
@@ -95,9 +96,15 @@ function mountOf(spec: ContainerSpec, volume: VolumeSpec): MountSettings {
     case "named": {
       const Source = engineVolumeName(spec.job, volume);
       const mount = { Type: "volume", Source, Target: target, ReadOnly: volume.readOnly } as const;
-      return { ...mount, ...volumeOptions(volume) };
+      return { ...mount, ...volumeOptions(withStackLabel(spec, volume)) };
     }
   }
+}
+
+/** Scripts find the volumes of a stack by its label. */
+function withStackLabel({ job, swarm }: ContainerSpec, volume: Named): Named {
+  if (!swarm.isInStack || volume.isExternal === true) return volume;
+  return { ...volume, labels: { [STACK_LABEL]: job, ...volume.labels } };
 }
 
 function volumeOptions(volume: Named): Pick<MountSettings, "VolumeOptions"> {

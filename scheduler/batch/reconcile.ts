@@ -32,11 +32,15 @@ export function reconcileBatch(
   const wanted = wantedSlots(state, job, service);
   const timetable = state.timetable(job.name, service.name);
   const open = openRuns(timetable);
+  let room = roomOf(service, slots);
   for (const slot of wanted) {
     const work = { job, version, run: runOfSlot(open, service, slot), now };
     const tasks = slots.get(slot) ?? [];
     const unfinished = tasks.filter((task) => !isTerminal(task.state));
-    if (unfinished.length === 0) fillSlot(diff, work, slot, tasks);
+    if (unfinished.length === 0 && room > 0 && resultOf(job, tasks.at(-1), work.run) === null) {
+      fillSlot(diff, work, slot, tasks);
+      room--;
+    }
     for (const task of unfinished) if (task.desired === "running") watch(diff, work, task);
   }
   // A node that is away must not do its work again when it returns.
@@ -58,6 +62,17 @@ export function reconcileBatch(
   return diff;
 }
 
+/** How many more tasks the service may have. A task that is stopping still counts. */
+function roomOf(
+  { maxConcurrent }: ServiceSpec,
+  slots: ReadonlyMap<number, readonly Task[]>,
+): number {
+  if (maxConcurrent === undefined) return Infinity;
+  return (
+    maxConcurrent - [...slots.values()].flat().filter(({ state }) => !isTerminal(state)).length
+  );
+}
+
 interface Work {
   readonly job: Job;
   /** The version of the job in which the service last changed. */
@@ -68,11 +83,10 @@ interface Work {
 
 function fillSlot(
   diff: ServiceDiff,
-  { job, version, run, now }: Work,
+  { version, run, now }: Work,
   slot: number,
   tasks: readonly Task[],
 ): void {
-  if (resultOf(job, tasks.at(-1), run) !== null) return;
   const previous = tasks.at(-1) ?? null;
   const request = { slot, pending: null, previous, rejections: 0, retryAtMs: 0 };
   if (previous === null || previous.run !== run?.number) diff.placements.push(request);

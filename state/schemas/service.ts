@@ -329,6 +329,8 @@ const fields = z.strictObject({
   schedule: scheduleSchema.optional(),
   /** How long the work of a batch service may take, with all waits and retries. */
   deadlineMs: durationSchema.min(1).optional(),
+  /** How many tasks of a batch service may exist at the same time. Absent means all. */
+  maxConcurrent: z.int().min(1).max(MAX_REPLICAS).optional(),
   ...containerFields,
   /**
    * The driver that the service needs. Null means `docker` if the service has an image, otherwise

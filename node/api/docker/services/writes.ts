@@ -18,6 +18,7 @@ import {
 } from "../endpoint.ts";
 import { dockerError, outOfSequence, rpcError } from "../errors.ts";
 import { versionOf } from "../select.ts";
+import { withName } from "../spec/names.ts";
 import { readSpec } from "../spec/read.ts";
 import { storeLogin } from "./registry-auth.ts";
 import { apparentSpec, isStopped, type Scene, sceneOf } from "./scene.ts";
@@ -101,9 +102,10 @@ export const SERVICE_WRITES: readonly Endpoint[] = [
 ];
 
 async function create(call: DockerCall): Promise<Reply> {
-  const draft = await call.askOne(CREATION, call.body);
+  const body = withName(call.body, `unnamed_${crypto.randomUUID().slice(0, 8)}`);
+  const draft = await call.askOne(CREATION, body);
   const { command, warnings } = await prepare(call, draft);
-  const createdVersion = await write(call, command, CREATION);
+  const createdVersion = await write(call, command, CREATION, body);
   const id = swarmServiceId({ job: draft.job, name: draft.service.name, createdVersion });
   return ok({ ID: id, Warnings: warnings.length > 0 ? warnings : undefined }, 201);
 }
@@ -168,6 +170,7 @@ async function write(
   call: DockerCall,
   command: UserCommand,
   question: Question<unknown>,
+  input: unknown = call.body,
 ): Promise<number> {
   try {
     const { body } = await call.cluster.write(command, crypto.randomUUID());
@@ -175,7 +178,7 @@ async function write(
   } catch (error) {
     // If another client was faster, the question now throws the refusal in Swarm's words.
     if (["conflict", "invalid", "not-found"].includes(faultOf(error).code))
-      await call.ask(question, call.body);
+      await call.ask(question, input);
     throw error;
   }
 }

@@ -1,9 +1,8 @@
-import { parseImage } from "../../../../state/image.ts";
 import { isServiceName, jobNameFrom, NAME } from "../../../../state/names.ts";
 import { STACK_LABEL, stackLabels } from "../../../../state/swarm/names.ts";
 import type { References } from "./references.ts";
 import { type Identity, unlessEmpty } from "./row.ts";
-import type { DockerSpec } from "./shape.ts";
+import { type DockerSpec, dockerSpecSchema } from "./shape.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -32,9 +31,7 @@ export function identityIn(job: string, name: string, { Name, Labels }: DockerSp
  * Chooses the job and the name of a new service. If Docker's name is taken, returns the service
  * that has it, so that the replicated state refuses the new one.
  */
-export function newIdentity({ services }: References, written: DockerSpec): Identity {
-  const names = services.map(({ name }) => name);
-  const spec = { ...written, Name: written.Name || freeName(nameOfImage(written), names) };
+export function newIdentity({ services }: References, spec: DockerSpec): Identity {
   const twin = services.find(({ name }) => name.toLowerCase() === spec.Name.toLowerCase());
   if (twin !== undefined) return identityIn(twin.job, twin.service, spec);
   const stack = spec.Labels[STACK_LABEL] ?? "";
@@ -48,9 +45,10 @@ export function newIdentity({ services }: References, written: DockerSpec): Iden
   return identityIn(job, freeName(isServiceName(short) ? short : spec.Name, taken), spec);
 }
 
-function nameOfImage({ TaskTemplate }: DockerSpec): string {
-  const { repository } = parseImage(TaskTemplate.ContainerSpec.Image ?? "");
-  return `unnamed_${jobNameFrom(repository.split("/").at(-1) ?? "")}`.slice(0, MAX_NAME);
+/** Gives the body of a request this name if it has none. */
+export function withName(body: unknown, Name: string): unknown {
+  const { data } = dockerSpecSchema.safeParse(body);
+  return data?.Name === "" ? { ...data, Name } : body;
 }
 
 function freeName(wanted: string, names: readonly string[]): string {

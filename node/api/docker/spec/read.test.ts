@@ -6,6 +6,7 @@ import { swarmNodeId } from "../../../../state/swarm/ids.ts";
 import { STACK_LABEL } from "../../../../state/swarm/names.ts";
 import { idOf, serviceSpec, TestCluster } from "../../../../test/fixtures/cluster.ts";
 import { webOf } from "../../../../test/fixtures/compose.ts";
+import { dockerRequest } from "../../../../test/fixtures/docker-api.ts";
 import { errorAnswer } from "../errors.ts";
 import { examineSpec, type ReadService, readSpec } from "./read.ts";
 import { type References, referencesOf } from "./references.ts";
@@ -62,7 +63,6 @@ test.each<[string, unknown, RegExp]>([
   ["Name", "a".repeat(64), /^400 .* name must be 63 characters or fewer$/],
   ["Mode", { Global: {}, Replicated: {} }, /^400 must specify only one service mode$/],
   ["Mode.Replicated.Replicas", "1", /^400 .*Mode.Replicated.Replicas/],
-  ["Mode.ReplicatedJob.TotalCompletions", 2, /^501 .*MaxConcurrent/],
   ["UpdateConfig.Order", "x", /^400 unrecognized update order x$/],
   ["EndpointSpec.Ports", [PORT, PORT], /^400 .* duplicate published ports provided$/],
   ["EndpointSpec", { Mode: "dnsrr", Ports: [PORT] }, /can't be used with dnsrr mode$/],
@@ -132,8 +132,6 @@ test("services with similar names stay apart, and each has its own name in DNS",
     ["Shop_a", "Shop"],
     ["Shop_b", "Shop"],
     ["odd", "shop"],
-    [""],
-    [""],
   ];
   const all = names.map(([Name, stack]) =>
     create(cluster, { Name, Labels: stack && { [STACK_LABEL]: stack } }),
@@ -150,8 +148,6 @@ test("services with similar names stay apart, and each has its own name in DNS",
     "shop-3.a Shop_a",
     "shop-3.b Shop_b",
     "shop.odd odd",
-    "unnamed_nginx.unnamed_nginx unnamed_nginx",
-    "unnamed_nginx-2.unnamed_nginx-2 unnamed_nginx-2",
   ]);
   expect(new Set(all.flatMap(({ job, service }) => networkKeys(job, service))).size).toBe(
     all.length,
@@ -221,4 +217,34 @@ test.each([
   create(cluster, { "T.Placement": placement, "Mode.Replicated.Replicas": 2 });
   cluster.settle();
   expect(cluster.live("web").map(({ node }) => node)).toEqual([idOf("b"), idOf("b")]);
+});
+
+test("services without names can be created at the same time", async () => {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  const requests = ["", null].map((Name) =>
+    dockerRequest(cluster, "POST /services/create", bodyWith({ Name })),
+  );
+  expect(await Promise.all(requests)).toMatchObject([{ status: 201 }, { status: 201 }]);
+});
+
+test("the digest that a service runs already restarts nothing, and holds for new tasks", () => {
+  const digest = `sha256:${"a".repeat(64)}`;
+  const old = serviceSpec("web", { image: "nginx", imagePin: { digest, id: null } });
+  const pinned = update(old, { "C.Image": `nginx:latest@${digest}` });
+  expect(hasSameTasks(old, pinned)).toBe(true);
+  expect(update(pinned, { "C.User": "a" }).image).toBe(`nginx:latest@${digest}`);
+});
+
+test("a job does all its work, with at most MaxConcurrent tasks at a time", () => {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  create(cluster, { "Mode.ReplicatedJob": { MaxConcurrent: 2, TotalCompletions: 4 } });
+  const running = [2, 1, 4, 3].map((ending) => {
+    cluster.settle();
+    const slots = cluster.live("web").map(({ slot }) => slot);
+    cluster.report(cluster.task("web", "web", ending), ending === 1 ? "failed" : "complete");
+    return slots.join();
+  });
+  expect(running).toEqual(["1,2", "1,3", "3,4", "3"]);
 });

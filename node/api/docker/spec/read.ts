@@ -3,6 +3,7 @@ import { OrchError } from "../../../../lib/errors.ts";
 import { same } from "../../../../state/equal.ts";
 import { boundMessage, problemOf } from "../../../../state/schemas/data.ts";
 import { serviceSchema } from "../../../../state/schemas/service.ts";
+import { hasSameTasks } from "../../../../state/service-change.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { swarmServiceName } from "../../../../state/swarm/names.ts";
 import {
@@ -102,7 +103,7 @@ export function examineSpec(
       kind: "refused",
       refusals: parsed.error.issues.map((issue) => fieldError(issue, after)),
     };
-  const service = withSocket(parsed.data, sent, context.old, shown);
+  const service = withDigest(withSocket(parsed.data, sent, context.old, shown), sent, context.old);
   const warnings = after.warnings.filter((warning) => !before?.warnings.includes(warning));
   return { kind: "read", job, service: withSpelling(job, service, sent), warnings };
 }
@@ -114,7 +115,7 @@ function* identityErrors({ Name, Mode }: DockerSpec, old: OldService | null): Ge
       yield dockerError(501, `${unimplemented} renaming services is not supported`);
     if (typeOf(Mode) !== old.spec.type)
       yield dockerError(501, `${unimplemented} service mode change is not allowed`);
-  } else if (/[^\w-]|^[_-]|[_-]$/.test(Name)) {
+  } else if (/[^\w-]|^$|^[_-]|[_-]$/.test(Name)) {
     yield rpcError("InvalidArgument", "name must be valid as a DNS name component");
   } else if (Name.length > MAX_NAME) {
     yield rpcError("InvalidArgument", `name must be ${MAX_NAME} characters or fewer`);
@@ -222,6 +223,14 @@ function bySocketRule(service: ServiceSpec, { TaskTemplate }: DockerSpec): Servi
 function socketReasons(service: ServiceSpec, spec: DockerSpec): unknown {
   const { dockerApi, volumes, labels } = bySocketRule(service, spec);
   return [dockerApi, volumes.some(isEngineSocket), labels?.[DOCKER_API_LABEL]];
+}
+
+/** If the tasks are replaced anyway, the client's digest must keep the tag from being resolved. */
+function withDigest(service: ServiceSpec, sent: DockerSpec, old: ServiceSpec | null): ServiceSpec {
+  const { Image: image = "" } = sent.TaskTemplate.ContainerSpec;
+  return old && image.includes("@") && !hasSameTasks(old, service)
+    ? { ...service, image }
+    : service;
 }
 
 function withSpelling(job: string, service: ServiceSpec, sent: DockerSpec): ServiceSpec {

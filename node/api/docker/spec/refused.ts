@@ -71,13 +71,6 @@ export const REFUSED: readonly Refused[] = [
     hint: "Ask for a number with DiscreteResourceSpec.",
   },
   {
-    field: "ReplicatedJob.MaxConcurrent below TotalCompletions",
-    isAsked: (_, { Mode: { ReplicatedJob: job } }) =>
-      job !== undefined && job.MaxConcurrent < job.TotalCompletions,
-    because: "it starts all tasks for which the nodes have room",
-    hint: "Give --max-concurrent the value of --replicas. To run fewer tasks at once, use --replicas-max-per-node.",
-  },
-  {
     field: "Ports.Protocol sctp",
     isAsked: (_, { EndpointSpec }) =>
       (EndpointSpec?.Ports ?? []).some(({ Protocol }) => Protocol === "sctp"),

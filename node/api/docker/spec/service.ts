@@ -31,10 +31,19 @@ export const SERVICE_ROWS: Rows<Omit<DockerSpec, "Name" | "TaskTemplate" | "Netw
       if (Object.keys(mode).length > 1)
         refuse(dockerError(400, "must specify only one service mode"));
       const replicas = mode.Replicated?.Replicas ?? mode.ReplicatedJob?.TotalCompletions ?? 1;
-      return { type: typeOf(mode), replicas };
+      const most = mode.ReplicatedJob?.MaxConcurrent;
+      return {
+        type: typeOf(mode),
+        replicas,
+        maxConcurrent: most === replicas ? undefined : most || undefined,
+      };
     },
-    show: ({ type, replicas }) => ({
-      [MODES[type]]: { Replicas: replicas, MaxConcurrent: replicas, TotalCompletions: replicas },
+    show: ({ type, replicas, maxConcurrent = replicas }) => ({
+      [MODES[type]]: {
+        Replicas: replicas,
+        MaxConcurrent: maxConcurrent,
+        TotalCompletions: replicas,
+      },
     }),
   },
   UpdateConfig: rolloutRow("update"),
