@@ -109,8 +109,8 @@ function isUnset({ path }: Limit, value: unknown): boolean {
   return value === 0 && NOT_ZERO_IN_COMPOSE.includes(path.join("."));
 }
 
-/** The cluster chooses the version, so a Compose file cannot contain it. */
-const NOT_IN_COMPOSE = ["files.0.version"];
+/** The cluster or the Docker API sets these, so a Compose file cannot contain them. */
+const NOT_IN_COMPOSE = ["files.0.version", "forceUpdate"];
 
 const LIMITS = limitsOf(jsonSchemaOf(serviceSchema), EXAMPLE).filter(
   // A config cannot have had that many versions.
@@ -193,7 +193,7 @@ test("every kind of limit is found in the schema", () => {
 
 describe.each(LIMITS.map((limit) => [titleOf(limit), limit] as const))("%s", (_, limit) => {
   const { path, accepted, refused } = limit;
-  const example = path[0] === "deadlineMs" ? BATCH : EXAMPLE;
+  const example = path[0] === "deadlineMs" || path[0] === "maxConcurrent" ? BATCH : EXAMPLE;
 
   test("the value before it is accepted on the whole way", () => {
     const service = withValueAt(example, path, accepted);
@@ -201,7 +201,7 @@ describe.each(LIMITS.map((limit) => [titleOf(limit), limit] as const))("%s", (_,
     expect(forwarded(spec)).toEqual(putOf(spec));
     expect(stored(spec)).toEqual([pinned(spec), pinned(spec)]);
     expect(isRestorable(spec)).toBe(true);
-    if (isUnset(limit, accepted)) return;
+    if (isUnset(limit, accepted) || path[0] === "forceUpdate") return;
     expect(parseText(composeText("shop", service))).toMatchObject({ kind: "parsed", spec });
   });
 

@@ -128,7 +128,7 @@ export function serviceStatus(scene: Scene, service: ServiceEntry): object {
   const desired =
     spec.type === "system-batch"
       ? [...wanted].filter((slot) => !doneSlots.has(slot)).length
-      : wanted.size;
+      : Math.min(wanted.size, spec.maxConcurrent ?? Infinity);
   return {
     RunningTasks: tasks.filter((task) => swarmState(task) === "running").length,
     DesiredTasks: isStopped(service) ? 0 : desired,
