@@ -189,7 +189,7 @@ test("restore sends networks and labels", async () => {
   cluster.apply({ kind: "network-create", network: { name: "back", isInternal: true, labels } });
   const text = backupText(cluster.state.freeze(), { index: 2, orchVersion: "0.1.0" }, null);
   const file = join(folder, "b");
-  writeFileSync(file, (await Array.fromAsync(text)).join("\n"));
+  for await (const line of text) writeFileSync(file, `${line}\n`, { flag: "a" });
   const paths = ["jobs", "configs", "secrets", "networks", "configs/app", "networks/back"];
   api = await TestApi.start({
     ...Object.fromEntries(paths.map((path) => [`GET /v1/${path}`, sendJson([])])),

@@ -39,6 +39,7 @@ export function nodeFacts(
     os: platform(),
     arch: arch(),
     resources: capacity(settings),
+    hardware: { cpuMilli: availableParallelism() * 1000, memoryMib: figureOf(totalmem() / MIB) },
     ...deviceFacts(settings.devices, searchGpus),
     ...engines,
     diskPressure: null,

@@ -327,7 +327,7 @@ describe("a field", () => {
     /(?:facts\.volumes|command\.(?:caller|volumes(?:\.\d+\.cause)?)|container\.jobCreatedAtMs)$/;
   const OPTIONAL_OF_SCHEDULING =
     /(?:\.hasVolumes|\.containerId|facts\.(?:devices|gpuUse))$|command\.replicas\./;
-  const OPTIONAL_OF_OBJECTS = /\.engineVersion$|command\.(?:labels|network\.(?!name))/;
+  const OPTIONAL_OF_OBJECTS = /\.(?:engineVersion|hardware)$|command\.(?:labels|network\.(?!name))/;
   const OPTIONAL_OF_OVERLAY = /(?:overlay(?:Seq|Range|\.sharesMachine)?|\.isIngress)$/;
 
   it("that is missing, however deep, makes the message invalid", () => {

@@ -60,6 +60,8 @@ export const nodeFactsSchema = z.object({
   arch: line,
   /** The machine's capacity, without the part that is reserved for the system. */
   resources,
+  /** The whole machine, as the Docker API shows it. */
+  hardware: resources.omit({ diskMib: true }).optional(),
   /** The GPUs and generic resources. Absent if there are none. */
   devices: z.array(deviceSchema).max(MAX_DEVICES).optional(),
   /** Absent means that a task waits until enough GPUs are free. */

@@ -39,6 +39,7 @@ function outline(facts: NodeFacts): string {
     facts.os,
     facts.arch,
     facts.resources,
+    facts.hardware,
     facts.gpuUse,
     facts.drivers,
     facts.engineId,

@@ -16,7 +16,17 @@ describe.each(["config", "secret"] as const)("a %s", (kind) => {
     if (external) await send(cluster, create, SPEC);
     const name = external ? "shop_db" : "db";
     const files = [
-      { kind, external, name, version: 0, target: "/db", uid: 0, gid: 0, mode: 0o444 },
+      {
+        kind,
+        external,
+        name,
+        version: 0,
+        target: "/db",
+        uid: 0,
+        gid: 0,
+        mode: 0o444,
+        isFolder: false,
+      },
     ];
     const plain = Buffer.from("hunter2");
     const data =
@@ -89,6 +99,19 @@ describe.each(["config", "secret"] as const)("a %s", (kind) => {
     expect((await send(cluster, `DELETE /${kind}s/shop_db`)).status).toBe(400);
     cluster.settle();
     expect((await send(cluster, `DELETE /${kind}s/shop_db`)).status).toBe(204);
+  });
+
+  test("is chosen by its id, if a job has brought one of the same name", async () => {
+    const cluster = await shop(false, await shop(true));
+    const [shared, own] = (await send(cluster, `GET /${kind}s`)).body;
+    const external = [];
+    for (const { ID } of [own, shared]) {
+      const { Spec, Version } = (await send(cluster, "GET /services/shop_web")).body;
+      const spec = JSON.parse(JSON.stringify(Spec).replace(own.ID, ID));
+      await send(cluster, `POST /services/shop_web/update?version=${Version.Index}`, spec);
+      external.push(cluster.state.jobs.get("shop")?.spec.services[0]?.files[0]?.external);
+    }
+    expect(external).toEqual([false, true]);
   });
 
   test("never has the name of another", async () => {

@@ -12,7 +12,8 @@ import { type DockerCall, type Endpoint, ok, type Question, type Reply } from ".
 import { dockerError, notFound, outOfSequence, rpcError, unsupported } from "../errors.ts";
 import { inspecting, listing } from "../reads.ts";
 import { byLabels, byPrefix, byValue, type Filter, matcher, pick, versionOf } from "../select.ts";
-import { bodyOf, REMOVED, struct, text, textMap, UPDATED, write } from "./writes.ts";
+import { struct } from "../spec/shape.ts";
+import { bodyOf, REMOVED, text, textMap, UPDATED, write } from "./writes.ts";
 
 /* `/configs` and `/secrets`, which differ only in that nobody can read a secret. */
 

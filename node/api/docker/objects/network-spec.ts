@@ -1,7 +1,8 @@
 import { z } from "zod";
 import type { CommandOf } from "../../../../state/command.ts";
 import { rpcError, unsupported } from "../errors.ts";
-import { flag, struct, text, textMap } from "./writes.ts";
+import { struct } from "../spec/shape.ts";
+import { flag, text, textMap } from "./writes.ts";
 
 export const networkBodySchema = struct({
   Name: text,

@@ -9,7 +9,8 @@ import { byLabels, matcher } from "../select.ts";
 import { engineNetwork, FIND, isLocal, locate, NAMED } from "./network-reads.ts";
 import { INGRESS } from "./network-shape.ts";
 import { isForCluster, networkBodySchema, readNetwork } from "./network-spec.ts";
-import { bodyOf, PASS, REMOVED, struct, text, tryRemoval, write } from "./writes.ts";
+import { struct } from "../spec/shape.ts";
+import { bodyOf, PASS, REMOVED, text, tryRemoval, write } from "./writes.ts";
 
 async function create(call: DockerCall): Promise<Reply> {
   const body = bodyOf(call, networkBodySchema);

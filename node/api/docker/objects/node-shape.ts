@@ -21,7 +21,7 @@ export function availabilityOf(node: NodeRecord): "active" | "pause" | "drain" {
 }
 
 export function showNode({ state, manager }: World, { id, node }: NodeEntry): object {
-  const { edit, resources, liveness } = node;
+  const { edit, hardware = node.resources, liveness } = node;
   const address = addressOf(node);
   return {
     ID: id,
@@ -38,8 +38,8 @@ export function showNode({ state, manager }: World, { id, node }: NodeEntry): ob
       Hostname: node.name,
       Platform: { Architecture: engineArchitecture(node.arch), OS: node.os },
       Resources: {
-        NanoCPUs: resources.cpuMilli * 1_000_000,
-        MemoryBytes: resources.memoryMib * 1024 * 1024,
+        NanoCPUs: hardware.cpuMilli * 1_000_000,
+        MemoryBytes: hardware.memoryMib * 1024 * 1024,
         GenericResources: node.devices?.map((device) =>
           device.id === null
             ? { DiscreteResourceSpec: { Kind: device.kind, Value: device.units } }

@@ -10,7 +10,8 @@ import { dockerError, notFound, outOfSequence, rpcError, unsupported } from "../
 import { inspecting, listing } from "../reads.ts";
 import { byLabels, byPrefix, type Filter, isSet, matcher, pick, versionOf } from "../select.ts";
 import { availabilityOf, showNode } from "./node-shape.ts";
-import { bodyOf, struct, text, textMap, UPDATED, write } from "./writes.ts";
+import { struct } from "../spec/shape.ts";
+import { bodyOf, text, textMap, UPDATED, write } from "./writes.ts";
 
 /** Swarm's drain also stops the tasks that cannot move. */
 const AVAILABILITIES = { active: "active", pause: "cordoned", drain: "forced" } as const;

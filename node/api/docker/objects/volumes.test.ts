@@ -4,7 +4,7 @@ import { dockerRequest as send } from "../../../../test/fixtures/docker-api.ts";
 
 test.each([
   ["DELETE /volumes/shop_data", { status: 204, body: null }, ["b"]],
-  ["DELETE /volumes/shop_data", { status: 409, body: { message: "in use" } }, ["a", "b"]],
+  ["DELETE /volumes/shop_data", { status: 500, body: { message: "busy" } }, ["a", "b"]],
   ["POST /volumes/prune", { status: 200, body: { VolumesDeleted: ["shop_data"] } }, ["b"]],
   ["POST /volumes/prune", { status: 200, body: { VolumesDeleted: null } }, ["a", "b"]],
 ])("after %s with the answer %j, the data is expected on %j", async (line, answer, nodes) => {
@@ -24,7 +24,8 @@ test.each([
   cluster.settle();
   cluster.apply({ kind: "job-remove", job: "shop", force: true });
   cluster.settle();
-  expect(await send(cluster, line, null, { engine: () => answer })).toEqual(answer);
+  const inUse = answer.status === 204 ? [{ status: 409, body: null }] : [];
+  expect(await send(cluster, line, null, { engine: () => inUse.pop() ?? answer })).toEqual(answer);
   expect([...cluster.state.volumes.values()].map(({ nodeName }) => nodeName).toSorted()).toEqual(
     nodes,
   );

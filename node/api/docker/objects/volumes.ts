@@ -1,6 +1,7 @@
+import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import type { OrchError } from "../../../../lib/errors.ts";
-import { engineKey } from "../../../../state/volume.ts";
+import { dataNames, engineKey } from "../../../../state/volume.ts";
 import {
   type DockerCall,
   type Endpoint,
@@ -10,11 +11,17 @@ import {
   type Reply,
 } from "../endpoint.ts";
 import { unsupported } from "../errors.ts";
-import { PASS, REMOVED, struct, tryRemoval } from "./writes.ts";
+import { struct } from "../spec/shape.ts";
+import { PASS, REMOVED, tryRemoval } from "./writes.ts";
 
 /* As in Swarm, volumes belong to the engine of one node. */
 
-const recordSchema = z.object({ volume: z.string(), slot: z.int() });
+/** How long a removal waits for the containers of removed services, which get 10 s to stop. */
+const RELEASE_MS = 15_000;
+const RETRY_MS = 200;
+
+/** `hasService`: whether a service that was not removed mounts the volume. */
+const recordSchema = z.object({ volume: z.string(), slot: z.int(), hasService: z.boolean() });
 
 /** The data that the cluster expects on the engine of the node in the input. */
 const RECORDS: Question<z.infer<typeof recordSchema>> = {
@@ -22,10 +29,17 @@ const RECORDS: Question<z.infer<typeof recordSchema>> = {
   schema: recordSchema,
   answer: ({ state }, _request, input) => {
     const self = state.findNode(z.string().parse(input));
+    const mounted = new Set(
+      [...state.jobs.values()].flatMap((job) =>
+        job.removing ? [] : Array.from(dataNames(job.spec)),
+      ),
+    );
     return [...state.volumes.values()].flatMap(({ name, slot, node }) => {
       const holder = state.nodes.get(node);
       if (self === undefined || holder === undefined) return [];
-      return engineKey(holder) === engineKey(self) ? { volume: name, slot } : [];
+      return engineKey(holder) === engineKey(self)
+        ? { volume: name, slot, hasService: mounted.has(name) }
+        : [];
     });
   },
 };
@@ -39,11 +53,18 @@ async function remove(
   removedBy: (answer: EngineAnswer) => readonly string[],
 ): Promise<Reply> {
   const records = await call.ask(RECORDS, call.backend.local().id);
-  const answer = await call.engine();
+  // Scripts remove a volume when its stack is no longer listed, but its containers stop later.
+  const isReleased = records.some((each) => each.volume === call.request.id && !each.hasService);
+  const untilMs = performance.now() + (isReleased ? RELEASE_MS : 0);
+  let answer = await call.engine();
+  while (answer?.status === 409 && performance.now() < untilMs) {
+    await delay(RETRY_MS);
+    answer = await call.engine();
+  }
   if (answer === null) return PASS;
   const names = new Set(removedBy(answer));
-  for (const record of records)
-    if (names.has(record.volume)) await tryRemoval(call, { kind: "volume-forget", ...record });
+  for (const { volume, slot } of records)
+    if (names.has(volume)) await tryRemoval(call, { kind: "volume-forget", volume, slot });
   return answer.status === 204 ? REMOVED : ok(answer.body, answer.status);
 }
 

@@ -26,21 +26,8 @@ export const textMap = z
   .pipe(configLabelsSchema)
   .default({});
 
-/** An object as Go reads it: the case of field names does not matter, and null means absent. */
-export function struct<Shape extends z.ZodRawShape>(
-  shape: Shape,
-): z.ZodType<z.infer<z.ZodObject<Shape>>> {
-  const names = new Map(Object.keys(shape).map((name) => [name.toLowerCase(), name]));
-  const renamed = (value: unknown): unknown => {
-    if (typeof value !== "object" || Array.isArray(value)) return value;
-    const given = Object.entries(value ?? {}).filter(([, each]) => each !== null);
-    return Object.fromEntries(given.map(([key, each]) => [names.get(key.toLowerCase()), each]));
-  };
-  return z.preprocess(renamed, z.object(shape));
-}
-
 export function bodyOf<Body>({ body }: DockerCall, schema: z.ZodType<Body>): Body {
-  const result = schema.safeParse(body);
+  const result = schema.safeParse(body ?? {});
   if (result.success) return result.data;
   throw dockerError(400, `invalid JSON: ${problemOf(schema, body)}`);
 }

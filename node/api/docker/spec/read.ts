@@ -14,6 +14,7 @@ import {
 } from "../../../../state/swarm/socket.ts";
 import { dockerError, rpcError, unsupported } from "../errors.ts";
 import { pick } from "../select.ts";
+import { withChosenFiles, withSharedFiles } from "./chosen-files.ts";
 import { isAlike, merge } from "./merge.ts";
 import { identityIn, MAX_NAME, newIdentity } from "./names.ts";
 import { withNewerFields } from "./newer-fields.ts";
@@ -62,16 +63,17 @@ export function readSpec(
  * Translates Docker's spec of a service, or returns all reasons why it cannot. An update keeps
  * everything of `old` that the client has not changed, and warns only about changes.
  */
-export function examineSpec(
-  references: References,
-  body: unknown,
-  old: OldService | null,
-): Examined {
+export function examineSpec(all: References, body: unknown, present: OldService | null): Examined {
   const decoded = dockerSpecSchema.safeParse(body);
   if (!decoded.success) {
     const problem = `invalid service spec: ${problemOf(dockerSpecSchema, body)}`;
     return { kind: "refused", refusals: [dockerError(400, problem)] };
   }
+  const references = withChosenFiles(all, decoded.data);
+  const old = present && {
+    ...present,
+    spec: withSharedFiles(references, present.job, present.spec),
+  };
   const refusals = [...identityErrors(decoded.data, old)];
   if (!hasValidChoice({ labels: decoded.data.Labels }))
     refusals.push(dockerError(400, `the label ${DOCKER_API_LABEL} must be swarm or engine`));

@@ -1,7 +1,7 @@
 import type { ClusterState } from "../../../../state/cluster.ts";
 import type { ConfigKind } from "../../../../state/config.ts";
 import type { NetworkSpec } from "../../../../state/spec.ts";
-import { STACK_LABEL } from "../../../../state/swarm/names.ts";
+import { STACK_LABEL, swarmConfigName } from "../../../../state/swarm/names.ts";
 import { configEntries, networkEntries, type NetworkEntry, serviceEntries } from "../catalog.ts";
 import { INGRESS, PREDEFINED } from "../objects/network-shape.ts";
 
@@ -40,9 +40,9 @@ export const NO_REFERENCES: References = { networks: [], configs: [], secrets: [
 
 export function referencesOf(state: ClusterState): References {
   const files = (kind: ConfigKind): readonly FileReference[] =>
-    configEntries(state, kind).map(({ id, name, config }) => ({
+    configEntries(state, kind).map(({ id, config }) => ({
       id,
-      name,
+      name: swarmConfigName(config),
       job: config.job ?? undefined,
     }));
   const networks = [...networkEntries(state), ...PREDEFINED, INGRESS];

@@ -11,7 +11,7 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
 }
 
 /** As in Go, the case of a field's name does not matter, and null is the same as no value. */
-function struct<Shape extends z.ZodRawShape>(
+export function struct<Shape extends z.ZodRawShape>(
   shape: Shape,
 ): z.ZodType<z.output<z.ZodObject<Shape>>> {
   const names = new Map(Object.keys(shape).map((name) => [name.toLowerCase(), name]));
