@@ -138,6 +138,10 @@ const ROOMS: Readonly<Record<string, Room>> = {
     imports: ["lib/", "state/", "node/api/"],
     types: ["node/core/", "node/event-loop.ts", "runtime/"],
   },
+  "node/api/docker/objects/": {
+    imports: ["lib/", "state/", "node/api/", "node/core/views/date.ts"],
+    types: ["node/core/request.ts"],
+  },
   "node/overlay/": {
     imports: [
       "lib/",

@@ -66,7 +66,7 @@ function idOf(text: string): string {
       hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
       hash ^= hash >>> 16;
     }
-    id += ((hash >>> 0) % 36 ** DIGITS_PER_SEED).toString(36).padStart(DIGITS_PER_SEED, "0");
+    id += (hash >>> 0).toString(36).slice(-DIGITS_PER_SEED).padStart(DIGITS_PER_SEED, "0");
   }
   return id;
 }
