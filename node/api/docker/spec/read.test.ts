@@ -79,6 +79,7 @@ test.each<[string, unknown, RegExp]>([
   ["C.Image", "", /image reference must be provided$/],
   ["C.Dir", "relative", /^400 TaskTemplate.ContainerSpec.Dir: .*absolute path$/],
   ["C.Env", ["__proto__=1"], /^400 ContainerSpec.Env/],
+  ["C.Ulimits", [{ Name: "__proto__" }], /^400 .*Ulimits/],
   ["C.Isolation", "hyperv", /^501 .*Isolation/],
   ["C.Privileges.CredentialSpec.File", "a", /^501 .*CredentialSpec/],
   ["C.Mounts", [SOCKET, SOCKET], /duplicate mount point/],

@@ -1,5 +1,6 @@
 import { DEFAULTS } from "../../../../compose/document/limits.ts";
 import { OrchError } from "../../../../lib/errors.ts";
+import { parseJson } from "../../../../lib/json.ts";
 import { same } from "../../../../state/equal.ts";
 import { boundMessage, problemOf } from "../../../../state/schemas/data.ts";
 import { serviceSchema } from "../../../../state/schemas/service.ts";
@@ -183,7 +184,7 @@ function shortest(fields: Fields, old: ServiceSpec | null): unknown {
   const canJoin = image !== null && options?.networkMode === undefined;
   const isUsual =
     canJoin && networks !== old?.networks && isAlike(networks, [{ name: "default" }], "networks");
-  return JSON.parse(JSON.stringify(isUsual ? { ...fields, networks: undefined } : fields));
+  return parseJson(JSON.stringify(isUsual ? { ...fields, networks: undefined } : fields));
 }
 
 /** Names Docker's field for a value that `serviceSchema` does not accept. */

@@ -140,7 +140,13 @@ const container = struct({
   Sysctls: map,
   CapabilityAdd: texts,
   CapabilityDrop: texts,
-  Ulimits: list(struct({ Name: word, Hard: integer.default(0), Soft: integer.default(0) })),
+  Ulimits: list(
+    struct({
+      Name: word.refine((name) => name !== "__proto__"),
+      Hard: integer.default(0),
+      Soft: integer.default(0),
+    }),
+  ),
   OomScoreAdj: number,
 });
 
