@@ -205,7 +205,13 @@ it("no command takes the Swarm name of another service", () => {
 });
 
 it("a submitted job keeps what was set through the Docker API", () => {
-  const stack = new Stack({ ...a, swarmName: "j", forceUpdate: 2, spelling: "{}" });
+  const stack = new Stack({
+    ...a,
+    swarmName: "j",
+    forceUpdate: 2,
+    spelling: "{}",
+    architectures: ["amd64"],
+  });
   for (const other of [a, b]) expect(stack.put("j", other).kind).toBe("refused");
   expect(stack.put("j", { ...a, swarmName: "j" })).toMatchObject({ changed: false });
 });

@@ -46,8 +46,12 @@ export function withSwarmFields(old: Job | undefined, spec: JobSpec): JobSpec {
   const services = spec.services.map((service) => {
     const before = earlier.get(service.name);
     if (before === undefined) return service;
-    const { forceUpdate, spelling } = before;
-    const next = forceUpdate === undefined ? service : { forceUpdate, ...service };
+    const { forceUpdate, spelling, architectures } = before;
+    const next = {
+      ...(forceUpdate !== undefined && { forceUpdate }),
+      ...(architectures && before.image === service.image && { architectures }),
+      ...service,
+    };
     return spelling !== undefined && same(before, { spelling, ...next }) ? before : next;
   });
   return { ...spec, services };

@@ -31,9 +31,11 @@ const UPDATE_STATES = {
   rollback: { running: "rollback_started", paused: "rollback_paused", done: "rollback_completed" },
 } as const;
 
+export type UpdateState = (typeof UPDATE_STATES)[Rollout["kind"]][Rollout["state"]];
+
 /** Swarm's name for the state of a rollout. */
-export function updateStateOf(rollout: Rollout): string {
-  return UPDATE_STATES[rollout.kind][rollout.state];
+export function updateStateOf(rollout: Rollout): UpdateState {
+  return UPDATE_STATES[rollout.isSubmitted === true ? "update" : rollout.kind][rollout.state];
 }
 
 /** Only an update has a `before`. */

@@ -13,19 +13,16 @@ import { apparentSpec, isStopped, type Scene } from "./scene.ts";
 import type { DockerSpec } from "../spec/shape.ts";
 import { tasksOf } from "./task-entries.ts";
 import { jobIteration, swarmState } from "./task-shape.ts";
+import { type UpdateState, updateStateOf } from "../../../../state/swarm/events.ts";
 
-const UPDATE_STATES = {
-  update: {
-    running: ["updating", "update in progress"],
-    paused: ["paused", "update paused"],
-    done: ["completed", "update completed"],
-  },
-  rollback: {
-    running: ["rollback_started", "update rolled back"],
-    paused: ["rollback_paused", "rollback paused"],
-    done: ["rollback_completed", "rollback completed"],
-  },
-} as const;
+const UPDATE_WORDS: Readonly<Record<UpdateState, string>> = {
+  updating: "update in progress",
+  paused: "update paused",
+  completed: "update completed",
+  rollback_started: "update rolled back",
+  rollback_paused: "rollback paused",
+  rollback_completed: "rollback completed",
+};
 
 export function showService(
   scene: Scene,
@@ -93,8 +90,8 @@ function updateStatus(state: ClusterState, service: ServiceEntry): object | unde
   if (rollout === undefined || isStopped(service) || isOvertaken(rollout, service))
     return undefined;
   const { failure, startedAtMs, finishedAtMs } = rollout;
-  const kind = rollout.isSubmitted === true ? "update" : rollout.kind;
-  const [name, words] = UPDATE_STATES[kind][rollout.state];
+  const name = updateStateOf(rollout);
+  const words = UPDATE_WORDS[name];
   const isBack = name === "rollback_started";
   const plain = isBack ? "manually requested rollback" : words;
   return {
