@@ -130,6 +130,7 @@ export class Replica {
   #savedBytes: number;
   /** The snapshot that is being made durable. */
   #saving: SnapshotId | null = null;
+  #patience = SNAPSHOT_PATIENCE;
   #snapshotAtMs: Millis | null = null;
   #proposalsRefused = 0;
 
@@ -333,9 +334,11 @@ export class Replica {
       this.#bytesSince >= SNAPSHOT_BYTES;
     if (this.#saving !== null || !isDue || since === 0) return null;
     const isLong =
-      since >= snapshotEntries * SNAPSHOT_PATIENCE ||
+      since >= snapshotEntries * this.#patience ||
       this.#bytesSince >= SNAPSHOT_BYTES * SNAPSHOT_PATIENCE;
-    if (this.#followersFetching().length > 0 && !isLong) return null;
+    const isFetched = this.#followersFetching().length > 0;
+    if (isFetched && !isLong) return null;
+    this.#patience = isFetched ? 2 * this.#patience : SNAPSHOT_PATIENCE;
     const term = present(raft.termAt(index), "what was applied last is in the log");
     const meta = { index, term, membership: raft.membership };
     this.#saving = meta;

@@ -174,6 +174,7 @@ export const DISK_HUNG_MS = 30_000;
 /**
  * While a follower fetches a snapshot, a new one is due only after this many times
  * `snapshotEntries` or SNAPSHOT_BYTES. Otherwise the follower would have to start over each time.
+ * If it must start over anyway, the number of entries doubles, so that a slow fetch ends at last.
  */
 export const SNAPSHOT_PATIENCE = 10;
 

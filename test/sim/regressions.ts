@@ -479,4 +479,19 @@ export const REGRESSIONS: readonly { readonly found: string; readonly options: S
       losesFolder: true,
     },
   },
+  {
+    found: "a slow fetch of a snapshot never ended, because newer snapshots kept replacing it",
+    options: {
+      ...CALM,
+      seed: 4,
+      nodes: 3,
+      safetyMs: 24000,
+      livenessMs: 400000,
+      wipeEveryMs: 15000,
+      logBounds: { ...CALM.logBounds, snapshotEntries: 5, keepEntries: 0 },
+      delayMs: { low: 150, high: 150 },
+      requestEveryMs: 15,
+      hasKinds: true,
+    },
+  },
 ];
