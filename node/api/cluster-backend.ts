@@ -257,7 +257,7 @@ export class ClusterBackend implements Backend {
     since: number,
     signal: AbortSignal,
     isSwarmPast: boolean,
-  ): AsyncGenerator<EventView> {
+  ): AsyncGenerator<FedEvent> {
     const { holdsLog, manager } = this.#local.node;
     const over = new AbortController();
     const check = setInterval(() => {
@@ -284,12 +284,13 @@ export class ClusterBackend implements Backend {
     since: number,
     signal: AbortSignal,
     isSwarmPast: boolean,
-  ): AsyncGenerator<EventView> {
+  ): AsyncGenerator<FedEvent> {
     const events = isSwarmPast
       ? this.#local.node.eventsSince(since).filter(({ swarm }) => swarm?.[0] !== undefined)
       : eventFeed(this.#local, since, signal);
     for await (const event of events) {
-      yield eventView(event, this.#local.node.replica.state);
+      const { swarm, isSwarmOnly } = event;
+      yield { ...eventView(event, this.#local.node.replica.state), swarm, isSwarmOnly };
     }
   }
 

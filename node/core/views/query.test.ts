@@ -492,7 +492,6 @@ describe("times and events", () => {
         from: null,
         to: "ready",
         message: "a joined",
-        swarm: [expect.objectContaining({ type: "node", action: "create" })],
       },
     ]);
   });

@@ -339,7 +339,7 @@ function configView(kind: ConfigKind, config: Config, source: ClusterDate): Conf
 }
 
 export function eventView(event: StateEvent, source: ClusterDate): EventView {
-  const { timeMs, message, ...rest } = event;
+  const { timeMs, message, swarm: _forDocker, isSwarmOnly: _flag, ...rest } = event;
   return { ...rest, time: dateOf(timeMs, source), message: messageText(message, source) };
 }
 

@@ -40,7 +40,7 @@ class Source extends TestCluster {
     for await (const event of isPast
       ? this.node.eventsSince(since)
       : eventFeed(this, since, signal))
-      yield eventView(event, this.state);
+      yield { ...eventView(event, this.state), swarm: event.swarm };
   }
 
   lines(query: Record<string, string>, ofEngine: object[] = []): Promise<AsyncIterable<string>> {
