@@ -36,3 +36,24 @@ test.each<[string, ImagePin, string | null, ImagePin]>([
   cluster.apply({ ...put, images: (await resolver.resolve(put.spec, 10_000)).images });
   expect(cluster.state.jobs.get("j")?.spec.services[0]?.imagePin).toEqual(expected);
 });
+
+test("a series of requests waits only once for a silent registry", async () => {
+  const asked: string[] = [];
+  const remote = (image: string): Promise<string> => {
+    asked.push(image);
+    return Promise.withResolvers<string>().promise;
+  };
+  const resolver = new ImageResolver({
+    local: NodeWorld.founded().a,
+    job: () => Promise.resolve(undefined),
+    network: { isConnected: () => false },
+    engines: { images: { local: async () => null, remote, checkLogin: async () => null } },
+    vault: { login: () => Promise.resolve(null) },
+    ask: () => expect.unreachable(),
+  });
+  for (const image of ["r.io/a", "r.io/b", "other.io/a"]) {
+    const { spec } = jobPut("j", serviceSpec("s", { image }));
+    expect((await resolver.resolveInSeries(spec, 2)).failures).toHaveLength(1);
+  }
+  expect(asked).toEqual(["r.io/a", "other.io/a"]);
+});

@@ -28,7 +28,13 @@ test("a node without the log gets a login only while it has a task from that reg
   );
   const vault = new Vault(key, () => undefined);
   vault.begin({ node: a.node, network: { self: a.id, bulk } });
-  for (const name of ["registry:r.io", "registry:other.io"])
+  for (const name of [
+    "registry:r.io",
+    "registry:other.io",
+    "registry:r.io/app",
+    "registry:docker.io/library/app",
+    "registry:docker.io/team/db",
+  ])
     a.write(
       {
         kind: "secret-put",
@@ -47,6 +53,7 @@ test("a node without the log gets a login only while it has a task from that reg
   const constraints = [{ attribute: "node.id", operator: "==", value: worker.id } as const];
   a.write(jobPut("j", serviceSpec("s", { image: "r.io/app", driver: null, constraints })), "put");
   expect(ask("r.io")).toBe("registry:r.io");
+  expect(ask("r.io/app")).toBe("registry:r.io");
   expect(() => ask("other.io")).toThrow("has no task");
   a.write({ kind: "job-stop", job: "j", service: null }, "stop");
   expect(() => ask("r.io")).toThrow("has no task");
@@ -56,4 +63,7 @@ test("a node without the log gets a login only while it has a task from that reg
     "mount",
   );
   expect(ask("other.io")).toBe("registry:other.io");
+  expect(ask("docker.io/library/app")).toBe("registry:docker.io/library/app");
+  expect(ask("docker.io/library/public")).toBe("");
+  expect(() => ask("docker.io/team/db")).toThrow("has no task");
 });
