@@ -16,7 +16,7 @@ beforeEach(async () => {
 afterEach(() => server.stop());
 
 async function call(
-  method: "GET" | "PUT" | "POST",
+  method: "GET" | "PUT" | "POST" | "DELETE",
   path: string,
   body: unknown = null,
 ): Promise<{ readonly status: number; readonly text: string }> {
@@ -75,4 +75,15 @@ test("a login is in no answer, and no job can mount it", async () => {
   expect(
     (await call("PUT", "/v1/registries/r.io", { kind: "helper", helper: "a/../sh" })).status,
   ).toBe(400);
+});
+
+test("logins for repositories are restored, and a logout removes those of its registry", async () => {
+  for (const name of ["registry:r.io/team/app", "registry:r.io:5000/app"]) {
+    const data = seal(BACKUP_KEY, name, new Uint8Array(1));
+    await call("POST", `/v1/secrets/${encodeURIComponent(name)}/restore`, { ...SEALED, data });
+  }
+  expect((await call("DELETE", "/v1/registries/r.io")).status).toBe(200);
+  expect((await call("DELETE", "/v1/registries/r.io")).status).toBe(404);
+  const { text } = await call("GET", "/v1/registries");
+  expect(JSON.parse(text)).toMatchObject([{ name: "r.io:5000/app" }]);
 });

@@ -119,8 +119,8 @@ function statusOf(state: ClusterState, task: Task): object {
 function errorOf({ pause, exitCode, message }: Task, shown: SwarmState, reason: string): string {
   if (shown === "failed" || (shown === "ready" && pause === "restart")) {
     if (exitCode === null || exitCode === 0) return reason;
-    const isPlain = /^(?:exited with code \d+)?$/.test(reason);
-    return `task: non-zero exit (${exitCode})${isPlain ? "" : `: ${reason}`}`;
+    const rest = reason.replace(/(?:^|: )exited with code \d+$/, "");
+    return `task: non-zero exit (${exitCode})${rest === "" ? "" : `: ${rest}`}`;
   }
   if (shown === "pending" && typeof message !== "string" && message.code === "no-node-fits")
     return `no suitable node (${reason})`;
