@@ -152,6 +152,10 @@ const ROOMS: Readonly<Record<string, Room>> = {
     ],
     types: ["node/core/", "runtime/", "node/settings.ts"],
   },
+  "node/api/docker/services/": {
+    imports: ["lib/", "state/", "node/api/", "node/core/views/", "scheduler/slots.ts"],
+    types: ["node/core/request.ts", "runtime/engine.ts"],
+  },
   "node/inspection/": {
     imports: ["lib/", "state/", "node/api/", "node/overlay/", "node/core/views/check-step.ts"],
     types: ["node/core/", "node/event-loop.ts", "node/streams/"],

@@ -82,8 +82,8 @@ test("logins for repositories are restored, and a logout removes those of its re
     const data = seal(BACKUP_KEY, name, new Uint8Array(1));
     await call("POST", `/v1/secrets/${encodeURIComponent(name)}/restore`, { ...SEALED, data });
   }
-  expect((await call("DELETE", "/v1/registries/r.io")).status).toBe(200);
-  expect((await call("DELETE", "/v1/registries/r.io")).status).toBe(404);
+  expect((await call("DELETE", "/v1/registries/r.io", {})).status).toBe(200);
+  expect((await call("DELETE", "/v1/registries/r.io", {})).status).toBe(404);
   const { text } = await call("GET", "/v1/registries");
   expect(JSON.parse(text)).toMatchObject([{ name: "r.io:5000/app" }]);
 });

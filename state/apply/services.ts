@@ -65,7 +65,7 @@ function applyServicePut(
   const pinned = pinFiles(tables, { name: job, services: [submitted] }, [], false);
   if ("code" in pinned) return refused(pinned);
   const { spec, refreshed: own = [] } = pinImages(old, pinned.spec, images, change.timeMs);
-  // A client that asks for stop-first accepts the gap, and expects its `failure_action` to be taken.
+  // A client that asks for stop-first accepts the gap, and expects its `failure_action`.
   const problem = submitted.update?.order === "stop-first" ? null : checkImages(tables, old, spec);
   if (problem !== null) return refused(problem);
   const [service = submitted] = spec.services;

@@ -9,8 +9,6 @@ import type { TaskLogOptions } from "../../backend.ts";
 
 const OPEN_STREAMS = 14;
 const TURNS = 6;
-/** A reader gives its stream back when it has waited this long for its client. */
-const PATIENCE_MS = 2_000;
 /** A turn fails if the task's node sends nothing for this long. */
 const SILENCE_MS = 30_000;
 export const POLL_MS = 1_000;
@@ -54,6 +52,8 @@ interface Parts {
   readonly options: TaskLogOptions;
   readonly isLocal: boolean;
   readonly budget: StreamBudget;
+  /** The reader gives its stream back when it has waited this long for its client. */
+  readonly patienceMs: number;
   readonly write: (line: LogLine) => void;
   /** Null if the client has room. Otherwise resolves when it has, or when it is gone. */
   readonly room: () => Promise<void> | null;
@@ -113,7 +113,7 @@ export class LogReader {
     if (signal.aborted || room() !== null) return "interrupted";
     const silence = follow ? undefined : setTimeout(() => over.abort(), SILENCE_MS);
     const isNew = this.#resume();
-    let patienceMs = PATIENCE_MS;
+    let { patienceMs } = this.#parts;
     try {
       for await (const line of open({ ...this.#range(), follow }, signal)) {
         silence?.refresh();
@@ -124,7 +124,7 @@ export class LogReader {
         if (patienceMs <= 0) return "interrupted";
       }
       if (over.signal.aborted)
-        throw new OrchError(fault("unreachable", "a node did not answer in time", ""));
+        throw new OrchError(fault("unreachable", "A node did not answer in time", ""));
       this.#hasRead ||= !signal.aborted;
       return "complete";
     } finally {

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import type { LogLine } from "../../../../runtime/engine.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { serviceSpec, TestCluster } from "../../../../test/fixtures/cluster.ts";
@@ -7,14 +7,15 @@ import type { TaskLogOptions } from "../../backend.ts";
 import { LogOutlet } from "./log-outlet.ts";
 import { LogReader, pause, StreamBudget } from "./log-reader.ts";
 
-beforeEach(() => void vi.useFakeTimers());
-afterEach(() => void vi.useRealTimers());
+const PATIENT = { timeout: 20_000, interval: 5 };
 
 /** Every task has the same output. */
 class Output {
   readonly lines: LogLine[] = [];
   open = 0;
   most = 0;
+  /** How many lines with each text were read. */
+  readonly counts = new Map<string, number>();
 
   add(timeMs: number, ...texts: string[]): void {
     for (const text of texts) this.lines.push({ stream: "stdout", timeMs, text });
@@ -31,7 +32,9 @@ class Output {
         if (line === undefined && !follow) return;
         if (line === undefined) await pause(1_000, signal);
         else at += 1;
-        if (line !== undefined && line.timeMs >= (since?.ms ?? 0)) yield line;
+        if (line === undefined || line.timeMs < (since?.ms ?? 0)) continue;
+        this.counts.set(line.text, (this.counts.get(line.text) ?? 0) + 1);
+        yield line;
       }
     } finally {
       this.open -= 1;
@@ -85,15 +88,15 @@ test("a follower gets each line of old and new tasks once, and leaves streams fo
   const options = { tty: true } as const;
   const cluster = run(new TestCluster(), { replicas: 35, options });
   const output = new Output();
+  output.add(0, "oldest");
   output.add(1, "early", "same");
   const text = logs(cluster, output, "stdout=1&follow=1&tail=1");
-  await vi.advanceTimersByTimeAsync(500);
+  await expect.poll(() => output.counts.get("same") ?? 0, PATIENT).toBeGreaterThanOrEqual(35);
   output.add(1, "same");
   run(cluster, { replicas: 36, options });
-  await vi.advanceTimersByTimeAsync(1_000);
+  await expect.poll(() => output.counts.has("oldest"), PATIENT).toBe(true);
   output.add(2, "last");
   await dockerRequest(cluster, "DELETE /services/j_web");
-  await vi.runAllTimersAsync();
   const lines = (await text).split("\r\n");
   expect(
     ["early", "same", "last"].map((line) => lines.filter((each) => each === line).length),
@@ -110,6 +113,7 @@ test("a client that does not read holds no stream and little memory, and misses 
     open: (options, signal) => output.read(options, signal),
     options: { follow: true, tail: null, since: null },
     isLocal: false,
+    patienceMs: 1,
     budget: new StreamBudget(),
     write: (line) => {
       written.push(line);
@@ -119,10 +123,8 @@ test("a client that does not read holds no stream and little memory, and misses 
     signal: new AbortController().signal,
   });
   const done = reader.run().finally(() => outlet.close());
-  await vi.advanceTimersByTimeAsync(60_000);
-  expect([output.open, written.length]).toEqual([0, 3]);
+  await expect.poll(() => [output.open, written.length], PATIENT).toEqual([0, 3]);
   reader.finish();
-  vi.useRealTimers();
   let bytes = 0;
   for await (const piece of outlet.read()) bytes += piece.length;
   expect([await done, bytes, written]).toEqual([null, 2_000_000, output.lines]);

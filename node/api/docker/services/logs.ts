@@ -14,6 +14,7 @@ import { LogReader, pause, POLL_MS, StreamBudget } from "./log-reader.ts";
 import { type Scene, sceneOf } from "./scene.ts";
 import { pickTask, type TaskEntry, tasksOf } from "./task-entries.ts";
 
+const PATIENCE_MS = 2_000;
 const STREAM_NUMBERS = { stdout: 1, stderr: 2, error: 3 };
 const INCOMPLETE =
   "Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. some logs could not be retrieved for the following reasons:";
@@ -186,6 +187,7 @@ class LogSession {
       options: isOld ? this.#options : { ...this.#options, tail: null },
       isLocal: source.node === backend.local().id,
       budget,
+      patienceMs: PATIENCE_MS,
       write: (line) => this.#write(source, line),
       room: () => this.#outlet.room(),
       signal: this.#signal,

@@ -105,7 +105,7 @@ function updateStatus(state: ClusterState, service: ServiceEntry): object | unde
   };
 }
 
-/** A later change clears the status, because clients would take it for the result of that change. */
+/** A later change clears the status, because clients would take it for its result. */
 function isOvertaken(
   { state, startedAtMs, finishedAtMs = startedAtMs }: Rollout,
   { record }: ServiceEntry,
