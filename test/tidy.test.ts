@@ -138,9 +138,9 @@ const ROOMS: Readonly<Record<string, Room>> = {
     imports: ["lib/", "state/", "node/api/"],
     types: ["node/core/", "node/event-loop.ts", "runtime/"],
   },
-  "node/api/docker/objects/": {
-    imports: ["lib/", "state/", "node/api/", "node/core/views/date.ts"],
-    types: ["node/core/request.ts"],
+  "node/api/docker/": {
+    imports: ["lib/", "state/", "compose/", "node/api/", "node/core/views/", "scheduler/slots.ts"],
+    types: ["node/core/request.ts", "runtime/engine.ts"],
   },
   "node/overlay/": {
     imports: [
