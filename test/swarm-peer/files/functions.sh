@@ -25,7 +25,8 @@ api() { curl -gsS --unix-socket "${DOCKER_HOST#unix://}" "http://docker$1" "${@:
 # Waits until the tasks of removed services have ended.
 emptied() {
   eventually '' docker ps -q
-  eventually '[]' api /tasks
+  # Swarm keeps the tasks of a removed job for a while.
+  eventually '[]' api '/tasks?filters={"desired-state":["running","shutdown","remove"]}'
 }
 
 remove_services() {
@@ -49,3 +50,6 @@ prepare() {
   docker commit broken shop/api:broken
   docker rm broken
 }
+
+# targets FILTER: applies a filter of jq to the targets of Prometheus.
+targets() { curl -sS 127.0.0.1:9090/api/v1/targets | jq -r ".data.activeTargets | $1"; }

@@ -40,7 +40,7 @@ const BAD_FLAGS = [
   "--secret nothing",
   "--constraint nonsense",
   "--limit-memory 1k",
-  "--mount type=bind,src=relative,dst=/a",
+  "--mount src=a,dst=/a --mount src=b,dst=/a",
   "-p 8080:80",
   "-p 8084:80 --endpoint-mode dnsrr",
 ];
@@ -67,7 +67,7 @@ export const SERVICE: readonly Step[] = [
   works("docker service create -d --name agent --mode global $IDLE"),
   works(`docker service create --name web --replicas 2 -p 8080:80 --network net -l tier=web \\
     --update-monitor 1s --rollback-monitor 1s ${TALKER} | tail -1`),
-  ...BAD_FLAGS.map((flags) => fails(`docker service create -d ${flags} $IDLE`)),
+  ...BAD_FLAGS.map((flags) => fails(`docker service create -d --name bad ${flags} $IDLE && docker service rm bad`)),
   refused("docker service create -d --name one --credential-spec file://a $IDLE && docker service rm one"),
   setup("replicas '1/1 2/2'"),
   works("docker service ls"),
