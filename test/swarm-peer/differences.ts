@@ -1,1 +1,78 @@
-export {}
+import type { Difference } from "./step.ts";
+
+/* The ways in which orch differs from the Swarm of Docker 20.10 on purpose. */
+
+export const FILTER_ERROR: Difference = {
+  how: '"invalid filter" begins with a small letter, as in newer versions of Docker.',
+  lines: /^(- .*: I|\+ .*: i)nvalid filter 'color'$/,
+};
+
+export const KEPT_FOR_ROLLBACK: Difference = {
+  how: "A secret or config stays in use until the update that drops it ends, because a rollback needs it.",
+  lines: /^- (Site_v2.key|exit 0)$|^\+ (exit 1|stderr: .* is in use by the following service: user)$/,
+};
+
+export const OWN_BRIDGE: Difference = {
+  how: "The engine has orch's bridge instead of `docker_gwbridge`.",
+  lines: /^(- <short id> docker_gwbridge|\+ <short id> 0-orch-\w+) bridge local$/,
+};
+
+export const NO_VXLAN: Difference = {
+  how: "A network has no VXLAN id and no gateway, because all networks share one WireGuard overlay.",
+  lines: /^- \S+\.(vxlanid_list|Gateway) = |^\+ \.\d\.Options = \{\}$/,
+};
+
+export const NETWORK_FIELDS: Difference = {
+  how: "A network has `EnableIPv4` as in newer versions of Docker, and its labels are never null.",
+  lines: /^. \.\d\.(EnableIPv4 = \w+|Labels = (null|\{\}))$/,
+};
+
+export const INGRESS_VERSION: Difference = {
+  how: "The network `ingress` has no version index, because it is not stored.",
+  lines: /^. \.0\.NetworksAttachments\.0\.Network\.Version/,
+};
+
+export const ROLE_WARNING: Difference = {
+  how: "orch warns that `node.role == manager` excludes no node.",
+  lines: /^\+ stderr: node\.role ?== ?manager: this constraint excludes no node/,
+};
+
+export const MDNS_PORT: Difference = {
+  how: "A port on which a program of a node listens cannot be published. orch itself uses 5353/udp.",
+  lines: /^- (<id>|one|exit 0)$|^\+ (exit 1|stderr: .* cannot publish port 5353\/udp.*)$/,
+};
+
+export const UPDATE_DEFAULTS: Difference = {
+  how: "Unless the client says otherwise, an update starts the new task first, and rolls back if it fails.",
+  lines: /^- .*Config\.\w+ = "(stop-first|pause)"$|^\+ .*Config\.\w+ = "(start-first|rollback)"$/,
+};
+
+export const NO_PID: Difference = {
+  how: "A task has the process id 0, because the cluster does not store it.",
+  lines: /\.ContainerStatus\.PID = /,
+};
+
+export const OWN_LABELS: Difference = {
+  how: "Containers also have labels that begin with `orch.`.",
+  lines: /^\+ \.orch\./,
+};
+
+export const FAILURE_CAUSE: Difference = {
+  how: "The message of a failed update names the cause instead of the task's id.",
+  lines: /due to failure or early termination of task( <id>$|: \w)/,
+};
+
+export const PENDING_CAUSE: Difference = {
+  how: 'After "no suitable node", orch names the constraint that excludes the nodes.',
+  lines: /^. <id> waits\.1 \S+ Running Pending <time> ago "no suitable node \(/,
+};
+
+export const PORT_ONCE: Difference = {
+  how: "A host port is listed once. Swarm lists it for IPv4 and for IPv6.",
+  lines: /^. <short id> shop_proxy\.1 \S+ m1 Running Running <time> ago (,?\*:8443->80\/tcp)+$/,
+};
+
+export const GLOBAL_ON_PAUSED: Difference = {
+  how: "A paused node still gets the tasks of global services, because its other tasks may need them.",
+  lines: /^- 1\/1$|^\+ 2\/2$/,
+};

@@ -22,7 +22,7 @@ export interface Result extends Readonly<Record<Side, Run>> {
 
 /**
  * A real Swarm and an orch cluster, on machines with the same names and addresses. Each has the
- * nodes m1 and m2. Steps run on m1, and m2 is paused, so that both place their tasks alike.
+ * nodes m1 and m2. Steps run on m1, and m2 is drained, so that both place their tasks alike.
  */
 export class Pair {
   readonly #machines = { swarm: new Machines(2), orch: new Machines(2) };

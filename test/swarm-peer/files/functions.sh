@@ -42,7 +42,7 @@ large_stack() {
 
 prepare() {
   eventually 'Ready Ready' docker node ls --format '{{.Status}}'
-  eventually m2 docker node update --availability pause m2
+  eventually m2 docker node update --availability drain m2
   docker tag "$IMAGE" shop/api:1
   docker tag "$IMAGE" shop/api:2
   # This image lacks the web server.

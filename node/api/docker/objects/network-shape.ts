@@ -87,7 +87,9 @@ export function showNetwork(state: ClusterState, entry: NetworkEntry): Record<st
 /** A network as the `NetworksAttachments` of a task show it. */
 export function attachedNetwork(state: ClusterState, entry: NetworkEntry): object {
   const settings = settingsOf(entry);
-  const driver = { Name: settings.driver ?? "overlay", Options: settings.driverOptions };
+  const { driver: Name = "overlay", driverOptions = {} } = settings;
+  const driver = { Name, Options: Object.keys(driverOptions).length > 0 ? driverOptions : undefined };
+  const isIngress = entry.id === INGRESS.id;
   const created = createdAt(state, entry);
   return {
     ID: entry.id,
@@ -97,10 +99,11 @@ export function attachedNetwork(state: ClusterState, entry: NetworkEntry): objec
     Spec: {
       Name: entry.name,
       Labels: settings.labels ?? {},
-      DriverConfiguration: driver,
+      DriverConfiguration: isIngress ? {} : driver,
       Internal: settings.isInternal,
       Attachable: settings.isAttachable,
-      Ingress: entry.id === INGRESS.id ? true : undefined,
+      Ingress: isIngress ? true : undefined,
+      IPAMOptions: { Driver: isIngress ? {} : { Name: "default" } },
       Scope: "swarm",
     },
     DriverState: driver,
