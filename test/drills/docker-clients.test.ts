@@ -45,7 +45,7 @@ test("Prometheus finds services, tasks and nodes, and scrapes them", async () =>
       docker service create -d --name outer -p mode=host,target=9100,published=9100 ${exporter}
       replicas '2/2 1/1'; . "$FILES/prometheus.sh"
       eventually 'nodes services tasks' targets 'map(.scrapePool) | unique[]'`),
-    works(`targets 'map(.discoveredLabels) | sort_by(${order})'`),
+    works(`targets 'map(.discoveredLabels) | sort_by(${order})'`, known.MANAGER_PORT),
   );
   expect(found).toEqual([]);
   // Only with orch can a machine reach the overlay network. The machine m2 has no exporter.
@@ -60,13 +60,18 @@ const MODE = { Replicated: { Replicas: 0 } };
 
 test.each([
   { Color: "red", TaskTemplate: { Size: [1], ContainerSpec: { Image: IMAGE, Shape: {} } } },
-  { Labels: null, UpdateConfig: null, TaskTemplate: { ContainerSpec: { Image: IMAGE, Env: null } } },
+  {
+    Labels: null,
+    UpdateConfig: null,
+    TaskTemplate: { ContainerSpec: { Image: IMAGE, Env: null } },
+  },
   { Networks: [], TaskTemplate: { ContainerSpec: { Image: IMAGE, User: "", TTY: false } } },
   { tasktemplate: { CONTAINERSPEC: { image: IMAGE, env: ["A=1"] } } },
   { ID: "mine", Version: { Index: 7 }, TaskTemplate: { ContainerSpec: { Image: IMAGE } } },
 ])("what Docker ignores in a request is ignored: %j", async (fields) => {
   const body = JSON.stringify({ Name: "odd", Mode: MODE, ...fields });
-  const step = works(`api '/services/create?color=red' -f -H content-type:application/json -d '${body}' >&2
+  const step =
+    works(`api '/services/create?color=red' -f -H content-type:application/json -d '${body}' >&2
     api /services/odd | jq .Spec`);
   expect(await surprises(step)).toEqual([]);
 });

@@ -76,15 +76,20 @@ interface Task {
 async function routes(machine: Machine): Promise<Record<string, string[]>> {
   const services = await read<Service[]>(machine, "/v1.44/services");
   await read(machine, "/v1.44/version");
-  const networks = await read<{ Id: string }[]>(machine, '/v1.44/networks?filters={"scope":{"swarm":true}}');
+  const networks = await read<{ Id: string }[]>(
+    machine,
+    '/v1.44/networks?filters={"scope":{"swarm":true}}',
+  );
   const found: Record<string, string[]> = {};
   for (const { ID, Spec } of services) {
     const filters = JSON.stringify({ service: { [ID]: true }, "desired-state": { running: true } });
-    const tasks = await read<Task[]>(machine, `/v1.44/tasks?filters=${filters}`).catch((error: unknown) => {
-      // Swarm also answers so if the service was removed after the first request.
-      if (String(error).includes(`service ${ID} not found`)) return [];
-      throw error;
-    });
+    const tasks = await read<Task[]>(machine, `/v1.44/tasks?filters=${filters}`).catch(
+      (error: unknown) => {
+        // Swarm also answers so if the service was removed after the first request.
+        if (String(error).includes(`service ${ID} not found`)) return [];
+        throw error;
+      },
+    );
     const running = tasks.filter(({ Status }) => Status.State === "running");
     for (const { NodeID } of running) await read(machine, `/v1.44/nodes/${NodeID}`);
     found[Spec.Name] = running
@@ -123,10 +128,14 @@ test("a proxy that asks every second has the right addresses while services come
 test("of two pipelines that deploy one stack, each wins or is told why, and a retry works", async () => {
   const clients = [await withRole("follower"), await withRole("none")];
   const versions = async (): Promise<string[]> =>
-    (await read<Service[]>(one, "/services")).flatMap(({ Spec }) => Spec.TaskTemplate.ContainerSpec.Env);
+    (await read<Service[]>(one, "/services")).flatMap(
+      ({ Spec }) => Spec.TaskTemplate.ContainerSpec.Env,
+    );
   for (let round = 0; round < 4; round++) {
     const deploy = (client: Machine): Promise<string> =>
-      client.docker(`${DEPLOY} race`, stack(12, `${round}${client.name}`)).then(() => "won", String);
+      client
+        .docker(`${DEPLOY} race`, stack(12, `${round}${client.name}`))
+        .then(() => "won", String);
     for (const outcome of await Promise.all(clients.map(deploy)))
       expect(outcome).toMatch(/^won$|update out of sequence|already exists|name conflicts/);
     expect(await deploy(one)).toBe("won");
@@ -163,7 +172,8 @@ test("every announced version of the API works, and others are refused in Docker
   expect(oldest).toBeLessThanOrEqual(41);
   for (const path of ["services", "containers/json"]) {
     const ask = (minor: number): Promise<unknown> => read(one, `/v1.${minor}/${path}`);
-    for (let minor = oldest; minor <= newest; minor++) expect(await ask(minor)).toBeInstanceOf(Array);
+    for (let minor = oldest; minor <= newest; minor++)
+      expect(await ask(minor)).toBeInstanceOf(Array);
     await expect(ask(oldest - 1)).rejects.toThrow(/400 .*client version \S+ is too old/);
     await expect(ask(newest + 1)).rejects.toThrow(/400 .*client version \S+ is too new/);
   }
@@ -177,7 +187,9 @@ async function memoryMib(machine: Machine): Promise<number> {
 test("clients that never read their logs fill no memory, and another reads on through an update", async () => {
   const two = machines.at(2);
   const flood = `sh -c 'yes $(printf %08000d 0) | head -4000; echo end $V; exec sleep 3600'`;
-  await one.docker(`${CREATE} -d --name loud --constraint node.hostname==m2 -e V=1 ${IMAGE} ${flood}`);
+  await one.docker(
+    `${CREATE} -d --name loud --constraint node.hostname==m2 -e V=1 ${IMAGE} ${flood}`,
+  );
   const follow = (): Promise<IncomingMessage> => open(one, "/services/loud/logs?stdout=1&follow=1");
   let last = "";
   const reader = (await follow()).setEncoding("latin1");
@@ -202,7 +214,8 @@ test.each(["follower", "none"] as const)(
     const flags = "--name web --replicas 3 --update-delay 1s --update-monitor 1s";
     await client.docker(`${CREATE} ${flags} ${IMAGE} sleep 3600`);
     const waiting = client.docker("service update --env-add V=2 web").catch(String);
-    const state = (): Promise<string> => client.docker("service inspect -f '{{.UpdateStatus.State}}' web");
+    const state = (): Promise<string> =>
+      client.docker("service inspect -f '{{.UpdateStatus.State}}' web");
     await expect.poll(state).toBe("updating");
     await manager.end("node", "KILL");
     const output = await waiting;

@@ -9,7 +9,8 @@ export const FILTER_ERROR: Difference = {
 
 export const KEPT_FOR_ROLLBACK: Difference = {
   how: "A secret or config stays in use until the update that drops it ends, because a rollback needs it.",
-  lines: /^- (Site_v2.key|exit 0)$|^\+ (exit 1|stderr: .* is in use by the following service: user)$/,
+  lines:
+    /^- (Site_v2.key|exit 0)$|^\+ (exit 1|stderr: .* is in use by the following service: user)$/,
 };
 
 export const OWN_BRIDGE: Difference = {
@@ -75,4 +76,35 @@ export const PORT_ONCE: Difference = {
 export const GLOBAL_ON_PAUSED: Difference = {
   how: "A paused node still gets the tasks of global services, because its other tasks may need them.",
   lines: /^- 1\/1$|^\+ 2\/2$/,
+};
+
+export const MANAGER_PORT: Difference = {
+  how: "Managers listen on port 7400 instead of 2377.",
+  lines: /^- .*\.77\.1\d:2377"?$|^\+ .*\.77\.1\d:7400"?$/,
+};
+
+export const NO_PLUGINS: Difference = {
+  how: "A node does not list the plugins of its engine. `docker info` on the node does.",
+  lines: /^- (\S+\.Engine\.Plugins\.|(Plugins|Log|Network|Volume):)/,
+};
+
+export const NO_CERTIFICATES: Difference = {
+  how: "There are no TLS data, because nodes have keys instead of certificates.",
+  lines: /\.TLSInfo\b|^- (TLS Info:|TrustRoot:|Issuer .*|-+\w+ CERTIFICATE-+|[\w+/=<> ]*)$/,
+};
+
+export const WHOLE_MIB: Difference = {
+  how: "The memory of a node is rounded down to whole MiB.",
+  lines: /\.Resources\.MemoryBytes = \d{9}/,
+};
+
+export const NO_SWARM_SETTINGS: Difference = {
+  how: "The cluster has no dates and no version index here, and none of Swarm's settings.",
+  lines:
+    /^. \.(\w+atedAt|Version|DataPathPort|SubnetSize|Spec\.(CAConfig|Dispatcher|Orchestration|Raft))\b/,
+};
+
+export const OWN_TOKEN: Difference = {
+  how: "The token is that of `orch node join`.",
+  lines: /^- (docker swarm join --token )?SWMTKN-|^\+ (docker swarm join --token )?orch/i,
 };

@@ -38,7 +38,9 @@ const PARTS: Readonly<Record<string, readonly Step[]>> = {
 
 function subcommandsOf(docker: (...words: string[]) => string): string[] {
   return GROUPS.flatMap((group) => {
-    const names = docker(group, "--help").split("Commands:")[1]?.match(/(?<=^ {2})[a-z][a-z-]+/gm);
+    const names = docker(group, "--help")
+      .split("Commands:")[1]
+      ?.match(/(?<=^ {2})[a-z][a-z-]+/gm);
     return names?.map((name) => `${group} ${name}`) ?? refuse(`docker ${group} has no commands`);
   });
 }
@@ -46,7 +48,9 @@ function subcommandsOf(docker: (...words: string[]) => string): string[] {
 async function compare(cli: string, parts: readonly string[]): Promise<void> {
   const docker = (...words: string[]): string => execFileSync(cli, words, { encoding: "utf8" });
   const known = subcommandsOf(docker);
-  const compared = Object.values(PARTS).flat().filter(({ kind }) => kind !== "setup");
+  const compared = Object.values(PARTS)
+    .flat()
+    .filter(({ kind }) => kind !== "setup");
   const missing = known.filter((name) => !compared.some((step) => commandOf(step) === name));
   if (missing.length > 0) refuse(`These commands of ${cli} have no step: ${missing.join(", ")}`);
   const pair = new Pair(cli);

@@ -43,7 +43,9 @@ export class Pair {
     await swarm.at(2).sh(`docker swarm join --token ${token} ${first.host}`);
     await orch.form(2);
     for (const side of ["swarm", "orch"] as const) {
-      await this.#machines[side].at(1).sh(`mkdir bin; ln -s "$(command -v '${this.#cli}')" bin/docker`);
+      await this.#machines[side]
+        .at(1)
+        .sh(`mkdir bin; ln -s "$(command -v '${this.#cli}')" bin/docker`);
       const { code, stderr } = await this.#run(side, "prepare");
       if (code !== 0) throw new Error(`The cluster of ${side} is not ready: ${stderr}`);
     }

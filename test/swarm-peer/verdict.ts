@@ -14,7 +14,10 @@ const MASKS: readonly (readonly [RegExp, string])[] = [
   [/(\d+|less than a|about an?) (second|minute|hour)s? ago/gi, "<time> ago"],
   [/(?<=\.Version\.Index = )[1-9]\d*|(?<=\.PID = )[1-9]\d*/g, "<number>"],
   [/\b([\da-f]{64}|[\da-z]{25})\b/g, "<id>"],
-  [/\b(?=[a-z]*\d)[\da-z]{12}\b|^[a-z]{12}(?=$| {2})|\b[a-z]{12}(?=@)|(?<=ID = ")[a-z]{12}\b/g, "<short id>"],
+  [
+    /\b(?=[a-z]*\d)[\da-z]{12}\b|^[a-z]{12}(?=$| {2})|\b[a-z]{12}(?=@)|(?<=ID = ")[a-z]{12}\b/g,
+    "<short id>",
+  ],
   [/\b10(\.\d+){3}(\/\d+)/g, "<address>/<bits>"],
   [/\b10(\.\d+){3}\b/g, "<address>"],
   [/\/\S*\/om-\w+/g, "<folder>"],

@@ -19,7 +19,9 @@ export function configSteps(kind: "config" | "secret"): readonly Step[] {
     works(`${docker} inspect --pretty first`),
     works(`${docker} inspect -f '{{.Spec.Name}}' $(${docker} ls -q -f name=first | cut -c-8)`),
     fails(`${docker} inspect nothing`),
-    setup(`docker service create -d --name user --${kind} src=first,target=/etc/it,uid=7,mode=0440 $IDLE; replicas 1/1`),
+    setup(
+      `docker service create -d --name user --${kind} src=first,target=/etc/it,uid=7,mode=0440 $IDLE; replicas 1/1`,
+    ),
     works("docker exec $(docker ps -q) sh -c 'cat /etc/it; stat -c \"%u %g %a\" /etc/it'"),
     fails(`${docker} rm first`),
     works(`docker service update -q --${kind}-rm first --${kind}-add Site_v2.key user`),
@@ -72,7 +74,9 @@ export const NETWORK: readonly Step[] = [
 
 export const VOLUME: readonly Step[] = [
   works("docker volume create --label tier=db kept"),
-  setup("docker service create -d --name user --mount src=kept,dst=/a --mount src=made,dst=/b $IDLE"),
+  setup(
+    "docker service create -d --name user --mount src=kept,dst=/a --mount src=made,dst=/b $IDLE",
+  ),
   setup("replicas 1/1"),
   works("docker volume ls"),
   works("docker volume ls -q --filter label=tier=db"),

@@ -55,21 +55,34 @@ export const SERVICE: readonly Step[] = [
   works("docker service ls"),
   setup("docker network create -d overlay net"),
   ...CREATE_FLAGS.map((flags) =>
-    works(`docker service create -d --name one --replicas 0 ${flags} $IDLE >&2
-      api /services/one | jq .Spec; docker service rm one >&2`, known.ROLE_WARNING),
+    works(
+      `docker service create -d --name one --replicas 0 ${flags} $IDLE >&2
+      api /services/one | jq .Spec; docker service rm one >&2`,
+      known.ROLE_WARNING,
+    ),
   ),
   setup("docker service create -d --name one --replicas 0 $IDLE"),
   fails("docker service rollback -d one"),
   ...UPDATE_FLAGS.map((flags) =>
-    works(`docker service update -d ${flags} one >&2; api /services/one | jq '{Spec, PreviousSpec}'`, known.ROLE_WARNING),
+    works(
+      `docker service update -d ${flags} one >&2; api /services/one | jq '{Spec, PreviousSpec}'`,
+      known.ROLE_WARNING,
+    ),
   ),
   works("docker service rm one"),
-  works("docker service create -d --name one --replicas 0 -p 5353:53/udp $IDLE; docker service rm one", known.MDNS_PORT),
+  works(
+    "docker service create -d --name one --replicas 0 -p 5353:53/udp $IDLE; docker service rm one",
+    known.MDNS_PORT,
+  ),
   works("docker service create -d --name agent --mode global $IDLE"),
   works(`docker service create --name web --replicas 2 -p 8080:80 --network net -l tier=web \\
     --update-monitor 1s --rollback-monitor 1s ${TALKER} | tail -1`),
-  ...BAD_FLAGS.map((flags) => fails(`docker service create -d --name bad ${flags} $IDLE && docker service rm bad`)),
-  refused("docker service create -d --name one --credential-spec file://a $IDLE && docker service rm one"),
+  ...BAD_FLAGS.map((flags) =>
+    fails(`docker service create -d --name bad ${flags} $IDLE && docker service rm bad`),
+  ),
+  refused(
+    "docker service create -d --name one --credential-spec file://a $IDLE && docker service rm one",
+  ),
   setup("replicas '1/1 2/2'"),
   works("docker service ls"),
   works("docker service ls -q --filter mode=global"),
@@ -85,15 +98,23 @@ export const SERVICE: readonly Step[] = [
   works("docker service ps -q --filter desired-state=running --filter node=m1 web"),
   works("docker service ps --filter name=web.2 --format '{{json .}}' web"),
   fails("docker service ps nothing"),
-  works("docker inspect $(docker service ps -q --filter name=web.1 web)", known.NO_VXLAN, known.INGRESS_VERSION, known.NO_PID),
-  works("docker inspect -f '{{json .Config.Labels}}' $(docker ps -q -f name=web.1)", known.OWN_LABELS),
+  works(
+    "docker inspect $(docker service ps -q --filter name=web.1 web)",
+    known.NO_VXLAN,
+    known.INGRESS_VERSION,
+    known.NO_PID,
+  ),
+  works(
+    "docker inspect -f '{{json .Config.Labels}}' $(docker ps -q -f name=web.1)",
+    known.OWN_LABELS,
+  ),
   works("docker ps -f label=com.docker.swarm.service.name=web --format '{{.Names}}' | sort"),
   works("docker service logs web | sort"),
   works("docker service logs --raw --tail 1 web | sort"),
   works("docker service logs -t --no-trunc $(docker service ps -q --filter name=web.1 web)"),
   works("docker service logs --no-task-ids --no-resolve --details --since 1h web | sort"),
   works("docker service logs --since 2099-01-01 web"),
-  works("docker service logs -f --raw web >log & eventually 4 grep -c . log; kill $!; sort log"),
+  works("docker service logs -f --raw web &>log & eventually 4 grep -c . log; kill $!; sort log"),
   fails("docker service logs nothing"),
   works("docker service scale web=3 | tail -1"),
   works("docker service scale -d web=1; replicas '1/1 1/1'"),
@@ -109,7 +130,9 @@ export const SERVICE: readonly Step[] = [
   fails("docker service update -q --entrypoint /nothing web", known.FAILURE_CAUSE),
   fails("docker service update nothing"),
   fails("docker service rm web nothing agent"),
-  works(`docker service create --name job --mode replicated-job --replicas 2 ${ONCE} true | tail -1`),
+  works(
+    `docker service create --name job --mode replicated-job --replicas 2 ${ONCE} true | tail -1`,
+  ),
   works(`docker service create -d --name dies ${ONCE} sh -c 'echo sorry >&2; exit 3'`),
   works("docker service create -d --name waits --constraint node.labels.zone==moon $IDLE"),
   setup(`eventually 'Failed Pendin' docker service ps ${STATE} dies waits`),

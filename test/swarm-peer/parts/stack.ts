@@ -26,16 +26,29 @@ export const STACK: readonly Step[] = [
   setup(`${RUNNING} >before`),
   timed("six services: deploy again", works(SHOP)),
   works(`${RUNNING} | diff before -`),
-  works("docker stack services -q shop | while read -r id; do api /services/$id; done | jq -s 'map(.Spec)'", known.UPDATE_DEFAULTS),
+  works(
+    "docker stack services -q shop | while read -r id; do api /services/$id; done | jq -s 'map(.Spec)'",
+    known.UPDATE_DEFAULTS,
+  ),
   timed("update of two replicas", works(`TAG=2 ${SHOP}; updated shop_api completed`)),
   setup(`${ALL_RUN}; ${RUNNING} >before`),
-  timed("broken image, until rolled back", works(`TAG=broken ${SHOP}; updated shop_api rollback_completed; ${ALL_RUN}`)),
+  timed(
+    "broken image, until rolled back",
+    works(`TAG=broken ${SHOP}; updated shop_api rollback_completed; ${ALL_RUN}`),
+  ),
   works(`${RUNNING} | diff before -`),
   works("docker stack services shop"),
   works("docker stack ps --format '{{.Image}} {{.DesiredState}}' -f name=shop_api shop | sort -u"),
-  timed("the same with `service update`, which waits", works("docker service update --no-resolve-image --image shop/api:broken shop_api | tail -1 || echo $?")),
+  timed(
+    "the same with `service update`, which waits",
+    works(
+      "docker service update --no-resolve-image --image shop/api:broken shop_api | tail -1 || echo $?",
+    ),
+  ),
   fails(`echo changed >page.html; ${SHOP}`),
-  fails(`(large_stack 1; echo 'networks: {default: {external: true, name: nothing}}') | ${DEPLOY} -c - other`),
+  fails(
+    `(large_stack 1; echo 'networks: {default: {external: true, name: nothing}}') | ${DEPLOY} -c - other`,
+  ),
   fails("docker network rm shop_back"),
   works("large_stack 2 | docker stack deploy --with-registry-auth -c - My_App | sort"),
   works(`large_stack 1 | ${DEPLOY} --prune -c - My_App`),

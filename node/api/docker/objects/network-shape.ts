@@ -88,7 +88,10 @@ export function showNetwork(state: ClusterState, entry: NetworkEntry): Record<st
 export function attachedNetwork(state: ClusterState, entry: NetworkEntry): object {
   const settings = settingsOf(entry);
   const { driver: Name = "overlay", driverOptions = {} } = settings;
-  const driver = { Name, Options: Object.keys(driverOptions).length > 0 ? driverOptions : undefined };
+  const driver = {
+    Name,
+    Options: Object.keys(driverOptions).length > 0 ? driverOptions : undefined,
+  };
   const isIngress = entry.id === INGRESS.id;
   const created = createdAt(state, entry);
   return {

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import { editIndex } from "../../../../state/maintenance.ts";
 import { isLine, LABEL_KEY, MAX_LINE } from "../../../../state/names.ts";
@@ -13,6 +14,8 @@ import { availabilityOf, showNode } from "./node-shape.ts";
 import { struct } from "../spec/shape.ts";
 import { bodyOf, text, textMap, UPDATED, write } from "./writes.ts";
 
+const REMOVAL_MS = 10_000;
+const RETRY_MS = 100;
 /** Swarm's drain also stops the tasks that cannot move. */
 const AVAILABILITIES = { active: "active", pause: "cordoned", drain: "forced" } as const;
 const availabilitySchema = z.enum(["active", "pause", "drain"]);
@@ -47,6 +50,12 @@ const TARGET: Question<NodeRecord> = {
   name: "node-target",
   schema: nodeRecordSchema,
   answer: ({ state }, { id }) => [pick("node", nodeEntries(state), id).node],
+};
+
+const IS_MEMBER: Question<boolean> = {
+  name: "node-is-member",
+  schema: z.boolean(),
+  answer: ({ state }, _request, id) => [[...state.nodes.keys()].some((each) => each === id)],
 };
 
 /** Unchanged labels are left out, so that the node's own settings can still change them. */
@@ -102,6 +111,10 @@ async function remove(call: DockerCall): Promise<Reply> {
     );
   const command = { kind: "node-remove", node, force } as const;
   await write(call, command, { "not-found": () => notFound("node", call.request.id) });
+  // A log holder stays until it has left Raft. Scripts expect that the next list does not have it.
+  // A node that removes itself must answer before it ends.
+  const untilMs = performance.now() + (node === call.backend.local().id ? 0 : REMOVAL_MS);
+  while (performance.now() < untilMs && (await call.askOne(IS_MEMBER, node))) await delay(RETRY_MS);
   return UPDATED;
 }
 
@@ -115,5 +128,5 @@ export const NODE_ENDPOINTS: readonly Endpoint[] = [
     showNode(world, pick("node", nodeEntries(world.state), id)),
   ),
   { method: "POST", path: "/nodes/{id}/update", questions: [TARGET], run: update },
-  { method: "DELETE", path: "/nodes/{id}", questions: [TARGET], run: remove },
+  { method: "DELETE", path: "/nodes/{id}", questions: [TARGET, IS_MEMBER], run: remove },
 ];
