@@ -101,7 +101,10 @@ export function checkExternal(tables: Tables, job: string, service: ServiceSpec)
   const network = networksOf(service)
     .flatMap((each) => (each.isExternal === true ? networkKey(job, each) : []))
     .find((key) => !tables.networks.rows.has(key) && memberOf(tables, key) === null);
-  if (network === undefined) return null;
+  return network === undefined ? null : missingNetwork(network);
+}
+
+export function missingNetwork(network: string): Fault {
   const hint = "Create it with `docker network create`.";
   return fault("not-found", `There is no network "${network}"`, hint, { network });
 }

@@ -190,6 +190,21 @@ it("a service cannot join a network that was removed in the meantime", () => {
   expect([stack.apply(removal).kind, stack.set(member).kind]).toEqual(["done", "refused"]);
 });
 
+it("a late service does not bring a removed network back", () => {
+  const stack = new Stack(a);
+  const service = serviceSpec("b", { networks: [{ name: "n", engineName: "net" }] });
+  const put = {
+    kind: "service-put",
+    job: "late",
+    service,
+    ifIndex: 0,
+    ifNetworks: ["net"],
+  } as const;
+  expect(stack.apply(put).kind).toBe("refused");
+  stack.apply({ kind: "network-create", network: { name: "net" } });
+  expect(stack.apply(put).kind).toBe("done");
+});
+
 it("no command takes the Swarm name of another service", () => {
   const stack = new Stack(serviceSpec("x_A"));
   const taken = { fault: { code: "conflict", details: { nameTaken: true } } };

@@ -18,7 +18,7 @@ import { applyJobRemove } from "./job-removal.ts";
 import { checkScale, replicasOfStep } from "./job-verbs.ts";
 import { stopTask } from "./jobs.ts";
 import { checkModes } from "./mode-change.ts";
-import { checkExternal } from "./networks.ts";
+import { checkExternal, missingNetwork } from "./networks.ts";
 import { refused } from "./outcomes.ts";
 import { pinFiles } from "./pins.ts";
 import { startRollouts } from "./rollout-start.ts";
@@ -53,9 +53,12 @@ export function applyServiceCommand(
 /** Creates or updates a service. Unless it `staysStopped`, it runs from now on. */
 function applyServicePut(
   tables: Tables,
-  { job, service: submitted, ifIndex, images = [], staysStopped }: CommandOf<"service-put">,
+  command: CommandOf<"service-put">,
   change: Change,
 ): Outcome {
+  const { job, service: submitted, ifIndex, images = [], staysStopped } = command;
+  const removed = command.ifNetworks?.find((name) => !tables.networks.rows.has(name));
+  if (removed !== undefined) return refused(missingNetwork(removed));
   const found =
     ifIndex === 0
       ? checkNewName(tables, job, submitted)

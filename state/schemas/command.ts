@@ -185,6 +185,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     job: nameSchema,
     service: serviceSchema,
     ifIndex: countSchema,
+    /** The created networks that the service joins. They must still exist. */
+    ifNetworks: z.array(text).optional(),
     images: z.array(resolvedImageSchema).optional(),
   }),
   /** Returns to the previous spec in the record of a service. */

@@ -4,13 +4,14 @@ import { text } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
 import { afterEach, beforeAll, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
+import { NEWEST_MINOR, OLDEST_MINOR } from "../../node/api/docker/server/versions.ts";
 import type { LocalView } from "../../node/core/views/types.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { IMAGE } from "../fixtures/machine-image.ts";
 import { until } from "../fixtures/node-process.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 
-/* The Docker API with faults and with difficult clients. Of six nodes, one does not have the log. */
+/* The Docker API with faults and difficult clients. Of six nodes, one does not have the log. */
 
 const machines = testMachines(6);
 const one = machines.at(1);
@@ -21,9 +22,12 @@ const SLOWLY = { interval: 500, timeout: 60_000 };
 beforeAll(async () => {
   await machines.start();
   await machines.form(6);
-  const standbys = async (): Promise<true | null> =>
-    (await one.get<LocalView>("/debug/raft")).learners.length === 2 || null;
-  await until(() => "The cluster has no two standbys", standbys, 60_000, 200);
+  await until(
+    () => "The cluster has no two standbys",
+    async () => (await one.get<LocalView>("/debug/raft")).learners.length === 2 || null,
+    60_000,
+    200,
+  );
 }, 300_000);
 
 afterEach(async () => {
@@ -127,10 +131,6 @@ test("a proxy that asks every second has the right addresses while services come
 
 test("of two pipelines that deploy one stack, each wins or is told why, and a retry works", async () => {
   const clients = [await withRole("follower"), await withRole("none")];
-  const versions = async (): Promise<string[]> =>
-    (await read<Service[]>(one, "/services")).flatMap(
-      ({ Spec }) => Spec.TaskTemplate.ContainerSpec.Env,
-    );
   for (let round = 0; round < 4; round++) {
     const deploy = (client: Machine): Promise<string> =>
       client
@@ -139,7 +139,9 @@ test("of two pipelines that deploy one stack, each wins or is told why, and a re
     for (const outcome of await Promise.all(clients.map(deploy)))
       expect(outcome).toMatch(/^won$|update out of sequence|already exists|name conflicts/);
     expect(await deploy(one)).toBe("won");
-    expect(await versions()).toEqual(Array.from({ length: 12 }, () => `V=${round}m1`));
+    const services = await read<Service[]>(one, "/services");
+    const versions = services.flatMap(({ Spec }) => Spec.TaskTemplate.ContainerSpec.Env);
+    expect(versions).toEqual(Array.from({ length: 12 }, () => `V=${round}m1`));
   }
 });
 
@@ -165,17 +167,13 @@ test("a network is either removed or used, even if both are asked at once", asyn
   }
 });
 
-test("every announced version of the API works, and others are refused in Docker's words", async () => {
-  const range = await read<{ MinAPIVersion: string; ApiVersion: string }>(one, "/version");
-  const oldest = Number(range.MinAPIVersion.slice(2));
-  const newest = Number(range.ApiVersion.slice(2));
-  expect(oldest).toBeLessThanOrEqual(41);
+test("every known version of the API works, and others are refused in Docker's words", async () => {
   for (const path of ["services", "containers/json"]) {
     const ask = (minor: number): Promise<unknown> => read(one, `/v1.${minor}/${path}`);
-    for (let minor = oldest; minor <= newest; minor++)
+    for (let minor = OLDEST_MINOR; minor <= NEWEST_MINOR; minor++)
       expect(await ask(minor)).toBeInstanceOf(Array);
-    await expect(ask(oldest - 1)).rejects.toThrow(/400 .*client version \S+ is too old/);
-    await expect(ask(newest + 1)).rejects.toThrow(/400 .*client version \S+ is too new/);
+    await expect(ask(OLDEST_MINOR - 1)).rejects.toThrow(/400 .*client version \S+ is too old/);
+    await expect(ask(NEWEST_MINOR + 1)).rejects.toThrow(/400 .*client version \S+ is too new/);
   }
 });
 

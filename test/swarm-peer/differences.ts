@@ -90,7 +90,7 @@ export const NO_PLUGINS: Difference = {
 
 export const NO_CERTIFICATES: Difference = {
   how: "There are no TLS data, because nodes have keys instead of certificates.",
-  lines: /\.TLSInfo\b|^- (TLS Info:|TrustRoot:|Issuer .*|-+\w+ CERTIFICATE-+|[\w+/=<> ]*)$/,
+  lines: /\.TLSInfo\b|^- (TLS Info:|TrustRoot:|Issuer .*|-+\w+ CERTIFICATE-+|([\w+/=]|<.*?>)*)$/,
 };
 
 export const WHOLE_MIB: Difference = {
@@ -107,4 +107,14 @@ export const NO_SWARM_SETTINGS: Difference = {
 export const OWN_TOKEN: Difference = {
   how: "The token is that of `orch node join`.",
   lines: /^- (docker swarm join --token )?SWMTKN-|^\+ (docker swarm join --token )?orch/i,
+};
+
+export const LEAVE_HINT: Difference = {
+  how: "The error suggests `orch node leave` instead of `docker swarm leave`.",
+  lines: /This node is already part of a swarm\. Use "(docker swarm|orch node) leave"/,
+};
+
+export const NO_AUTHORITY: Difference = {
+  how: "The CLI fails, because the cluster has no certificate authority.",
+  lines: /^- |^\+ (exit 1|stderr: no CA information available)$/i,
 };

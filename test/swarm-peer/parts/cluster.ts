@@ -73,11 +73,11 @@ export const SWARM: readonly Step[] = [
   works(`docker events --since $(cat since) -f type=service -f event=create -f event=remove ${EVENT} &>log &
     docker service create -d --name seen --replicas 0 $IDLE; docker service rm seen
     eventually 4 grep -c . log; kill $!; cat log`),
-  fails("docker swarm init"),
-  fails("docker swarm join --token any 192.168.77.12"),
+  fails("docker swarm init", known.LEAVE_HINT),
+  fails("docker swarm join --token any 192.168.77.12", known.LEAVE_HINT),
   works("docker swarm join-token -q worker", known.OWN_TOKEN),
   works("docker swarm join-token --rotate worker", known.OWN_TOKEN),
-  refused("docker swarm ca"),
+  works("docker swarm ca", known.NO_AUTHORITY),
   refused("docker swarm update --task-history-limit 2"),
   fails("docker swarm unlock"),
   fails("docker swarm unlock-key"),

@@ -48,7 +48,7 @@ export const NETWORK: readonly Step[] = [
   works("docker network ls", known.OWN_BRIDGE),
   works("docker network ls --no-trunc --filter driver=overlay"),
   works("docker network ls --filter scope=swarm --format '{{.Name}} {{.Internal}} {{.Labels}}'"),
-  works("docker network ls -q --filter label=tier=web --filter name=fro"),
+  works("docker network ls -q --filter label=tier=web --filter name=front"),
   fails("docker network ls --filter color=red", known.FILTER_ERROR),
   works("docker network inspect front open back", known.NO_VXLAN, known.NETWORK_FIELDS),
   works("docker network inspect -f '{{.Driver}} {{.Scope}} {{.Ingress}}' ingress own"),

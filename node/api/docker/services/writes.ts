@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { faultOf } from "../../../../lib/errors.ts";
+import { networkKeys } from "../../../../state/overlay/networks.ts";
 import { serviceSchema } from "../../../../state/schemas/service.ts";
 import { hasSameTasks } from "../../../../state/service-change.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
@@ -29,6 +30,7 @@ interface Draft {
   readonly job: string;
   readonly service: ServiceSpec;
   readonly ifIndex: number;
+  readonly ifNetworks: readonly string[];
   readonly warnings: readonly string[];
   readonly hasNewTasks: boolean;
   readonly staysStopped: boolean;
@@ -38,6 +40,7 @@ const draftSchema: z.ZodType<Draft> = z.object({
   job: z.string(),
   service: serviceSchema,
   ifIndex: z.int(),
+  ifNetworks: z.array(z.string()),
   warnings: z.array(z.string()),
   hasNewTasks: z.boolean(),
   staysStopped: z.boolean(),
@@ -56,7 +59,10 @@ const CREATION: Question<Draft> = {
         "AlreadyExists",
         `name conflicts with an existing object: service ${name} already exists`,
       );
-    return [{ job, service, warnings, ifIndex: 0, hasNewTasks: true, staysStopped: false }];
+    const ifNetworks = createdNetworks(scene, job, service);
+    return [
+      { job, service, warnings, ifNetworks, ifIndex: 0, hasNewTasks: true, staysStopped: false },
+    ];
   },
 };
 
@@ -80,7 +86,8 @@ const UPDATE: Question<Draft> = {
     const service = staysStopped ? { ...asked, replicas: old.spec.replicas } : asked;
     if (!staysStopped) requireOwnPorts(scene, service, old);
     const hasNewTasks = !hasSameTasks(asSubmitted(old.spec), asSubmitted(service));
-    return [{ job, service, warnings, ifIndex, hasNewTasks, staysStopped }];
+    const ifNetworks = createdNetworks(scene, job, service);
+    return [{ job, service, warnings, ifNetworks, ifIndex, hasNewTasks, staysStopped }];
   },
 };
 
@@ -148,6 +155,7 @@ async function prepare(
       job,
       service,
       ifIndex,
+      ifNetworks: draft.ifNetworks,
       images,
       ...(staysStopped && { staysStopped }),
     },
@@ -181,6 +189,10 @@ async function write(
       await call.ask(question, input);
     throw error;
   }
+}
+
+function createdNetworks({ state }: Scene, job: string, service: ServiceSpec): readonly string[] {
+  return networkKeys(job, service).filter((name) => state.networks.has(name));
 }
 
 function asSubmitted({ imagePin: _pin, overlay: _overlay, ...service }: ServiceSpec): ServiceSpec {
