@@ -118,3 +118,8 @@ export const NO_AUTHORITY: Difference = {
   how: "The CLI fails, because the cluster has no certificate authority.",
   lines: /^- |^\+ (exit 1|stderr: no CA information available)$/i,
 };
+
+export const PART_OF_NAME: Difference = {
+  how: "The filter `name` also finds a part of a name, as Docker does only for local networks.",
+  lines: /^\+ <short id> front overlay swarm$/,
+};

@@ -53,3 +53,6 @@ prepare() {
 
 # targets FILTER: applies a filter of jq to the targets of Prometheus.
 targets() { curl -sS 127.0.0.1:9090/api/v1/targets | jq -r ".data.activeTargets | $1"; }
+
+# Prints the flag that makes `docker stack` wait, if this CLI has it.
+waiting() { if [[ $(docker stack rm --help) == *--detach* ]]; then echo --detach=false; fi; }

@@ -49,6 +49,7 @@ export const NETWORK: readonly Step[] = [
   works("docker network ls --no-trunc --filter driver=overlay"),
   works("docker network ls --filter scope=swarm --format '{{.Name}} {{.Internal}} {{.Labels}}'"),
   works("docker network ls -q --filter label=tier=web --filter name=front"),
+  works("docker network ls --filter name=fro", known.PART_OF_NAME),
   fails("docker network ls --filter color=red", known.FILTER_ERROR),
   works("docker network inspect front open back", known.NO_VXLAN, known.NETWORK_FIELDS),
   works("docker network inspect -f '{{.Driver}} {{.Scope}} {{.Ingress}}' ingress own"),

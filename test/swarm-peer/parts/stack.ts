@@ -54,6 +54,9 @@ export const STACK: readonly Step[] = [
   works(`large_stack 1 | ${DEPLOY} --prune -c - My_App`),
   works("docker stack ls"),
   timed("six services: remove", works("docker stack rm shop My_App | sort; emptied")),
+  works(`echo "{version: '3.8', services: {web: {image: '$IMAGE', command: sleep 3600, stop_signal: SIGKILL}}}" |
+    ${DEPLOY} $(waiting) -c - small | tail -1`),
+  works("docker stack rm $(waiting) small; emptied"),
   works("docker stack rm nothing"),
   works("docker stack ls; docker secret ls; docker config ls; docker volume ls"),
 ];
