@@ -32,6 +32,7 @@ import { applyNetworkCreate, applyNetworkRemove } from "./apply/networks.ts";
 import { dropUnused } from "./apply/pins.ts";
 import { applyPlan } from "./apply/plan.ts";
 import { applyReports } from "./apply/reports.ts";
+import { applyVolumeAdopt } from "./apply/volume-adopt.ts";
 import { applyVolumeForget } from "./apply/volumes.ts";
 import type { Command, Envelope } from "./command.ts";
 import { type Timetable, timetableKey } from "./timetable.ts";
@@ -421,6 +422,8 @@ function dispatch(tables: Tables, command: Command, change: Change): Outcome {
       return applyTaskRestart(tables, command, change);
     case "task-stop":
       return applyTaskStop(tables, command, change);
+    case "volume-adopt":
+      return applyVolumeAdopt(tables, command, change);
     case "volume-forget":
       return applyVolumeForget(tables, command, change);
     case "network-create":

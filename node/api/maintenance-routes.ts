@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { MAX_REPLICAS } from "../../state/schemas/service.ts";
 import { taskId } from "../../state/ids.ts";
 import { MAX_REBALANCE_MOVES } from "../../state/maintenance.ts";
 import { labelChangeSchema } from "../../state/schemas/node.ts";
@@ -73,6 +74,23 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
       node: await idOf(cluster, params.id),
       labels,
       datacenter,
+    }),
+  }),
+  writeRoute({
+    ...NODE_WRITE,
+    id: "adoptVolume",
+    path: "/v1/nodes/{id}/volumes",
+    summary: "Records that the node has the data of one replica, which then runs only there",
+    body: z.strictObject({
+      volume: z.string().min(1).max(5_000).describe("The engine's name, or <job>:<path>"),
+      slot: z.int().min(1).max(MAX_REPLICAS),
+      job: NAME_SCHEMA,
+    }),
+    faults: ["not-found", "conflict"],
+    command: async ({ cluster, params, body }) => ({
+      kind: "volume-adopt",
+      node: await idOf(cluster, params.id),
+      ...body,
     }),
   }),
   route({

@@ -39,6 +39,7 @@ export const liveOverlaySchema: z.ZodType<LiveOverlayView> = z.object({
       mtu: z.int(),
     }),
   ),
+  ports: z.array(text).describe("The published ports in the firewall rules of this node"),
   refusedPorts: z
     .array(z.object({ port: text, reason: text }))
     .describe("The published ports that this node does not answer"),

@@ -105,6 +105,7 @@ test("every answer matches its schema in the document", async () => {
   > = {
     getNetwork: { path: "/v1/networks/shop_default" },
     labelNode: { path: "/v1/nodes/a/labels", body: { labels: { disk: "ssd", old: null } } },
+    adoptVolume: { path: "/v1/nodes/a/volumes", body: { volume: "old", slot: 1, job: "shop" } },
     rebalance: { path: "/v1/rebalance", body: { tasks: [id] } },
     putJoinToken: { path: "/v1/nodes/token", body: { secret: "A".repeat(43) } },
     putJob: { path: "/v1/jobs/again", body: { compose: COMPOSE } },

@@ -2,6 +2,7 @@ import { setMaxListeners } from "node:events";
 import { z } from "zod";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { type NodeId, nodeId } from "../../state/ids.ts";
+import { takenPorts } from "../../state/overlay/handover.ts";
 import { fixedIngressPorts } from "../../state/overlay/networks.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import type { Inspector, NamedNode } from "../api/backend.ts";
@@ -79,7 +80,7 @@ export class NodeInspector implements Inspector {
     const spec = typeof job === "string" ? (await this.#parts.job(job, limitMs))?.spec : job;
     const owners = new Map(
       spec?.services.flatMap((service) =>
-        runs(service.name)
+        runs(service.name) && takenPorts(service) === null
           ? fixedIngressPorts(service).map((port) => [port, service.name] as const)
           : [],
       ),
@@ -143,14 +144,14 @@ export class NodeInspector implements Inspector {
     const { overlay } = this.#parts.local;
     if (question.kind === "listeners") return findListeners(overlay, question.ports);
     if (question.kind === "trial") return tryPath(overlay, question.trial);
-    const { facts, isUserspace, peers, refusedPorts, error } = await overlay.status();
+    const { facts, isUserspace, peers, ports, refusedPorts, error } = await overlay.status();
     const wireguard = facts.kind === "off" ? null : isUserspace ? "userspace" : "kernel";
     const tunnels = peers.map(({ isSilent, via, ...peer }) => ({
       ...peer,
       silent: isSilent,
       via: via && (overlay.directory.peers.get(via)?.name ?? via),
     }));
-    return { wireguard, tunnels, refusedPorts, error } satisfies LiveOverlayView;
+    return { wireguard, tunnels, ports, refusedPorts, error } satisfies LiveOverlayView;
   }
 
   /** Throws OrchError `unreachable` if `signal` aborts before the answer. */

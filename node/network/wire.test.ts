@@ -328,7 +328,7 @@ describe("a field", () => {
   const OPTIONAL_OF_SCHEDULING =
     /(?:\.hasVolumes|\.containerId|facts\.(?:devices|gpuUse))$|command\.replicas\./;
   const OPTIONAL_OF_OBJECTS = /\.(?:engineVersion|hardware)$|command\.(?:labels|network\.(?!name))/;
-  const OPTIONAL_OF_OVERLAY = /(?:overlay(?:Seq|Range|\.sharesMachine)?|\.isIngress)$/;
+  const OPTIONAL_OF_OVERLAY = /(?:overlay(?:Seq|Range|\.sharesMachine)?|\.takenPorts|\.isIngress)$/;
 
   it("that is missing, however deep, makes the message invalid", () => {
     fc.assert(

@@ -60,6 +60,7 @@ export interface OverlayStatus {
   /** Whether the tunnel is run by wireguard-go, which is much slower than the kernel. */
   readonly isUserspace: boolean;
   readonly peers: readonly PeerStatus[];
+  readonly ports: readonly string[];
   readonly refusedPorts: readonly { readonly port: string; readonly reason: string }[];
   readonly error: string | null;
 }
@@ -202,6 +203,7 @@ export class Overlay {
       facts: this.facts,
       isUserspace: this.#standing.kind === "on" && this.#standing.isUserspace,
       peers: (await this.#plane?.tunnel.status()) ?? [],
+      ports: (await this.#plane?.firewall.readPorts()) ?? [],
       refusedPorts: refused.map(([port, reason]) => ({ port, reason })),
       error: this.#plane?.error ?? null,
     };

@@ -170,7 +170,7 @@ export function applyVolumeForget(
 }
 
 /** Returns the task that uses the data now, if there is one. */
-function userOf(tables: Tables, record: VolumeRecord): Task | undefined {
+export function userOf(tables: Tables, record: VolumeRecord): Task | undefined {
   return tables.tasks
     .ofNode(record.node)
     .find((task) => !isTerminal(task.state) && usesData(task, record));

@@ -7,6 +7,7 @@ import type {
   overlayUpdateSchema,
   peerRowSchema,
   serviceRowSchema,
+  takenPortSchema,
 } from "../schemas/overlay.ts";
 
 export type OverlayFacts = DataOf<typeof overlayFactsSchema>;
@@ -14,6 +15,7 @@ export interface PeerRow extends DataOf<typeof peerRowSchema> {}
 export interface ServiceRow extends DataOf<typeof serviceRowSchema> {}
 export interface EndpointRow extends DataOf<typeof endpointRowSchema> {}
 export interface IngressPort extends DataOf<typeof ingressPortSchema> {}
+export interface TakenPort extends DataOf<typeof takenPortSchema> {}
 export interface OverlayChange extends DataOf<typeof overlayChangeSchema> {}
 export interface OverlayUpdate extends DataOf<typeof overlayUpdateSchema> {}
 

@@ -63,6 +63,9 @@ export const ingressPortSchema = z.object({
   protocol: protocolSchema,
 });
 
+/** A port that a service takes over from another program. No `nodes` means all nodes. */
+export const takenPortSchema = ingressPortSchema.extend({ nodes: z.array(z.string()) });
+
 export const serviceRowSchema = z.object({
   /** `<job>.<service>` */
   key: z.string(),
@@ -75,6 +78,7 @@ export const serviceRowSchema = z.object({
   /** By `networkKey`. The aliases include `container_name` and a `hostname` without templates. */
   networks: z.array(z.object({ key: z.string(), aliases: z.array(z.string()) })),
   ports: z.array(ingressPortSchema),
+  takenPorts: z.array(takenPortSchema).optional(),
 });
 
 /** A task that has an address. The row exists from its assignment until it has ended. */

@@ -16,8 +16,9 @@ export interface News {
   readonly replaced: Changed;
 }
 
-function topicsOf({ job, ports, networks }: ServiceRow | EndpointRow): readonly string[] {
-  if (ports.length > 0) return [EVERYWHERE];
+function topicsOf(row: ServiceRow | EndpointRow): readonly string[] {
+  const { job, ports, networks } = row;
+  if (ports.length > 0 || "takenPorts" in row) return [EVERYWHERE];
   const keys = networks.map((network) => (typeof network === "string" ? network : network.key));
   return [jobTopic(job), ...keys.map(networkTopic)];
 }

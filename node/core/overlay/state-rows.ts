@@ -5,6 +5,7 @@ import type { Job } from "../../../state/job.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
 import { carries, ingressPorts } from "../../../state/overlay/membership.ts";
 import { mayHaveSlot } from "../../../state/slots.ts";
+import { takenPorts } from "../../../state/overlay/handover.ts";
 import { withHostname } from "../../../state/overlay/hostname.ts";
 import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
@@ -27,6 +28,7 @@ export function serviceRows(job: Job | undefined): readonly ServiceRow[] {
     const { name } = service;
     const address = service.overlay?.address ?? null;
     if (job === undefined || address === null || stopped.has(name)) return [];
+    const taken = takenPorts(service);
     return {
       key: `${job.name}.${name}`,
       job: job.name,
@@ -37,7 +39,8 @@ export function serviceRows(job: Job | undefined): readonly ServiceRow[] {
         key: networkKey(job.name, network),
         aliases: aliasesIn(network, service),
       })),
-      ports: ingressPorts(service),
+      ports: taken?.length === 0 ? [] : ingressPorts(service),
+...(taken !== null && { takenPorts: taken }),
     };
   });
 }
@@ -58,6 +61,8 @@ export function endpointRow(
   const networks = networksOf(spec);
   const { dnsSearch, externalLinks } = spec.options;
   const texts = { options: withHostname(task), environment: {}, volumes: [], usedVolumes: [] };
+  const service = cluster.jobs.get(job)?.spec.services.find(({ name }) => name === task.service);
+  const taken = (takenPorts(service ?? {}) ?? []).map(({ host, container, protocol }) => ({ host, container, protocol }));
   return {
     task: task.id,
     job,
@@ -67,7 +72,7 @@ export function endpointRow(
     address: task.address,
     state,
     networks: networks.map((network) => networkKey(job, network)),
-    ports: ingressPorts(spec),
+    ports: [...ingressPorts(spec), ...taken],
     isInternal: networks.every(
       (each) => each.isInternal === true || internal?.has(networkKey(job, each)) === true,
     ),

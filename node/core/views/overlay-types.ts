@@ -28,6 +28,8 @@ export interface LiveOverlayView {
     readonly silent: boolean;
     readonly mtu: number;
   }[];
+  /** The published ports in the firewall rules of this node, such as `80/tcp`. */
+  readonly ports: readonly string[];
   /** The published ports that this node does not answer. */
   readonly refusedPorts: readonly { readonly port: string; readonly reason: string }[];
   /** Why the node's tables are out of date. Null if they are not. */

@@ -2,6 +2,7 @@ import { blockOf, ipv4Number, ipv4Text } from "../../../lib/ip-range.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { subnetNumber } from "../../../state/overlay/addresses.ts";
 import type { Changed, Directory, Replaced } from "../../../state/overlay/directory.ts";
+import { isTakenOn } from "../../../state/overlay/handover.ts";
 import {
   type EndpointRow,
   type IngressPort,
@@ -116,9 +117,13 @@ export class Elements {
     const ready = targetsOf(endpoints, silent);
     const targets = this.#share(ready.length > 0 ? ready : unreadyOf(endpoints));
     const set = ready.length > 0 ? "targets" : "unready";
+    const held = service?.ports.filter((port) => this.#local.heldPorts.has(portName(port))) ?? [];
+    const taken = service?.takenPorts?.filter((port) => isTakenOn(port, this.#site.node)) ?? [];
+    // While no task serves, the other program keeps the connections to a taken port.
+    const ports = ready.length > 0 ? [...held, ...taken] : held;
     this.store.put(`service ${key}`, [
       ...targets.map(({ address }, i): Element => [set, `${service?.address} . ${i}`, address]),
-      ...(service?.ports ?? []).flatMap((port) => this.#ofPort(port, endpoints)),
+      ...ports.flatMap((port) => this.#ofPort(port, endpoints)),
     ]);
     const kept = new Set(targets.map(({ task }) => task));
     const left = (this.#targets.get(key) ?? []).filter(({ task }) => !kept.has(task));
@@ -132,7 +137,6 @@ export class Elements {
 
   #ofPort(port: IngressPort, endpoints: readonly EndpointRow[]): readonly Element[] {
     const name = portName(port);
-    if (!this.#local.heldPorts.has(name)) return [];
     const innerPort = ({ ports }: EndpointRow): number | undefined =>
       ports.find((each) => portName(each) === name)?.container;
     const all = targetsOf(endpoints.filter(innerPort), this.#local.silent);

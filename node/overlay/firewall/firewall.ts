@@ -74,6 +74,14 @@ export class Firewall {
     return this.#elements?.store.has("taken", address) === true;
   }
 
+  /** Asks the kernel for the published ports that it leads to tasks, such as `80/tcp`. */
+  async readPorts(): Promise<readonly string[]> {
+    const text = await run("nft", ["-p", "list", "set", "inet", this.#table, "ports"]).catch(() => "");
+    return [...text.matchAll(/\b(6|17) \. (\d+)/g)].map(
+      ([, protocol, port]) => `${port}/${protocol === "6" ? "tcp" : "udp"}`,
+    );
+  }
+
   /** Puts back what others have removed, and says what that was. Null if all was well. */
   async repair(): Promise<string | null> {
     if (this.#elements === null || this.#local === null) return null;

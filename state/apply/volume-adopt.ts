@@ -1,0 +1,32 @@
+import { fault } from "../../lib/errors.ts";
+import type { CommandOf } from "../command.ts";
+import type { Outcome } from "../outcome.ts";
+import type { Change, Tables } from "../tables.ts";
+import { volumeKey } from "../volume.ts";
+import { noSuchNode } from "./nodes.ts";
+import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
+import { newRecord, userOf } from "./volumes.ts";
+
+/**
+ * Records that a slot's data is on a node. The slot's tasks then run only there, and do not start
+ * if the data is missing. Refused while a task uses the slot's data on another node.
+ */
+export function applyVolumeAdopt(
+  tables: Tables,
+  { volume, slot, job, node: id }: CommandOf<"volume-adopt">,
+  change: Change,
+): Outcome {
+  const node = tables.nodes.rows.get(id);
+  if (node === undefined) return noSuchNode(id);
+  const old = tables.volumes.rows.get(volumeKey(volume, slot));
+  if (old?.node === id && old.isUsed) return UNCHANGED;
+  const task = old === undefined || old.node === id ? undefined : userOf(tables, old);
+  if (task !== undefined) {
+    const message = `Task ${task.id} of ${task.job}.${task.service} is using the volume "${volume}" on another node`;
+    const hint = `Stop it first: \`orch stop ${task.job}.${task.service}\`.`;
+    return refused(fault("conflict", message, hint, { volume, task: task.id }));
+  }
+  const record = { ...newRecord({ name: volume, slot, job }, node, change), isUsed: true };
+  tables.putVolume(record, change, `the volume ${volume} of slot ${slot} is on ${node.name}`);
+  return CHANGED;
+}
