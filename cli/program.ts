@@ -16,6 +16,7 @@ import { addStreams } from "./stream-commands.ts";
 import { usageFault } from "./usage-hint.ts";
 import { addNetwork } from "./network-commands.ts";
 import { addNode } from "./node-commands.ts";
+import { addImport } from "./import-commands.ts";
 import { addVolume } from "./volume-commands.ts";
 import { addWhy } from "./why-commands.ts";
 import { addRegistry } from "./registry-commands.ts";
@@ -107,6 +108,7 @@ export function buildProgram(): Command {
   program.commandsGroup("Cluster:");
   addNode(program);
   addCluster(program);
+  addImport(program);
   addEvents(program);
   program.commandsGroup("This machine:");
   addDev(program);

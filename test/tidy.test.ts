@@ -247,9 +247,21 @@ const ROOMS: Readonly<Record<string, Room>> = {
   "node/start.ts": {
     imports: ["compose/job/calendar.ts", "lib/", "consensus/", "state/", "runtime/", "node/"],
   },
+  "cli/import/": {
+    imports: [
+      "lib/",
+      "state/",
+      "cli/",
+      "compose/export/",
+      "node/api/docker/spec/",
+      "node/machine/prompt.ts",
+    ],
+    types: VIEWS,
+  },
   // The CLI gets everything else over HTTP. Both programs ask for tokens in the same way.
   "cli/": {
     imports: [
+      "cli/import/swarm.ts",
       "lib/",
       "state/",
       "compose/document/",

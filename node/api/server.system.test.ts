@@ -99,10 +99,8 @@ async function submit(): Promise<string> {
 test("every answer matches its schema in the document", async () => {
   for (const name of ["b", "c", "d"]) server.world.join(name, server.machine);
   const id = await submit();
-  const paths: Record<
-    string,
-    { readonly path: string; readonly body?: unknown; readonly headers?: Record<string, string> }
-  > = {
+  type Example = Readonly<{ path: string; body?: unknown; headers?: Record<string, string> }>;
+  const paths: Record<string, Example> = {
     getNetwork: { path: "/v1/networks/shop_default" },
     labelNode: { path: "/v1/nodes/a/labels", body: { labels: { disk: "ssd", old: null } } },
     adoptVolume: { path: "/v1/nodes/a/volumes", body: { volume: "old", slot: 1, job: "shop" } },

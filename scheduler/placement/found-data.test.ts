@@ -236,15 +236,24 @@ test.each([1, 2, 10])(
   },
 );
 
-test.for(["c", "db", "cc"])("adopted data decides between copies: the replicas run on %s", (text) => {
-  const cluster = clusterWith({ a: HAS, b: HAS, c: HAS, d: HAS });
-  const adopt = (slot: number, name: string): string =>
-    cluster.apply({ kind: "volume-adopt", volume: "shop_data", slot, job: "shop", node: idOf(name) }).kind;
-  const homes = text.split("");
-  expect(adopt(1, "nobody")).toBe("refused");
-  expect(adopt(1, "a")).toBe("done");
-  for (const [i, name] of homes.entries()) adopt(i + 1, name);
-  expect(cluster.state.volumes.get("shop_data.1")?.isUsed).toBe(true);
-  expect(run(cluster, database({ replicas: homes.length }))).toEqual(homes);
-  expect(adopt(1, "a")).toBe("refused");
-});
+test.for(["c", "db", "cc"])(
+  "adopted data decides between copies: the replicas run on %s",
+  (text) => {
+    const cluster = clusterWith({ a: HAS, b: HAS, c: HAS, d: HAS });
+    const adopt = (slot: number, name: string): string =>
+      cluster.apply({
+        kind: "volume-adopt",
+        volume: "shop_data",
+        slot,
+        job: "shop",
+        node: idOf(name),
+      }).kind;
+    const homes = text.split("");
+    expect(adopt(1, "nobody")).toBe("refused");
+    expect(adopt(1, "a")).toBe("done");
+    for (const [i, name] of homes.entries()) adopt(i + 1, name);
+    expect(cluster.state.volumes.get("shop_data.1")?.isUsed).toBe(true);
+    expect(run(cluster, database({ replicas: homes.length }))).toEqual(homes);
+    expect(adopt(1, "a")).toBe("refused");
+  },
+);

@@ -203,7 +203,13 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   /** Stops one task. Its slot gets a new task if the service still needs it. */
   z.object({ kind: z.literal("task-stop"), task: text.brand<"task">() }),
   /** Records which node has the data of one slot of a volume. */
-  z.object({ kind: z.literal("volume-adopt"), volume: text, slot: slotNumber, job: text, node: text.brand<"node">() }),
+  z.object({
+    kind: z.literal("volume-adopt"),
+    volume: text,
+    slot: slotNumber,
+    job: text,
+    node: text.brand<"node">(),
+  }),
   /** Forgets where the data of one slot of a volume is, or of all its slots if `slot` is null. */
   z.object({ kind: z.literal("volume-forget"), volume: text, slot: slotNumber.nullable() }),
   z.object({ kind: z.literal("config-put"), ...put }),

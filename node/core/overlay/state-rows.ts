@@ -40,7 +40,7 @@ export function serviceRows(job: Job | undefined): readonly ServiceRow[] {
         aliases: aliasesIn(network, service),
       })),
       ports: taken?.length === 0 ? [] : ingressPorts(service),
-...(taken !== null && { takenPorts: taken }),
+      ...(taken !== null && { takenPorts: taken }),
     };
   });
 }
@@ -62,7 +62,11 @@ export function endpointRow(
   const { dnsSearch, externalLinks } = spec.options;
   const texts = { options: withHostname(task), environment: {}, volumes: [], usedVolumes: [] };
   const service = cluster.jobs.get(job)?.spec.services.find(({ name }) => name === task.service);
-  const taken = (takenPorts(service ?? {}) ?? []).map(({ host, container, protocol }) => ({ host, container, protocol }));
+  const taken = (takenPorts(service ?? {}) ?? []).map(({ host, container, protocol }) => ({
+    host,
+    container,
+    protocol,
+  }));
   return {
     task: task.id,
     job,

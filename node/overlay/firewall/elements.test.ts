@@ -122,12 +122,15 @@ test.for([
   [[HERE], "serving", true],
   [[THERE], "serving", false],
   [[], "unready", false],
-] as const)("a port that is taken on %j leads to a task that is %s: %s", ([nodes, state, leads]) => {
-  const directory = new Directory();
-  const taking = { ...service(0), ports: [], takenPorts: [{ ...PORTS[0], nodes }] };
-  directory.apply(rows([taking], [endpoint(0, { state })]), true);
-  const { store } = new Elements(SITE, directory, CALM);
-  store.take();
-  expect(store.has("ports", "tcp . 80")).toBe(leads);
-  expect(store.has("port_targets", "tcp . 80 . 0")).toBe(leads);
-});
+] as const)(
+  "a port that is taken on %j leads to a task that is %s: %s",
+  ([nodes, state, leads]) => {
+    const directory = new Directory();
+    const taking = { ...service(0), ports: [], takenPorts: [{ ...PORTS[0], nodes }] };
+    directory.apply(rows([taking], [endpoint(0, { state })]), true);
+    const { store } = new Elements(SITE, directory, CALM);
+    store.take();
+    expect(store.has("ports", "tcp . 80")).toBe(leads);
+    expect(store.has("port_targets", "tcp . 80 . 0")).toBe(leads);
+  },
+);

@@ -76,7 +76,9 @@ export class Firewall {
 
   /** Asks the kernel for the published ports that it leads to tasks, such as `80/tcp`. */
   async readPorts(): Promise<readonly string[]> {
-    const text = await run("nft", ["-p", "list", "set", "inet", this.#table, "ports"]).catch(() => "");
+    const text = await run("nft", ["-p", "list", "set", "inet", this.#table, "ports"]).catch(
+      () => "",
+    );
     return [...text.matchAll(/\b(6|17) \. (\d+)/g)].map(
       ([, protocol, port]) => `${port}/${protocol === "6" ? "tcp" : "udp"}`,
     );

@@ -1,0 +1,266 @@
+import { overlap, parseBlock } from "../../lib/ip-range.ts";
+import { listInWords } from "../../lib/words.ts";
+import { examineSpec } from "../../node/api/docker/spec/read.ts";
+import type { References } from "../../node/api/docker/spec/references.ts";
+import { mayJoinOverlay } from "../../state/overlay/networks.ts";
+import type { TakenPort } from "../../state/overlay/rows.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import { STACK_LABEL } from "../../state/swarm/names.ts";
+import { isEngineSocket } from "../../state/swarm/socket.ts";
+import { hostPath } from "../../state/volume.ts";
+import { constraintHere, type Machine } from "./machines.ts";
+import {
+  constraintsOf,
+  homesOf,
+  type Memo,
+  memoOf,
+  placed,
+  replicasOf,
+  unparked,
+} from "./parking.ts";
+import type { Orch, Service, Spec, Swarm } from "./shapes.ts";
+import { stageOf } from "./stages.ts";
+
+export interface Scene {
+  readonly swarm: Swarm;
+  readonly orch: Orch;
+  readonly machines: readonly Machine[];
+  readonly references: References;
+  readonly discardsAnonymous: boolean;
+}
+
+/** How one service moves. */
+export interface Move {
+  readonly swarmId: string;
+  readonly name: string;
+  /** What orch gets in the end. It refers to networks by their names. */
+  readonly spec: Spec;
+  readonly job: string;
+  readonly service: ServiceSpec;
+  readonly memo: Memo;
+  /** The machine of each task that ran in Swarm. */
+  readonly homes: readonly Machine[];
+  readonly stopsFirst: boolean;
+  /** How many tasks must be healthy in orch. */
+  readonly needed: number;
+  readonly ports: readonly TakenPort[];
+}
+
+export interface ServicePlan {
+  readonly name: string;
+  readonly stack: string | null;
+  /** `moving`: an earlier import was interrupted. `stays`: it must not run a second time. */
+  readonly state: "waiting" | "moving" | "moved" | "stays";
+  /** Null if the spec cannot be translated. */
+  readonly move: Move | null;
+  readonly notes: readonly string[];
+  /** Why the service cannot move. */
+  readonly obstacles: readonly string[];
+}
+
+export function planService(scene: Scene, source: Service): ServicePlan {
+  const { Name: name, Labels, Mode } = source.Spec;
+  const memo = memoOf(source.Spec) ?? newMemo(scene.swarm, source);
+  const homes = memo.homes.flatMap(
+    ({ node }) => scene.machines.find(({ swarmId }) => swarmId === node) ?? [],
+  );
+  const notes: string[] = [];
+  const spec = specHere(scene, source, memo, homes, notes);
+  const twin = scene.orch.services.find((each) => each.Spec.Name === name);
+  const isMoving = twin !== undefined && stageOf(twin.Spec) !== "moved";
+  const isParked = memoOf(source.Spec) !== null;
+  const stays = Mode.Replicated === undefined && (Mode.Global === undefined || memo.isComplete);
+  const state = stays
+    ? "stays"
+    : isMoving || (isParked && !twin)
+      ? "moving"
+      : isParked
+        ? "moved"
+        : "waiting";
+  const plan = { name, stack: Labels?.[STACK_LABEL] ?? null, state, notes } as const;
+  const read = examineSpec(scene.references, spec, null);
+  if (read.kind === "refused")
+    return { ...plan, move: null, obstacles: read.refusals.map(({ message }) => message) };
+  const { job, service, warnings } = read;
+  const hasOverlay =
+    mayJoinOverlay(service) && scene.orch.nodes.some(({ overlay }) => overlay?.status === "on");
+  const reason = whyStopFirst(
+    service,
+    hasOverlay || (scene.orch.nodes.length === 0 && mayJoinOverlay(service)),
+  );
+  const stopsFirst = reason !== null;
+  const nodes = homes.flatMap(({ node }) => node?.id ?? []);
+  const ports = service.ports.flatMap(({ host, container, protocol, mode }) => {
+    if (host === null || !hasOverlay || (mode === "host" && (stopsFirst || nodes.length === 0)))
+      return [];
+    return { host, container, protocol, nodes: mode === "host" ? nodes : [] };
+  });
+  const needed = Mode.Global
+    ? homes.filter(({ isUsable }) => isUsable).length
+    : Math.min(homes.length, service.replicas);
+  const move = {
+    swarmId: source.ID,
+    name,
+    spec,
+    job,
+    service,
+    memo,
+    homes,
+    stopsFirst,
+    needed,
+    ports,
+  };
+  if (stays || state === "moved") return { ...plan, move, notes: [], obstacles: [] };
+  if (stopsFirst && needed > 0) notes.push(`It is down while it moves, because ${reason}.`);
+  notes.push(...warnings, ...remarks(scene, move));
+  const obstacles = [...objectObstacles(scene, move), ...(hasOverlay ? rangeObstacles(scene) : [])];
+  if (twin !== undefined && !isMoving)
+    obstacles.push("orch already has a service with this name. Remove one of the two.");
+  return { ...plan, move, obstacles };
+}
+
+function newMemo(swarm: Swarm, { ID, Spec: spec }: Service): Memo {
+  const tasks = swarm.tasks.filter(({ ServiceID }) => ServiceID === ID);
+  const isComplete =
+    tasks.length > 0 &&
+    replicasOf(spec) > 0 &&
+    tasks.every(({ DesiredState }) => !["running", "ready"].includes(DesiredState));
+  return {
+    replicas: replicasOf(spec),
+    constraints: [...constraintsOf(spec)],
+    homes: homesOf(tasks),
+    isComplete,
+  };
+}
+
+/** Replaces what has a meaning only in this Swarm. Adds a note for each change that shows. */
+function specHere(
+  { swarm, orch, machines }: Scene,
+  source: Service,
+  memo: Memo,
+  homes: readonly Machine[],
+  notes: string[],
+): Spec {
+  const { Networks: older, ...spec } = unparked(source.Spec);
+  const Networks = (spec.TaskTemplate.Networks ?? older)?.map((each) => ({
+    ...each,
+    Target: swarm.networks.find(({ Id }) => Id === each.Target)?.Name ?? each.Target,
+  }));
+  const asked = spec.EndpointSpec?.Ports ?? [];
+  const chosen = source.Endpoint?.Ports?.filter(
+    (port) =>
+      port.PublishedPort && !asked.some((each) => each.PublishedPort === port.PublishedPort),
+  );
+  const Ports = asked.map((port) => {
+    const given = chosen?.find(
+      (each) => each.TargetPort === port.TargetPort && each.Protocol === port.Protocol,
+    );
+    if (port.PublishedPort || given === undefined) return port;
+    notes.push(
+      `It keeps the port ${given.PublishedPort} that Swarm has chosen. Add it to your own file.`,
+    );
+    return given;
+  });
+  const constraints = memo.constraints.map((text) => {
+    const here = constraintHere(text, machines);
+    if (here !== text) notes.push(`"${text}" becomes "${here}". Change it in your own file too.`);
+    return here;
+  });
+  const others = orch.nodes.filter(
+    ({ id, status }) => status !== "left" && !homes.some(({ node }) => node?.id === id),
+  );
+  if (mustStay(spec, Networks?.[0]?.Target === "host") && homes.length > 0 && others.length > 0) {
+    constraints.push(...others.map(({ name }) => `node.hostname != ${name}`));
+    const names = listInWords(homes.map(({ hostname }) => hostname));
+    notes.push(
+      `New constraints keep it on ${names}, because its ports or data are only there. Add them to your own file.`,
+    );
+  }
+  return placed(
+    {
+      ...spec,
+      TaskTemplate: { ...spec.TaskTemplate, Networks },
+      EndpointSpec: { ...spec.EndpointSpec, Ports },
+    },
+    memo.isComplete ? 0 : memo.replicas,
+    constraints,
+  );
+}
+
+/** Whether orch could choose other machines than Swarm, although the service needs these ones. */
+function mustStay(spec: Spec, hasHostNetwork: boolean): boolean {
+  const has = (form: RegExp): boolean => constraintsOf(spec).some((text) => form.test(text));
+  if (has(/node\.(?:id|hostname)\s*==/i)) return false;
+  const ports = spec.EndpointSpec?.Ports ?? [];
+  const usesHost = hasHostNetwork || ports.some((port) => port.PublishMode === "host");
+  if (spec.Mode.Global === undefined) return usesHost;
+  // orch has no roles, so a global service would spread to machines without its data.
+  const mounts = spec.TaskTemplate.ContainerSpec?.Mounts ?? [];
+  const hasData = mounts.some(({ Source = "" }) => Source !== "" && hostPath(Source) !== null);
+  return has(/node\.role/i) && (usesHost || hasData);
+}
+
+function whyStopFirst(
+  { volumes, ports, options }: ServiceSpec,
+  hasOverlay: boolean,
+): string | null {
+  const written = volumes.find(
+    (each) =>
+      (each.kind === "named" || (each.kind === "bind" && hostPath(each.source) !== null)) &&
+      !each.readOnly,
+  );
+  if (written !== undefined) return `it writes to ${written.target}`;
+  if (options.networkMode === "host") return "it uses the network of its machine";
+  return ports.length > 0 && !hasOverlay ? "it publishes ports without orch's overlay" : null;
+}
+
+function* remarks({ swarm }: Scene, { service, memo, needed, spec }: Move): Generator<string> {
+  if (memo.isComplete)
+    yield "Its tasks have ended. It gets 0 replicas, so that they do not run again.";
+  else if (service.type === "service" && needed < service.replicas)
+    yield `Only ${needed} of its ${service.replicas} tasks run in Swarm, so the move waits for no more than that.`;
+  if (service.dockerApi !== undefined)
+    yield "Its Docker socket will show the services of orch, and no longer those of Swarm.";
+  else if (service.volumes.some(isEngineSocket))
+    yield "Its Docker socket will not show the services of orch. For that it needs the label orch.docker-api=swarm.";
+  if (needed > 0 && !swarm.imageVolumes.has(spec.TaskTemplate.ContainerSpec?.Image ?? ""))
+    yield "Its image is not on this manager, so its VOLUME paths are unknown. Data there is lost unless it has a mount.";
+}
+
+function* objectObstacles(
+  { swarm, orch, discardsAnonymous }: Scene,
+  { spec, service, homes }: Move,
+): Generator<string> {
+  for (const { Target } of spec.TaskTemplate.Networks ?? []) {
+    const driver = swarm.networks.find(({ Name }) => Name === Target)?.Driver;
+    if (driver !== "overlay" && !["host", "bridge"].includes(Target))
+      yield `Its network ${Target} has the driver ${driver}. Declare it in the Compose file, and use \`orch run\`.`;
+  }
+  for (const { kind, name } of service.files) {
+    const [there, here] = [swarm, orch].map(
+      (side) => side[`${kind}s`].find((each) => each.Spec.Name === name)?.Spec,
+    );
+    if (there?.Templating?.Name)
+      yield `Its ${kind} ${name} is a template, which orch does not fill in.`;
+    if (here !== undefined && here.Data !== there?.Data)
+      yield `orch already has a ${kind} ${name} with other content.`;
+  }
+  const declared = swarm.imageVolumes.get(spec.TaskTemplate.ContainerSpec?.Image ?? "") ?? [];
+  const anonymous = [
+    ...service.volumes.flatMap(({ kind, target }) => (kind === "anonymous" ? target : [])),
+    ...declared.filter(
+      (path) => !service.volumes.some(({ target }) => hostPath(target) === hostPath(path)),
+    ),
+  ];
+  if (anonymous.length > 0 && homes.length > 0 && !discardsAnonymous)
+    yield `Swarm deletes the anonymous volume at ${listInWords(anonymous)} with its task. Copy the data to a named volume, or add --discard-anonymous-volumes.`;
+}
+
+/** An engine refuses orch's bridge while a network of Swarm has the same addresses. */
+function* rangeObstacles({ swarm, orch }: Scene): Generator<string> {
+  const own = orch.nodes.flatMap(({ overlay }) => (overlay?.status === "on" ? overlay.subnet : []));
+  for (const { Name, IPAM } of swarm.networks.filter(({ Scope }) => Scope === "swarm"))
+    for (const { Subnet = "" } of IPAM?.Config ?? [])
+      if (parseBlock(Subnet) !== null && own.some((each) => overlap(each, Subnet)))
+        yield `Swarm's network ${Name} (${Subnet}) overlaps orch's range. Found the cluster of orch with another --overlay-range.`;
+}

@@ -1,0 +1,48 @@
+import { HANDOVER_LABEL, handoverText } from "../../state/overlay/handover.ts";
+import { withoutTasks } from "./parking.ts";
+import type { Move } from "./service-plan.ts";
+import type { Spec } from "./shapes.ts";
+
+/**
+ * The forms that a service has in orch while it moves. It never returns to an earlier one.
+ *
+ * - `idle`: it has no tasks. This shows that orch accepts it, before it stops in Swarm.
+ * - `hidden`: its tasks run, but Swarm still gets all connections to its ports.
+ * - `serving`: it gets the new connections.
+ * - `bound`: new tasks have the ports with `mode: host`, which Swarm's containers held before.
+ * - `moved`: it is as it was in Swarm.
+ */
+const STAGES = ["idle", "hidden", "serving", "bound", "moved"] as const;
+export type Stage = (typeof STAGES)[number];
+
+const STAGE_LABEL = "orch.import";
+const SAFE_UPDATE = { Parallelism: 1, Order: "start-first", FailureAction: "rollback" };
+
+export function stageOf({ Labels }: Spec): Stage {
+  return STAGES.find((stage) => stage === Labels?.[STAGE_LABEL]) ?? "moved";
+}
+
+export function hasReached(spec: Spec, stage: Stage): boolean {
+  return STAGES.indexOf(stageOf(spec)) >= STAGES.indexOf(stage);
+}
+
+export function specAt({ spec, ports, stopsFirst }: Move, stage: Stage): Spec {
+  if (stage === "moved") return spec;
+  const taken = handoverText(stage === "idle" || stage === "hidden" ? [] : ports);
+  const marked = {
+    ...spec,
+    Labels: { ...spec.Labels, [STAGE_LABEL]: stage, [HANDOVER_LABEL]: taken },
+  };
+  if (stage === "idle") return withoutTasks(marked);
+  if (stage === "bound") return { ...marked, UpdateConfig: SAFE_UPDATE };
+  if (stopsFirst) return marked;
+  const Ports = (spec.EndpointSpec?.Ports ?? []).filter(
+    ({ PublishMode, PublishedPort }) => PublishMode !== "host" || !PublishedPort,
+  );
+  return { ...marked, EndpointSpec: { ...spec.EndpointSpec, Ports } };
+}
+
+/** Whether the service needs the stage `bound`. */
+export function bindsLater({ service, stopsFirst }: Move): boolean {
+  return !stopsFirst && service.ports.some(({ mode, host }) => mode === "host" && host !== null);
+}

@@ -1,0 +1,145 @@
+import { setTimeout as delay } from "node:timers/promises";
+import { fault, OrchError } from "../../lib/errors.ts";
+import type { LiveOverlayView, NetworkCheckView } from "../../node/core/views/overlay-types.ts";
+import type { JobView, NodeView, TaskView } from "../../node/core/views/types.ts";
+import { isTakenOn } from "../../state/overlay/handover.ts";
+import { portName } from "../../state/overlay/rows.ts";
+import { isOver, stateWord } from "../boundary.ts";
+import { type Client, pathOf } from "../client.ts";
+import type { Move } from "./service-plan.ts";
+
+/* What the import waits for in orch. A look returns what is still missing, or null. */
+
+export type Look = () => Promise<string | null>;
+
+const LOOK_MS = 250;
+/** A task that crashes at its start seems to run for a moment. */
+const STEADY_MS = 3_000;
+/** How long a published port may stay closed. It may be that nothing ever listens on it. */
+const LISTEN_MS = 60_000;
+const MAX_FAILURES = 4;
+
+/** Waits until all looks are content in one round. Throws OrchError after `limitMs`. */
+export async function waitFor(limitMs: number, looks: readonly Look[]): Promise<void> {
+  const deadlineMs = performance.now() + limitMs;
+  for (;;) {
+    const missing: string[] = [];
+    for (const look of looks) missing.push((await look()) ?? "");
+    const first = missing.find((each) => each !== "");
+    if (first === undefined) return;
+    if (performance.now() >= deadlineMs) throw failure(`After ${limitMs / 1000} s, ${first}`);
+    await delay(LOOK_MS);
+  }
+}
+
+export function failure(message: string): OrchError {
+  return new OrchError(fault("rollout-failed", message, ""));
+}
+
+async function tasksOf(client: Client, { job, service }: Move): Promise<readonly TaskView[]> {
+  const tasks = await client.find<TaskView[]>(`/v1/tasks?job=${job}&all=true`);
+  return tasks?.filter((task) => task.service === service.name) ?? [];
+}
+
+function serves({ state, desired, pause, healthy: isWell }: TaskView): boolean {
+  return state === "running" && desired === "running" && pause === null && isWell !== false;
+}
+
+function trouble({ name }: Move, tasks: readonly TaskView[]): string {
+  const bad = tasks.filter((each) => !serves(each));
+  const task = bad.findLast(({ message }) => message !== "") ?? bad.at(-1);
+  return `${name} is not healthy in orch${task === undefined ? "" : `: ${task.message || stateWord(task)}`}`;
+}
+
+/** Returns a reader of a service's tasks. It throws OrchError if they fail again and again. */
+function watch(client: Client, move: Move): () => Promise<readonly TaskView[]> {
+  let before: number | null = null;
+  return async () => {
+    const tasks = await tasksOf(client, move);
+    const attempts = tasks.reduce((sum, task) => sum + Math.max(1, task.attempts), 0);
+    before ??= Math.max(attempts, move.needed);
+    if (
+      tasks.filter(serves).length < move.needed &&
+      attempts - before >= MAX_FAILURES * move.needed
+    )
+      throw failure(trouble(move, tasks));
+    return tasks;
+  };
+}
+
+export function started(client: Client, move: Move): Look {
+  const read = watch(client, move);
+  return async () => {
+    const tasks = await read();
+    const count = tasks.filter(
+      ({ desired, startedAt }) => desired === "running" && startedAt !== null,
+    ).length;
+    return count >= move.needed ? null : trouble(move, tasks);
+  };
+}
+
+export function healthy(client: Client, move: Move, limitMs: number): Look {
+  const read = watch(client, move);
+  let steady = { runs: "", sinceMs: 0, listens: false };
+  return async () => {
+    if (move.needed === 0) return null;
+    const { services } = await client.get<JobView>(pathOf("jobs", move.job));
+    const view = services.find(({ name }) => name === move.service.name);
+    const tasks = await read();
+    const good = tasks.filter(serves);
+    if (view?.rollout?.kind === "rollback" && good.length === 0)
+      throw failure(`${move.name} was rolled back: ${view.rollout.failure}`);
+    if (good.length < move.needed || view?.outdated !== 0 || view.rollout?.state === "running")
+      return trouble(move, tasks);
+    if (good.every((task) => task.healthy === true)) return null;
+    const runs = good.map(({ id, attempts }) => `${id} ${attempts}`).join();
+    if (runs !== steady.runs) steady = { runs, sinceMs: performance.now(), listens: false };
+    const ageMs = performance.now() - steady.sinceMs;
+    if (ageMs < STEADY_MS) return `${move.name} has not run for long enough in orch`;
+    steady.listens ||=
+      ageMs > Math.min(LISTEN_MS, limitMs / 2) || (await listens(client, move, good[0]?.id ?? ""));
+    return steady.listens ? null : `${move.name} does not listen on its ports in orch`;
+  };
+}
+
+/** Whether all tasks accept connections on one of the published TCP ports, if there are any. */
+async function listens(
+  client: Client,
+  { job, service, ports }: Move,
+  task: string,
+): Promise<boolean> {
+  const tcp = ports.filter(({ protocol }) => protocol === "tcp");
+  for (const { container } of tcp) {
+    const path = pathOf("tasks", task, `/reach/${service.name}.${job}?port=${container}`);
+    if ((await client.find<NetworkCheckView>(path))?.ok === true) return true;
+  }
+  return tcp.length === 0;
+}
+
+export function ended(client: Client, move: Move): Look {
+  return async () =>
+    (await tasksOf(client, move)).every(isOver) ? null : `${move.name} still runs in orch`;
+}
+
+/** `switched`: each node leads the ports to orch. `released`: Swarm no longer listens on them. */
+export function portsAre(
+  client: Client,
+  moves: readonly Move[],
+  goal: "switched" | "released",
+): Look {
+  return async () => {
+    for (const { id, name, status, overlay } of await client.get<NodeView[]>("/v1/nodes")) {
+      if (overlay?.status !== "on" || status === "down" || status === "left") continue;
+      const live = await client.get<LiveOverlayView>(pathOf("nodes", id, "/overlay"));
+      const wanted = moves
+        .flatMap(({ ports }) => ports.filter((port) => isTakenOn(port, id)))
+        .map(portName);
+      const closed = wanted.find((port) => !live.ports.includes(port));
+      if (closed !== undefined) return `${name} does not lead port ${closed} to orch`;
+      const refused = live.refusedPorts.find(({ port }) => wanted.includes(port));
+      if (goal === "released" && refused !== undefined)
+        return `${name} cannot hold port ${refused.port}: ${refused.reason}`;
+    }
+    return null;
+  };
+}
