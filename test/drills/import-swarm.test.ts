@@ -61,6 +61,10 @@ function everywhere(line: string): Promise<string[]> {
   return Promise.all(machines.all.map((each) => each.sh(line)));
 }
 
+function specs(): Promise<string> {
+  return one.sh("docker service inspect -f '{{json .Spec}}' store_db store_agent");
+}
+
 function inSwarm(stack: string): Promise<string> {
   return one.sh(`docker stack services --format '{{.Replicas}}' ${stack} | xargs`);
 }
@@ -177,8 +181,6 @@ test(
     const logs = (): Promise<string[]> => everywhere(`cat ${folder}/log | xargs`);
     await everywhere("docker volume create store_data");
     const first = await logs();
-    const specs = (): Promise<string> =>
-      one.sh("docker service inspect -f '{{json .Spec}}' store_db store_agent");
     const before = await specs();
 
     await expect(move("store")).rejects.toThrow(/not healthy.*as before/s);
