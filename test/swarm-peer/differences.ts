@@ -123,3 +123,8 @@ export const PART_OF_NAME: Difference = {
   how: "The filter `name` also finds a part of a name, as Docker does only for local networks.",
   lines: /^\+ <short id> front overlay swarm$/,
 };
+
+export const REMOVED_JOB: Difference = {
+  how: "The tasks of a removed job disappear. Swarm still lists them.",
+  lines: /^- <short id> <id>\.\S+ \S+ m1 Complete Complete <time> ago$/,
+};

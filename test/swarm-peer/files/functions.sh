@@ -25,7 +25,7 @@ api() { curl -gsS --unix-socket "${DOCKER_HOST#unix://}" "http://docker$1" "${@:
 # Waits until the tasks of removed services have ended.
 emptied() {
   eventually '' docker ps -q
-  # Swarm keeps the tasks of a removed job for a while.
+  # Swarm keeps the tasks of a removed job.
   eventually '[]' api '/tasks?filters={"desired-state":["running","shutdown","remove"]}'
 }
 

@@ -28,7 +28,7 @@ export const NODE: readonly Step[] = [
   works("docker node ls --filter node.label=zone=b --format '{{.Hostname}}'"),
   setup(`docker service create -d --name far --constraint node.labels.zone==b --no-resolve-image \\
     --stop-signal SIGKILL $IMAGE sh -c 'echo hello; exec sleep 3600'; replicas 1/1`),
-  works("docker node ps"),
+  works("docker node ps", known.REMOVED_JOB),
   works("docker node ps --no-trunc --filter desired-state=running m2"),
   fails("docker node ps nothing"),
   works("docker service logs far"),
