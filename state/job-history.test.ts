@@ -251,3 +251,9 @@ test.each(["running", "failed", "complete"] as const)(
     expect(shop.apply({ kind: "task-restart", task: task.id })).toMatchObject(CONFLICT);
   },
 );
+
+test("a restart that a node asks for is not blamed on a user", () => {
+  const shop = new Shop([web(1)]);
+  shop.apply({ kind: "task-restart", task: shop.task("j", "web", 1).id, cause: "relay-ended" });
+  expect(JSON.stringify(shop.events.at(-1))).toContain("relay");
+});

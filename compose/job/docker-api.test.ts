@@ -35,12 +35,25 @@ test.each([
 });
 
 test.each([
+  [
+    "/var/run:/host/run",
+    [{ source: "/var/run" }, { source: "/relay", target: "/host/run/docker.sock" }],
+  ],
   ["", [{ source: "/relay", target: "/var/run/docker.sock" }]],
   ["'/run/docker.sock:/s:ro', /a:/a", [{ source: "/relay", readOnly: true }, { source: "/a" }]],
   ["/run/user/1/docker.sock:/run/docker.sock", [{ source: "/relay", target: "/run/docker.sock" }]],
 ])("the node puts its socket into the mounts [%s]", (mounts, expected) => {
   const { volumes } = webOf(`image: a\nvolumes: [${mounts}]`);
   expect(withSocketAt(volumes, "/relay")).toMatchObject(expected);
+});
+
+test.each([
+  ["/var/run:/var/run", role("==manager"), "swarm"],
+  ["/run/:/host:ro", role("==manager"), "swarm"],
+  ["/var/run:/var/run", "mode: global", undefined],
+  ["/var/run:/var/run:rshared", "labels: [orch.docker-api=swarm]", undefined],
+])("the folder %s with {%s} gets the API %s", (mount, deploy, expected) => {
+  expect(webOf(`image: a\ndeploy: {${deploy}}\nvolumes: ['${mount}']`).dockerApi).toBe(expected);
 });
 
 test("one event says that a service gets the socket", () => {

@@ -69,7 +69,7 @@ export class Node {
   readonly #lostTasks: LostTasks;
   readonly #leftovers: Leftovers;
   readonly #clock: ClusterClock = new ClusterClock();
-  readonly #startedAtMs: Millis;
+  #firstTickMs: Millis | null = null;
   #now: Millis;
 
   /** `state`: the content of the image's snapshot, or an empty state if it has none. */
@@ -77,7 +77,6 @@ export class Node {
     const { identity } = setup;
     this.#setup = setup;
     this.#self = identity.node;
-    this.#startedAtMs = now;
     this.#now = now;
     this.#replica = new Replica(identity.raftId, image, state, prng, setup.logBounds);
     this.#worker = new Worker({ memory: image.worker, leaseUntilMs: setup.leaseUntilMs });
@@ -296,8 +295,9 @@ export class Node {
     this.#role.tick(this.#now);
     const askable = this.#memberList.others(this.#memberSync.possibleVoters);
     const beat = { usage: this.#digests.usageOf(this.#self), needsLease: this.#worker.needsLease };
+    this.#firstTickMs ??= this.#now;
     // First see which containers run. What the earlier process reported may no longer be true.
-    if (this.#worker.isListed || this.#now - this.#startedAtMs >= LIST_PATIENCE_MS)
+    if (this.#worker.isListed || this.#now - this.#firstTickMs >= LIST_PATIENCE_MS)
       this.#session.tick(this.#leader(), askable, beat, this.#now);
     this.#workerOutputs.tick(this.#now);
     const digest = this.#digests.due(this.#memberList.members, this.#now);

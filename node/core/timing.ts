@@ -91,7 +91,8 @@ export const SESSION_GRACE_MS = 4_000;
 
 /**
  * How long a starting node waits for its container list. After this timeout it opens a session
- * anyway, because an unresponsive engine must not keep the node out of the cluster.
+ * anyway, because an unresponsive engine must not keep the node out of the cluster. The time counts
+ * from the first tick, because the engine is not asked while the node loads its modules.
  */
 export const LIST_PATIENCE_MS = 5_000;
 
@@ -343,6 +344,8 @@ export const DRAIN_MS = 10_000;
 
 /** How long such a task waits for a proxy. Traefik polls every 5 s and may wait 2 s more. */
 export const PROXY_DRAIN_MS = 7_500;
+/** The same if the proxy may read the Docker API, which Traefik polls every 15 s. */
+export const SWARM_PROXY_DRAIN_MS = 17_500;
 
 /**
  * The size at which the overlay's section of an update is full. Further rows follow when the worker

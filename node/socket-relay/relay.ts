@@ -92,7 +92,7 @@ export class SocketRelay {
     for (const { task } of await engines.measure(wanted.filter(isUnmarked))) {
       if (!isUnmarked(task)) continue;
       log(`Task ${task} must be replaced, because the relay of its Docker socket has ended`);
-      const command = { kind: "task-restart", task } as const;
+      const command = { kind: "task-restart", task, cause: "relay-ended" } as const;
       await loop.request({ kind: "write", key: randomUUID(), command }, REQUEST_MS);
     }
   }

@@ -246,7 +246,7 @@ export class DockerDriver implements Driver {
     await createFolders(this.#options.address, spec);
     await requirePaths(this.#client, this.storage, spec);
     await createLabelled(this.#client, spec);
-    const name = swarmTaskName(spec.swarm);
+    const name = spec.swarm ? swarmTaskName(spec.swarm) : `${spec.slot}.${spec.task}`;
     const make = (as: string): Promise<void> =>
       this.images.use(
         { ...spec, image },

@@ -1,7 +1,9 @@
 import { expect, test } from "vitest";
 import { taskId } from "../../state/ids.ts";
 import { specOf } from "../../test/compliance/engine.ts";
+import { ownerOf } from "../../test/fixtures/owner.ts";
 import { mountFields } from "./mounts.ts";
+import { createOptions } from "./spec.ts";
 
 test("a folder of a volume is never replaced by the whole volume, whatever else the mount says", () => {
   const spec = specOf({ image: "nginx", commands: { forever: ["serve"] } }, taskId("1-0"));
@@ -20,4 +22,13 @@ test("a volume of a stack gets the stack's label", () => {
   expect(mountFields({ ...spec, volumes: [{ ...volume, shared: false }] }, [])).toMatchObject({
     Mounts: [{ VolumeOptions: { Labels: { "com.docker.stack.namespace": spec.job } } }],
   });
+});
+
+test("a container can be created from the saved assignment of an older version", () => {
+  const { swarm: _, ...old } = specOf({ image: "a", commands: { forever: [] } }, taskId("1-0"));
+  const volume = { kind: "named", name: "v", target: "/v", readOnly: false, driver: null } as const;
+  const spec = { ...old, image: "a", volumes: [{ ...volume, shared: false }] };
+  expect(createOptions(spec, ownerOf("a"), []).HostConfig?.Mounts).toMatchObject([
+    { Target: "/v" },
+  ]);
 });

@@ -103,7 +103,7 @@ function mountOf(spec: ContainerSpec, volume: VolumeSpec): MountSettings {
 
 /** Scripts find the volumes of a stack by its label. */
 function withStackLabel({ job, swarm }: ContainerSpec, volume: Named): Named {
-  if (!swarm.isInStack || volume.isExternal === true) return volume;
+  if (swarm?.isInStack !== true || volume.isExternal === true) return volume;
   return { ...volume, labels: { [STACK_LABEL]: job, ...volume.labels } };
 }
 

@@ -83,7 +83,7 @@ export function createOptions(
     Image: spec.image,
     Env: Object.entries(spec.environment).map(([key, value]) => `${key}=${value}`),
     Labels: {
-      ...swarmLabels(spec.job, spec.swarm, owner.nodeId),
+      ...(spec.swarm && swarmLabels(spec.job, spec.swarm, owner.nodeId)),
       [CLUSTER_LABEL]: owner.clusterId,
       [NODE_LABEL]: owner.nodeId,
       [RAFT_ID_LABEL]: String(owner.raftId),

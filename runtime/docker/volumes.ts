@@ -142,12 +142,16 @@ export async function requireSoleWriter(
 
 function isSameService(
   container: Docker.ContainerInfo,
-  { swarm, service, image }: ContainerSpec,
+  { swarm, job, service, image }: ContainerSpec,
   owner: Owner,
 ): boolean {
   const { Labels, Image } = container;
   if (isOwn(container, owner) || Labels[CLUSTER_LABEL] === owner.clusterId) return false;
   const name = Labels["com.docker.compose.service"] ?? Labels["orch.service"];
-  if (name === service || Labels[SERVICE_NAME_LABEL] === swarm.serviceName) return true;
+  if (
+    name === service ||
+    Labels[SERVICE_NAME_LABEL] === (swarm?.serviceName ?? `${job}_${service}`)
+  )
+    return true;
   return Image === image;
 }

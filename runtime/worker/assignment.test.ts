@@ -203,7 +203,7 @@ describe("the templates of Docker Swarm", () => {
     });
     expect(found).toMatchObject({
       NODE: `a ${swarmNodeId("id-a")}`,
-      TASK: `web_front.1 ${swarm.taskId}`,
+      TASK: `web_front.1 ${swarm?.taskId}`,
     });
     expect(found["PLATFORM"]).toMatch(/^linux\/(?:x86_64|aarch64)$/);
     expect(options).toEqual({ hostname: "db-1", user: "{{.Task.Slot}}" });
@@ -252,8 +252,8 @@ describe("the values of templates", () => {
   it("have the node's id as the slot of a global service", () => {
     const A = "{{.Service.Name}}.{{.Task.Slot}}.{{.Task.ID}}";
     const found = containerOf({ type: "system", swarmName: "Agent", environment: { A } });
-    expect(found.environment["A"]).toBe(`Agent.${swarmNodeId("id-a")}.${found.swarm.taskId}`);
-    expect(swarmTaskName(found.swarm)).toBe(found.environment["A"]);
+    expect(found.environment["A"]).toBe(`Agent.${swarmNodeId("id-a")}.${found.swarm?.taskId}`);
+    expect(found.swarm && swarmTaskName(found.swarm)).toBe(found.environment["A"]);
   });
 
   it.each(["", "a b\n/", "x".repeat(4_000)])(

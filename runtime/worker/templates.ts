@@ -4,6 +4,7 @@ import type { Options, VolumeSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/task.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { containerFields } from "../../state/schemas/service.ts";
+import { isGlobal } from "../../state/slots.ts";
 import { type SwarmIdentity, swarmIdentity, swarmTaskName } from "../../state/swarm/identity.ts";
 import { swarmNodeId } from "../../state/swarm/ids.ts";
 import { stackLabels } from "../../state/swarm/names.ts";
@@ -33,7 +34,7 @@ const VALUES: Readonly<Record<string, (subject: Subject) => string>> = {
     return `map[${pairs.join(" ")}]`;
   },
   "Task.ID": (subject) => identityOf(subject).taskId,
-  "Task.Slot": (subject) => identityOf(subject).slot,
+  "Task.Slot": ({ task, node }) => (isGlobal(task.spec) ? swarmNodeId(node.id) : String(task.slot)),
   "Task.Name": (subject) => swarmTaskName(identityOf(subject)),
 };
 /** These templates may differ for the next task of a slot, so its volume may be a new one. */

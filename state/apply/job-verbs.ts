@@ -202,7 +202,10 @@ export function applyTaskRestart(
   }
   if (task.mustRestart === true) return UNCHANGED;
   const marked: Task = { ...task, mustRestart: true };
-  const reason = "restarted by a user";
+  const reason =
+    command.cause === undefined
+      ? "restarted by a user"
+      : "the relay of its Docker socket has ended";
   if (!stopTask(tables, marked, reason, change)) tables.putTask(marked, change, reason);
   return CHANGED;
 }

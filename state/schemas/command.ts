@@ -199,7 +199,12 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     createdVersion: countSchema,
   }),
   /** Stops one task. Its slot gets a new task, whatever the restart policy says. */
-  z.object({ kind: z.literal("task-restart"), task: text.brand<"task">() }),
+  z.object({
+    kind: z.literal("task-restart"),
+    task: text.brand<"task">(),
+    /** Absent if a user asks for it. */
+    cause: z.literal("relay-ended").optional(),
+  }),
   /** Stops one task. Its slot gets a new task if the service still needs it. */
   z.object({ kind: z.literal("task-stop"), task: text.brand<"task">() }),
   /** Records which node has the data of one slot of a volume. */

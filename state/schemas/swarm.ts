@@ -28,7 +28,7 @@ export const swarmIdentitySchema = z.object({
   serviceName: z.string(),
   /** Empty if the service was removed, so that the task only has to stop. */
   serviceId: z.string(),
-  /** The number of the slot, or the node's id if the service is global. */
+  /** The number of the slot, or the node's id if Swarm shows no number. */
   slot: z.string(),
   taskId: z.string(),
   isInStack: z.boolean(),

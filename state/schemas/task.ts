@@ -189,7 +189,8 @@ export const containerPartSchema = z.object(containerFields);
 /** Everything that a driver needs to create the container of one task. */
 export const containerSchema = containerPartSchema.extend({
   task: taskIdSchema,
-  swarm: swarmIdentitySchema,
+  /** Absent in an assignment from an older version, which a worker keeps on its disk. */
+  swarm: swarmIdentitySchema.optional(),
   /** The name of the slot, `<job>.<service>.<n>`. */
   slot: z.string(),
   job: z.string(),

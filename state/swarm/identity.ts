@@ -1,7 +1,7 @@
 import type { ClusterState } from "../cluster.ts";
 import type { DataOf } from "../schemas/data.ts";
 import type { swarmIdentitySchema } from "../schemas/swarm.ts";
-import { isGlobal } from "../slots.ts";
+import { isBatch, isGlobal } from "../slots.ts";
 import type { Task } from "../task.ts";
 import { swarmNodeId, swarmServiceId, swarmTaskId } from "./ids.ts";
 import { STACK_LABEL, swarmServiceName } from "./names.ts";
@@ -10,6 +10,13 @@ export interface SwarmIdentity extends DataOf<typeof swarmIdentitySchema> {}
 
 export const SERVICE_NAME_LABEL = "com.docker.swarm.service.name";
 export const TASK_ID_LABEL = "com.docker.swarm.task.id";
+
+/** Swarm counts the slots of a job from 0, and leaves out a 0. */
+export function shownSlot({ spec, slot }: Task): number | undefined {
+  if (isGlobal(spec)) return undefined;
+  if (!isBatch(spec)) return slot;
+  return slot === 1 ? undefined : slot - 1;
+}
 
 /** Returns what Docker's tools call a task on this node. */
 export function swarmIdentity(
@@ -22,7 +29,7 @@ export function swarmIdentity(
   return {
     serviceName: swarmServiceName(task.job, task.spec),
     serviceId: isOwn ? swarmServiceId(record) : "",
-    slot: isGlobal(task.spec) ? swarmNodeId(node) : String(task.slot),
+    slot: String(shownSlot(task) ?? swarmNodeId(node)),
     taskId: swarmTaskId(task),
     isInStack: task.spec.swarmName === undefined,
   };

@@ -20,6 +20,16 @@ export function isEngineSocket(volume: VolumeSpec): boolean {
   return volume.kind === "bind" && isSocketPath(volume.source);
 }
 
+/** Whether this mounts the folder that has the engine's socket. */
+function isRunFolder(volume: VolumeSpec): volume is VolumeSpec & { readonly kind: "bind" } {
+  return volume.kind === "bind" && isSocketPath(`${volume.source}/docker.sock`);
+}
+
+/** Whether a mount inside this one would also cover the engine's socket on the machine. */
+function spreadsToMachine(volume: VolumeSpec): boolean {
+  return isRunFolder(volume) && volume.propagation?.endsWith("shared") === true;
+}
+
 /**
  * Sets `dockerApi` if the service asks for it, or if Swarm would give it the socket of a manager.
  * Otherwise removes it. The mounts stay as they are, because the node adds a missing one.
@@ -35,9 +45,15 @@ export function withDockerApi(
     choice ?? DOCKER_API_CHOICES.find((each) => each === service.labels?.[DOCKER_API_LABEL]);
   const has = (role: RegExp): boolean => constraints.some((text) => role.test(text));
   const isOnManager = has(ON_MANAGERS) || (isGlobal(service) && !has(ON_WORKERS));
-  const gets =
-    asked === undefined ? isOnManager && service.volumes.some(isEngineSocket) : asked === "swarm";
-  return gets && service.image !== null ? { ...others, dockerApi: "swarm" } : others;
+  const { volumes, image } = service;
+  // A global service with the folder, such as cAdvisor, only watches its own machine.
+  const expects =
+    (isOnManager && volumes.some(isEngineSocket)) ||
+    (has(ON_MANAGERS) && volumes.some(isRunFolder));
+  const gets = asked === undefined ? expects : asked === "swarm";
+  return gets && image !== null && !volumes.some(spreadsToMachine)
+    ? { ...others, dockerApi: "swarm" }
+    : others;
 }
 
 /** Whether the label that asks for a socket is absent or has a known value. */
@@ -56,7 +72,9 @@ export function withSocketAt(
   source: string,
 ): readonly VolumeSpec[] {
   const socket = { kind: "bind", source, readOnly: false, shared: true } as const;
-  if (!volumes.some(isSocketMount)) return [...volumes, { ...socket, target: ENGINE_SOCKET }];
+  const folder = volumes.find(isRunFolder)?.target.replace(/\/$/, "");
+  const target = folder === undefined ? ENGINE_SOCKET : `${folder}/docker.sock`;
+  if (!volumes.some(isSocketMount)) return [...volumes, { ...socket, target }];
   return volumes.map((volume) =>
     isSocketMount(volume) && volume.kind === "bind" ? { ...volume, source, shared: true } : volume,
   );

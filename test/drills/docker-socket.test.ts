@@ -102,6 +102,29 @@ test("Portainer can take its snapshot", async () => {
     expect(await agent.sh(curl(path))).toContain(text);
 });
 
+test("an image with nothing but its program finds the socket, also in a folder", async () => {
+  await one.sh(
+    `tar -ch $(which curl) $(ldd $(which curl) | grep -o '/[^ ]*') | docker import - bare`,
+  );
+  const services = [`${SOCKET}:${SOCKET}`, "/var/run:/var/run:ro"].map((mount) => ({
+    image: "bare",
+    pull_policy: "never",
+    command: curl("/nodes"),
+    read_only: true,
+    volumes: [mount],
+    deploy: {
+      mode: "replicated-job",
+      placement: { constraints: ["node.role == manager", "node.hostname == m1"] },
+    },
+  }));
+  await one.run("bare", { services: { file: services[0], folder: services[1] } });
+  for (const name of ["file", "folder"])
+    await expect
+      .poll(() => one.docker(`service logs bare_${name}`), PATIENCE)
+      .toContain("NanoCPUs");
+  await expect(one.sh(curl("/nodes"))).rejects.toThrow(/503/);
+});
+
 test("a service that asks for no manager keeps the engine's socket", async () => {
   const info = await get(await machines.container("tools.local"), "/info");
   expect(info).toHaveProperty("Swarm.LocalNodeState", "inactive");

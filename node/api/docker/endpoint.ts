@@ -10,6 +10,7 @@ export interface World {
   readonly state: ClusterState;
   /** The id of the node that is the manager. */
   readonly manager: string | null;
+  readonly dateMs: number;
 }
 
 /** A request without its body. */

@@ -1,5 +1,13 @@
 import { expect, test } from "vitest";
-import { idOf, serviceSpec, taskReport, TestCluster } from "../../../test/fixtures/cluster.ts";
+import {
+  idOf,
+  jobPut,
+  serviceSpec,
+  taskReport,
+  TestCluster,
+} from "../../../test/fixtures/cluster.ts";
+import { NodeWorld } from "../../../test/fixtures/node-world.ts";
+import { LIST_PATIENCE_MS } from "../timing.ts";
 import { SessionTable } from "./worker-sessions.ts";
 
 test.each([
@@ -21,4 +29,33 @@ test.each([
   cluster.liveness("a", "ready", sessions.stillRunning(idOf("a"), cluster.state));
   cluster.settle();
   expect(cluster.live("j").map(({ node }) => node)).toEqual([idOf(row.stays)]);
+});
+
+const SLOW_MS = LIST_PATIENCE_MS + 2_000;
+
+test.each([
+  { loadMs: SLOW_MS, listMs: 2_000, mayMove: true, stays: true },
+  { loadMs: 0, listMs: SLOW_MS, mayMove: false, stays: true },
+  { loadMs: 0, listMs: SLOW_MS, mayMove: true, stays: false },
+])("a slow restart of a node costs no container that is needed: %j", (row) => {
+  const { world, a } = NodeWorld.founded();
+  const b = world.join("b", a, { mayVote: false });
+  const { state } = a.node.replica;
+  const running = (): readonly string[] =>
+    state.tasksOfJob("j").flatMap((task) => (task.state === "running" ? task.id : []));
+  a.write({ kind: "node-availability", node: a.id, availability: "cordoned" }, "cordon");
+  a.write(jobPut("j", serviceSpec("s")), "put");
+  world.pass(7_000);
+  const [first] = running();
+  expect([...b.machine.containers.keys()]).toEqual([first]);
+  if (row.mayMove) a.write({ kind: "node-availability", node: a.id, availability: "active" }, "on");
+  b.isUp = false;
+  world.pass(10_000);
+  expect(running()).not.toContain(first);
+  b.start();
+  b.aheadMs += row.loadMs;
+  world.pass(row.listMs);
+  b.runEngine();
+  world.pass(3_000);
+  expect(running().map((id) => id === first)).toEqual([row.stays]);
 });

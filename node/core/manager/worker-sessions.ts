@@ -1,5 +1,5 @@
 import type { Millis } from "../../../lib/millis.ts";
-import { isUp } from "../../../state/rollout.ts";
+import { isLive, isUp } from "../../../state/rollout.ts";
 import type { Usage } from "../../../runtime/engine.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
@@ -37,8 +37,8 @@ interface WorkerSession {
   /** Whether rows for this node may have changed since the last update. */
   dirty: boolean;
   readonly members: SentMembers;
-  /** The tasks that the worker reports as running, except tasks that it was told to remove. */
-  readonly running: Map<TaskId, Pick<TaskReport, "healthy">>;
+  /** The tasks that the worker reports as running or unseen, unless it was told to remove them. */
+  readonly running: Map<TaskId, Pick<TaskReport, "healthy" | "pause">>;
   /**
    * The first update that was sent after the node was last declared down or ready. `livenessIndex`:
    * the log index of that declaration.
@@ -123,27 +123,33 @@ export class SessionTable {
   reported(node: NodeId, reports: readonly TaskReport[]): void {
     const running = this.#sessions.get(node)?.running;
     for (const { task, state, pause, healthy } of reports) {
-      if (state === "running" && pause === null) running?.set(task, { healthy });
+      if (state === "running" && (pause === null || pause === "unseen"))
+        running?.set(task, { healthy, pause });
       else running?.delete(task);
     }
   }
 
   /** Whether the worker reports the task as running and was not told to remove it. */
   isRunning(node: NodeId, task: TaskId): boolean {
-    return this.#sessions.get(node)?.running.has(task) === true;
+    return this.#sessions.get(node)?.running.get(task)?.pause === null;
   }
 
   /**
    * Returns the lost tasks that the node's worker still reports as running. Skips an unhealthy task
-   * if its slot has a healthy task.
+   * if its slot has a healthy task. An unseen task may run too, so it is skipped only if its
+   * replacement has a node.
    */
   stillRunning(node: NodeId, state: ClusterState): readonly TaskId[] {
-    const isBeaten = ({ id, job, service, slot }: Task): boolean =>
-      this.#sessions.get(node)?.running.get(id)?.healthy === false &&
-      state.tasksOfSlot(job, service, slot).some(isUp);
+    const mayStay = ({ id, job, service, slot }: Task): boolean => {
+      const report = this.#sessions.get(node)?.running.get(id);
+      if (report === undefined) return false;
+      const rivals = state.tasksOfSlot(job, service, slot).filter(isLive);
+      if (report.pause === "unseen") return rivals.every((rival) => rival.node === null);
+      return report.healthy !== false || !rivals.some(isUp);
+    };
     return state
       .tasksOfNode(node)
-      .filter((task) => task.state === "lost" && this.isRunning(node, task.id) && !isBeaten(task))
+      .filter((task) => task.state === "lost" && mayStay(task))
       .map(({ id }) => id);
   }
 

@@ -227,6 +227,18 @@ test("a stop waits for a proxy, unless the whole service stops", () => {
   expect(sessions.desiredAfter(0, second)).toBe("stopped");
 });
 
+test.each([true, false])("a stop outlasts a poll of the Docker API (slow node: %s)", (isSlow) => {
+  const { cluster, sessions, task } = running({
+    replicas: 2,
+    labels: { "traefik.enable": "true" },
+  });
+  cluster.put("edge", serviceSpec("proxy", { dockerApi: "swarm" }));
+  if (isSlow) sessions.slow.add(A);
+  cluster.apply({ kind: "task-stop", task });
+  expect(sessions.desiredAfter(17_000, task)).toBe("running");
+  expect(sessions.desiredAfter(1_000, task)).toBe("stopped");
+});
+
 /** Gives the node `b` its first task in a network whose rows have about 9 MB. */
 function crowded() {
   const { cluster, sessions } = running();

@@ -2,9 +2,10 @@ import type { Millis } from "../../../lib/millis.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import type { OverlayUpdate } from "../../../state/overlay/rows.ts";
+import { isProxied } from "../../../state/overlay/traefik/labels.ts";
 import { PRIMARY_SLOT } from "../../../state/sidecar.ts";
 import type { Task } from "../../../state/task.ts";
-import { DRAIN_MS, PROXY_DRAIN_MS } from "../timing.ts";
+import { DRAIN_MS, PROXY_DRAIN_MS, SWARM_PROXY_DRAIN_MS } from "../timing.ts";
 import { ClusterRows } from "./cluster-rows.ts";
 import { Subscription } from "./subscription.ts";
 
@@ -42,6 +43,7 @@ export class OverlayFeed {
     if (changed === null) return [];
     for (const { before, after } of changed.replaced.peers)
       if (before !== undefined && after === undefined) this.forget(before.node);
+    let proxyMs: number | null = null;
     let nodes: readonly NodeId[] | null = null;
     for (const { before, after } of changed.replaced.endpoints) {
       if (before !== undefined && after === undefined) this.#drains.delete(before.task);
@@ -49,11 +51,12 @@ export class OverlayFeed {
       const task = begins ? state.tasks.get(after.task) : undefined;
       if (task?.state !== "running") continue;
       nodes ??= [...this.rows.directory.peers.keys()];
+      const waitMs = this.#isProxied(task, state) ? (proxyMs ??= proxyDrainMs(state)) : 0;
       this.#drains.set(task.id, {
         task,
         sidecars: sidecarsOf(task, state),
-        earliestMs: this.#isProxied(task, state) ? now + PROXY_DRAIN_MS : now,
-        latestMs: now + DRAIN_MS,
+        earliestMs: now + waitMs,
+        latestMs: now + Math.max(waitMs, DRAIN_MS),
         nodes,
         confirmed: 0,
       });
@@ -70,8 +73,7 @@ export class OverlayFeed {
   #isProxied({ job, service, healthy }: Task, state: ClusterState): boolean {
     if (!this.rows.directory.services.has(`${job}.${service}`)) return false;
     const spec = state.jobs.get(job)?.spec.services.find(({ name }) => name === service);
-    const labels = Object.keys({ ...spec?.labels, ...spec?.options.labels });
-    if (healthy === false || !labels.some((key) => /^traefik\./i.test(key))) return false;
+    if (healthy === false || spec === undefined || !isProxied(spec)) return false;
     const siblings = this.rows.directory.endpointsOf(`${job}.${service}`);
     return siblings.some((row) => row.state === "serving");
   }
@@ -134,6 +136,14 @@ export class OverlayFeed {
     }
     return drained;
   }
+}
+
+/** Any service with the Docker API counts, because Traefik may read it through a socket proxy. */
+function proxyDrainMs({ jobs }: ClusterState): number {
+  const hasReader = [...jobs.values()].some(({ spec }) =>
+    spec.services.some(({ dockerApi }) => dockerApi !== undefined),
+  );
+  return hasReader ? SWARM_PROXY_DRAIN_MS : PROXY_DRAIN_MS;
 }
 
 /** The running tasks that use the network of this task, and were not told to stop before it. */

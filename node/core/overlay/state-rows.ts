@@ -99,7 +99,7 @@ function stateOf(task: Task, node: NodeRecord, job: Job | undefined): EndpointRo
 }
 
 /** Whether a task was lost in its node's present downtime, and its slot should still run. */
-function mayStillServe(task: Task, node: NodeRecord, job: Job | undefined): boolean {
+export function mayStillServe(task: Task, node: NodeRecord, job: Job | undefined): boolean {
   if (task.state !== "lost" || task.desired === "stopped" || task.startedAtMs === null)
     return false;
   if (task.trial === "beside") return false;

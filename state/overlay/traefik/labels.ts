@@ -18,6 +18,11 @@ export function traefikLabels({ labels, options }: ServiceSpec): Labels {
   return Object.fromEntries(all.filter(([key]) => LABEL.test(key)));
 }
 
+/** Whether any provider of Traefik may send requests to the tasks of this service. */
+export function isProxied({ labels, options }: ServiceSpec): boolean {
+  return Object.keys({ ...options.labels, ...labels }).some((key) => /^traefik\./i.test(key));
+}
+
 /** Returns the options of the labels, or a sentence about the first wrong label. */
 export function readLabels(labels: Labels): Tree | string {
   const tree: Tree = new Map();

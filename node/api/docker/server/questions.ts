@@ -94,7 +94,7 @@ export class Questions {
     }
     const answers = (): Iterable<unknown> => {
       if (!node.holdsLog) throw noManager();
-      const world = { state: node.replica.state, manager: response.manager };
+      const world = { state: node.replica.state, manager: response.manager, dateMs: Date.now() };
       return questionNamed(name).answer(world, request, input);
     };
     return mapInSlices(answers, (answer) => answer);

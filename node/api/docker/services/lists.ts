@@ -10,6 +10,7 @@ import { sceneOf } from "./scene.ts";
 import { serviceStatus, showService } from "./service-shape.ts";
 import {
   allTasks,
+  asLastSeen,
   pickTask,
   shownNode,
   type TaskEntry,
@@ -39,9 +40,9 @@ export const SERVICE_READS: readonly Endpoint[] = [
       : shown;
   }),
   listing("/tasks", listTasks),
-  inspecting("/tasks/{id}", ({ state }, { id }) => {
+  inspecting("/tasks/{id}", ({ state, dateMs }, { id }) => {
     const scene = sceneOf(state);
-    return showTask(scene, pickTask(scene, id));
+    return showTask(scene, asLastSeen(scene, pickTask(scene, id), dateMs));
   }),
 ];
 
@@ -65,7 +66,7 @@ function listServices({ state }: World, request: DockerRequest): readonly object
   return scene.services.filter(matches).map(show);
 }
 
-function listTasks({ state }: World, request: DockerRequest): readonly object[] {
+function listTasks({ state, dateMs }: World, request: DockerRequest): readonly object[] {
   const scene = sceneOf(state);
   const filters = filtersOf(request);
   const services = filters.get("service")?.map((reference) => scene.pick(reference));
@@ -90,5 +91,7 @@ function listTasks({ state }: World, request: DockerRequest): readonly object[] 
     services === undefined && choose === tasksOf
       ? allTasks(scene)
       : [...new Set(services ?? scene.services)].flatMap((service) => choose(scene, service));
-  return candidates.filter(matches).map((entry) => showTask(scene, entry));
+  const shown =
+    choose === tasksOf ? candidates.map((each) => asLastSeen(scene, each, dateMs)) : candidates;
+  return shown.filter(matches).map((entry) => showTask(scene, entry));
 }

@@ -1,9 +1,12 @@
 import { wantedSlots } from "../../../../scheduler/slots.ts";
-import { isLive, isOutdated, openRollout } from "../../../../state/rollout.ts";
+import { isProxied } from "../../../../state/overlay/traefik/labels.ts";
+import { isLive, isOutdated, isUp, openRollout } from "../../../../state/rollout.ts";
 import { isBatch, isGlobal, mayHaveSlot, slotOfNode } from "../../../../state/slots.ts";
+import { shownSlot } from "../../../../state/swarm/identity.ts";
 import { swarmNodeId, swarmTaskId } from "../../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../../state/swarm/names.ts";
 import { isTerminal, type Task } from "../../../../state/task.ts";
+import { mayStillServe } from "../../../core/overlay/state-rows.ts";
 import type { ServiceEntry } from "../catalog.ts";
 import { pick } from "../select.ts";
 import type { Scene } from "./scene.ts";
@@ -71,6 +74,24 @@ export function upToDateTasks(scene: Scene, service: ServiceEntry): readonly Tas
   });
 }
 
+/** Swarm shows the tasks of a silent node as running for about this long. */
+const SILENCE_MS = 15_000;
+
+/**
+ * Shows a task that was just lost as it was last seen, if a proxy has no other task to turn to.
+ * Otherwise each restart of orch would remove a route whose container still answers.
+ */
+export function asLastSeen(scene: Scene, entry: TaskEntry, dateMs: number): TaskEntry {
+  const { task, service } = entry;
+  const { nodes, dateOffsetMs } = scene.state;
+  const node = task.node === null ? undefined : nodes.get(task.node);
+  if (!node || !service || !mayStillServe(task, node, service.job)) return entry;
+  if (dateMs - dateOffsetMs >= node.livenessAtMs + SILENCE_MS) return entry;
+  if (!isProxied(service.spec) || tasksOf(scene, service).some((each) => isUp(each.task)))
+    return entry;
+  return { ...entry, desired: "running", task: { ...task, state: "running", finishedAtMs: null } };
+}
+
 /** Finds a task by a client's reference. Throws if there is none. */
 export function pickTask(scene: Scene, reference: string): TaskEntry {
   // The name of a task ends with its id.
@@ -82,13 +103,6 @@ export function pickTask(scene: Scene, reference: string): TaskEntry {
     entry,
   }));
   return pick("task", named, reference).entry;
-}
-
-/** Swarm counts the slots of a job from 0, and leaves out a 0. */
-export function shownSlot({ spec, slot }: Task): number | undefined {
-  if (isGlobal(spec)) return undefined;
-  if (!isBatch(spec)) return slot;
-  return slot === 1 ? undefined : slot - 1;
 }
 
 /** A global task belongs to its node even while it is pending. */

@@ -1,6 +1,8 @@
 import { nodePorts } from "../../../../state/allocation.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
+import { isProxied } from "../../../../state/overlay/traefik/labels.ts";
 import { isBatch } from "../../../../state/slots.ts";
+import { shownSlot } from "../../../../state/swarm/identity.ts";
 import { isTerminal, type Task, type TaskState } from "../../../../state/task.ts";
 import { dateOf } from "../../../core/views/date.ts";
 import { messageText } from "../../../core/views/reason.ts";
@@ -8,7 +10,7 @@ import { taskMessage } from "../../../core/views/task-message.ts";
 import type { ServiceEntry } from "../catalog.ts";
 import { attachedNetwork, withPrefix } from "../objects/network-shape.ts";
 import type { Scene } from "./scene.ts";
-import { shownNode, shownSlot, type TaskEntry } from "./task-entries.ts";
+import { shownNode, type TaskEntry } from "./task-entries.ts";
 
 /** Swarm's states of a task, each with its usual message. */
 const MESSAGES = {
@@ -42,10 +44,12 @@ const STATES: Readonly<Record<TaskState, SwarmState>> = {
 };
 
 /** Proxies and pipelines trust `running`, so only a container that runs and is healthy has it. */
-export function swarmState({ state, pause, healthy, isOverdue }: Task): SwarmState {
+export function swarmState({ state, pause, healthy, isOverdue, trial, spec }: Task): SwarmState {
   if (state === "stopped" && isOverdue === true) return "failed";
   if (isTerminal(state)) return STATES[state];
   if (pause === "restart" || pause === "order") return "ready";
+  // The old task still serves, so a proxy need not risk requests on a task that is on trial.
+  if (state === "running" && trial === "beside" && isProxied(spec)) return "starting";
   // Containers go on while orch restarts on their node, so a proxy must not drop an unseen one.
   return state === "running" && healthy === false && pause === null ? "starting" : STATES[state];
 }
