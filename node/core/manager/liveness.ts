@@ -1,8 +1,11 @@
 import type { Millis } from "../../../lib/millis.ts";
-import type { NodeId } from "../../../state/ids.ts";
+import type { NodeId, TaskId } from "../../../state/ids.ts";
+import { isLive } from "../../../state/rollout.ts";
+import type { Task } from "../../../state/task.ts";
 import { downAtMs, soonestDownAtMs } from "../failure-detector/down-deadline.ts";
 import { describeDown } from "../failure-detector/down-reason.ts";
 import { flapNote } from "../operator-log.ts";
+import { mayStillServe } from "../overlay/state-rows.ts";
 import { FLAP_DAMPING_MS } from "../timing.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
@@ -39,26 +42,43 @@ export class NodeLiveness implements ManagerPart {
       const evidence = { ...own, lostAtMs, ...detector.tallyOf(id, isReady, now) };
       if (now < downAtMs(evidence)) continue;
       const missing = evidence.alerts.map(({ observer }) => nodes.get(observer)?.name ?? observer);
-      this.#propose(id, "down", now, describeDown(evidence, missing, now));
+      this.#propose(id, "down", now, [], describeDown(evidence, missing, now));
     }
   }
 
   /**
    * Call this when a message came from a node with a session. If the node counts as down, it
-   * becomes ready again, but a flapping node has to wait first.
+   * becomes ready again, but a flapping node has to wait first. It does not wait if it runs the last
+   * task of a service, because the wait would end that task.
    */
   heard(node: NodeId, now: Millis): void {
-    const record = this.#context.replica.state.nodes.get(node);
-    if (record?.liveness !== "down") return;
+    const { state } = this.#context.replica;
+    const record = state.nodes.get(node);
+    if (record?.liveness !== "down" || this.#inFlight.has(node)) return;
     const dampingMs = FLAP_DAMPING_MS[record.downs] ?? FLAP_DAMPING_MS.at(-1) ?? 0;
-    if (this.#sessions.ageMs(node, now) >= dampingMs) this.#propose(node, "ready", now);
+    const running = this.#sessions.stillRunning(node, state);
+    const tasks = running.flatMap((id) => state.tasks.get(id) ?? []);
+    const isLast = (task: Task): boolean =>
+      mayStillServe(task, record, state.jobs.get(task.job)) &&
+      !state
+        .tasksOfJob(task.job)
+        .some((other) => other.service === task.service && isPlaced(other));
+    const unreplaced = tasks
+      .filter(({ job, service, slot }) => !state.tasksOfSlot(job, service, slot).some(isPlaced))
+      .map(({ id }) => id);
+    if (this.#sessions.ageMs(node, now) >= dampingMs) this.#propose(node, "ready", now, running);
+    else if (tasks.some(isLast)) this.#propose(node, "ready", now, unreplaced);
     else if (this.#sessions.damp(node)) this.#context.note(flapNote(record, dampingMs));
   }
 
-  #propose(node: NodeId, liveness: "ready" | "down", now: Millis, reason = ""): void {
+  #propose(
+    node: NodeId,
+    liveness: "ready" | "down",
+    now: Millis,
+    stillRunning: readonly TaskId[],
+    reason = "",
+  ): void {
     if (this.#inFlight.has(node)) return;
-    const { state } = this.#context.replica;
-    const stillRunning = liveness === "ready" ? this.#sessions.stillRunning(node, state) : [];
     const outcome = this.#proposals.propose(
       { kind: "node-liveness", node, liveness, stillRunning, reason },
       now,
@@ -67,4 +87,8 @@ export class NodeLiveness implements ManagerPart {
     if (outcome.kind === "proposed") this.#inFlight.set(node, liveness);
     if (liveness === "down") this.#sessions.delete(node);
   }
+}
+
+function isPlaced(task: Task): boolean {
+  return isLive(task) && task.node !== null;
 }

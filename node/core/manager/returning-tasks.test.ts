@@ -37,7 +37,9 @@ test.each([
   { loadMs: SLOW_MS, listMs: 2_000, mayMove: true, stays: true },
   { loadMs: 0, listMs: SLOW_MS, mayMove: false, stays: true },
   { loadMs: 0, listMs: SLOW_MS, mayMove: true, stays: false },
-])("a slow restart of a node costs no container that is needed: %j", (row) => {
+  { loadMs: 0, listMs: 0, times: 3, mayMove: false, stays: true },
+  { loadMs: 0, listMs: 0, times: 3, mayMove: true, stays: false },
+])("a slow or repeated restart of a node costs no container that is needed: %j", (row) => {
   const { world, a } = NodeWorld.founded();
   const b = world.join("b", a, { mayVote: false });
   const { state } = a.node.replica;
@@ -49,13 +51,15 @@ test.each([
   const [first] = running();
   expect([...b.machine.containers.keys()]).toEqual([first]);
   if (row.mayMove) a.write({ kind: "node-availability", node: a.id, availability: "active" }, "on");
-  b.isUp = false;
-  world.pass(10_000);
-  expect(running()).not.toContain(first);
-  b.start();
-  b.aheadMs += row.loadMs;
-  world.pass(row.listMs);
-  b.runEngine();
-  world.pass(3_000);
+  for (let time = 0; time < (row.times ?? 1); time++) {
+    b.isUp = false;
+    world.pass(10_000);
+    expect(running()).not.toContain(first);
+    b.start();
+    b.aheadMs += row.loadMs;
+    world.pass(row.listMs);
+    b.runEngine();
+    world.pass(3_000);
+  }
   expect(running().map((id) => id === first)).toEqual([row.stays]);
 });
