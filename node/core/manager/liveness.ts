@@ -1,11 +1,11 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
+import { mayStillServe } from "../../../state/lost-task.ts";
 import { isLive } from "../../../state/rollout.ts";
 import type { Task } from "../../../state/task.ts";
 import { downAtMs, soonestDownAtMs } from "../failure-detector/down-deadline.ts";
 import { describeDown } from "../failure-detector/down-reason.ts";
 import { flapNote } from "../operator-log.ts";
-import { mayStillServe } from "../overlay/state-rows.ts";
 import { FLAP_DAMPING_MS } from "../timing.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
@@ -48,8 +48,8 @@ export class NodeLiveness implements ManagerPart {
 
   /**
    * Call this when a message came from a node with a session. If the node counts as down, it
-   * becomes ready again, but a flapping node has to wait first. It does not wait if it runs the last
-   * task of a service, because the wait would end that task.
+   * becomes ready again, but a flapping node has to wait first. It does not wait if it runs the
+   * last task of a service, because the wait would end that task.
    */
   heard(node: NodeId, now: Millis): void {
     const { state } = this.#context.replica;

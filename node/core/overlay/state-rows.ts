@@ -4,7 +4,7 @@ import { isUnknown } from "../../../state/engine.ts";
 import type { Job } from "../../../state/job.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
 import { carries, ingressPorts } from "../../../state/overlay/membership.ts";
-import { mayHaveSlot } from "../../../state/slots.ts";
+import { mayStillServe } from "../../../state/lost-task.ts";
 import { takenPorts } from "../../../state/overlay/handover.ts";
 import { withHostname } from "../../../state/overlay/hostname.ts";
 import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networks.ts";
@@ -96,16 +96,4 @@ function stateOf(task: Task, node: NodeRecord, job: Job | undefined): EndpointRo
   if (task.healthy === false) return "unready";
   // A task on trial gets connections only if no other task of its service can take them.
   return task.trial !== undefined || isUnknown(task, node) ? "unknown" : "serving";
-}
-
-/** Whether a task was lost in its node's present downtime, and its slot should still run. */
-export function mayStillServe(task: Task, node: NodeRecord, job: Job | undefined): boolean {
-  if (task.state !== "lost" || task.desired === "stopped" || task.startedAtMs === null)
-    return false;
-  if (task.trial === "beside") return false;
-  if (node.liveness !== "down" || task.modifiedIndex < node.livenessIndex) return false;
-  if (job === undefined || job.stopped.includes(task.service)) return false;
-  return job.spec.services.some(
-    (service) => service.name === task.service && mayHaveSlot(service, task.slot),
-  );
 }

@@ -6,7 +6,7 @@ import { shownSlot } from "../../../../state/swarm/identity.ts";
 import { swarmNodeId, swarmTaskId } from "../../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../../state/swarm/names.ts";
 import { isTerminal, type Task } from "../../../../state/task.ts";
-import { mayStillServe } from "../../../core/overlay/state-rows.ts";
+import { mayStillServe } from "../../../../state/lost-task.ts";
 import type { ServiceEntry } from "../catalog.ts";
 import { pick } from "../select.ts";
 import type { Scene } from "./scene.ts";
