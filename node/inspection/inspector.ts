@@ -16,7 +16,7 @@ import { tryPath } from "./trial.ts";
 
 /** How long a submission waits for all nodes together. */
 const PORTS_MS = 5_000;
-/** All questions may pass through one relay, which takes 32 streams from a peer. */
+/** All questions may pass through one relay, which limits the streams of a peer. */
 const PARALLEL_NODES = 24;
 
 export const questionSchema = z.discriminatedUnion("kind", [

@@ -3,6 +3,7 @@ import { mkdirSync, rmSync, statSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { closeWhenGone } from "../../lib/half-closed.ts";
 import { SOCKET, TASKS } from "./paths.ts";
 
 /*
@@ -29,7 +30,7 @@ async function dial(): Promise<Socket | null> {
 }
 
 async function relay(client: Socket): Promise<void> {
-  client.on("error", () => {});
+  client.on("error", () => {}).once("end", () => closeWhenGone(client));
   const node = await dial();
   if (node === null || client.destroyed) {
     for (const socket of [client, node]) socket?.destroy();

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { parseJson } from "../../../lib/json.ts";
+import { parseClientJson } from "./client-json.ts";
 import type { DockerRequest } from "./endpoint.ts";
 import { dockerError, notFound } from "./errors.ts";
 
@@ -23,7 +23,7 @@ const filtersSchema = z
 export function filtersOf({ query }: DockerRequest): ReadonlyMap<string, readonly string[]> {
   const text = query["filters"] ?? "";
   try {
-    const filters = text === "" ? null : filtersSchema.parse(parseJson(text));
+    const filters = text === "" ? null : filtersSchema.parse(parseClientJson(text));
     return new Map(Object.entries(filters ?? {}).filter(([, values]) => values.length > 0));
   } catch {
     throw dockerError(400, "invalid filter");

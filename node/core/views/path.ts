@@ -24,7 +24,7 @@ import type { QueryResult } from "./query.ts";
 
 type PathQuery = Extract<Query, { kind: "path" }>;
 
-/** All trials may pass through one relay, which takes 32 streams from a peer. */
+/** All trials may pass through one relay, which limits the streams of a peer. */
 const MAX_CALLERS = 24;
 
 /** The first steps of `orch network check` for each caller. Its node makes the others. */

@@ -99,7 +99,8 @@ test("a bulk chunk that is larger than a frame arrives in pieces", async () => {
   expect(pieces.length).toBe(5);
 });
 
-test("32 bulk streams can run at once, and another one is refused until they have ended", async () => {
+test("many bulk streams can run at once, and one more is refused until they have ended", async () => {
+  const length = LIMITS.bulkStreamsPerPeer;
   const release = Promise.withResolvers<void>();
   let begun = 0;
   const [a, b] = await pair(LIMITS, async function* (_from, request) {
@@ -109,11 +110,11 @@ test("32 bulk streams can run at once, and another one is refused until they hav
   });
   const read = (text: string): Promise<string[]> =>
     collect(a.network.bulk(b.network.self, Buffer.from(text), new AbortController().signal));
-  const running = Array.from({ length: 32 }, (_, i) => read(`${i}`));
-  await vi.waitFor(() => expect(begun).toBe(32), patient);
+  const running = Array.from({ length }, (_, i) => read(`${i}`));
+  await vi.waitFor(() => expect(begun).toBe(length), patient);
   await expect(read("one more")).rejects.toMatchObject({ fault: { code: "overloaded" } });
   release.resolve();
-  expect((await Promise.all(running)).flat()).toEqual(Array.from({ length: 32 }, (_, i) => `${i}`));
+  expect((await Promise.all(running)).flat()).toEqual(Array.from({ length }, (_, i) => `${i}`));
   await vi.waitFor(async () => expect(await read("yield")).toEqual(["yield"]), patient);
 });
 

@@ -75,7 +75,8 @@ async function run(call: DockerCall): Promise<Reply> {
   const all: readonly unknown[] = Array.isArray(answer.body) ? answer.body : [answer.body];
   const containers = all.map((each) => containerSchema.safeParse(each).data);
   const tasks = containers.flatMap((each) => labelsOf(each)?.["orch.task"] ?? []);
-  if (tasks.length === 0) return { kind: "pass" };
+  // A list may be slow to make again. One container may have numbers that JavaScript would round.
+  if (tasks.length === 0) return Array.isArray(answer.body) ? ok(all) : { kind: "pass" };
   const found = await Promise.race([
     call.ask(MEMBERSHIPS, tasks).catch(() => []),
     delay(ASK_MS, [], { ref: false }),

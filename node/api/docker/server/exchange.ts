@@ -3,7 +3,7 @@ import type { Reply } from "../endpoint.ts";
 import { dockerError } from "../errors.ts";
 import { type EngineRequest, noEngine, type OwnEngine } from "./engine.ts";
 import type { Framing, Head, HttpConnection } from "./http.ts";
-import { answerFraming, framingOf, isLastMessage, statusOf } from "./http.ts";
+import { answerFraming, framingOf, isLastMessage, statusOf, tooLarge } from "./http.ts";
 import { mapInSlices } from "./pace.ts";
 
 /** The limit for a body that orch reads itself. Bodies for the engine have none. */
@@ -58,13 +58,16 @@ export class Exchange {
 
   /** Reads the body. The request can still be passed to the engine afterwards. */
   async text(): Promise<string> {
-    if (this.headers["expect"] !== undefined)
+    if (this.#unread !== "chunked" && this.#unread > MAX_BODY_BYTES) throw tooLarge(MAX_BODY_BYTES);
+    if (this.headers["expect"] !== undefined && this.#request.protocol === "HTTP/1.1")
       await this.#client.sendHead("HTTP/1.1 100 Continue", []);
     const content = await this.#client.content(this.#unread, MAX_BODY_BYTES);
     const aboutBody = /^(content-length|transfer-encoding|expect):/i;
     const lines = this.#request.lines.filter((line) => !aboutBody.test(line));
     this.#request = { ...this.#request, lines, content };
     this.#unread = 0;
+    // Only a connection that reads notices that its client is gone.
+    void this.#client.hasMore();
     return content.toString();
   }
 

@@ -3,6 +3,13 @@
  * case of names and leaves out zero values.
  */
 export function valuesAt(body: unknown, path: string): readonly unknown[] {
+  return sentAt(body, path).filter((value) =>
+    typeof value === "object" ? entriesOf(value).length > 0 : Boolean(value),
+  );
+}
+
+/** The same with the zero values. */
+export function sentAt(body: unknown, path: string): readonly unknown[] {
   let values = [body];
   for (const step of path.toLowerCase().split(".")) {
     values = values
@@ -10,9 +17,7 @@ export function valuesAt(body: unknown, path: string): readonly unknown[] {
       .filter(([name]) => step === "*" || name.toLowerCase() === step)
       .map(([, value]) => value);
   }
-  return values.filter((value) =>
-    typeof value === "object" ? entriesOf(value).length > 0 : Boolean(value),
-  );
+  return values;
 }
 
 function entriesOf(value: unknown): [string, unknown][] {

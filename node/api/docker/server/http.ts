@@ -1,4 +1,6 @@
 import type { Duplex } from "node:stream";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { closeWhenGone } from "../../../../lib/half-closed.ts";
 import { dockerError } from "../errors.ts";
 
 /*
@@ -8,7 +10,15 @@ import { dockerError } from "../errors.ts";
 
 /** The same limit as Docker's. Filters and logins make heads long. */
 const MAX_HEAD_BYTES = 1 << 20;
+const MAX_HEAD_LINES = 1_000;
+/** A connection then lets the event loop turn, so that a flood of short lines cannot delay Raft. */
+const LINES_PER_TURN = 100;
+/** More pieces of a body are joined, because a tiny piece needs far more memory than its bytes. */
+const MAX_PIECES = 10_000;
 const NEWLINE = 0x0a;
+const HEADER = /^([\w!#$%&'*+.^`|~-]+):([\t -~\x80-\xff]*)$/;
+/** `trim` would remove more than HTTP allows. */
+const TRIMMED = /[^ \t](?:.*[^ \t])?/;
 
 export interface Head {
   /** The request line or the status line. */
@@ -36,6 +46,8 @@ export class HttpConnection {
   readonly socket: Duplex;
   #held: Buffer = Buffer.alloc(0);
   #changed = Promise.withResolvers<void>();
+  #lines = 0;
+  #hasEnded = false;
 
   constructor(socket: Duplex) {
     this.socket = socket;
@@ -52,8 +64,11 @@ export class HttpConnection {
     while (this.#held.length === 0) {
       const bytes: unknown = this.socket.read();
       if (Buffer.isBuffer(bytes)) this.#held = bytes;
-      else if (this.socket.readableEnded || this.socket.destroyed) return false;
-      else await this.#changed.promise;
+      else if (this.socket.readableEnded || this.socket.destroyed) {
+        if (!this.#hasEnded) closeWhenGone(this.socket);
+        this.#hasEnded = true;
+        return false;
+      } else await this.#changed.promise;
     }
     return true;
   }
@@ -67,14 +82,16 @@ export class HttpConnection {
       const line = bytes.toString("latin1").replace(/\r?\n$/, "");
       if (line !== "") all.push(line);
       else if (all.length > 0) break;
+      if (all.length > MAX_HEAD_LINES) throw dockerError(431, "there are too many headers");
     }
     const [first = "", ...lines] = all;
     const headers = new Map<string, string>();
     for (const line of lines) {
-      const [, name, value = ""] = /^([\w!#$%&'*+.^`|~-]+):(.*)$/.exec(line) ?? [];
+      const [, name, padded = ""] = HEADER.exec(line) ?? [];
       if (name === undefined) throw dockerError(400, "malformed HTTP header");
+      const [value = ""] = TRIMMED.exec(padded) ?? [];
       const before = headers.get(name.toLowerCase());
-      headers.set(name.toLowerCase(), (before === undefined ? "" : `${before}, `) + value.trim());
+      headers.set(name.toLowerCase(), (before === undefined ? "" : `${before}, `) + value);
     }
     return { first, lines, headers: Object.fromEntries(headers) };
   }
@@ -102,8 +119,9 @@ export class HttpConnection {
     let leftBytes = maxBytes;
     for await (const { bytes, isContent } of this.body(framing)) {
       leftBytes -= bytes.length;
-      if (leftBytes < 0) throw dockerError(413, `the body is larger than ${maxBytes} bytes`);
+      if (leftBytes < 0) throw tooLarge(maxBytes);
       if (isContent) pieces.push(bytes);
+      if (pieces.length > MAX_PIECES) pieces.push(Buffer.concat(pieces.splice(0)));
     }
     return Buffer.concat(pieces);
   }
@@ -141,6 +159,7 @@ export class HttpConnection {
 
   /** Returns a line with its line end. */
   async #line(maxBytes: number): Promise<Buffer> {
+    if (++this.#lines % LINES_PER_TURN === 0) await nextTurn();
     const pieces: Buffer[] = [];
     for (let leftBytes = maxBytes; pieces.at(-1)?.at(-1) !== NEWLINE;) {
       if (!(await this.hasMore())) throw new BrokenConnection();
@@ -170,6 +189,10 @@ export function framingOf({ headers, first }: Head): Framing | null {
   const isChunked = encoding?.toLowerCase() === "chunked" && !first.endsWith("HTTP/1.0");
   if (isChunked && length === undefined) return "chunked";
   throw dockerError(400, "invalid Content-Length or Transfer-Encoding");
+}
+
+export function tooLarge(maxBytes: number): Error {
+  return dockerError(413, `the body is larger than ${maxBytes} bytes`);
 }
 
 export function statusOf({ first }: Head): number {

@@ -58,7 +58,7 @@ export class ImageLookup {
 
   /** Asks through this node's engine. Returns null if there is none. */
   async own(image: string, auth: string, signal: AbortSignal): Promise<EngineAnswer | null> {
-    const login = hasLogin(auth) ? auth : await this.#storedLogin(parseImage(image).host);
+    const login = hasLogin(auth) ? auth : await this.#storedLogin(image);
     const path = `/distribution/${image.split("/").map(encodeURIComponent).join("/")}/json`;
     return this.#engine.ask(engineGet(path, `X-Registry-Auth: ${login}`), signal);
   }
@@ -80,8 +80,9 @@ export class ImageLookup {
     return own;
   }
 
-  async #storedLogin(host: string): Promise<string> {
-    const login = await this.#parts.vault.login(host).catch(() => null);
+  async #storedLogin(image: string): Promise<string> {
+    const { host, repository } = parseImage(image);
+    const login = await this.#parts.vault.login(repository).catch(() => null);
     const credentials = await credentialsFor(host, login, process.env);
     const text = JSON.stringify(credentials.kind === "found" ? credentials.auth : {});
     // The engine needs the padding that the encoding `base64url` leaves out.

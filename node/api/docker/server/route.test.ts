@@ -61,6 +61,9 @@ test("the offered version follows the engine, and the engine gets a version that
 
 test.each([
   ["/volumes/prune", null, "anonymous volumes"],
+  ["/build/prune?reserved-space=5", null, "space"],
+  ["/networks/create", { EnableIPv4: false }, "EnableIPv4"],
+  ["/networks/a/connect", { EndpointConfig: { GwPriority: 1 } }, "GwPriority"],
   ["/images/a/b?force=1&platforms=x", null, "platforms"],
   ["/containers/create", { hostconfig: { Mounts: [{ VolumeOptions: { Subpath: "a" } }] } }, "Sub"],
 ])("%s is refused only if an older engine would do something else", (path, body, named) => {

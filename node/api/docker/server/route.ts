@@ -8,6 +8,9 @@ import { acceptedMinor, NEWEST_MINOR } from "./versions.ts";
 /** The engine never gets these paths, because it may still belong to an old Swarm. */
 const SWARM_PATH = /^(\/v[\d.]+)*\/(swarm|nodes|services|tasks|secrets|configs)\b/i;
 
+/** Far more than any name needs. It limits the time that patterns can take. */
+const MAX_PATH_BYTES = 2_048;
+
 const ROUTES = ENDPOINTS.map((endpoint) => {
   const source = endpoint.path.replace("{id}", "([^/]+)").replace("{id...}", "(.+)");
   return { endpoint, pattern: new RegExp(`^${source}$`) };
@@ -22,6 +25,7 @@ export type Destination =
 /** Decides who answers a request. Reads the path as Docker does. Throws OrchError. */
 export function route(method: string, target: string): Destination {
   const [escaped = ""] = target.split("?", 1);
+  if (escaped.length > MAX_PATH_BYTES) throw dockerError(414, "the path is too long");
   const search = target.slice(escaped.length);
   const whole = unescape(escaped);
   const clean = posix.normalize(whole);

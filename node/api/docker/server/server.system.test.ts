@@ -30,7 +30,10 @@ function socketsOf(engine: string): DockerSockets {
     loop,
     backend,
     network: { isConnected: () => false, bulk: async function* () {} },
-    vault: { login: async () => ({ kind: "password", username: "cluster", password: "p" }) },
+    vault: {
+      login: async (source) =>
+        source === "r.example/a/b" ? { kind: "password", username: "cluster", password: "p" } : null,
+    },
     engineAddresses: () => [{ kind: "socket", path: engine }],
     log: () => {},
   });
@@ -164,6 +167,41 @@ test.each([
   "POST /swarm/update HTTP/1.1\r\nContent-Length: 1\r\n\r\n{",
 ])("%j is refused", async (request) => {
   expect(await text(connect(await start(null)).end(`${request}\r\n`))).toMatch(/^HTTP\/1.1 400/);
+});
+
+test.each([
+  ["a long path", `GET /v1.${"1".repeat(9_000)}x HTTP/1.1`, "", "414"],
+  ["many headers", `GET /_ping HTTP/1.1${"\r\na:".repeat(2_000)}`, "", "431"],
+  ["deep JSON", "POST /swarm/init HTTP/1.1", "[".repeat(200) + "]".repeat(200), "400"],
+  ["wide JSON", "POST /swarm/init HTTP/1.1", `[${"0,".repeat(30_000)}0]`, "400"],
+  ["wide filters", `GET /nodes?filters={"id":[${'"",'.repeat(30_000)}""]} HTTP/1.1`, "", "400"],
+  ["JSON in a text", "POST /swarm/init HTTP/1.1", JSON.stringify('\\"[,'.repeat(50_000)), "503"],
+  ["Expect in HTTP/1.0", "POST /swarm/init HTTP/1.0\r\nExpect: 100-continue", "{}", "503"],
+])("the first status for a request with %s", async (_, head, body, status) => {
+  const request = `${head}\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+  expect((await text(connect(await start(null)).end(request))).split(" ")[1]).toBe(status);
+});
+
+test("a body that is too large is refused before it is sent", async () => {
+  const head = "POST /configs/create HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 9000000";
+  expect(await text(connect(await start(null)).end(`${head}\r\n\r\n`))).toMatch(/^HTTP\/1.1 413/);
+});
+
+test("a client that gives up on a hanging engine leaves no connection behind", async () => {
+  const asked = Promise.withResolvers<Socket>();
+  const client = connect(await start(null, asked.resolve));
+  client.write("POST /raw HTTP/1.1\r\n\r\n");
+  const engine = await asked.promise;
+  client.destroy();
+  // An empty write fails only if the other side has closed both directions.
+  const write = (): Promise<unknown> => new Promise((resolve) => engine.write("", resolve));
+  await expect.poll(write, { timeout: 20_000 }).toBeInstanceOf(Error);
+});
+
+test("the engine lists its containers only once for a request", async () => {
+  let asked = 0;
+  const path = await start((_, response) => response.end(`[{"n":${++asked}}]`));
+  expect((await ask(path, "GET /containers/json?size=1")).body).toEqual([{ n: 1 }]);
 });
 
 test.each([

@@ -1,11 +1,11 @@
 import { STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
 import { faultOf, messageOf, OrchError } from "../../../../lib/errors.ts";
-import { parseJson } from "../../../../lib/json.ts";
 import { type EngineAddress, LOOP_HEADER } from "../../../../runtime/docker/address.ts";
 import type { NodeLoop } from "../../../event-loop.ts";
 import type { Backend } from "../../backend.ts";
 import { type Cluster, clusterOf, within } from "../../call.ts";
+import { parseClientJson } from "../client-json.ts";
 import type { DockerCall, DockerRequest } from "../endpoint.ts";
 import { dockerError, errorAnswer } from "../errors.ts";
 import { engineGet, OwnEngine } from "./engine.ts";
@@ -178,7 +178,7 @@ function patientCluster(backend: Backend): Cluster {
 
 function bodyOf(text: string): unknown {
   try {
-    return text.trim() === "" ? null : parseJson(text);
+    return text.trim() === "" ? null : parseClientJson(text);
   } catch (error) {
     throw dockerError(400, `invalid JSON: ${messageOf(error)}`);
   }

@@ -37,7 +37,7 @@ export function offeredMinor(engine: VersionRange | null): number {
 /** Replaces the version in a request's target with the nearest one that the engine speaks. */
 export function engineTarget(target: string, engine: VersionRange | null): string {
   if (engine === null) return target;
-  const version = /^\/v1\.(\d+)[\d.]*\/(?!libpod\/)/;
+  const version = /^\/v1\.(\d+)(?:\.[\d.]*)?\/(?!libpod\/)/;
   return target.replace(version, (_, minor: string) => `/v1.${clamp(Number(minor), engine)}/`);
 }
 

@@ -3,11 +3,11 @@ import type { LogLine } from "../../../../runtime/engine.ts";
 import type { TaskLogOptions } from "../../backend.ts";
 
 /*
- * Reads the output of one task. A node may open only 32 streams to a peer, and all its streams may
- * pass through one relay. So a few readers keep a stream open, and the others take turns.
+ * Reads the output of one task. A node may open only 128 streams to a peer, and all its streams may
+ * pass through one relay. So only the first readers keep a stream open. Others take turns.
  */
 
-const OPEN_STREAMS = 14;
+const OPEN_STREAMS = 100;
 const TURNS = 6;
 /** A turn fails if the task's node sends nothing for this long. */
 const SILENCE_MS = 30_000;

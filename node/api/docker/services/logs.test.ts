@@ -1,11 +1,12 @@
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import type { LogLine } from "../../../../runtime/engine.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { serviceSpec, TestCluster } from "../../../../test/fixtures/cluster.ts";
 import { dockerRequest } from "../../../../test/fixtures/docker-api.ts";
+import { LIMITS } from "../../../network/libp2p/network-limits.ts";
 import type { TaskLogOptions } from "../../backend.ts";
 import { LogOutlet } from "./log-outlet.ts";
-import { LogReader, pause, StreamBudget } from "./log-reader.ts";
+import { LogReader, pause, POLL_MS, StreamBudget } from "./log-reader.ts";
 
 const PATIENT = { timeout: 20_000, interval: 5 };
 
@@ -85,23 +86,28 @@ test("the output ends with an error if a node is down", async () => {
 });
 
 test("a follower gets each line of old and new tasks once, and leaves streams for others", async () => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
+  onTestFinished(() => void vi.useRealTimers());
   const options = { tty: true } as const;
-  const cluster = run(new TestCluster(), { replicas: 35, options });
+  const cluster = run(new TestCluster(), { replicas: 135, options });
   const output = new Output();
   output.add(0, "oldest");
   output.add(1, "early", "same");
   const text = logs(cluster, output, "stdout=1&follow=1&tail=1");
-  await expect.poll(() => output.counts.get("same") ?? 0, PATIENT).toBeGreaterThanOrEqual(35);
+  await vi.advanceTimersByTimeAsync(0);
+  expect([output.counts.get("same"), output.open]).toEqual([135, 100]);
   output.add(1, "same");
-  run(cluster, { replicas: 36, options });
-  await expect.poll(() => output.counts.has("oldest"), PATIENT).toBe(true);
+  run(cluster, { replicas: 136, options });
+  await vi.advanceTimersByTimeAsync(POLL_MS);
+  expect(output.counts.has("oldest")).toBe(true);
   output.add(2, "last");
   await dockerRequest(cluster, "DELETE /services/j_web");
+  await vi.advanceTimersByTimeAsync(POLL_MS);
   const lines = (await text).split("\r\n");
   expect(
     ["early", "same", "last"].map((line) => lines.filter((each) => each === line).length),
-  ).toEqual([1, 72, 36]);
-  expect(output.most).toBeLessThanOrEqual(20);
+  ).toEqual([1, 272, 136]);
+  expect(output.most).toBeLessThanOrEqual(LIMITS.bulkStreamsPerPeer - 20);
   expect(output.open).toBe(0);
 });
 

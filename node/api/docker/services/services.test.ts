@@ -69,6 +69,22 @@ async function hasConverged(cluster: TestCluster): Promise<boolean> {
   return filled === (Spec.Mode.Replicated?.Replicas ?? known);
 }
 
+test.each([
+  ["Docker-Client/20.10.24 (linux)", 5],
+  ["Go-http-client/1.1", 5],
+  ["Docker-Client/28.0.1 (linux)", undefined],
+])("if %s leaves out a newer field in version 1.41, it is %s", async (agent, expected) => {
+  const cluster = running();
+  const TaskTemplate = { ContainerSpec: { Image: "a", OomScoreAdj: 5 } };
+  await create(cluster, "a", { TaskTemplate });
+  const { Spec, Version } = await get(cluster, "/services/a");
+  delete Spec.TaskTemplate.ContainerSpec.OomScoreAdj;
+  const line = `POST /v1.41/services/a/update?version=${Version.Index}`;
+  await dockerRequest(cluster, line, Spec, { headers: { "user-agent": agent } });
+  const { ContainerSpec } = (await get(cluster, "/services/a")).Spec.TaskTemplate;
+  expect(ContainerSpec.OomScoreAdj).toBe(expected);
+});
+
 test.each<[string, Partial<ServiceSpec>, string]>([
   ["v2", {}, "completed"],
   ["v2", { type: "system", replicas: 1 }, "completed"],

@@ -20,6 +20,7 @@ import {
 import { dockerError, outOfSequence, rpcError } from "../errors.ts";
 import { versionOf } from "../select.ts";
 import { withName } from "../spec/names.ts";
+import { knownMinor } from "../spec/newer-fields.ts";
 import { readSpec } from "../spec/read.ts";
 import { storeLogin } from "./registry-auth.ts";
 import { apparentSpec, isStopped, type Scene, sceneOf } from "./scene.ts";
@@ -69,7 +70,8 @@ const CREATION: Question<Draft> = {
 const UPDATE: Question<Draft> = {
   name: "service-update",
   schema: draftSchema,
-  answer: ({ state }, request, body) => {
+  answer: ({ state }, request, input) => {
+    const { body, minor } = z.object({ body: z.unknown(), minor: z.int() }).parse(input);
     const scene = sceneOf(state);
     const ifIndex = versionOf(request, "service");
     const old = scene.pick(request.id);
@@ -79,7 +81,7 @@ const UPDATE: Question<Draft> = {
     const apparent = apparentSpec(old);
     const { service: asked, warnings } = isRollback(request)
       ? { service: old.record.previous, warnings: [] }
-      : readSpec(scene.references, body, { job, spec: apparent, minor: request.minor });
+      : readSpec(scene.references, body, { job, spec: apparent, minor });
     if (asked === null)
       throw rpcError("FailedPrecondition", `service ${old.id} does not have a previous spec`);
     const staysStopped = apparent !== old.spec && asked.replicas === 0;
@@ -118,7 +120,9 @@ async function create(call: DockerCall): Promise<Reply> {
 }
 
 async function update(call: DockerCall): Promise<Reply> {
-  const draft = await call.askOne(UPDATE, call.body);
+  const minor = knownMinor(call.request.minor, call.headers["user-agent"]);
+  const input = { body: call.body, minor };
+  const draft = await call.askOne(UPDATE, input);
   const { job, service, ifIndex } = draft;
   const { command, warnings } = isRollback(call.request)
     ? {
@@ -126,7 +130,7 @@ async function update(call: DockerCall): Promise<Reply> {
         warnings: await portWarnings(call, draft),
       }
     : await prepare(call, draft);
-  await write(call, command, UPDATE);
+  await write(call, command, UPDATE, input);
   return ok({ Warnings: warnings.length > 0 ? warnings : null });
 }
 

@@ -39,3 +39,15 @@ export function withNewerFields(sent: DockerSpec, shown: DockerSpec, minor: numb
   });
   return withValues(restore(OF_SPEC, sent, shown), [["TaskTemplate.ContainerSpec.Mounts", mounts]]);
 }
+
+/** The API version of the first release of each major version of Docker's CLI. */
+const OF_CLI = [[23, 42], [24, 43], [25, 44], [26, 45], [27, 46], [28, 48], [29, 52]] as const;
+
+/**
+ * The API version whose fields a client knows. A new CLI negotiates the version of an old engine,
+ * but it still sends newer fields. If it leaves one out, its user has removed it.
+ */
+export function knownMinor(minor: number, userAgent = ""): number {
+  const major = Number(/^Docker-Client\/v?(\d+)\./.exec(userAgent)?.[1]);
+  return Math.max(minor, OF_CLI.findLast(([first]) => major >= first)?.[1] ?? 0);
+}
