@@ -13,7 +13,7 @@ import {
   type Reply,
 } from "../endpoint.ts";
 import { notFound } from "../errors.ts";
-import { byLabels, byValue, type Filter, isSet, matcher, pick } from "../select.ts";
+import { byLabels, byValue, type Filter, filtersOf, isSet, matcher, pick } from "../select.ts";
 import { INGRESS, PREDEFINED, settingsOf, showNetwork, withPrefix } from "./network-shape.ts";
 import { addressOf } from "./node-shape.ts";
 import { PASS } from "./writes.ts";
@@ -189,7 +189,9 @@ export async function locate(call: DockerCall): Promise<ClusterNetwork | "engine
 }
 
 async function list(call: DockerCall): Promise<Reply> {
-  const [ours, answer] = await Promise.all([call.ask(LIST), call.engine()]);
+  // Traefik asks in this way, and must not wait for an engine that hangs.
+  const isSwarmOnly = filtersOf(call.request).get("scope")?.join() === "swarm";
+  const [ours, answer] = await Promise.all([call.ask(LIST), isSwarmOnly ? null : call.engine()]);
   if (answer !== null && answer.status !== 200) return ok(answer.body, answer.status);
   const local = z
     .array(engineNetworkSchema)

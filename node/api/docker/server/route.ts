@@ -10,6 +10,7 @@ const SWARM_PATH = /^(\/v[\d.]+)*\/(swarm|nodes|services|tasks|secrets|configs)\
 
 /** Far more than any name needs. It limits the time that patterns can take. */
 const MAX_PATH_BYTES = 2_048;
+const MAX_PARAMETERS = 100;
 
 const ROUTES = ENDPOINTS.map((endpoint) => {
   const source = endpoint.path.replace("{id}", "([^/]+)").replace("{id...}", "(.+)");
@@ -43,8 +44,10 @@ export function route(method: string, target: string): Destination {
   for (const { endpoint, pattern } of ROUTES) {
     const match = endpoint.method === method ? pattern.exec(path) : null;
     if (match === null) continue;
+    const parameters = new URLSearchParams(search);
+    if (parameters.size > MAX_PARAMETERS) throw dockerError(414, "there are too many parameters");
     // If a parameter is repeated, its first value counts.
-    const query = Object.fromEntries([...new URLSearchParams(search)].toReversed());
+    const query = Object.fromEntries([...parameters].toReversed());
     return { kind: "endpoint", endpoint, request: { minor, id: match[1] ?? "", query } };
   }
   if (SWARM_PATH.test(path)) throw dockerError(404, "page not found");

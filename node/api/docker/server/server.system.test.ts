@@ -25,7 +25,7 @@ const loop = new MemoryNode(world, a);
 const backend = memoryBackend(loop, a);
 const UNLINKED = { link: null, group: null };
 
-function socketsOf(engine: string): DockerSockets {
+function socketsOf(engine: string, log: (line: string) => void = () => {}): DockerSockets {
   const sockets = new DockerSockets({
     loop,
     backend,
@@ -35,7 +35,7 @@ function socketsOf(engine: string): DockerSockets {
         source === "r.example/a/b" ? { kind: "password", username: "cluster", password: "p" } : null,
     },
     engineAddresses: () => [{ kind: "socket", path: engine }],
-    log: () => {},
+    log,
   });
   onTestFinished(() => sockets.close());
   return sockets;
@@ -171,6 +171,7 @@ test.each([
 
 test.each([
   ["a long path", `GET /v1.${"1".repeat(9_000)}x HTTP/1.1`, "", "414"],
+  ["many parameters", `GET /nodes?${"a&".repeat(200)} HTTP/1.1`, "", "414"],
   ["many headers", `GET /_ping HTTP/1.1${"\r\na:".repeat(2_000)}`, "", "431"],
   ["deep JSON", "POST /swarm/init HTTP/1.1", "[".repeat(200) + "]".repeat(200), "400"],
   ["wide JSON", "POST /swarm/init HTTP/1.1", `[${"0,".repeat(30_000)}0]`, "400"],
@@ -196,6 +197,12 @@ test("a client that gives up on a hanging engine leaves no connection behind", a
   // An empty write fails only if the other side has closed both directions.
   const write = (): Promise<unknown> => new Promise((resolve) => engine.write("", resolve));
   await expect.poll(write, { timeout: 20_000 }).toBeInstanceOf(Error);
+});
+
+test("the lists that Traefik reads do not depend on the engine", async () => {
+  const path = await start((_, response) => response.writeHead(500).end("{}"));
+  for (const list of ["services", "tasks", "nodes", 'networks?filters={"scope":["swarm"]}'])
+    expect([list, (await ask(path, `GET /${list}`)).status]).toEqual([list, 200]);
 });
 
 test("the engine lists its containers only once for a request", async () => {
@@ -288,6 +295,13 @@ test("a group gets a socket outside the data folder", async () => {
   await socketsOf(root).open(newFolder(), { link, group: String(process.getgid?.()) });
   expect(() => readlinkSync(link)).toThrow("EINVAL");
   expect(statSync(link).mode & 0o777).toBe(0o660);
+});
+
+test("a node says so if its group has no path to the socket", async () => {
+  const lines: string[] = [];
+  const settings = { link: null, group: String(process.getgid?.()) };
+  await socketsOf(root, (line) => lines.push(line)).open(newFolder(), settings);
+  expect(lines.join()).toContain("--docker-link");
 });
 
 test("a node never takes a socket of orch for its engine, even before the socket exists", () => {

@@ -33,6 +33,8 @@ export class DockerSockets {
     const gid = group === null ? null : await groupId(group);
     if (group !== null && gid === null)
       log(`Only this user can use the Docker API, because the group ${group} does not exist`);
+    if (gid !== null && link === null)
+      log(`The group ${group} cannot reach the Docker API in the data folder. Set --docker-link.`);
     const access = gid === null ? undefined : { mode: 0o660, gid };
     // Look before listening, because a link from the last run would lead to this process.
     const isTaken = link !== null && (await answers(link));

@@ -89,7 +89,9 @@ test("a follower gets each line of old and new tasks once, and leaves streams fo
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
   onTestFinished(() => void vi.useRealTimers());
   const options = { tty: true } as const;
-  const cluster = run(new TestCluster(), { replicas: 135, options });
+  const cluster = run(new TestCluster(), { options });
+  for (const name of ["c", "d", "e"]) cluster.admit(name);
+  run(cluster, { replicas: 135, options });
   const output = new Output();
   output.add(0, "oldest");
   output.add(1, "early", "same");
