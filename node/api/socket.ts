@@ -1,6 +1,7 @@
 import { chmod, chown, lstat, mkdtemp, rename, rm } from "node:fs/promises";
 import { connect, type Server } from "node:net";
 import { dirname, join } from "node:path";
+import type { Duplex } from "node:stream";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 
 /**
@@ -13,6 +14,7 @@ import { fault, messageOf, OrchError } from "../../lib/errors.ts";
  */
 const MAX_PATH_BYTES = process.platform === "linux" ? 107 : 103;
 const PROBE_MS = 1_000;
+const GONE_POLL_MS = 250;
 
 /**
  * Makes `server` listen on a socket at `path` with mode 0600. Replaces a socket that a dead process
@@ -111,6 +113,16 @@ export async function answers(path: string): Promise<boolean> {
       decide(error.code !== "ECONNREFUSED" && error.code !== "ENOENT");
     });
   });
+}
+
+/**
+ * Call this when the input of a unix socket has ended. Destroys the socket once the other side has
+ * also stopped reading. Only a write tells this, and an empty one is enough.
+ */
+export function closeWhenGone(socket: Duplex): void {
+  const timer = setTimeout(() => {
+    if (socket.writable) socket.write("", () => timer.refresh());
+  }, GONE_POLL_MS).unref();
 }
 
 async function listenAt(server: Server, path: string): Promise<void> {

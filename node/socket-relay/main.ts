@@ -3,7 +3,7 @@ import { mkdirSync, rmSync, statSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { closeWhenGone } from "../../lib/half-closed.ts";
+import { closeWhenGone } from "../api/socket.ts";
 import { SOCKET, TASKS } from "./paths.ts";
 
 /*

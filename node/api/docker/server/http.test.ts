@@ -59,7 +59,9 @@ const framed = fc.oneof(
   content.map((text) => `content-LENGTH: ${text.length}\r\n\r\n${text}`),
   fc
     .tuple(fc.array(chunk, { maxLength: 3 }), fc.constantFrom("", "Sum: 1\r\n"))
-    .map(([all, trailer]) => `Transfer-Encoding: Chunked\r\n\r\n${all.join("")}0\r\n${trailer}\r\n`),
+    .map(
+      ([all, trailer]) => `Transfer-Encoding: Chunked\r\n\r\n${all.join("")}0\r\n${trailer}\r\n`,
+    ),
 );
 const header = fc.constantFrom("X:a\r\n", "x: \ta b \r\n", "X: \u00a0a\u00a0\r\n", "Y:\r\n");
 const valid = fc

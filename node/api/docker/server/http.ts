@@ -1,6 +1,6 @@
 import type { Duplex } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { closeWhenGone } from "../../../../lib/half-closed.ts";
+import { closeWhenGone } from "../../socket.ts";
 import { dockerError } from "../errors.ts";
 
 /*

@@ -32,7 +32,9 @@ function socketsOf(engine: string, log: (line: string) => void = () => {}): Dock
     network: { isConnected: () => false, bulk: async function* () {} },
     vault: {
       login: async (source) =>
-        source === "r.example/a/b" ? { kind: "password", username: "cluster", password: "p" } : null,
+        source === "r.example/a/b"
+          ? { kind: "password", username: "cluster", password: "p" }
+          : null,
     },
     engineAddresses: () => [{ kind: "socket", path: engine }],
     log,

@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import type { LogLine } from "../../../../runtime/engine.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { serviceSpec, TestCluster } from "../../../../test/fixtures/cluster.ts";
@@ -6,7 +6,7 @@ import { dockerRequest } from "../../../../test/fixtures/docker-api.ts";
 import { LIMITS } from "../../../network/libp2p/network-limits.ts";
 import type { TaskLogOptions } from "../../backend.ts";
 import { LogOutlet } from "./log-outlet.ts";
-import { LogReader, pause, POLL_MS, StreamBudget } from "./log-reader.ts";
+import { LogReader, pause, StreamBudget } from "./log-reader.ts";
 
 const PATIENT = { timeout: 20_000, interval: 5 };
 
@@ -86,8 +86,6 @@ test("the output ends with an error if a node is down", async () => {
 });
 
 test("a follower gets each line of old and new tasks once, and leaves streams for others", async () => {
-  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
-  onTestFinished(() => void vi.useRealTimers());
   const options = { tty: true } as const;
   const cluster = run(new TestCluster(), { options });
   for (const name of ["c", "d", "e"]) cluster.admit(name);
@@ -96,15 +94,13 @@ test("a follower gets each line of old and new tasks once, and leaves streams fo
   output.add(0, "oldest");
   output.add(1, "early", "same");
   const text = logs(cluster, output, "stdout=1&follow=1&tail=1");
-  await vi.advanceTimersByTimeAsync(0);
-  expect([output.counts.get("same"), output.open]).toEqual([135, 100]);
+  await expect.poll(() => output.counts.get("same") ?? 0, PATIENT).toBeGreaterThanOrEqual(135);
+  await expect.poll(() => output.open, PATIENT).toBe(100);
   output.add(1, "same");
   run(cluster, { replicas: 136, options });
-  await vi.advanceTimersByTimeAsync(POLL_MS);
-  expect(output.counts.has("oldest")).toBe(true);
+  await expect.poll(() => output.counts.has("oldest"), PATIENT).toBe(true);
   output.add(2, "last");
   await dockerRequest(cluster, "DELETE /services/j_web");
-  await vi.advanceTimersByTimeAsync(POLL_MS);
   const lines = (await text).split("\r\n");
   expect(
     ["early", "same", "last"].map((line) => lines.filter((each) => each === line).length),

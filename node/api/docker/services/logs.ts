@@ -15,6 +15,8 @@ import { type Scene, sceneOf } from "./scene.ts";
 import { pickTask, type TaskEntry, tasksOf } from "./task-entries.ts";
 
 const PATIENCE_MS = 2_000;
+/** The first looks for new tasks come sooner, because a client often follows a new service. */
+const FIRST_POLL_MS = 50;
 const STREAM_NUMBERS = { stdout: 1, stderr: 2, error: 3 };
 const INCOMPLETE =
   "Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. some logs could not be retrieved for the following reasons:";
@@ -142,8 +144,8 @@ class LogSession {
 
   async #fill(question: Question<Subject>): Promise<void> {
     this.#track(this.#subject.sources);
-    while (this.#options.follow) {
-      await pause(POLL_MS, this.#signal);
+    for (let waitMs = FIRST_POLL_MS; this.#options.follow; waitMs = Math.min(2 * waitMs, POLL_MS)) {
+      await pause(waitMs, this.#signal);
       // Otherwise the readers of new tasks would pile up behind a client that does not read.
       await this.#outlet.room();
       if (this.#signal.aborted) return;

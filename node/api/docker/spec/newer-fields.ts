@@ -41,7 +41,15 @@ export function withNewerFields(sent: DockerSpec, shown: DockerSpec, minor: numb
 }
 
 /** The API version of the first release of each major version of Docker's CLI. */
-const OF_CLI = [[23, 42], [24, 43], [25, 44], [26, 45], [27, 46], [28, 48], [29, 52]] as const;
+const OF_CLI = [
+  [23, 42],
+  [24, 43],
+  [25, 44],
+  [26, 45],
+  [27, 46],
+  [28, 48],
+  [29, 52],
+] as const;
 
 /**
  * The API version whose fields a client knows. A new CLI negotiates the version of an old engine,
