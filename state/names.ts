@@ -64,7 +64,7 @@ export function isLoginName(name: string): boolean {
 export const VOLUME_DRIVER: RegExp = /^[A-Za-z0-9][A-Za-z0-9_.:/-]{0,254}$/;
 
 /** The name of an environment variable. */
-export const VARIABLE_NAME: RegExp = /^(?:[^="\\\0\s]|[^=\0\s]{2,})$/;
+export const VARIABLE_NAME: RegExp = /^(?:[^="\\\0\s]|[^=\0]{2,})$/;
 
 /** The name that a node has in its settings. */
 export const NODE_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;

@@ -1,4 +1,9 @@
-import { MAX_REPLICAS, MAX_RESTARTS, MIN_MEMORY_LIMIT_MIB } from "../../state/schemas/service.ts";
+import {
+  MAX_REPLICAS,
+  MAX_RESTART_MS,
+  MAX_RESTARTS,
+  MIN_MEMORY_LIMIT_MIB,
+} from "../../state/schemas/service.ts";
 import type { Options, Resources, RestartPolicy, ServiceSpec } from "../../state/spec.ts";
 import { DEFAULTS } from "../document/limits.ts";
 import type { Reading } from "../document/problem.ts";
@@ -182,7 +187,9 @@ function readRestartPolicy(reading: Reading, field: Field): RestartPolicy {
   const attempts = fields.get("max_attempts");
   const duration = (key: "delay" | "window"): number | null => {
     const value = fields.get(key);
-    return value === undefined ? null : readParsed(reading, value, parseComposeDurationMs);
+    return value === undefined
+      ? null
+      : readParsed(reading, value, (text) => parseComposeDurationMs(text, MAX_RESTART_MS));
   };
   const windowMs = duration("window");
   const maxAttempts =

@@ -89,16 +89,22 @@ export function readEnvironment(reading: Reading, field: Field): Readonly<Record
   return sortedRecord(pairs);
 }
 
+const VARIABLE_HINT = "Write KEY=value, without spaces in KEY.";
+
 function isVariableName(reading: Reading, field: Field, name: string): boolean {
   // Schemas skip the key `__proto__` of an object, so this variable would escape every check. The
   // parser already refuses it as a key, but in a list it is text.
-  if (VARIABLE_NAME.test(name) && name !== "__proto__") return true;
-  refuse(
-    reading,
-    field,
-    `${quote(name)} is not a valid name for a variable`,
-    "Write KEY=value, without spaces in KEY.",
-  );
+  if (VARIABLE_NAME.test(name) && name !== "__proto__") {
+    if (/\s/.test(name))
+      warn(
+        reading,
+        field,
+        `the name ${quote(name)} has a blank, so programs may not find it`,
+        VARIABLE_HINT,
+      );
+    return true;
+  }
+  refuse(reading, field, `${quote(name)} is not a valid name for a variable`, VARIABLE_HINT);
   return false;
 }
 

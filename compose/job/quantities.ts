@@ -8,13 +8,16 @@ import { quote } from "../document/tree.ts";
 
 const DURATION_HINT = 'Write a number with a unit (us, ms, s, m, h), such as "1m30s" or "500ms".';
 
-/** Parses a duration (`1m30s`, `1.5h`, `0`) into milliseconds, rounded up. The limit is a day. */
-export function parseComposeDurationMs(text: string): Parsed<number> {
+/** Parses a duration (`1m30s`, `1.5h`, `0`) into milliseconds, rounded up. */
+export function parseComposeDurationMs(
+  text: string,
+  limitMs: number = MAX_DURATION_MS,
+): Parsed<number> {
   // `parseDurationMs` accepts days, but Compose has no unit for them.
   const durationMs = text === "0" ? 0 : text.includes("d") ? null : parseDurationMs(text);
   if (durationMs === null) return bad(`${quote(text)} is not a duration`, DURATION_HINT);
-  if (durationMs > MAX_DURATION_MS)
-    return bad(`${quote(text)} is longer than a day`, "The limit is 24h.");
+  if (durationMs > limitMs)
+    return bad(`${quote(text)} is too long`, `The limit is ${limitMs / 3_600_000}h.`);
   return ok(durationMs);
 }
 

@@ -211,7 +211,7 @@ uts: container:x
 
 image: a
 labels: {orch.task: x}
-=> 4:13 services.web.labels: must have no names that begin with orch. or com.docker.compose
+=> 4:13 services.web.labels: must have no names that begin with orch and a dot
 
 image: a
 security_opt: ['seccomp:./profile.json']
@@ -333,7 +333,7 @@ deploy: {restart_policy: {delay: 5}}
 
 image: a
 stop_grace_period: 25h
-=> 4:24 services.web.stop_grace_period: "25h" is longer than a day
+=> 4:24 services.web.stop_grace_period: "25h" is too long
 
 image: a
 x-orch: {driver: process}

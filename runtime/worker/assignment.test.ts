@@ -243,10 +243,28 @@ describe("the values of templates", () => {
     ["{{.Task.Name}}", /^web_front\.1\.[0-9a-z]{25}$/],
     ['{{ index .Service.Labels "com.docker.stack.namespace" }}', /^web$/],
     ['{{.Service.Labels.tier}}{{index .Service.Labels "constructor"}}', /^gold$/],
+    ["a {{- .Task.Slot -}} b {{.Task.Slot}} c", /^a1b 1 c$/],
+    ['{{"{{"}}.Task.Slot{{ "}}" }} {{`{{.Task.ID}}`}}', /^{{.Task.Slot}} {{.Task.ID}}$/],
     ["{{.Service.Labels}}", /^map\[com.docker.stack.namespace:web tier:gold\]$/],
   ])("include %s", (A, expected) => {
     const container = containerOf({ labels: { tier: "gold" }, environment: { A } });
     expect(container.environment["A"]).toMatch(expected);
+  });
+
+  it("reach each text of a mount, so that replicas do not share a folder", () => {
+    const [written = [], filled] = ["/{{.Task.Slot}}", "/1"].map((path) => [
+      { kind: "anonymous", target: `${path}/a`, readOnly: false } as const,
+      {
+        kind: "named",
+        name: "v",
+        target: path,
+        labels: { path },
+        driver: { name: "local", options: { device: path } },
+        readOnly: false,
+        shared: true,
+      } as const,
+    ]);
+    expect(containerOf({ volumes: written }).volumes).toEqual(filled);
   });
 
   it("have the node's id as the slot of a global service", () => {

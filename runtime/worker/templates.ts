@@ -11,8 +11,7 @@ import { stackLabels } from "../../state/swarm/names.ts";
 
 /**
  * The templates of Docker Swarm, such as `{{.Node.Hostname}}`. They stand for values that are only
- * known when a task has a node. They work in the variables, the host name and the sources of
- * mounts.
+ * known when a task has a node. They work in the variables, the host name and the mounts.
  */
 
 interface Subject {
@@ -39,7 +38,11 @@ const VALUES: Readonly<Record<string, (subject: Subject) => string>> = {
 };
 /** These templates may differ for the next task of a slot, so its volume may be a new one. */
 const MAY_CHANGE = /\{\{[^{}]*\.(?:Task\.(?:ID|Name)|Service\.(?:ID|Labels))/;
-const TEMPLATE = /\{\{([^{}]*)\}\}/g;
+/** A dash beside the braces removes the blanks on that side. */
+const TEMPLATE =
+  /(?:(?:(?<!\s)\s+)?\{\{-\s|\{\{)((?:"[^"]*"|`[^`]*`|[^{}"`]){0,200}?)(?:\s-\}\}\s*|\}\})/g;
+/** Braces in quotes are how a stack passes a template on to its program. */
+const ESCAPE = /^(?=[^]*[{}])(?:"[^"\\]*"|`[^`]*`)$/;
 const LABEL = /^(?:index\s+\.Service\.Labels\s+"([^"]*)"|\.Service\.Labels\.(\w+))$/;
 /** How much text the templates of a task may add, because an assignment must fit in a message. */
 const MAX_ADDED_CHARACTERS = 32_768;
@@ -53,11 +56,19 @@ function labelsOf({ task: { job, spec } }: Subject): ReadonlyMap<string, string>
   return new Map(Object.entries({ ...spec.labels, ...stackLabels(job, spec) }));
 }
 
-function valueOf(expression: string, subject: Subject): string | undefined {
+function meaningOf(expression: string): ((subject: Subject) => string) | undefined {
+  if (ESCAPE.test(expression)) return () => expression.slice(1, -1);
   const [, quoted, label = quoted] = LABEL.exec(expression) ?? [];
-  if (label !== undefined) return labelsOf(subject).get(label) ?? "";
+  if (label !== undefined) return (subject) => labelsOf(subject).get(label) ?? "";
   const name = expression.startsWith(".") ? expression.slice(1) : "";
-  return Object.hasOwn(VALUES, name) ? VALUES[name]?.(subject) : undefined;
+  return Object.hasOwn(VALUES, name) ? VALUES[name] : undefined;
+}
+
+/** Returns the templates of a text that `fillTemplates` leaves as they are. */
+export function unknownTemplates(text: string): readonly string[] {
+  return [...text.matchAll(TEMPLATE)].flatMap(([whole, expression = ""]) =>
+    meaningOf(expression.trim()) === undefined ? whole.trim() : [],
+  );
 }
 
 /** The parts of a container that may have templates. */
@@ -78,7 +89,7 @@ export function fillTemplates(texts: Texts, subject: Subject): Texts {
   let room = MAX_ADDED_CHARACTERS;
   const fill = (text: string): string =>
     text.replaceAll(TEMPLATE, (whole, expression: string) => {
-      const value = room < 0 ? undefined : valueOf(expression.trim(), subject);
+      const value = room < 0 ? undefined : meaningOf(expression.trim())?.(subject);
       room -= value?.length ?? 0;
       return value === undefined || room < 0 ? whole : value;
     });
@@ -93,20 +104,17 @@ export function fillTemplates(texts: Texts, subject: Subject): Texts {
       hostname !== undefined && hasBraces(hostname)
         ? valid("options", { ...options, hostname: fill(hostname) })
         : options,
-    volumes: volumes.some((volume) => hasBraces(sourceOf(volume)))
+    volumes: volumes.some((volume) => hasBraces(JSON.stringify(volume)))
       ? valid(
           "volumes",
-          volumes.map((volume) => withSource(volume, fill(sourceOf(volume)))),
+          volumes.map((volume) => filledVolume(volume, fill)),
         )
       : volumes,
     usedVolumes: usedVolumes.some(hasBraces)
       ? usedVolumes.filter((name) => !MAY_CHANGE.test(name)).map(fill)
       : usedVolumes,
     environment: Object.values(environment).some(hasBraces)
-      ? valid(
-          "environment",
-          Object.fromEntries(Object.entries(environment).map(([key, text]) => [key, fill(text)])),
-        )
+      ? valid("environment", filledValues(environment, fill))
       : environment,
   };
 }
@@ -115,12 +123,22 @@ function hasBraces(text: string): boolean {
   return text.includes("{{");
 }
 
-function sourceOf(volume: VolumeSpec): string {
-  if (volume.kind === "bind") return volume.source;
-  return volume.kind === "named" ? (volume.engineName ?? "") : "";
+type Fill = (text: string) => string;
+
+function filledValues(texts: Texts["environment"], fill: Fill): Texts["environment"] {
+  return Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, fill(text)]));
 }
 
-function withSource(volume: VolumeSpec, source: string): VolumeSpec {
-  if (volume.kind === "bind") return { ...volume, source };
-  return volume.kind === "named" && source !== "" ? { ...volume, engineName: source } : volume;
+function filledVolume(volume: VolumeSpec, fill: Fill): VolumeSpec {
+  const target = fill(volume.target);
+  if (volume.kind === "bind") return { ...volume, target, source: fill(volume.source) };
+  if (volume.kind !== "named") return { ...volume, target };
+  const { engineName, labels, driver } = volume;
+  return {
+    ...volume,
+    target,
+    driver: driver && { ...driver, options: filledValues(driver.options, fill) },
+    ...(engineName !== undefined && { engineName: fill(engineName) }),
+    ...(labels && { labels: filledValues(labels, fill) }),
+  };
 }

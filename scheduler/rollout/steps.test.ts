@@ -134,6 +134,20 @@ describe("a failed update", () => {
     expect(cluster.ids.slice(0, 2)).toEqual(ids.slice(1));
   });
 
+  test.each<[Changes, number, string]>([
+    [STOP_FIRST, 20, "rollback"],
+    [STOP_FIRST, 1, "update"],
+    [{}, 20, "update"],
+  ])("with %j, whose first task is rejected after %i s, goes on as %s", (base, seconds, kind) => {
+    const cluster = new RollingCluster(base);
+    cluster.update("pulling");
+    cluster.run(seconds);
+    for (const task of cluster.live("j"))
+      if (task.trial !== undefined) cluster.report(task, "rejected");
+    cluster.run(1);
+    expect(cluster.rollout?.kind).toBe(kind);
+  });
+
   test("during another update returns to the last version that was complete", () => {
     const cluster = new RollingCluster();
     cluster.update("v2");

@@ -10,6 +10,8 @@ import type { Wait } from "../start-order.ts";
 export const PROGRESS_DEADLINE_MS = 600_000;
 /** A rejected task is tried again this often, because only some nodes may lack its image. */
 const RETRIES = 2;
+/** A rejection that took this long is not tried again while the slot is empty. */
+const SLOW_REJECTION_MS = 5_000;
 
 /** What the new tasks of a service are judged by. */
 export interface Terms {
@@ -50,7 +52,7 @@ export function failureOf(task: Task, terms: Terms, now: Millis): RolloutFailure
   const { slot, state, message: detail, trial } = task;
   if (task.desired === "stopped") return null;
   if (state === "rejected")
-    return task.rejections < RETRIES ? null : { slot, cause: "rejected", detail };
+    return mayRetry(task, terms) ? null : { slot, cause: "rejected", detail };
   // A server that ends is broken, even with exit code 0, if it was to replace one that runs.
   const mustRun = terms.mustLast || (trial !== undefined && !isSuccess(task));
   if (state === "failed" || (state === "complete" && mustRun))
@@ -60,6 +62,12 @@ export function failureOf(task: Task, terms: Terms, now: Millis): RolloutFailure
     return { slot, cause: state === "running" ? "ended" : "rejected", detail };
   const isLate = trial !== undefined && !isUp(task) && now >= deadlineOf(task, terms);
   return isLate ? { slot, cause: "deadline", detail } : null;
+}
+
+function mayRetry(task: Task, { mustLast }: Terms): boolean {
+  const tookMs = (task.finishedAtMs ?? 0) - (task.releasedAtMs ?? task.createdAtMs);
+  const isCostly = mustLast && task.trial === "alone" && tookMs >= SLOW_REJECTION_MS;
+  return task.rejections < RETRIES && !isCostly;
 }
 
 function isSuccess({ state, spec }: Task): boolean {

@@ -35,6 +35,7 @@ export function startRollouts(
     if (before === undefined) return [];
     if (job.serviceVersions[name] !== job.version) return carriedOver(old, before, service) ?? [];
     if (old.stopped.includes(name) || runsToEnd(job, service)) return [];
+    if (intent.kind === "update" && isRunAgain(before, service)) return [];
     const since = tables.serviceRecords.of(job.name, name)?.createdVersion ?? 0;
     const slots = Array.from(tables.tasks.services(job.name).get(name)?.values() ?? [], (tasks) =>
       tasks.filter(({ version }) => version >= since),
@@ -72,6 +73,16 @@ function runsToEnd(job: Job, service: ServiceSpec): boolean {
   return job.spec.services.some(({ dependsOn }) =>
     dependsOn.some((each) => each.service === service.name && each.condition === "completed"),
   );
+}
+
+/**
+ * Tools such as swarm-cronjob start a one-off task by a forced update. A rollout would take its end
+ * for a failure, and the rollback would run it a second time.
+ */
+function isRunAgain(before: ServiceSpec, service: ServiceSpec): boolean {
+  const { restart, replicas, update, forceUpdate } = service;
+  const isOneOff = restart.condition === "none" && replicas <= 1 && update === undefined;
+  return isOneOff && forceUpdate !== before.forceUpdate;
 }
 
 /** Returns the rollout of a service whose tasks stay. A rollback will not undo a later scaling. */

@@ -145,7 +145,10 @@ function putService(tables: Tables, draft: Draft, change: Change): Outcome {
   const after = serviceIn(spec, name) ?? service;
   const next = nextVersion(old, spec, name, change);
   const { version } = next;
-  const isRenewed = isHalted || before === undefined || !hasSameTasks(before, after);
+  // As in Swarm, a task that has completed runs again after its service was scaled to 0.
+  const isRevived =
+    before?.replicas === 0 && after.replicas > 0 && after.restart.condition !== "any";
+  const isRenewed = isHalted || isRevived || before === undefined || !hasSameTasks(before, after);
   const serviceVersions = { ...next.serviceVersions, ...(isRenewed && { [name]: version }) };
   const started = startRollouts(
     tables,

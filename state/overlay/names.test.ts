@@ -11,7 +11,7 @@ const ROWS = [
   web,
   blog,
   service("shop.db", "db", { networks: [{ key: "shop_default", aliases: ["Postgres"] }] }),
-  task("shop.db", "db1", { hostname: "pg-1" }),
+  task("shop.db", "db1", { hostname: "pg-1", name: "shop_db.1.abc" }),
   task("shop.db", "db2", { slot: 2 }),
   task("shop.db", "db3", { slot: 3, state: "unready" }),
   task("shop.db", "db4", { slot: 4, state: "draining" }),
@@ -36,7 +36,7 @@ function namesAfter(...updates: (typeof ROWS)[]): Names {
 const CASES: [string, string[] | null][] = [
   ["db DB. db.shop shop_db postgres db.shop_default", ["db"]],
   ["tasks.db tasks.shop_db tasks.db.shop tasks.postgres", ["db1", "db2"]],
-  ["1.db 1.db.shop shop-db-1 shop_db_1 pg-1", ["db1"]],
+  ["1.db 1.db.shop shop-db-1 shop_db_1 pg-1 shop_db.1.abc shop_db.1.abc.shop_default", ["db1"]],
   ["3.db 4.db 6.db 9.db shop-db-3 tasks.api.v2", []],
   ["api.v2 api.v2.shop", ["api"]],
   ["cache", ["cache1"]],

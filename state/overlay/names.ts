@@ -135,6 +135,7 @@ function serviceKeys({ job, name, networks }: ServiceRow): readonly string[] {
 
 function taskKeys(row: EndpointRow): readonly string[] {
   const names = [replicaName(row, "-"), replicaName(row, "_")];
+  if (row.name !== undefined) names.push(row.name);
   if (row.hostname !== null) names.push(row.hostname);
   return row.networks.flatMap((network) => keysIn(network, names));
 }

@@ -39,12 +39,13 @@ export function problemOf(schema: z.ZodType, value: unknown): string | null {
 }
 
 /**
- * Returns a message in plain English if a value is too large or too small, and undefined for any
- * other issue. Use it as the option `error` when the messages are for users.
+ * Returns a message in plain English if a value is too large, too small or has a wrong key, and
+ * otherwise undefined. Use it as the option `error` when the messages are for users.
  */
 export function boundMessage(issue: z.core.$ZodRawIssue): string | undefined {
   if (issue.code === "too_big") return `must ${boundOf(issue.origin, "at most", issue.maximum)}`;
   if (issue.code === "too_small") return `must ${boundOf(issue.origin, "at least", issue.minimum)}`;
+  if (issue.code === "invalid_key") return `has a name that ${issue.issues[0]?.message}`;
   return undefined;
 }
 

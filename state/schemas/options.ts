@@ -25,8 +25,8 @@ const limit = z.int().min(-1).max(Number.MAX_SAFE_INTEGER);
 const microseconds = z.int().min(-1).max(1_000_000_000);
 const deviceRates = z.array(z.strictObject({ path: word, rate: count }));
 
-/** The labels that orch and Docker Compose reserve for finding their own containers. */
-const OWN_LABEL = /^(?:orch\.|com\.docker\.compose)/;
+/** The labels that orch reserves for finding its own containers. */
+const OWN_LABEL = /^orch\./;
 
 /** The name of a device in the Container Device Interface, such as `nvidia.com/gpu=all`. */
 export const CDI_DEVICE: RegExp = /^[A-Za-z][\w.-]*\/[\w.-]+=[\w.:-]+$/;
@@ -89,7 +89,7 @@ export const optionsSchema = z
     containerName: z.string().regex(/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/, "must be a valid name"),
     labels: record.refine(
       (labels) => !Object.keys(labels).some((name) => OWN_LABEL.test(name)),
-      "must have no names that begin with orch. or com.docker.compose",
+      "must have no names that begin with orch and a dot",
     ),
     annotations: record,
     init: z.boolean(),

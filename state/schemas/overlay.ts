@@ -103,6 +103,8 @@ export const endpointRowSchema = z.object({
   ports: z.array(ingressPortSchema),
   /** Whether all its networks are internal, so that it has no way out of the overlay. */
   isInternal: z.boolean(),
+  /** The name of its container. Absent in a row from an older version. */
+  name: z.string().optional(),
   /** Its `hostname` with the templates filled in. Null if the engine chooses it. */
   hostname: z.string().nullable(),
   /** The name servers that the file asks for. Empty means those of the machine. */

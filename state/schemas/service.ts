@@ -47,7 +47,9 @@ export const MAX_CPU_MILLI = 10_000_000;
 export const MIN_MEMORY_LIMIT_MIB = 6;
 /** Linux refuses longer paths. */
 const MAX_PATH = 4096;
-/** The longest duration that a service may contain: one day. */
+/** Stacks use the delay between restarts to run a task once a week or a month. */
+export const MAX_RESTART_MS: number = 365 * 86_400_000;
+/** The limit of all other durations of a service: one day. */
 export const MAX_DURATION_MS = 86_400_000;
 export const MAX_RESTARTS = 1_000_000;
 /**
@@ -58,7 +60,7 @@ export const MAX_SERVICE_CHARACTERS: number = 32 * 1024;
 
 /** Matches the name of a volume on the engine, which may contain templates. */
 const ENGINE_VOLUME_NAME =
-  /^(?:[A-Za-z0-9]|\{\{[ .\w"-]+\}\})(?:[A-Za-z0-9_.-]|\{\{[ .\w"-]+\}\})*$/;
+  /^(?:[A-Za-z0-9]|\{\{[ ./\w"-]+\}\})(?:[A-Za-z0-9_.-]|\{\{[ ./\w"-]+\}\})*$/;
 
 const IP_ADDRESS =
   /^(?:(?:\d|[1-9]\d|1\d\d|2[0-4]\d|25[0-5])(?:\.(?:\d|[1-9]\d|1\d\d|2[0-4]\d|25[0-5])){3}|[0-9a-fA-F]{0,4}(?::[0-9a-fA-F]{0,4}){2,7})$/;
@@ -231,11 +233,11 @@ export const fileSchema = z.strictObject({
 export const restartSchema = z.strictObject({
   condition: z.enum(["none", "on-failure", "any"]),
   /** The wait before the first restart. It doubles with each further restart, up to a minute. */
-  delayMs: durationSchema,
+  delayMs: countSchema.max(MAX_RESTART_MS),
   /** The maximum number of restarts in a row. Null means that there is no limit. */
   maxAttempts: z.int().min(0).max(MAX_RESTARTS).nullable(),
   /** An attempt that ran for this long counts as successful and resets the count and the delay. */
-  windowMs: durationSchema,
+  windowMs: countSchema.max(MAX_RESTART_MS),
 });
 
 /**
@@ -292,10 +294,7 @@ export const containerFields = {
   entrypoint: z.array(text).max(MAX_WORDS).nullable(),
   /** Null means that the image's own command is used. */
   command: z.array(text).max(MAX_WORDS).nullable(),
-  environment: z.record(
-    z.string().regex(VARIABLE_NAME, "must not be empty or contain = or blanks"),
-    text,
-  ),
+  environment: z.record(z.string().regex(VARIABLE_NAME, "must not be empty or contain ="), text),
   /**
    * Null means the image's own working directory, or the task's own folder under the process
    * driver.

@@ -9,6 +9,7 @@ import { takenPorts } from "../../../state/overlay/handover.ts";
 import { withHostname } from "../../../state/overlay/hostname.ts";
 import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
+import { swarmIdentity, swarmTaskName } from "../../../state/swarm/identity.ts";
 import { isTerminal, type Task } from "../../../state/task.ts";
 
 /* Derives the rows of the overlay from the replicated state. */
@@ -80,6 +81,7 @@ export function endpointRow(
     isInternal: networks.every(
       (each) => each.isInternal === true || internal?.has(networkKey(job, each)) === true,
     ),
+    name: swarmTaskName(swarmIdentity(task, node.id, cluster)),
     hostname: fillTemplates(texts, { task, node, state: cluster }).options.hostname ?? null,
     resolvers: spec.options.dns ?? [],
     ...(dnsSearch === undefined ? {} : { searchDomains: dnsSearch }),

@@ -220,6 +220,20 @@ test("a job counts its slots from 0, and each execution has its own iteration", 
   expect(now.map((task) => task.Slot)).toEqual([undefined, 1]);
 });
 
+test.each(["system", "batch", "system-batch"] as const)(
+  "only a forced update starts a stopped service of the type %s",
+  async (type) => {
+    const cluster = running({ type, restart: { ...serviceSpec("a").restart, condition: "none" } });
+    cluster.apply({ kind: "job-stop", job: "j", service: "web" });
+    expect((await update(cluster, { image: "v2" })).body.Warnings[0]).toContain("--force");
+    expect(cluster.state.jobs.get("j")?.stopped).toEqual(["web"]);
+    const { Spec } = await get(cluster, "/services/j_web");
+    Spec.TaskTemplate.ForceUpdate += 1;
+    await update(cluster, Spec);
+    expect(cluster.state.jobs.get("j")?.stopped).toEqual([]);
+  },
+);
+
 test("a stopped service has no replicas, and keeps its count until a client scales it", async () => {
   const cluster = running({ replicas: 3 });
   cluster.apply({ kind: "job-stop", job: "j", service: "web" });

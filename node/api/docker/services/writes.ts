@@ -79,12 +79,20 @@ const UPDATE: Question<Draft> = {
     if (old.record.modifiedIndex !== ifIndex) throw outOfSequence();
     checkAuthSource(request, old);
     const apparent = apparentSpec(old);
-    const { service: asked, warnings } = isRollback(request)
+    const { service: asked, warnings: remarks } = isRollback(request)
       ? { service: old.record.previous, warnings: [] }
       : readSpec(scene.references, body, { job, spec: apparent, minor });
     if (asked === null)
       throw rpcError("FailedPrecondition", `service ${old.id} does not have a previous spec`);
-    const staysStopped = apparent !== old.spec && asked.replicas === 0;
+    // Tools such as shepherd update each service, and only a replicated one can show a count of 0.
+    const needsForce =
+      isStopped(old) &&
+      apparent === old.spec &&
+      !isRollback(request) &&
+      asked.forceUpdate === old.spec.forceUpdate;
+    const staysStopped = needsForce || (apparent !== old.spec && asked.replicas === 0);
+    const reminder = `${old.name} stays stopped. \`docker service update --force ${old.name}\` starts it.`;
+    const warnings = needsForce ? [...remarks, reminder] : remarks;
     const service = staysStopped ? { ...asked, replicas: old.spec.replicas } : asked;
     if (!staysStopped) requireOwnPorts(scene, service, old);
     const hasNewTasks = !hasSameTasks(asSubmitted(old.spec), asSubmitted(service));

@@ -2,7 +2,7 @@ import { DEFAULTS } from "../../../../compose/document/limits.ts";
 import { NO_CHECK } from "../../../../compose/job/health.ts";
 import { sortedRecord } from "../../../../compose/job/reading.ts";
 import { parseImage } from "../../../../state/image.ts";
-import { imageSchema } from "../../../../state/schemas/service.ts";
+import { imageSchema, MAX_RESTARTS } from "../../../../state/schemas/service.ts";
 import type { Options, ServiceSpec } from "../../../../state/spec.ts";
 import { stackLabels } from "../../../../state/swarm/names.ts";
 import { dockerError, rpcError } from "../errors.ts";
@@ -18,6 +18,7 @@ import {
   toMilli,
   toNano,
   unlessEmpty,
+  wordsOf,
 } from "./row.ts";
 import type { DockerContainer } from "./shape.ts";
 
@@ -38,7 +39,7 @@ export const CONTAINER_ROWS: Rows<Omit<DockerContainer, "Isolation">> = {
   Dir: nullable("workingDir"),
   Hostname: option("hostname"),
   User: option("user"),
-  Groups: option("groupAdd"),
+  Groups: { ...option("groupAdd"), read: (names) => ({ options: { groupAdd: wordsOf(names) } }) },
   Init: option("init"),
   StopSignal: option("stopSignal"),
   TTY: option("tty"),
@@ -79,7 +80,11 @@ export const CONTAINER_ROWS: Rows<Omit<DockerContainer, "Isolation">> = {
   },
   DNSConfig: {
     read: (config) => ({
-      options: { dns: config?.Nameservers, dnsSearch: config?.Search, dnsOpt: config?.Options },
+      options: {
+        dns: wordsOf(config?.Nameservers),
+        dnsSearch: wordsOf(config?.Search),
+        dnsOpt: wordsOf(config?.Options),
+      },
     }),
     show: ({ options: { dns, dnsSearch, dnsOpt } }) =>
       (dns ?? dnsSearch ?? dnsOpt) && { Nameservers: dns, Search: dnsSearch, Options: dnsOpt },
@@ -107,7 +112,7 @@ function nullable(name: keyof ServiceSpec): Row<unknown> {
 
 function capabilities(name: "capAdd" | "capDrop"): Row<readonly string[] | undefined> {
   return {
-    read: (names) => ({ options: { [name]: names?.map(shortCapability) } }),
+    read: (names) => ({ options: { [name]: wordsOf(names)?.map(shortCapability) } }),
     show: ({ options }) =>
       options[name]?.map(shortCapability).map((each) => (each === "ALL" ? each : `CAP_${each}`)),
   };
@@ -171,7 +176,7 @@ function readHealth(check: DockerContainer["Healthcheck"], { refuse }: Context):
     test: check.Test ?? null,
     intervalMs: duration("Interval"),
     timeoutMs: duration("Timeout"),
-    retries: check.Retries ?? null,
+    retries: Math.min(check.Retries ?? 0, MAX_RESTARTS) || null,
     startPeriodMs: duration("StartPeriod"),
     startIntervalMs: duration("StartInterval"),
   };

@@ -14,10 +14,12 @@ export function nameInStack(stack: string, name: string): string | null {
   return name.startsWith(`${stack}_`) && /^[A-Za-z0-9]/.test(rest) ? rest : null;
 }
 
-/** Removes the stack's label if the service has it anyway. */
+/** Removes the stack's label if the service has it anyway, and a label without a name. */
 export function ownLabels(labels: Labels | undefined, identity: Identity): Labels | undefined {
   const implied = stackLabels(identity.job, identity);
-  const own = Object.entries(labels ?? {}).filter(([key, value]) => implied[key] !== value);
+  const own = Object.entries(labels ?? {}).filter(
+    ([key, value]) => key !== "" && implied[key] !== value,
+  );
   return unlessEmpty(Object.fromEntries(own));
 }
 

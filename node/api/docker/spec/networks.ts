@@ -4,7 +4,7 @@ import type { NetworkSpec, ServiceSpec } from "../../../../state/spec.ts";
 import { loneNetwork, shownNetworks } from "../catalog.ts";
 import { rpcError, unsupported } from "../errors.ts";
 import { nameInStack } from "./names.ts";
-import { checkChoice, type Context, type Fields, type Row, unlessEmpty } from "./row.ts";
+import { checkChoice, type Context, type Fields, type Row, wordsOf } from "./row.ts";
 import type { DockerSpec, DockerTask } from "./shape.ts";
 
 type Attachment = NonNullable<DockerTask["Networks"]>[number];
@@ -48,7 +48,7 @@ function readNetworks(attachments: DockerTask["Networks"], context: Context): Fi
   const networks = attachments.map((attachment) => ({
     ...networkOf(attachment, context),
     // A service always has its own name.
-    aliases: unlessEmpty(attachment.Aliases?.filter((alias) => alias !== context.name)),
+    aliases: wordsOf(attachment.Aliases?.filter((alias) => alias !== context.name)),
     endpointOptions: attachment.DriverOpts,
   }));
   return { networks: networks.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };

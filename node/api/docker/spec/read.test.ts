@@ -79,6 +79,10 @@ test.each<[string, unknown, RegExp]>([
   ["C.Image", "", /image reference must be provided$/],
   ["C.Dir", "relative", /^400 TaskTemplate.ContainerSpec.Dir: .*absolute path$/],
   ["C.Env", ["__proto__=1"], /^400 ContainerSpec.Env/],
+  ["C.Env", ["=1"], /^400 .*Env: .* must not be empty/],
+  ["C.Env", ["A={{if .Task.Slot}}"], /^501 .*the template {{if .Task.Slot}}/],
+  ["C.Hostname", "{{.Node.Name}}", /^501 .*the template {{.Node.Name}}/],
+  ["C.Mounts", [{ ...SOCKET, Target: "/{{len .Task.ID}}" }], /^501 .*the template/],
   ["C.Ulimits", [{ Name: "__proto__" }], /^400 .*Ulimits/],
   ["C.Isolation", "hyperv", /^501 .*Isolation/],
   ["C.Privileges.CredentialSpec.File", "a", /^501 .*CredentialSpec/],
@@ -91,6 +95,30 @@ test.each<[string, unknown, RegExp]>([
 ])("%s: %j is refused", (path, value, message) => {
   expect(refusalsOf({ [path]: value })).toEqual([expect.stringMatching(message)]);
 });
+
+const MONTH_NS = 31 * 86_400e9;
+
+test.each<[string, unknown]>([
+  ["C.Env", ["A = b", "JAVA: -Dx=y", 'B={{"{{"}}.Name}}']],
+  ["C.Labels", { "com.docker.compose.project": "a", "": "" }],
+  ["C.Groups", ["", "7"]],
+  ["C.CapabilityAdd", [""]],
+  ["C.DNSConfig", { Nameservers: [""], Search: [""], Options: [""] }],
+  ["C.Healthcheck.Retries", 99_999_999],
+  ["C.Mounts", [{ Type: "volume", Source: '{{index .Service.Labels "a/b"}}', Target: "/a" }]],
+  ["T.Networks", [{ Target: "id-shop_default", Aliases: [""] }]],
+  ["T.RestartPolicy", { Condition: "any", Delay: MONTH_NS, MaxAttempts: 1e9, Window: MONTH_NS }],
+  ["T.Resources", { Limits: { NanoCPUs: 1e8 }, Reservations: { NanoCPUs: 5e8 } }],
+  ["T.Resources", { Limits: { MemoryBytes: 1e8 }, Reservations: { MemoryBytes: 5e8 } }],
+])(
+  "%s: %j is accepted as in Swarm, is shown, and changes nothing the second time",
+  (path, value) => {
+    const body = bodyWith({ [path]: value });
+    const { job, service } = readSpec(THINGS, body, null);
+    expect(valueAt(showSpec(THINGS, job, service), longPath(path))).toEqual(value);
+    expect(readSpec(THINGS, body, { job, spec: service, minor: 54 }).service).toEqual(service);
+  },
+);
 
 test("all refusals are returned", () => {
   expect(refusalsOf({ Name: "-", "C.Isolation": "hyperv", "C.Image": "A" })).toHaveLength(3);

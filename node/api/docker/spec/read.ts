@@ -20,7 +20,7 @@ import { isAlike, merge } from "./merge.ts";
 import { identityIn, MAX_NAME, newIdentity } from "./names.ts";
 import { withNewerFields } from "./newer-fields.ts";
 import type { References } from "./references.ts";
-import { REFUSED } from "./refused.ts";
+import { REFUSED, templateRefusals } from "./refused.ts";
 import type { Context, Fields } from "./row.ts";
 import { typeOf } from "./service.ts";
 import { type DockerSpec, dockerSpecSchema } from "./shape.ts";
@@ -163,6 +163,7 @@ function translate(spec: DockerSpec, given: Omit<Context, "refuse" | "warn">): T
   const refusals = REFUSED.filter(({ isAsked }) =>
     isAsked(spec.TaskTemplate.ContainerSpec, spec),
   ).map(({ field, because, hint }) => unsupported(field, because, hint));
+  refusals.push(...templateRefusals(spec.TaskTemplate.ContainerSpec));
   const warnings: string[] = [];
   const context: Context = {
     ...given,

@@ -1,3 +1,6 @@
+import type { OrchError } from "../../../../lib/errors.ts";
+import { unknownTemplates } from "../../../../runtime/worker/templates.ts";
+import { unsupported } from "../errors.ts";
 import { unlessEmpty } from "./row.ts";
 import type { DockerContainer, DockerMount, DockerSpec } from "./shape.ts";
 
@@ -8,6 +11,8 @@ interface Refused {
   readonly hint: string;
 }
 
+/** How many templates of one service get a refusal. */
+const MAX_TEMPLATES = 100;
 const WINDOWS = { because: "only Windows containers have it", hint: "Remove it." };
 
 function inMounts(test: (mount: DockerMount) => boolean): Refused["isAsked"] {
@@ -78,3 +83,27 @@ export const REFUSED: readonly Refused[] = [
     hint: "Use the network host.",
   },
 ];
+
+/** Swarm fills in or refuses each template, so none may reach the container as text. */
+export function templateRefusals({
+  Env = [],
+  Hostname,
+  Mounts = [],
+}: DockerContainer): readonly OrchError[] {
+  const inVolumes = Mounts.flatMap(({ Source, Target, VolumeOptions }) => [
+    Source,
+    Target,
+    ...Object.values(VolumeOptions?.Labels ?? {}),
+    ...Object.values(VolumeOptions?.DriverConfig?.Options ?? {}),
+  ]);
+  const unknown = [...Env, Hostname, ...inVolumes].flatMap((text) => unknownTemplates(text ?? ""));
+  return [...new Set(unknown)]
+    .slice(0, MAX_TEMPLATES)
+    .map((template) =>
+      unsupported(
+        `the template ${template}`,
+        "it fills in only plain values such as {{.Task.Slot}}",
+        'If the braces are meant for the program, write {{"{{"}}.',
+      ),
+    );
+}

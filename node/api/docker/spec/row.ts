@@ -55,6 +55,11 @@ export function unlessEmpty<Value extends object>(value: Value | undefined): Val
   return Object.keys(value ?? {}).length === 0 ? undefined : value;
 }
 
+/** Drops the empty texts that a stack has where its variables are not set. */
+export function wordsOf(texts: readonly string[] | undefined): readonly string[] | undefined {
+  return unlessEmpty(texts?.filter((text) => text !== ""));
+}
+
 /** Refuses a word that is not among the choices. `message` is Docker's text. */
 export function checkChoice(
   { refuse }: Context,

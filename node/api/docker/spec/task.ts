@@ -1,7 +1,7 @@
 import { DEFAULT_RESTART } from "../../../../compose/job/deploy.ts";
 import { USUAL_RETRIES } from "../../../../compose/job/kind.ts";
 import { same } from "../../../../state/equal.ts";
-import { MAX_DURATION_MS } from "../../../../state/schemas/service.ts";
+import { MAX_DURATION_MS, MAX_RESTARTS } from "../../../../state/schemas/service.ts";
 import type { RestartPolicy, ServiceSpec } from "../../../../state/spec.ts";
 import { dockerError, rpcError } from "../errors.ts";
 import { NETWORKS_ROW } from "./networks.ts";
@@ -55,7 +55,7 @@ export const TASK_ROWS: Rows<Translated> = {
   },
 };
 
-function readResources(resources: DockerTask["Resources"], { refuse }: Context): Fields {
+function readResources(resources: DockerTask["Resources"], { refuse, warn }: Context): Fields {
   const { Limits = {}, Reservations = {}, SwapBytes, MemorySwappiness } = resources ?? {};
   for (const { NanoCPUs = Infinity, MemoryBytes = Infinity } of [Limits, Reservations]) {
     if (NanoCPUs < NANO_PER_MILLI)
@@ -75,11 +75,17 @@ function readResources(resources: DockerTask["Resources"], { refuse }: Context):
   const generic = Reservations.GenericResources?.flatMap(({ DiscreteResourceSpec: each }) =>
     each?.Value === undefined ? [] : { kind: each.Kind, units: each.Value },
   );
+  const reserved = (field: "NanoCPUs" | "MemoryBytes"): number => {
+    const [asked, limit] = [Reservations[field] ?? 0, Limits[field] ?? Infinity];
+    if (asked > limit)
+      warn(`Reservations.${field} is above its limit, so only the limit is reserved`);
+    return Math.min(asked, limit);
+  };
   return {
     limits: { cpuMilli: toMilli(Limits.NanoCPUs) ?? null, memoryMib },
     reservations: {
-      cpuMilli: toMilli(Reservations.NanoCPUs) ?? 0,
-      memoryMib: inUnits(Reservations.MemoryBytes, MIB) ?? 0,
+      cpuMilli: toMilli(reserved("NanoCPUs")) ?? 0,
+      memoryMib: inUnits(reserved("MemoryBytes"), MIB) ?? 0,
       diskMib: 0,
     },
     genericResources: unlessEmpty(generic),
@@ -137,7 +143,7 @@ function readRestart(policy: DockerTask["RestartPolicy"], context: Context): Fie
     restart: {
       condition: Condition === "any" ? usual.condition : Condition,
       delayMs: toMilli(Delay) ?? usual.delayMs,
-      maxAttempts: MaxAttempts || null,
+      maxAttempts: Math.min(MaxAttempts, MAX_RESTARTS) || null,
       windowMs: toMilli(Window) || usual.windowMs,
     },
   };
