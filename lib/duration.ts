@@ -7,7 +7,8 @@ const UNITS_NS: ReadonlyMap<string, bigint> = new Map([
   ["h", 3_600_000_000_000n],
   ["d", 86_400_000_000_000n],
 ]);
-const DURATION = /^(?:\d{1,9}(?:\.\d{1,9})?(?:us|µs|ms|s|m|h|d))+$/;
+/** A year in milliseconds has 11 digits. */
+const DURATION = /^(?:\d{10,11}ms|\d{1,9}(?:\.\d{1,9})?(?:us|µs|ms|s|m|h|d))+$/;
 const PART = /(\d+)(?:\.(\d+))?(us|µs|ms|s|m|h|d)/g;
 /** Longer texts are refused without parsing them, because no sensible duration is this long. */
 const MAX_LENGTH = 64;

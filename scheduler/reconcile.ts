@@ -7,7 +7,14 @@ import { firstSlots, type SlotSet, surplusReason } from "./slots.ts";
 import type { Task } from "../state/task.ts";
 import { isTerminal } from "../state/task.ts";
 import { failedNodes, type FailedNodes, NO_FAILED_NODES } from "./failed-nodes.ts";
-import { hasOldVersion, isSuccessor, openRollout, versionAfter } from "../state/rollout.ts";
+import {
+  hasOldVersion,
+  isSuccessor,
+  mayAdvance,
+  openRollout,
+  versionAfter,
+} from "../state/rollout.ts";
+import { mayRetry } from "./rollout/trial.ts";
 
 /** How many ended tasks a slot keeps besides its newest task. */
 const HISTORY_KEPT = 2;
@@ -206,6 +213,8 @@ function settleEnded(
   const mustWait = dueMs > now;
   // A rejected task may be replaced immediately on a node that has not been tried yet.
   const isRetry = newest.state === "rejected" && isSame;
+  // The rollout must see its failure. Otherwise the slot stays empty until each node has tried.
+  if (isRetry && !isReturn && failsRollout(job, newest)) return;
   if (mustWait && (!isRetry || isReturn)) {
     diff.wakeAtMs = Math.min(diff.wakeAtMs ?? dueMs, dueMs);
     return;
@@ -221,6 +230,12 @@ function settleEnded(
   // Otherwise a pending task could take the room that this slot has just freed.
   else if (newest.hasTurn === true) diff.placements.unshift(request);
   else fresh.push(request);
+}
+
+function failsRollout(job: Job, rejected: Task): boolean {
+  const { trial, desired, service, slot } = rejected;
+  const isJudged = trial === "alone" && desired === "running";
+  return isJudged && mayAdvance(openRollout(job, service), slot) && !mayRetry(rejected);
 }
 
 /**

@@ -148,6 +148,19 @@ describe("a failed update", () => {
     expect(cluster.rollout?.kind).toBe(kind);
   });
 
+  test.each([STOP_FIRST, {}])("with %j tries a missing image on only three nodes", (base) => {
+    const cluster = new RollingCluster(base);
+    cluster.admit("d", "e", "f");
+    cluster.update("pulling");
+    for (let tries = 0; tries < 3; tries++) {
+      cluster.run(1);
+      for (const task of cluster.live("j"))
+        if (task.trial !== undefined) cluster.report(task, "rejected");
+    }
+    cluster.run(1);
+    expect(cluster.images).toBe("v1 v1 v1");
+  });
+
   test("during another update returns to the last version that was complete", () => {
     const cluster = new RollingCluster();
     cluster.update("v2");

@@ -51,8 +51,7 @@ export function deadlineOf(task: Task, { service, wait }: Terms): Millis {
 export function failureOf(task: Task, terms: Terms, now: Millis): RolloutFailure | null {
   const { slot, state, message: detail, trial } = task;
   if (task.desired === "stopped") return null;
-  if (state === "rejected")
-    return mayRetry(task, terms) ? null : { slot, cause: "rejected", detail };
+  if (state === "rejected") return mayRetry(task) ? null : { slot, cause: "rejected", detail };
   // A server that ends is broken, even with exit code 0, if it was to replace one that runs.
   const mustRun = terms.mustLast || (trial !== undefined && !isSuccess(task));
   if (state === "failed" || (state === "complete" && mustRun))
@@ -64,9 +63,10 @@ export function failureOf(task: Task, terms: Terms, now: Millis): RolloutFailure
   return isLate ? { slot, cause: "deadline", detail } : null;
 }
 
-function mayRetry(task: Task, { mustLast }: Terms): boolean {
+/** Whether a rollout tries the version of this rejected task again. */
+export function mayRetry(task: Task): boolean {
   const tookMs = (task.finishedAtMs ?? 0) - (task.releasedAtMs ?? task.createdAtMs);
-  const isCostly = mustLast && task.trial === "alone" && tookMs >= SLOW_REJECTION_MS;
+  const isCostly = task.trial === "alone" && tookMs >= SLOW_REJECTION_MS;
   return task.rejections < RETRIES && !isCostly;
 }
 
