@@ -11,7 +11,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { type Task, isTerminal } from "../../state/task.ts";
 import { newMounts } from "../../state/volume.ts";
 import type { Assignment } from "./checkpoint.ts";
-import { fillTemplates } from "./templates.ts";
+import { fillTemplates } from "../../state/swarm/templates.ts";
 import { swarmIdentity } from "../../state/swarm/identity.ts";
 
 /**

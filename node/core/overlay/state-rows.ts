@@ -1,4 +1,4 @@
-import { fillTemplates } from "../../../runtime/worker/templates.ts";
+import { fillTemplates } from "../../../state/swarm/templates.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { isUnknown } from "../../../state/engine.ts";
 import type { Job } from "../../../state/job.ts";

@@ -1,13 +1,13 @@
 import { engineArchitecture } from "../../lib/architecture.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
-import type { Options, VolumeSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
-import type { ClusterState } from "../../state/cluster.ts";
-import { containerFields } from "../../state/schemas/service.ts";
-import { isGlobal } from "../../state/slots.ts";
-import { type SwarmIdentity, swarmIdentity, swarmTaskName } from "../../state/swarm/identity.ts";
-import { swarmNodeId } from "../../state/swarm/ids.ts";
-import { stackLabels } from "../../state/swarm/names.ts";
+import type { NodeRecord } from "../node-record.ts";
+import type { Options, VolumeSpec } from "../spec.ts";
+import type { Task } from "../task.ts";
+import type { ClusterState } from "../cluster.ts";
+import { containerFields } from "../schemas/service.ts";
+import { isGlobal } from "../slots.ts";
+import { type SwarmIdentity, swarmIdentity, swarmTaskName } from "./identity.ts";
+import { swarmNodeId } from "./ids.ts";
+import { stackLabels } from "./names.ts";
 
 /**
  * The templates of Docker Swarm, such as `{{.Node.Hostname}}`. They stand for values that are only
