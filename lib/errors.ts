@@ -28,6 +28,7 @@ export const ERRORS = {
   "not-initialized": { status: 409, exit: 1, retryable: false },
   "data-in-use": { status: 409, exit: 1, retryable: true },
   "data-newer": { status: 409, exit: 1, retryable: false },
+  "data-older": { status: 409, exit: 1, retryable: false },
   "data-damaged": { status: 500, exit: 1, retryable: false },
   "data-unwritable": { status: 500, exit: 1, retryable: false },
   "port-in-use": { status: 409, exit: 1, retryable: true },

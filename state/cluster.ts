@@ -33,7 +33,7 @@ import { dropUnused } from "./apply/pins.ts";
 import { applyPlan } from "./apply/plan.ts";
 import { applyReports } from "./apply/reports.ts";
 import { applyVolumeAdopt } from "./apply/volume-adopt.ts";
-import { applyVolumeForget } from "./apply/volumes.ts";
+import { applyVolumeForget, applyVolumeGone } from "./apply/volumes.ts";
 import type { Command, Envelope } from "./command.ts";
 import { type Timetable, timetableKey } from "./timetable.ts";
 import type { GpuShape } from "./gpu-mix.ts";
@@ -426,6 +426,8 @@ function dispatch(tables: Tables, command: Command, change: Change): Outcome {
       return applyVolumeAdopt(tables, command, change);
     case "volume-forget":
       return applyVolumeForget(tables, command, change);
+    case "volume-gone":
+      return applyVolumeGone(tables, command, change);
     case "network-create":
       return applyNetworkCreate(tables, command, change);
     case "network-remove":

@@ -81,7 +81,10 @@ export class ServiceRecords {
       const before = left.get(spec.name);
       left.delete(spec.name);
       if (before === undefined)
-        return serviceEvent("create", this.#put(job, spec.name, null, change), { job, spec });
+        return serviceEvent("create", this.#create(job, spec.name, only !== null, change), {
+          job,
+          spec,
+        });
       return (only ?? spec.name) === spec.name ? this.#update(before, { job, spec }, change) : [];
     });
     for (const [name, service] of left) {
@@ -113,17 +116,25 @@ export class ServiceRecords {
     this.#put(job, name, job.spec.services.find((each) => each.name === name) ?? null, change);
   }
 
-  #put(
-    job: Job,
-    name: string,
-    previous: ServiceSpec | null,
-    { index, timeMs }: Change,
-  ): ServiceRecord {
-    const { createdVersion = job.version, createdAtMs = timeMs } = this.of(job.name, name) ?? {};
-    const times = { createdAtMs, updatedAtMs: timeMs, modifiedIndex: index };
-    const record = { job: job.name, name, createdVersion, ...times, previous };
+  #create(job: Job, name: string, isByItself: boolean, { index, timeMs }: Change): ServiceRecord {
+    const record = {
+      job: job.name,
+      name,
+      createdVersion: job.version,
+      createdAtMs: timeMs,
+      volumesSinceMs: isByItself ? timeMs : job.createdAtMs,
+      updatedAtMs: timeMs,
+      modifiedIndex: index,
+      previous: null,
+    };
     this.#table.put(record);
     return record;
+  }
+
+  #put(job: Job, name: string, previous: ServiceSpec | null, { index, timeMs }: Change): void {
+    const old = this.of(job.name, name);
+    if (old !== undefined)
+      this.#table.put({ ...old, updatedAtMs: timeMs, modifiedIndex: index, previous });
   }
 }
 

@@ -285,7 +285,7 @@ export class Tables {
   putJob(job: Job, change: Change, service: string | null, message: string | null): void {
     this.#mayHaveUnused ||= this.jobs.rows.get(job.name)?.spec.services.some(hasFiles) === true;
     this.#dropTimetables(job.name, job.spec.services);
-    this.#mayHaveUnused ||= job.rollouts !== undefined;
+    this.#mayHaveUnused ||= job.rollouts !== undefined || job.spec.services.some(hasFiles);
     const old = this.jobs.rows.get(job.name);
     this.#mayHaveUnused ||= this.serviceRecords.hasFiles(old);
     this.jobs.put(job);
@@ -368,7 +368,7 @@ export class Tables {
     this.#configsBytes = this.configsBytes() - oldBytes + bytesOf(config);
     table.put(config);
     if (message === null) return;
-    const swarm = configEvents(old === undefined ? "create" : "update", kind, config);
+    const swarm = configEvents(kind, old, config);
     change.events.push({ ...blank(change, kind), job, config: config.name, message, swarm });
   }
 
@@ -378,7 +378,7 @@ export class Tables {
     this.configsOf(kind).remove(configKey(job, config.name));
     this.cluster.configFloor = Math.max(this.cluster.configFloor, config.version);
     const message = `removed at version ${config.version}`;
-    const swarm = configEvents("remove", kind, config);
+    const swarm = configEvents(kind, config, undefined);
     change.events.push({ ...blank(change, kind), job, config: config.name, message, swarm });
   }
 

@@ -3,6 +3,7 @@ import type { DataOf } from "./schemas/data.ts";
 import type { volumeRecordSchema } from "./schemas/volume.ts";
 import { isGlobal } from "./slots.ts";
 import type { JobSpec, ServiceSpec, VolumeSpec } from "./spec.ts";
+import { swarmServiceName } from "./swarm/names.ts";
 import type { Task } from "./task.ts";
 
 export interface VolumeRecord extends DataOf<typeof volumeRecordSchema> {}
@@ -58,7 +59,13 @@ export function dataMounts(job: string, service: ServiceSpec): readonly DataMoun
     if (isGlobal(service) && !isRelative) continue;
     if (volume.kind === "bind" && ((readOnly && !isRelative) || path === null)) continue;
     const name =
-      volume.kind === "bind" ? pathName(job, volume.source) : engineVolumeName(job, volume);
+      volume.kind === "bind"
+        ? pathName(job, volume.source)
+        : withTemplate(
+            engineVolumeName(job, volume),
+            "Service.Name",
+            swarmServiceName(job, service),
+          );
     const isReadOnly = readOnly && (mounts.get(name)?.readOnly ?? true);
     mounts.set(name, {
       name,
@@ -69,6 +76,14 @@ export function dataMounts(job: string, service: ServiceSpec): readonly DataMoun
     });
   }
   return [...mounts.values()];
+}
+
+/** Fills in one template, such as `Task.Slot`, in the name of a volume. */
+export function withTemplate(name: string, template: string, value: string): string {
+  if (!name.includes("{{")) return name;
+  return name.replaceAll(/\{\{ *\.([\w.]+) *\}\}/g, (whole, found) =>
+    found === template ? value : whole,
+  );
 }
 
 const NO_MOUNTS: readonly DataMount[] = [];

@@ -84,8 +84,8 @@ export async function clusterRestore(
 }
 
 /** Whether a config or secret does not belong to a job. */
-function isShared({ job }: Pick<Config, "job">): boolean {
-  return job === null;
+function isShared({ job, isRemoved }: Pick<Config, "job" | "isRemoved">): boolean {
+  return job === null && isRemoved !== true;
 }
 
 function versions(all: readonly ConfigView[]): ReadonlyMap<string, number> {

@@ -25,7 +25,7 @@ import { createSegments, segmentNumbers } from "./segments.ts";
  * damaged.
  *
  *     lock          locked by the running process; empty
- *     format.json   {"format": 1, "createdBy": "orch 0.1.0"}
+ *     format.json   {"format": 2, "createdBy": "orch 0.1.0"}
  *     identity.key  the node's private key (written by network/libp2p/identity.ts)
  *     sealing.key   the key of the cluster's secrets, if the node holds the log (node/secrets/)
  *     log.id        the random id of the log
@@ -65,7 +65,8 @@ export const LOG_FOLDER = "log";
 /** The folder with the snapshots. */
 export const SNAPSHOT_FOLDER = "snapshots";
 
-const FORMAT = 1;
+/** Format 1 had no records of services. Nodes that added them later would not agree on them. */
+const FORMAT = 2;
 const FORMAT_FILE = "format.json";
 export const LOCK_FILE = "lock";
 export const LOG_ID_FILE = "log.id";
@@ -97,8 +98,8 @@ const held = new Set<DatabaseSync>();
 /**
  * Opens the data folder for this process, and creates it (mode 0700) if it does not exist.
  * `version` is the version of orch, which is written into a new folder. Throws OrchError
- * data-in-use, data-newer, data-damaged or data-unwritable. After an error the folder is not
- * locked.
+ * data-in-use, data-newer, data-older, data-damaged or data-unwritable. After an error the folder
+ * is not locked.
  */
 export async function openDataDir(dir: string, version: string): Promise<DataDir> {
   const path = resolve(dir);
@@ -283,6 +284,12 @@ function checkFormat(path: string): void {
   }
   if (typeof format !== "number" || !Number.isInteger(format) || format < 1) {
     throw damaged(path, `${FORMAT_FILE} does not contain the number of a format`);
+  }
+  if (format < FORMAT) {
+    const message = `The data folder ${path} has format ${format}, but this orch reads only format ${FORMAT}`;
+    const hint =
+      "Run `orch cluster backup` with the older orch, and restore the file into a new cluster.";
+    throw new OrchError(fault("data-older", message, hint, { dir: path, format }));
   }
   if (format > FORMAT) {
     throw new OrchError(

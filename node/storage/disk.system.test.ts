@@ -112,7 +112,7 @@ describe("the data folder", () => {
     const dir = await openDataDir(path, "1.2.3");
     expect(statSync(path).mode & 0o777).toBe(0o700);
     expect(JSON.parse(readFileSync(join(path, "format.json"), "utf8"))).toEqual({
-      format: 1,
+      format: 2,
       createdBy: "orch 1.2.3",
     });
     const refused = await faultAt(path);
@@ -162,11 +162,17 @@ describe("the data folder", () => {
     }
   });
 
+  test("of an older format is refused", async () => {
+    const path = await usedFolder();
+    writeFileSync(join(path, "format.json"), '{"format":1}');
+    expect((await faultAt(path)).code).toBe("data-older");
+  });
+
   test("of a newer orch is refused, and the hint says what to do", async () => {
     const path = await usedFolder();
     writeFileSync(
       join(path, "format.json"),
-      JSON.stringify({ format: 2, createdBy: "orch 9.0.0" }),
+      JSON.stringify({ format: 3, createdBy: "orch 9.0.0" }),
     );
     const refused = await faultAt(path);
     expect(refused.code).toBe("data-newer");

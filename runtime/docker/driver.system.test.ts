@@ -230,10 +230,10 @@ test("the VOLUME of an image outlives a task, but a new job of the same name get
   const keys = { image: "orch-test/with-volume:1", options: { tmpfs: ["/fast:size=1m"] } };
   const nowMs = Date.now();
   const seen: string[] = [];
-  for (const [i, jobCreatedAtMs] of [nowMs, nowMs, nowMs + 1].entries()) {
+  for (const [i, volumesSinceMs] of [nowMs, nowMs, nowMs + 1].entries()) {
     const task = taskId(`v-${i}`);
     await bench.runs(
-      spec(`touch /kept/${i}; echo /kept/*; ${FOREVER}`, { ...keys, jobCreatedAtMs }, task),
+      spec(`touch /kept/${i}; echo /kept/*; ${FOREVER}`, { ...keys, volumesSinceMs }, task),
     );
     seen.push((await bench.firstLine(task)).text);
     expect(await bench.status(task)).toMatchObject({ hasVolumes: true });
@@ -250,7 +250,7 @@ test("the VOLUME of an image outlives a task, but a new job of the same name get
   onTestFinished(() => other.remove({ v: true }));
   const options = { volumesFrom: [`container:${other.id}:ro`] };
   const script = `touch /fast/x 2>&-; echo /kept/* /fast/*; ${FOREVER}`;
-  await bench.runs(spec(script, { ...keys, options, jobCreatedAtMs: nowMs }));
+  await bench.runs(spec(script, { ...keys, options, volumesSinceMs: nowMs }));
   expect((await bench.firstLine(TASK)).text).toBe("/kept/0 /kept/1 /fast/*");
 });
 

@@ -39,11 +39,11 @@ export function mountFields(
 
 /**
  * The name of an anonymous volume. As with Compose, the next container of the slot gets the same
- * volume, but a job that was removed and is run again gets a new one.
+ * volume, but a job or service that was removed and is run again gets a new one.
  */
-function anonymousVolumeName({ slot, jobCreatedAtMs = 0 }: ContainerSpec, target: string): string {
+function anonymousVolumeName({ slot, volumesSinceMs = 0 }: ContainerSpec, target: string): string {
   const path = target.replace(/\/+$/u, "");
-  return `${slot}_${createHash("sha256").update(`${jobCreatedAtMs}${path}`).digest("hex").slice(0, 16)}`;
+  return `${slot}_${createHash("sha256").update(`${volumesSinceMs}${path}`).digest("hex").slice(0, 16)}`;
 }
 
 type Labelled = Extract<VolumeSpec, { kind: "named" | "bind" }>;

@@ -345,3 +345,27 @@ test("a port has the address that the service names", () => {
     { ...HTTP, host: 8081 },
   ]);
 });
+
+test("anonymous volumes are new only for a service that was created again by itself", () => {
+  const worker = new Worker();
+  const { cluster } = worker;
+  const [db, idle] = [serviceSpec("db", { type: "system" }), serviceSpec("idle", { replicas: 0 })];
+  const origin = (): unknown => {
+    cluster.now += 60_000;
+    cluster.settle();
+    return worker.change()?.upsert.find(({ desired }) => desired === "running")?.container
+      .volumesSinceMs;
+  };
+  cluster.put("j", db, idle);
+  const first = origin();
+  cluster.put("j", idle);
+  origin();
+  cluster.apply({ kind: "job-rollback", job: "j", to: 1, ifVersion: null });
+  expect(origin()).toBe(first);
+  cluster.apply({ kind: "service-remove", job: "j", service: "db", createdVersion: 3 });
+  cluster.apply({ kind: "service-put", job: "j", service: db, ifIndex: 0 });
+  const second = origin();
+  expect(second).toBeGreaterThan(Number(first));
+  cluster.put("j", { ...db, image: "new" });
+  expect(origin()).toBe(second);
+});

@@ -36,6 +36,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
     String(isProcess ? host : container),
   ]);
   const job = jobs.get(task.job);
+  const record = state.serviceRecord(task.job, task.service);
   const part = containerPartOf(spec);
   const filled = fillTemplates(
     { ...part, options: withDeviceIds(withHostname(task), task), usedVolumes: task.usedVolumes },
@@ -65,7 +66,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
         ORCH_NODE_NAME: node.name,
         ORCH_PUBLISH_ADDRESS: isProcess ? node.publishAddress : "0.0.0.0",
       },
-      ...(job === undefined ? {} : { jobCreatedAtMs: job.createdAtMs }),
+      ...(record === undefined ? {} : { volumesSinceMs: record.volumesSinceMs }),
       address: task.address ?? undefined,
       newMounts: newMounts(task, (key) => volumes.get(key)),
       ports: task.ports.map((port, i) => {

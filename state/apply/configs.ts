@@ -16,7 +16,7 @@ import type { Outcome } from "../outcome.ts";
 import { swarmServiceName } from "../swarm/names.ts";
 import type { Change, Tables } from "../tables.ts";
 import { CHANGED, refused } from "./outcomes.ts";
-import { historyOnlyBytes, isInHistory, servicesNeeding, userOf } from "./pins.ts";
+import { historyOnlyBytes, isInHistory, isNeededByUpdate, servicesWith, userOf } from "./pins.ts";
 
 type ConfigCommand = Extract<Command, { kind: `${ConfigKind}-${string}` }>;
 
@@ -94,13 +94,15 @@ function applyConfigRemove(
   const problem = checkVersion(tables, kind, name, ifVersion);
   if (problem !== null) return refused(problem);
   const old = tables.configsOf(kind).rows.get(name);
-  if (old?.job !== null) {
-    const known = [...tables.configsOf(kind).rows.values()].filter(({ job }) => job === null);
+  if (old?.job !== null || old.isRemoved === true) {
+    const known = [...tables.configsOf(kind).rows.values()].filter(
+      ({ job, isRemoved }) => job === null && isRemoved !== true,
+    );
     const names = known.map((config) => config.name);
     const hint = didYouMean(name, names, `orch ${kind} ls`);
     return refused(fault("not-found", `There is no ${kind} "${name}"`, hint, { [kind]: name }));
   }
-  const users = servicesNeeding(tables, kind, name);
+  const users = servicesWith(tables, kind, name);
   const user = users[0]?.job;
   if (user !== undefined) {
     const services = users.map(({ job, spec }) => swarmServiceName(job, spec));
@@ -108,7 +110,10 @@ function applyConfigRemove(
     const hint = `Remove it from the job's file and run the job again, or remove the job with \`orch job rm ${user}\`.`;
     return refused(fault("conflict", message, hint, { [kind]: name, job: user, services }));
   }
-  tables.removeConfig(kind, old, change);
+  if (isNeededByUpdate(tables, kind, name)) {
+    const removed = { ...old, isRemoved: true, modifiedIndex: change.index } as const;
+    tables.putConfig(kind, removed, change, "removed, but kept until an update is complete");
+  } else tables.removeConfig(kind, old, change);
   return CHANGED;
 }
 
@@ -150,18 +155,21 @@ export function putVersion(
 ): void {
   const { name, job, version, data } = content;
   const old = tables.configsOf(kind).rows.get(configKey(job, name));
-  const labels = content.labels ?? old?.labels;
+  const present = old?.isRemoved === true ? undefined : old;
+  const labels = content.labels ?? present?.labels;
+  const firstVersion = present === old ? old?.firstVersion : version;
   const config: Config = {
     name,
     job,
     version,
     data,
     ...(labels === undefined ? {} : { labels }),
+    ...(firstVersion === undefined ? {} : { firstVersion }),
     older:
       old === undefined || !keepsOld
         ? []
         : [...old.older, { version: old.version, data: old.data }],
-    createdAtMs: old?.createdAtMs ?? change.timeMs,
+    createdAtMs: present?.createdAtMs ?? change.timeMs,
     updatedAtMs: change.timeMs,
     modifiedIndex: change.index,
   };
@@ -174,7 +182,8 @@ function checkVersion(
   name: string,
   expected: number | null,
 ): Fault | null {
-  const actual = tables.configsOf(kind).rows.get(name)?.version ?? 0;
+  const old = tables.configsOf(kind).rows.get(name);
+  const actual = old === undefined || old.isRemoved === true ? 0 : old.version;
   if (expected === null || expected === actual) return null;
   const title = `${titleOf(kind)} "${name}"`;
   const message =

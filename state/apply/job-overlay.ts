@@ -12,6 +12,7 @@ import { isTerminal } from "../task.ts";
 import type { VolumeRecord } from "../volume.ts";
 import { serviceAddresses } from "./addresses.ts";
 import { withCreatedNetworks } from "./networks.ts";
+import { checkServiceSizes } from "./sizes.ts";
 
 /** Where a port without a number is published. Docker Swarm uses the same range. */
 const INGRESS_RANGE = { first: 30_000, last: 32_767 };
@@ -23,6 +24,7 @@ interface Circumstances {
   readonly volumes?: readonly VolumeRecord[] | undefined;
   /** If set, all other services stay as they are, and the job stays in or out of the overlay. */
   readonly only?: string;
+  readonly staysOutside?: boolean;
 }
 
 /**
@@ -34,12 +36,14 @@ export function joinOverlay(
   tables: Tables,
   old: Job | undefined,
   submitted: JobSpec,
-  { stopped, volumes = [], only }: Circumstances,
+  { stopped, volumes = [], only, staysOutside = false }: Circumstances,
 ): JobSpec | Fault {
   const bare = withCreatedNetworks(tables, withoutOverlay(submitted, only));
+  const tooLarge = checkServiceSizes(bare);
+  if (tooLarge !== null) return tooLarge;
   const settled = only === undefined ? undefined : old?.spec.services.find(mayJoinOverlay);
   const isUsed = settled ? settled.overlay !== undefined : usesOverlay(tables, old, bare, volumes);
-  if (!isUsed) return portConflict(tables, bare, stopped) ?? bare;
+  if (!isUsed || staysOutside) return portConflict(tables, bare, stopped) ?? bare;
   const before = new Map(old?.spec.services.map((service) => [service.name, service]));
   const choosePort = portChooser(tables, bare);
   const services: ServiceSpec[] = [];

@@ -23,6 +23,7 @@ import { joinOverlay, portConflict, withoutOverlay } from "./job-overlay.ts";
 import { checkImages, pinImages } from "./images.ts";
 import { hasSameTasks } from "../service-change.ts";
 import { startRollouts } from "./rollout-start.ts";
+import { checkServiceSizes } from "./sizes.ts";
 import { checkStandalone, checkSwarmNames, withSwarmFields } from "./swarm-names.ts";
 
 /**
@@ -60,6 +61,8 @@ export function applyJobPut(
   const joined = joinOverlay(tables, old, resolved, { stopped: [], volumes: settled.records });
   if ("code" in joined) return refused(joined);
   const spec = withSwarmFields(old, joined);
+  const tooLarge = checkServiceSizes(spec);
+  if (tooLarge !== null) return refused(tooLarge);
   for (const path of settled.records)
     tables.putVolume(path, change, `the relative path ${path.name} stays on ${path.nodeName}`);
   // To submit a job again resumes its paused rollouts.

@@ -75,7 +75,8 @@ function existing(
 ): number | null {
   const config = tables.configsOf(file.kind).rows.get(keyOfFile(job, file));
   if (config === undefined) return null;
-  if (file.version === 0)
+  if (file.version === 0 && config.isRemoved === true) return null;
+  if (file.version < (config.firstVersion ?? 1))
     return presentVersion(tables.jobs.rows.get(job)?.spec, file.kind, config) ?? config.version;
   if (dataOf(config, file.version) !== null) return file.version;
   return restored ? config.version : null;
@@ -123,6 +124,7 @@ function missing(
  * came with a job.
  */
 export function dropUnused(tables: Tables, change: Change): void {
+  for (const kind of KINDS) settleRemoved(tables, kind, change);
   const candidates = KINDS.flatMap((kind) =>
     [...tables.configsOf(kind).rows.values()]
       .filter(({ job, older }) => job !== null || older.length > 0)
@@ -136,6 +138,18 @@ export function dropUnused(tables: Tables, change: Change): void {
     if (config.job !== null && versions === undefined) tables.removeConfig(kind, config, change);
     else if (older.length < config.older.length)
       tables.putConfig(kind, { ...config, older }, change, null);
+  }
+}
+
+/** Ends the removals that have waited for an update. A rollback brings the content back. */
+function settleRemoved(tables: Tables, kind: ConfigKind, change: Change): void {
+  for (const config of tables.configsOf(kind).rows.values()) {
+    if (config.isRemoved !== true) continue;
+    const { isRemoved: _dropped, ...back } = { ...config, modifiedIndex: change.index };
+    if (servicesWith(tables, kind, config.name).length > 0)
+      tables.putConfig(kind, back, change, "is back, because a rollback needs it");
+    else if (!isNeededByUpdate(tables, kind, config.name))
+      tables.removeConfig(kind, config, change);
   }
 }
 
@@ -179,39 +193,39 @@ function usedVersions(
   return used;
 }
 
-/**
- * Returns the services that may still start a container with the config or secret of this name.
- * Tasks that were told to stop, or whose service was removed, do not count.
- */
-export function servicesNeeding(
+function uses({ files }: ServiceSpec, kind: ConfigKind, name: string): boolean {
+  return files.some((file) => file.external && file.kind === kind && file.name === name);
+}
+
+/** Returns the services whose present spec has the config or secret of this name. */
+export function servicesWith(
   tables: Tables,
   kind: ConfigKind,
   name: string,
 ): readonly { readonly job: string; readonly spec: ServiceSpec }[] {
-  const uses = ({ files }: ServiceSpec): boolean =>
-    files.some((file) => file.external && file.kind === kind && file.name === name);
-  return [...tables.jobs.rows.values()].flatMap(({ name: job, ...record }) => {
-    if (record.removing) return [];
+  return [...tables.jobs.rows.values()].flatMap(({ name: job, spec: { services }, removing }) =>
+    removing
+      ? []
+      : services.filter((spec) => uses(spec, kind, name)).map((spec) => ({ job, spec })),
+  );
+}
+
+/** Whether a rollback, or a task that was not told to stop, may need this config or secret. */
+export function isNeededByUpdate(tables: Tables, kind: ConfigKind, name: string): boolean {
+  return [...tables.jobs.rows.values()].some(({ name: job, rollouts = [], removing }) => {
     const tasks = tables.tasks
       .ofJob(job)
       .filter(
         ({ desired, state }) => desired === "running" && (!isTerminal(state) || state === "lost"),
       );
-    const earlier = [...tasks, ...(record.rollouts ?? []).flatMap(({ from }) => from ?? [])];
-    const names = new Set(earlier.filter(({ spec }) => uses(spec)).map(({ spec }) => spec.name));
-    return record.spec.services
-      .filter((spec) => uses(spec) || names.has(spec.name))
-      .map((spec) => ({ job, spec }));
+    const earlier = [...tasks, ...rollouts.flatMap(({ from }) => from ?? [])];
+    return !removing && earlier.some(({ spec }) => uses(spec, kind, name));
   });
 }
 
 /** Returns a job that uses the config or secret with this name, or null if there is none. */
 export function userOf(tables: Tables, kind: ConfigKind, name: string): string | null {
-  for (const { job, spec } of specsOf(tables)) {
-    const uses = (file: ServiceFile): boolean =>
-      file.external && file.kind === kind && file.name === name;
-    if (spec.files.some(uses)) return job;
-  }
+  for (const { job, spec } of specsOf(tables)) if (uses(spec, kind, name)) return job;
   return null;
 }
 

@@ -1,5 +1,7 @@
 import type { PlanAction } from "../command.ts";
+import { withoutMissing } from "../dependencies.ts";
 import type { Job } from "../job.ts";
+import { mayJoinOverlay } from "../overlay/networks.ts";
 import type { Reason } from "../reason.ts";
 import { counts, isOutdated, isUp, openRollout, type Rollout, rulesOf } from "../rollout.ts";
 import { jobSpecSchema } from "../schemas/job.ts";
@@ -117,10 +119,19 @@ function rollBack(
   const services = job.spec.services.map((service) =>
     names.has(service.name) ? (fromOf(service.name)?.spec ?? service) : service,
   );
-  const wanted = { ...job.spec, services };
+  // Only `service-remove` makes dependencies optional. An old version cannot work without a service
+  // that the failed file has dropped.
+  const wanted = {
+    ...job.spec,
+    services: job.removed?.[0] === undefined ? services : withoutMissing(services),
+  };
   if (!jobSpecSchema.safeParse(wanted).success) return false;
   if (checkSwarmNames(tables, wanted) !== null) return false;
-  const spec = joinOverlay(tables, { ...job, spec: wanted }, wanted, job);
+  // The other services keep their tasks, which would have no addresses in the overlay.
+  const staysOutside = job.spec.services.some(
+    (each) => mayJoinOverlay(each) && each.overlay === undefined,
+  );
+  const spec = joinOverlay(tables, { ...job, spec: wanted }, wanted, { ...job, staysOutside });
   if ("code" in spec) return false;
   const version = job.version + 1;
   const serviceVersions = { ...job.serviceVersions };

@@ -1,9 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { present } from "../../lib/assert.ts";
-import { jobPut, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
+import { idOf, nodeFacts, jobPut, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { MAX_VERSIONS } from "../job-history.ts";
 import type { Outcome } from "../outcome.ts";
 import { jobSpecSchema } from "../schemas/job.ts";
+import { MAX_SERVICE_CHARACTERS } from "../schemas/service.ts";
 import type { ServiceRecord } from "../service-record.ts";
 import { SnapshotDecoder, snapshotChunks } from "../snapshot/snapshot.ts";
 import type { ServiceSpec } from "../spec.ts";
@@ -37,12 +39,20 @@ class Stack extends TestCluster {
     return this.apply({ kind: "service-remove", job: "j", service, createdVersion });
   }
 
-  failUpdate(service: ServiceSpec): void {
+  failUpdate(service: ServiceSpec, meanwhile?: () => unknown): void {
     this.set({ ...service, image: "broken" });
     this.pass();
+    meanwhile?.();
     const task = this.live("j").find(({ spec }) => spec.image === "broken");
     this.report(present(task, "the update has begun"), "failed", { exitCode: 1 });
     this.settle();
+  }
+
+  /** The jobs in a snapshot of the state. */
+  reread(): unknown {
+    const decoder = new SnapshotDecoder();
+    for (const chunk of snapshotChunks(this.state.freeze())) decoder.add(chunk);
+    return decoder.finish().jobs;
   }
 
   rollouts(): readonly string[] {
@@ -153,9 +163,7 @@ describe("a removal", () => {
       stack.settle();
       expect([stack.state.tasksOfJob("j"), stack.record("c")]).toEqual([others, record]);
       expect(jobSpecSchema.safeParse(stack.state.jobs.get("j")?.spec).error).toBeUndefined();
-      const decoder = new SnapshotDecoder();
-      for (const chunk of snapshotChunks(stack.state.freeze())) decoder.add(chunk);
-      expect(decoder.finish().jobs).toEqual(stack.state.jobs);
+      expect(stack.reread()).toEqual(stack.state.jobs);
     }
     stack.remove("c");
     stack.settle();
@@ -250,4 +258,68 @@ it("the events of a service are those of Swarm", () => {
     "update j_a 2 1",
     "remove j_a",
   ]);
+});
+
+describe("an automatic rollback", () => {
+  it("works after a dependency was removed", () => {
+    const needy = { ...b, dependsOn: NEEDS_A };
+    const stack = new Stack(a, needy);
+    stack.failUpdate(needy, () => stack.remove("a"));
+    expect(stack.rollouts()).toEqual(["rollback done"]);
+  });
+
+  it("does not move its job into an overlay that came later", () => {
+    const stack = new Stack(a, b);
+    const facts = nodeFacts("n", { overlay: OVERLAY_ON });
+    stack.apply({ kind: "node-facts", node: idOf("n"), facts });
+    stack.failUpdate(a);
+    expect(stack.state.jobs.get("j")?.spec.services).toEqual([a, b]);
+  });
+});
+
+describe("a service of the largest size", () => {
+  const room = MAX_SERVICE_CHARACTERS - JSON.stringify({ ...a, command: [""] }).length;
+  const large = { ...a, command: ["x".repeat(room)] };
+  const network = { name: "j_default", isInternal: true } as const;
+  const pin = { digest: `sha256:${"0".repeat(64)}`, id: null };
+  const images = [{ service: "a", source: "registry", pin }] as const;
+
+  it.each<[string, (stack: Stack) => unknown]>([
+    ["nothing", () => null],
+    ["a network's settings", (stack) => stack.apply({ kind: "network-create", network })],
+    ["fields of the Docker API", (stack) => stack.set({ ...a, forceUpdate: 1 })],
+    ["a digest", (stack) => stack.apply({ ...jobPut("j", large), images })],
+  ])("leaves snapshots readable if the state adds %s", (_what, prepare) => {
+    for (const isWhole of [true, false]) {
+      const stack = new Stack({ ...b, networks: [{ name: "other" }] });
+      prepare(stack);
+      if (isWhole) stack.put("j", large);
+      else stack.set(large);
+      expect(stack.reread()).toEqual(stack.state.jobs);
+    }
+  });
+
+  it("cannot make its job too large for a restore", () => {
+    const wide = { ...a, replicas: 0, command: ["\u20ac".repeat(room - 10)] };
+    const stack = new Stack(...Array.from({ length: 32 }, (_, i) => ({ ...wide, name: `s${i}` })));
+    expect(stack.set(wide)).toMatchObject({ fault: { code: "too-large" } });
+  });
+});
+
+it("a step of pre_start runs when its service gets its first replica, and not again", () => {
+  const step = serviceSpec("a.pre-start-1", { replicas: 0, restart: ONCE });
+  const dependsOn = [{ ...NEEDS_A[0], service: step.name, condition: "completed" }] as const;
+  const stack = new Stack(step, { ...a, dependsOn, replicas: 0 });
+  const running = (): unknown => {
+    stack.settle();
+    return stack.live("j").flatMap(({ state, service }) => (state === "running" ? service : []));
+  };
+  stack.set({ ...a, dependsOn });
+  expect(running()).toEqual([step.name]);
+  stack.report(stack.task("j", step.name, 1), "complete");
+  stack.set({ ...a, dependsOn, replicas: 2 });
+  expect(running()).toEqual(["a", "a"]);
+  stack.remove(step.name);
+  stack.back("a");
+  expect(running()).toEqual(["a"]);
 });

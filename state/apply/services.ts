@@ -22,6 +22,7 @@ import { checkExternal, missingNetwork } from "./networks.ts";
 import { refused } from "./outcomes.ts";
 import { pinFiles } from "./pins.ts";
 import { startRollouts } from "./rollout-start.ts";
+import { checkGrowth } from "./sizes.ts";
 import { checkNewName, checkSwarmNames } from "./swarm-names.ts";
 
 /* Commands for one service. They leave the other services of its job alone. See decision 0056. */
@@ -197,6 +198,7 @@ function specWith(
     checkExternal(tables, job, service) ??
     checkSwarmNames(tables, spec) ??
     checkSpec(old, spec) ??
+    checkGrowth(old?.spec, spec) ??
     joinOverlay(tables, old, spec, { stopped, only: name })
   );
 }

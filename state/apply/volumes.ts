@@ -19,7 +19,7 @@ import {
   volumeKey,
 } from "../volume.ts";
 import { ignoreVolume } from "./found-volumes.ts";
-import { CHANGED, refused } from "./outcomes.ts";
+import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 
 /**
  * Returns the record of data that the slot has on another node, or null if the node may run the
@@ -166,6 +166,19 @@ export function applyVolumeForget(
     tables.removeVolume(record, change, message);
     ignoreVolume(tables, record.node, record.name, change);
   }
+  return CHANGED;
+}
+
+/** A later volume of this name attracts tasks again, because a user may have restored the data. */
+export function applyVolumeGone(
+  tables: Tables,
+  { volume, slot, node }: CommandOf<"volume-gone">,
+  change: Change,
+): Outcome {
+  const record = tables.volumes.rows.get(volumeKey(volume, slot));
+  if (record?.node !== node || userOf(tables, record) !== undefined) return UNCHANGED;
+  const message = `the volume ${volume} of slot ${slot} on ${record.nodeName} was removed`;
+  tables.removeVolume(record, change, message);
   return CHANGED;
 }
 

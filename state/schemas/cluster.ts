@@ -56,6 +56,10 @@ export const configSchema = z.object({
   version: countSchema.min(1),
   data,
   labels: configLabelsSchema.optional(),
+  /** Set if a user has removed it, but an unfinished update still needs the content. */
+  isRemoved: z.literal(true).optional(),
+  /** Set if it has taken the name of such a one. Earlier versions are for that update only. */
+  firstVersion: countSchema.optional(),
   /** The earlier versions that jobs or tasks still use, oldest first. */
   older: z.array(z.object({ version: countSchema.min(1), data })),
   createdAtMs: countSchema,

@@ -217,6 +217,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   }),
   /** Forgets where the data of one slot of a volume is, or of all its slots if `slot` is null. */
   z.object({ kind: z.literal("volume-forget"), volume: text, slot: slotNumber.nullable() }),
+  /** Forgets one slot's data if it is still expected on `node`, whose engine has removed it. */
+  z.object({ kind: z.literal("volume-gone"), volume: text, slot: slotNumber, node: nodeIdSchema }),
   z.object({ kind: z.literal("config-put"), ...put }),
   z.object({ kind: z.literal("config-remove"), name: text, ifVersion }),
   /**

@@ -9,6 +9,11 @@ export const serviceRecordRowSchema = z.object({
   /** The version of the job that added the service. Older tasks belong to an earlier service. */
   createdVersion: countSchema,
   createdAtMs: countSchema,
+  /**
+   * Part of the names of its anonymous volumes. It is the job's time, unless the service was
+   * created by itself. So a service finds its data again when a file or a rollback brings it back.
+   */
+  volumesSinceMs: countSchema,
   updatedAtMs: countSchema,
   /** The log index of the last change of the service. The progress of a rollout is no change. */
   modifiedIndex: countSchema,

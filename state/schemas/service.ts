@@ -379,6 +379,10 @@ export const serviceSchema = fields.superRefine((service, context) => {
   }
 });
 
+export function isTooLarge(service: object): boolean {
+  return JSON.stringify({ ...service, overlay: undefined }).length > MAX_SERVICE_CHARACTERS;
+}
+
 /** Yields what is wrong with the combination of the fields. Each single field is already valid. */
 function* problemsOf(
   service: Fields,
@@ -428,7 +432,7 @@ function* problemsOf(
   if (joined !== null) yield [["networks", joined], "must not be joined twice"];
   const published = duplicateOf(ports.map((port) => publishedPort(port, ports)));
   if (published !== null) yield [["ports", published], "must not be published twice"];
-  if (JSON.stringify({ ...service, overlay: undefined }).length > MAX_SERVICE_CHARACTERS) {
+  if (isTooLarge(service)) {
     yield [[], "must not be larger than 32 KiB: put large values into a config or a volume"];
   }
 }

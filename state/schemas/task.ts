@@ -197,8 +197,8 @@ export const containerSchema = containerPartSchema.extend({
   service: z.string(),
   /** The volumes that must exist already, by the engine's names. */
   usedVolumes: z.array(z.string()),
-  /** Distinguishes the job from an earlier job with the same name. Absent if the job is gone. */
-  jobCreatedAtMs: countSchema.optional(),
+  /** Keeps anonymous volumes apart from those of an earlier service. Absent if it was removed. */
+  volumesSinceMs: countSchema.optional(),
   /** The targets of the mounts whose folder on the machine is created if it is missing. */
   newMounts: z.array(mountTargetSchema),
   /** The container's address in the overlay. Absent if it has none. */

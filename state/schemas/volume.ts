@@ -3,7 +3,7 @@ import { countSchema, nodeIdSchema } from "./ids.ts";
 
 /**
  * Where the data of one slot is. The record is made when the slot's first task is placed, and it
- * stays when the job or the node is gone. Only `orch volume forget` removes it.
+ * stays when the job or the node is gone. `orch volume forget` or `docker volume rm` removes it.
  */
 export const volumeRecordSchema = z.object({
   /** The name of the data: see `dataMounts` in volume.ts. */

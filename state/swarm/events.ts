@@ -76,8 +76,15 @@ function nodeValues({ availability, leaving, liveness }: NodeRecord): Values {
 }
 
 /** The logins to registries are secrets that Docker's tools do not see. */
-export function configEvents(action: Action, type: ConfigKind, config: Config): SwarmEvent[] {
-  if (isLoginName(config.name)) return [];
+export function configEvents(
+  type: ConfigKind,
+  old: Config | undefined,
+  next: Config | undefined,
+): SwarmEvent[] {
+  const [before, after] = [old, next].map((each) => (each?.isRemoved === true ? undefined : each));
+  const config = after ?? before;
+  if (config === undefined || isLoginName(config.name)) return [];
+  const action = before === undefined ? "create" : after === undefined ? "remove" : "update";
   const attributes = { name: swarmConfigName(config) };
   return [{ type, action, id: swarmConfigId(type, config), attributes }];
 }

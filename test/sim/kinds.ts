@@ -4,6 +4,7 @@ import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
 import { isGlobal, slotOfNode } from "../../state/slots.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
+import { isTerminal } from "../../state/task.ts";
 import { every } from "../fixtures/calendar.ts";
 import { serviceSpec } from "../fixtures/cluster.ts";
 import type { SimHost } from "./host.ts";
@@ -24,9 +25,11 @@ export function withKinds(prng: Prng): JobSpec {
     deadlineMs: 8000,
   });
   const overlap = prng.pick(["skip", "wait", "replace"] as const);
+  const work = batch();
+  const isLimited = work.type === "batch" && overlap !== "skip";
   const services = [
     serviceSpec("agent", { ...base, type: "system" }),
-    serviceSpec("work", batch()),
+    serviceSpec("work", { ...work, ...(isLimited && { replicas: 3, maxConcurrent: 2 }) }),
     serviceSpec("cron", { ...batch(), schedule: every(6, { overlap }) }),
   ];
   return { name: KINDS, services };
@@ -66,10 +69,25 @@ export function checkKinds(hosts: ReadonlyMap<NodeId, SimHost>): void {
     const runs = state.timetable(KINDS, "cron")?.runs ?? [];
     if (new Set(runs.map(({ dueDateMs }) => dueDateMs)).size < runs.length)
       throw new Violation("runs begin once", JSON.stringify(runs));
+    checkConcurrency(state);
     for (const { id, spec, slot, node } of state.tasksOfJob(KINDS)) {
       const record = node === null ? undefined : state.nodes.get(node);
       if (isGlobal(spec) && record !== undefined && slotOfNode(record) !== slot)
         throw new Violation("one for each node", `${id} of slot ${slot} is on ${node}`);
     }
   }
+}
+
+/** A reinstated task does not count, because it was lost when the others were created. */
+function checkConcurrency(state: ClusterState): void {
+  const limited = state
+    .tasksOfJob(KINDS)
+    .filter(
+      (task) =>
+        task.spec.maxConcurrent !== undefined &&
+        task.reinstatedIndex === null &&
+        !isTerminal(task.state),
+    );
+  if (limited.length > (limited[0]?.spec.maxConcurrent ?? 0))
+    throw new Violation("max concurrent", limited.map(({ id }) => id).join());
 }

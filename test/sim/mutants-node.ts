@@ -351,4 +351,25 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     find: "const timeMs = this.at(now);",
     replace: "const timeMs = now;",
   },
+  {
+    rule: "decision 0056",
+    name: "a removed service keeps its record",
+    file: "state/service-record.ts",
+    find: "this.#table.remove(serviceRecordKey(job.name, name));",
+    replace: "",
+  },
+  {
+    rule: "decision 0056",
+    name: "an update of a service ignores a stale index",
+    file: "state/apply/services.ts",
+    find: "if (actual === expected) return record;",
+    replace: "if (actual >= expected) return record;",
+  },
+  {
+    rule: "decision 0056",
+    name: "a batch service ignores its limit of concurrent tasks",
+    file: "scheduler/batch/reconcile.ts",
+    find: "room--;",
+    replace: "",
+  },
 ];

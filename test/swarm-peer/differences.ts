@@ -7,12 +7,6 @@ export const FILTER_ERROR: Difference = {
   lines: /^(- .*: I|\+ .*: i)nvalid filter 'color'$/,
 };
 
-export const KEPT_FOR_ROLLBACK: Difference = {
-  how: "A secret or config stays in use until the update that drops it ends, because a rollback needs it.",
-  lines:
-    /^- (Site_v2.key|exit 0)$|^\+ (exit 1|stderr: .* is in use by the following service: user)$/,
-};
-
 export const OWN_BRIDGE: Difference = {
   how: "The engine has orch's bridge instead of `docker_gwbridge`.",
   lines: /^(- <short id> docker_gwbridge|\+ <short id> 0-orch-\w+) bridge local$/,

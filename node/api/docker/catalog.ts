@@ -81,9 +81,9 @@ export function configEntries(state: ClusterState, kind: ConfigKind): readonly C
   });
 }
 
-/** The content that services get now. Null if it came with a job that no longer uses it. */
+/** The content that services get now. Null if it was removed, or if its job no longer uses it. */
 export function shownData(state: ClusterState, kind: ConfigKind, config: Config): string | null {
-  if (config.job === null) return config.data;
+  if (config.job === null) return config.isRemoved === true ? null : config.data;
   const job = state.jobs.get(config.job);
   return job === undefined || job.removing ? null : presentData(job.spec, kind, config);
 }

@@ -142,7 +142,8 @@ export function answerQuery(
       return listConfigs("secret", state.secrets, state);
     case "secret": {
       const secret = state.secrets.get(query.secret);
-      if (secret === undefined) return noSuchConfig("secret", state.secrets, query.secret);
+      if (secret === undefined || secret.isRemoved === true)
+        return noSuchConfig("secret", state.secrets, query.secret);
       return ok(configView("secret", secret, state));
     }
     case "cluster":
@@ -312,7 +313,8 @@ export function taskView(state: ClusterState, task: Task): TaskView {
 
 function showConfig(state: ClusterState, name: string): QueryResult {
   const config = state.configs.get(name);
-  if (config === undefined) return noSuchConfig("config", state.configs, name);
+  if (config === undefined || config.isRemoved === true)
+    return noSuchConfig("config", state.configs, name);
   const view = configView("config", config, state);
   return ok({ ...view, data: config.data } satisfies ConfigContentView);
 }
@@ -322,7 +324,9 @@ function listConfigs(
   configs: ReadonlyMap<string, Config>,
   source: ClusterDate,
 ): QueryResult {
-  const sorted = [...configs.values()].toSorted(byName);
+  const sorted = [...configs.values()]
+    .filter(({ isRemoved }) => isRemoved !== true)
+    .toSorted(byName);
   return ok(sorted.map((config) => configView(kind, config, source)));
 }
 

@@ -27,7 +27,7 @@ export function configSteps(kind: "config" | "secret"): readonly Step[] {
     works(`docker service update -q --${kind}-rm first --${kind}-add Site_v2.key user`),
     works(`${docker} rm first`),
     setup(`docker service update -d --${kind}-rm Site_v2.key --update-monitor 1m user`),
-    works(`${docker} rm Site_v2.key`, known.KEPT_FOR_ROLLBACK),
+    works(`${docker} rm Site_v2.key`),
     setup(`remove_services; ${docker} ls -q | xargs -r ${docker} rm`),
     fails(`${docker} rm nothing`),
     works(`${docker} ls`),

@@ -93,13 +93,49 @@ describe.each(["config", "secret"] as const)("a %s", (kind) => {
     },
   );
 
-  test("stays while an update can still return to it", async () => {
-    const cluster = await shop(true);
-    cluster.put("shop", serviceSpec("web"));
-    expect((await send(cluster, `DELETE /${kind}s/shop_db`)).status).toBe(400);
-    cluster.settle();
-    expect((await send(cluster, `DELETE /${kind}s/shop_db`)).status).toBe(204);
-  });
+  test.each([
+    { fails: false, isMadeAgain: false, versions: [] },
+    { fails: true, isMadeAgain: false, versions: [1] },
+    { fails: false, isMadeAgain: true, versions: [1, 2] },
+    { fails: true, isMadeAgain: true, versions: [1, 2] },
+  ])(
+    "can be removed during the update that drops it: %j",
+    async ({ fails, isMadeAgain, versions }) => {
+      const cluster = await shop(true);
+      const { spec } = cluster.task("shop", "web", 1);
+      const listed = async (): Promise<unknown[]> => (await send(cluster, `GET /${kind}s`)).body;
+      const kept = (): readonly number[] =>
+        [...cluster.state[`${kind}s`].values()]
+          .flatMap((each) => each.older.concat(each))
+          .map(({ version }) => version);
+      const { ID } = (await send(cluster, `GET /${kind}s/shop_db`)).body;
+      cluster.put("shop", serviceSpec("web"));
+      cluster.pass();
+      expect((await send(cluster, `DELETE /${kind}s/shop_db`)).status).toBe(204);
+      expect([await listed(), kept(), cluster.put("late", spec).kind]).toEqual([
+        [],
+        [1],
+        "refused",
+      ]);
+      cluster.now += 1;
+      if (isMadeAgain) await send(cluster, create, SPEC);
+      for (const task of cluster.live("shop"))
+        if (fails && task.version === 2) cluster.report(task, "failed", { exitCode: 1 });
+      cluster.settle();
+      expect(kept()).toEqual(versions);
+      expect(await listed()).toHaveLength(Math.min(versions.length, 1));
+      const events = cluster.events
+        .flatMap(({ swarm = [] }) => swarm)
+        .filter(({ id }) => id === ID);
+      const back = fails && !isMadeAgain ? ["create"] : [];
+      expect(events.map(({ action }) => action)).toEqual(["create", "remove", ...back]);
+      // The next deploy gets the content that is listed now.
+      cluster.put("shop", spec);
+      expect(cluster.state.jobs.get("shop")?.spec.services[0]?.files[0]?.version).toBe(
+        versions.at(-1),
+      );
+    },
+  );
 
   test("is chosen by its id, if a job has brought one of the same name", async () => {
     const cluster = await shop(false, await shop(true));

@@ -1,7 +1,9 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import type { OrchError } from "../../../../lib/errors.ts";
-import { dataNames, engineKey } from "../../../../state/volume.ts";
+import { nodeIdSchema } from "../../../../state/schemas/ids.ts";
+import { swarmNodeId } from "../../../../state/swarm/ids.ts";
+import { dataNames, engineKey, withTemplate } from "../../../../state/volume.ts";
 import {
   type DockerCall,
   type Endpoint,
@@ -12,7 +14,7 @@ import {
 } from "../endpoint.ts";
 import { unsupported } from "../errors.ts";
 import { struct } from "../spec/shape.ts";
-import { PASS, REMOVED, tryRemoval } from "./writes.ts";
+import { PASS, REMOVED, write } from "./writes.ts";
 
 /* As in Swarm, volumes belong to the engine of one node. */
 
@@ -20,8 +22,15 @@ import { PASS, REMOVED, tryRemoval } from "./writes.ts";
 const RELEASE_MS = 15_000;
 const RETRY_MS = 200;
 
-/** `hasService`: whether a service that was not removed mounts the volume. */
-const recordSchema = z.object({ volume: z.string(), slot: z.int(), hasService: z.boolean() });
+const recordSchema = z.object({
+  volume: z.string(),
+  slot: z.int(),
+  node: nodeIdSchema,
+  /** The name with its templates filled in. */
+  engineName: z.string(),
+  /** Whether a service that was not removed mounts the volume. */
+  hasService: z.boolean(),
+});
 
 /** The data that the cluster expects on the engine of the node in the input. */
 const RECORDS: Question<z.infer<typeof recordSchema>> = {
@@ -37,9 +46,13 @@ const RECORDS: Question<z.infer<typeof recordSchema>> = {
     return [...state.volumes.values()].flatMap(({ name, slot, node }) => {
       const holder = state.nodes.get(node);
       if (self === undefined || holder === undefined) return [];
-      return engineKey(holder) === engineKey(self)
-        ? { volume: name, slot, hasService: mounted.has(name) }
-        : [];
+      if (engineKey(holder) !== engineKey(self)) return [];
+      const engineName = Object.entries({
+        "Task.Slot": String(slot),
+        "Node.Hostname": holder.name,
+        "Node.ID": swarmNodeId(node),
+      }).reduce((text, [template, value]) => withTemplate(text, template, value), name);
+      return { volume: name, slot, node, engineName, hasService: mounted.has(name) };
     });
   },
 };
@@ -52,19 +65,21 @@ async function remove(
   call: DockerCall,
   removedBy: (answer: EngineAnswer) => readonly string[],
 ): Promise<Reply> {
-  const records = await call.ask(RECORDS, call.backend.local().id);
-  // Scripts remove a volume when its stack is no longer listed, but its containers stop later.
-  const isReleased = records.some((each) => each.volume === call.request.id && !each.hasService);
-  const untilMs = performance.now() + (isReleased ? RELEASE_MS : 0);
+  const self = call.backend.local().id;
+  const untilMs = performance.now() + RELEASE_MS;
+  let records = await call.ask(RECORDS, self);
   let answer = await call.engine();
+  // Scripts remove a volume when its stack is no longer listed, but its containers stop later.
   while (answer?.status === 409 && performance.now() < untilMs) {
     await delay(RETRY_MS);
+    records = await call.ask(RECORDS, self);
+    if (!records.some((each) => each.engineName === call.request.id && !each.hasService)) break;
     answer = await call.engine();
   }
   if (answer === null) return PASS;
   const names = new Set(removedBy(answer));
-  for (const { volume, slot } of records)
-    if (names.has(volume)) await tryRemoval(call, { kind: "volume-forget", volume, slot });
+  for (const { volume, slot, node, engineName } of records)
+    if (names.has(engineName)) await write(call, { kind: "volume-gone", volume, slot, node });
   return answer.status === 204 ? REMOVED : ok(answer.body, answer.status);
 }
 

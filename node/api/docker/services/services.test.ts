@@ -345,3 +345,19 @@ test.each([
     username === null ? null : { kind: "password", username, password: "p:q" },
   );
 });
+
+test("a stack leaves a service of its own name alone, also after a restore", async () => {
+  const [old, cluster] = [new TestCluster(), new TestCluster()];
+  await create(old, "web");
+  for (const name of ["web_web", "web_db"])
+    await create(old, name, { Labels: { "com.docker.stack.namespace": "web" } });
+  for (const { spec, version, stopped, origin } of old.state.jobs.values())
+    cluster.apply({ kind: "job-restore", spec, version, stopped, origin });
+  const stack = await get(
+    cluster,
+    '/services?filters={"label":["com.docker.stack.namespace=web"]}',
+  );
+  for (const { ID } of stack) await dockerRequest(cluster, `DELETE /services/${ID}`);
+  expect(stack).toHaveLength(2);
+  expect(await get(cluster, "/services")).toMatchObject([{ Spec: { Name: "web" } }]);
+});
