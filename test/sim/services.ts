@@ -11,7 +11,12 @@ import { Violation } from "./violation.ts";
 export const STACK = "stack";
 
 /** A command for one service of `spec`, by a user who has read `state`. That may be out of date. */
-export function serviceCommand(prng: Prng, state: ClusterState, spec: JobSpec): UserCommand {
+export function serviceCommand(
+  prng: Prng,
+  state: ClusterState,
+  spec: JobSpec,
+  earlier: readonly { readonly command: UserCommand }[],
+): UserCommand {
   const job = spec.name;
   const drawn = prng.pick(spec.services);
   const service = job === STACK ? prng.pick(["a", "b", "c"]) : drawn.name;
@@ -20,6 +25,12 @@ export function serviceCommand(prng: Prng, state: ClusterState, spec: JobSpec): 
   const roll = ifIndex === 0 ? 100 : prng.below(100);
   if (roll < 30) return { kind: "service-remove", job, service, createdVersion };
   if (roll < 45) return { kind: "service-rollback", job, service, ifIndex };
+  const rival = earlier.findLast(
+    ({ command }) => command.kind === "service-put" && command.job === job && command.ifIndex > 0,
+  )?.command;
+  // Two users have read the same index.
+  if (roll < 70 && job === STACK && rival?.kind === "service-put")
+    return { ...rival, service: { ...drawn, name: rival.service.name } };
   return { kind: "service-put", job, service: { ...drawn, name: service }, ifIndex };
 }
 

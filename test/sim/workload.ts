@@ -134,7 +134,7 @@ export class Workload {
   #editService(drawn: string, state: ClusterState): Ask {
     const job = ["alpha", "fixed", ONCE, DATA].includes(drawn) ? drawn : STACK;
     const spec = withRolloutRules(jobSpec(this.#prng, job), this.#keys);
-    const command = serviceCommand(this.#prng, state, spec);
+    const command = serviceCommand(this.#prng, state, spec, this.#writes);
     if (command.kind === "service-remove") this.#removed.add(job);
     return this.#write(job, command);
   }

@@ -135,17 +135,13 @@ export function answerQuery(
     case "new-ports":
       return ok(newPorts(state, query.spec));
     case "configs":
-      return listConfigs("config", state.configs, state);
+      return listConfigs("config", state);
     case "config":
-      return showConfig(state, query.config);
+      return showConfig("config", state, query.config);
     case "secrets":
-      return listConfigs("secret", state.secrets, state);
-    case "secret": {
-      const secret = state.secrets.get(query.secret);
-      if (secret === undefined || secret.isRemoved === true)
-        return noSuchConfig("secret", state.secrets, query.secret);
-      return ok(configView("secret", secret, state));
-    }
+      return listConfigs("secret", state);
+    case "secret":
+      return showConfig("secret", state, query.secret);
     case "cluster":
       return ok(clusterView(state, context));
     default:
@@ -311,23 +307,23 @@ export function taskView(state: ClusterState, task: Task): TaskView {
   };
 }
 
-function showConfig(state: ClusterState, name: string): QueryResult {
-  const config = state.configs.get(name);
-  if (config === undefined || config.isRemoved === true)
-    return noSuchConfig("config", state.configs, name);
-  const view = configView("config", config, state);
-  return ok({ ...view, data: config.data } satisfies ConfigContentView);
+function showConfig(kind: ConfigKind, state: ClusterState, name: string): QueryResult {
+  const configs = configsOf(kind, state);
+  const config = configs.get(name);
+  if (config === undefined) return noSuchConfig(kind, configs, name);
+  const view = configView(kind, config, state);
+  return ok(
+    kind === "secret" ? view : ({ ...view, data: config.data } satisfies ConfigContentView),
+  );
 }
 
-function listConfigs(
-  kind: ConfigKind,
-  configs: ReadonlyMap<string, Config>,
-  source: ClusterDate,
-): QueryResult {
-  const sorted = [...configs.values()]
-    .filter(({ isRemoved }) => isRemoved !== true)
-    .toSorted(byName);
-  return ok(sorted.map((config) => configView(kind, config, source)));
+function listConfigs(kind: ConfigKind, state: ClusterState): QueryResult {
+  const sorted = [...configsOf(kind, state).values()].toSorted(byName);
+  return ok(sorted.map((config) => configView(kind, config, state)));
+}
+
+function configsOf(kind: ConfigKind, state: ClusterState): ReadonlyMap<string, Config> {
+  return new Map([...state[`${kind}s`]].filter(([, { isRemoved }]) => isRemoved !== true));
 }
 
 function configView(kind: ConfigKind, config: Config, source: ClusterDate): ConfigView {

@@ -112,11 +112,9 @@ describe.each(["config", "secret"] as const)("a %s", (kind) => {
       cluster.put("shop", serviceSpec("web"));
       cluster.pass();
       expect((await send(cluster, `DELETE /${kind}s/shop_db`)).status).toBe(204);
-      expect([await listed(), kept(), cluster.put("late", spec).kind]).toEqual([
-        [],
-        [1],
-        "refused",
-      ]);
+      const files = spec.files.map((file) => ({ ...file, version: 0 }));
+      const late = cluster.put("late", { ...spec, files });
+      expect([await listed(), kept(), late.kind]).toEqual([[], [1], "refused"]);
       cluster.now += 1;
       if (isMadeAgain) await send(cluster, create, SPEC);
       for (const task of cluster.live("shop"))
