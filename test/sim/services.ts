@@ -11,12 +11,7 @@ import { Violation } from "./violation.ts";
 export const STACK = "stack";
 
 /** A command for one service of `spec`, by a user who has read `state`. That may be out of date. */
-export function serviceCommand(
-  prng: Prng,
-  state: ClusterState,
-  spec: JobSpec,
-  earlier: readonly { readonly command: UserCommand }[],
-): UserCommand {
+export function serviceCommand(prng: Prng, state: ClusterState, spec: JobSpec): UserCommand {
   const job = spec.name;
   const drawn = prng.pick(spec.services);
   const service = job === STACK ? prng.pick(["a", "b", "c"]) : drawn.name;
@@ -25,12 +20,6 @@ export function serviceCommand(
   const roll = ifIndex === 0 ? 100 : prng.below(100);
   if (roll < 30) return { kind: "service-remove", job, service, createdVersion };
   if (roll < 45) return { kind: "service-rollback", job, service, ifIndex };
-  const rival = earlier.findLast(
-    ({ command }) => command.kind === "service-put" && command.job === job && command.ifIndex > 0,
-  )?.command;
-  // Two users have read the same index.
-  if (roll < 70 && job === STACK && rival?.kind === "service-put")
-    return { ...rival, service: { ...drawn, name: rival.service.name } };
   return { kind: "service-put", job, service: { ...drawn, name: service }, ifIndex };
 }
 
@@ -49,7 +38,7 @@ export function checkRecords(state: ClusterState): void {
   }
 }
 
-/** Checks the acknowledged commands for the services of STACK against its history. */
+/** Checks that an index allows one update, and that the history of STACK has each update. */
 export function checkServiceWrites(
   state: ClusterState,
   writes: readonly { readonly command: UserCommand; readonly version: number | null }[],
@@ -57,12 +46,13 @@ export function checkServiceWrites(
   const versions = state.versionsOf(STACK);
   const seen = new Set<string>();
   for (const { command, version } of writes) {
-    if (command.kind !== "service-put" || command.job !== STACK || version === null) continue;
+    if (command.kind !== "service-put" || version === null) continue;
     const { name, environment } = command.service;
-    const read = `${name} at ${command.ifIndex}`;
+    const read = `${command.job}.${name} at ${command.ifIndex}`;
     if (command.ifIndex > 0 && seen.has(read))
       throw new Violation("one service", `two users have updated ${read}`);
     seen.add(read);
+    if (command.job !== STACK) continue;
     const [before, after] = [version - 1, version].map(
       (number) => versions.find((each) => each.version === number)?.services,
     );

@@ -132,9 +132,14 @@ export class Workload {
   }
 
   #editService(drawn: string, state: ClusterState): Ask {
+    // Two users have read the same index.
+    const rival = this.#writes.findLast(
+      ({ command }) => command.kind === "service-put" && command.ifIndex > 0,
+    );
+    if (rival !== undefined && this.#prng.chance(250)) return this.#write(rival.job, rival.command);
     const job = ["alpha", "fixed", ONCE, DATA].includes(drawn) ? drawn : STACK;
     const spec = withRolloutRules(jobSpec(this.#prng, job), this.#keys);
-    const command = serviceCommand(this.#prng, state, spec, this.#writes);
+    const command = serviceCommand(this.#prng, state, spec);
     if (command.kind === "service-remove") this.#removed.add(job);
     return this.#write(job, command);
   }
