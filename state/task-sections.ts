@@ -76,12 +76,12 @@ function cellsOf(task: Task, services: ServiceNumbers): readonly unknown[] {
 
 function taskOf(cells: unknown, shared: SharedParts): Task {
   check(
-    Array.isArray(cells) && cells.length === FIELDS.length + 1,
+    Array.isArray(cells) && cells.length <= FIELDS.length + 1,
     "a task has a wrong number of fields",
   );
   const row: Record<string, unknown> = {};
   for (const [i, field] of FIELDS.entries())
-    if (cells[i + 1] !== null || !OPTIONAL.has(field)) row[field] = cells[i + 1];
+    if ((cells[i + 1] ?? null) !== null || !OPTIONAL.has(field)) row[field] = cells[i + 1];
   accept(taskRowSchema, row);
   return {
     ...row,

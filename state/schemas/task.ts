@@ -125,7 +125,6 @@ export const taskSchema = z.object({
   mustRestart: z.literal(true).optional(),
   /** Set if the container writes to a volume. Its image may declare one that the service lacks. */
   hasVolumes: z.literal(true).optional(),
-  containerId: containerIdSchema,
   /** Why the task is to be replaced on another node. Absent if it may stay. */
   moving: reasonSchema.optional(),
   /** The earlier task of the slot that this one replaces. */
@@ -150,6 +149,8 @@ export const taskSchema = z.object({
   finishedAtMs: z.int().nullable(),
   /** The log index of the last change. */
   modifiedIndex: countSchema,
+  // New fields are optional and come last, because backups have the values in this order.
+  containerId: containerIdSchema,
 });
 
 /** A task in a snapshot. It has no spec, because the snapshot contains each service separately. */

@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { nodeFacts, idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { backupLines, BackupReader } from "./backup.ts";
@@ -34,6 +35,19 @@ function read(lines: readonly string[]): ReturnType<BackupReader["finish"]> {
 }
 
 describe("a backup", () => {
+  // Never write this file again. It stands for the backups that users already have.
+  it("of an earlier version can be restored", () => {
+    const file = new URL("../../test/fixtures/first-backup.jsonl", import.meta.url);
+    const { state } = read(readFileSync(file, "utf8").trimEnd().split("\n"));
+    const cluster = new TestCluster();
+    const volumes = [...state.volumes.values()];
+    cluster.admit("b", "a");
+    for (const job of state.jobs.values()) cluster.apply({ kind: "job-restore", ...job, volumes });
+    cluster.settle();
+    expect(cluster.live("shop")).toMatchObject([{ node: idOf("a"), usedVolumes: ["shop_data"] }]);
+    expect(cluster.state.serviceRecord("shop", "db")).toBeDefined();
+  });
+
   it("contains the state, and which cluster and time it is from", () => {
     const cluster = busy();
     const { head, state } = read(whole(cluster));
