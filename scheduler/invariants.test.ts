@@ -7,8 +7,9 @@ import type { NodeId } from "../state/ids.ts";
 import type { Outcome } from "../state/outcome.ts";
 import type { Task, TaskState } from "../state/task.ts";
 import { isTerminal, TRANSITIONS } from "../state/task.ts";
+import { usesData } from "../state/volume.ts";
 import { nodeFacts, serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
-import { action, JOBS, NODES, perform, STATES } from "../test/fixtures/random-cluster.ts";
+import { action, JOBS, NODES, perform, STATES, VOLUMES } from "../test/fixtures/random-cluster.ts";
 import { HISTORY_MS } from "./reconcile.ts";
 import { schedule } from "./schedule.ts";
 
@@ -92,6 +93,13 @@ function checkAll(found: readonly string[], state: ClusterState): void {
   expect(found).toEqual([]);
   checkAllocations(state);
   checkSlots(state);
+  const live = [...state.tasks.values()].filter(
+    (task) => task.node !== null && !isTerminal(task.state),
+  );
+  const away = [...state.volumes.values()].flatMap((record) =>
+    live.filter((task) => usesData(task, record) && task.node !== record.node),
+  );
+  expect(away, "a task runs only where its data is").toEqual([]);
 }
 
 /** Checks all invariants after every command. */
@@ -117,6 +125,7 @@ describe("after any sequence of commands", () => {
         // Start with running tasks, so that most runs have something that can go wrong.
         cluster.admit("a", "b");
         cluster.put("j", serviceSpec("s", { replicas: 4 }));
+        cluster.put("k", serviceSpec("s", { replicas: 1, volumes: VOLUMES }));
         cluster.settle();
         for (const step of actions) perform(cluster, step, plans);
         expect(replayed(cluster.log)).toEqual(comparedParts(cluster.state));

@@ -256,7 +256,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
       "node/api/docker/spec/",
       "node/machine/prompt.ts",
     ],
-    types: VIEWS,
+    types: [...VIEWS, "node/api/docker/containers/running.ts"],
   },
   // The CLI gets everything else over HTTP. Both programs ask for tokens in the same way.
   "cli/": {

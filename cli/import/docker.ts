@@ -1,8 +1,11 @@
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import type { RunningContainer } from "../../node/api/docker/containers/running.ts";
 import { parseAnswer } from "../boundary.ts";
 import { newPool, type RequestPool } from "../undici.ts";
-import type { Inventory, Network, Service, Spec, Swarm } from "./shapes.ts";
+import type { Inventory, Network, Orch, OrchNode, Service, Spec, Swarm } from "./shapes.ts";
 
+/** The config that exists in Swarm while an import moves services. */
+export const LOCK_CONFIG = "orch-import-lock";
 const CALL_MS = 60_000;
 const MAX_UPDATE_TRIES = 5;
 
@@ -91,32 +94,44 @@ export class Docker {
   }
 }
 
-/** Reads a whole Swarm. Throws OrchError if `from` is not one of its managers. */
+/** Asks nodes of orch what their engines run. Leaves out the nodes that cannot tell. */
+export async function readContainers(
+  orch: Docker,
+  nodes: readonly OrchNode[],
+): Promise<Orch["containers"]> {
+  const found = new Map<string, readonly RunningContainer[]>();
+  await Promise.allSettled(
+    nodes
+      .filter(({ status }) => status !== "down" && status !== "left")
+      .map(async ({ id }) => found.set(id, await orch.call("GET", `/orch/nodes/${id}/containers`))),
+  );
+  return found;
+}
+
+export async function readOrch(orch: Docker, nodes: readonly OrchNode[]): Promise<Orch> {
+  return { ...(await orch.inventory()), nodes, containers: await readContainers(orch, nodes) };
+}
+
 export async function readSwarm(from: Docker): Promise<Swarm> {
-  await requireManager(from);
   const inventory = await from.inventory();
   const networks = [...inventory.networks];
-  const imageVolumes = new Map<string, readonly string[]>();
   for (const { Spec: spec } of inventory.services) {
     // The list lacks Swarm's own ids of the networks `host` and `bridge`.
     for (const { Target } of spec.TaskTemplate.Networks ?? spec.Networks ?? [])
       if (!networks.some(({ Id }) => Id === Target))
         networks.push({ ...(await from.call<Network>("GET", `/networks/${Target}`)), Id: Target });
-    const name = spec.TaskTemplate.ContainerSpec?.Image;
-    if (name === undefined || imageVolumes.has(name)) continue;
-    const image = await from.find<{ Config?: { Volumes?: object } }>(`/images/${name}/json`);
-    if (image !== null) imageVolumes.set(name, Object.keys(image.Config?.Volumes ?? {}));
   }
   return {
     ...inventory,
     networks,
-    imageVolumes,
+    configs: inventory.configs.filter((each) => each.Spec.Name !== LOCK_CONFIG),
     nodes: await from.call("GET", "/nodes"),
     tasks: await from.call("GET", "/tasks"),
   };
 }
 
-async function requireManager(from: Docker): Promise<void> {
+/** Returns the id of the node in Swarm. Throws OrchError if it is not a manager. */
+export async function requireManager(from: Docker): Promise<string> {
   const refusal = (what: string): OrchError =>
     new OrchError(
       fault(
@@ -128,10 +143,10 @@ async function requireManager(from: Docker): Promise<void> {
   const version = await from.call<{ Components?: { Name: string }[] }>("GET", "/version");
   if (version.Components?.some(({ Name }) => Name === "orch"))
     throw refusal("orch itself, and not a Swarm");
-  const info = await from.call<{ Swarm?: { LocalNodeState: string; ControlAvailable: boolean } }>(
-    "GET",
-    "/info",
-  );
+  const info = await from.call<{
+    Swarm?: { NodeID: string; LocalNodeState: string; ControlAvailable: boolean };
+  }>("GET", "/info");
   if (info.Swarm?.LocalNodeState !== "active") throw refusal("not an active member of a Swarm");
   if (!info.Swarm.ControlAvailable) throw refusal("a worker, which cannot list the services");
+  return info.Swarm.NodeID;
 }

@@ -9,6 +9,7 @@ export interface Machine {
   readonly node: OrchNode | null;
   /** Whether both Swarm and orch can start tasks here. */
   readonly isUsable: boolean;
+  readonly isManager: boolean;
   /** The labels that the node of orch still lacks. */
   readonly labels: Labels;
   readonly action: "cordon" | "drain" | null;
@@ -55,7 +56,10 @@ function hasName({ Description: { Hostname = "" } }: SwarmNode, { name }: OrchNo
   return `${Hostname}.`.toLowerCase().startsWith(`${name}.`.toLowerCase());
 }
 
-function machineOf({ ID, Spec, Description, Status }: SwarmNode, node: OrchNode | null): Machine {
+function machineOf(
+  { ID, Spec, Description, Status, ManagerStatus }: SwarmNode,
+  node: OrchNode | null,
+): Machine {
   const labels: Record<string, string> = {};
   const notes: string[] = [];
   for (const [key, value] of Object.entries({ ...Description.Engine?.Labels, ...Spec.Labels })) {
@@ -68,13 +72,19 @@ function machineOf({ ID, Spec, Description, Status }: SwarmNode, node: OrchNode 
   if (node === null)
     notes.push("It will run no tasks and answer no ports. Run `orch node join` there.");
   const isReady = node?.status === "ready";
+  const action = isReady ? (ACTIONS[Spec.Availability] ?? null) : null;
+  // Users drain a machine in Swarm to give it to orch.
+  const isInUse = (node?.tasks ?? 0) > 0;
+  if (action !== null && isInUse)
+    notes.push(`It is not ${action}ed as in Swarm, because it already runs tasks of orch.`);
   return {
     swarmId: ID,
     hostname: Description.Hostname ?? ID,
     node,
     isUsable: isReady && Status.State === "ready" && Spec.Availability === "active",
     labels,
-    action: isReady ? (ACTIONS[Spec.Availability] ?? null) : null,
+    isManager: ManagerStatus !== undefined,
+    action: isInUse ? null : action,
     notes,
   };
 }

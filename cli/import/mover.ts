@@ -5,11 +5,11 @@ import { same } from "../../state/equal.ts";
 import { swarmServiceName } from "../../state/swarm/names.ts";
 import { dataMounts } from "../../state/volume.ts";
 import { type Client, pathOf } from "../client.ts";
-import type { Docker } from "./docker.ts";
-import { homesOf, memoOf, parked, returning, unparked } from "./parking.ts";
+import { type Docker, readContainers } from "./docker.ts";
+import { homesOf, type Memo, memoOf, parked, returning, unparked } from "./parking.ts";
 import { namesOf, type Plan } from "./plan.ts";
 import type { Move } from "./service-plan.ts";
-import type { Inventory, Spec, SwarmNode, Task } from "./shapes.ts";
+import type { Inventory, Orch, Spec, SwarmNode, Task } from "./shapes.ts";
 import { bindsLater, hasReached, specAt, type Stage, stageOf } from "./stages.ts";
 import { type Step, stepsOf } from "./steps.ts";
 import { ended, failure, healthy, type Look, portsAre, started, waitFor } from "./waits.ts";
@@ -18,8 +18,6 @@ import { ended, failure, healthy, type Look, portsAre, started, waitFor } from "
 const DISCOVERY_MS = 16_000;
 /** How long Swarm's tasks may work on open requests before they get their stop signal. */
 const DRAIN_MS = 2_000;
-/** A short --timeout must not cut off the way back. */
-const MIN_UNDO_MS = 300_000;
 const ENDED = new Set(["complete", "shutdown", "failed", "rejected", "orphaned"]);
 
 const WORDS: Readonly<Record<Step["kind"], string | null>> = {
@@ -28,6 +26,7 @@ const WORDS: Readonly<Record<Step["kind"], string | null>> = {
   hidden: "Starting in orch",
   started: null,
   park: "Stopping in Swarm",
+  retire: "Retiring in Swarm",
   serving: "Switching to orch",
   healthy: "Waiting for health",
   discover: "Waiting until the Docker socket is read again",
@@ -43,6 +42,8 @@ export interface Tools {
   readonly client: Client;
   /** The limit of each wait. */
   readonly limitMs: number;
+  /** The same on the way back, which a short --timeout must not cut off. */
+  readonly undoMs: number;
   readonly say: (line: string) => void;
 }
 
@@ -67,10 +68,9 @@ export async function carryOut(
     };
     await perform(work, trial).catch(async (error: unknown) => {
       // An earlier import may have come so far that only orch serves the clients.
-      for (const { name } of group.filter(({ stopsFirst }) => !stopsFirst))
-        if (await isParked(work, name).catch(stuck)) stuck(error);
+      if (group.some(({ memo }) => memo.isRetired)) stuck(error);
       tools.say(`Going back to Swarm. ${messageOf(error)}`);
-      await undo({ ...work, limitMs: Math.max(work.limitMs, MIN_UNDO_MS) }, group).catch(stuck);
+      await undo({ ...work, limitMs: tools.undoMs }, group).catch(stuck);
       const hint = `Swarm runs ${namesOf(group)} as before. Remove the cause, and repeat this command.`;
       throw new OrchError({ ...faultOf(error), hint });
     });
@@ -140,8 +140,13 @@ async function performStep(work: Work, { kind, moves }: Step): Promise<void> {
       return delay(DRAIN_MS);
     case "released":
       return waitFor(limitMs, [portsAre(client, moves, kind)]);
-    case "park": {
-      for (const move of moves) await park(work, move);
+    case "park":
+    case "retire": {
+      for (const move of moves)
+        await park(work, move, {
+          ...move.memo,
+          isRetired: move.memo.isRetired || kind === "retire",
+        });
       const graceMs = Math.max(...moves.map(({ service }) => service.stopGraceMs));
       return waitFor(
         limitMs + graceMs,
@@ -162,7 +167,13 @@ async function advance({ orch, here, client }: Work, move: Move, stage: Stage): 
   const old = await orch.service(move.name);
   if (stage === "moved" && bindsLater(move) && old !== null && !hasReached(old.Spec, "bound"))
     throw failure(`${move.name} could not bind its host ports. \`orch events\` says why`);
-  if (old !== null) return orch.update(old.ID, (now) => (hasReached(now, stage) ? null : spec));
+  if (old !== null)
+    return orch.update(old.ID, (now) => {
+      if (stageOf(now) === "moved" && stage !== "moved")
+        throw failure(`Somebody else has deployed ${move.name} to orch`);
+      // The spec in Swarm may have changed since an earlier import started the hidden tasks.
+      return hasReached(now, stage) && stageOf(now) !== "hidden" ? null : spec;
+    });
   await orch.call("POST", "/services/create", spec);
   // If a name is taken, orch chooses another one. The plan would then watch the wrong tasks.
   const job = await client.find<JobSpecView>(pathOf("jobs", move.job, "/spec"));
@@ -196,12 +207,14 @@ async function isParked({ swarm }: Work, name: string): Promise<boolean> {
   return service !== null && memoOf(service.Spec) !== null;
 }
 
-async function park(work: Work, move: Move): Promise<void> {
+async function park(work: Work, move: Move, memo: Memo): Promise<void> {
   const homes = homesOf(await swarmTasks(work, move));
   await work.swarm.update(move.swarmId, (spec) => {
-    if (move.stopsFirst && memoOf(spec) === null && !same(homes, move.memo.homes))
-      throw failure(`The tasks of ${move.name} in Swarm have changed since the import began`);
-    return parked(spec, move.memo);
+    const isAsPlanned =
+      same(unparked(spec), move.original) && (!move.stopsFirst || same(homes, memo.homes));
+    if (memoOf(spec) === null && !isAsPlanned)
+      throw failure(`${move.name} or its tasks have changed in Swarm since the import began`);
+    return parked(spec, memo);
   });
 }
 
@@ -217,14 +230,38 @@ function gone(work: Work, move: Move): Look {
     const runs = tasks.some(
       ({ NodeID = "", Status }) => counts.has(NodeID) && !ENDED.has(Status.State),
     );
-    return runs ? `${move.name} still runs in Swarm` : null;
+    // Swarm forgets the tasks of a node that it has given up, although their containers may run.
+    const seen = move.stopsFirst && !runs ? [...(await containersOf(work)).values()].flat() : [];
+    const isThere = runs || seen.some(({ serviceId }) => serviceId === move.swarmId);
+    return isThere ? `${move.name} still runs in Swarm` : null;
+  };
+}
+
+function containersOf({ orch, plan }: Work): Promise<Orch["containers"]> {
+  return readContainers(
+    orch,
+    plan.machines.flatMap(({ node }) => node ?? []),
+  );
+}
+
+/** A lost task counts as ended, but its container outlives the node. So ask the engines. */
+function hasNoWriter(work: Work, { name, homes }: Move, mayHaveRun: boolean): Look {
+  return async () => {
+    const containers = await containersOf(work);
+    const silent = homes.find(({ node }) => !containers.has(node?.id ?? ""));
+    if (mayHaveRun && silent !== undefined)
+      return `${name} may still run on ${silent.hostname}, whose node of orch does not answer`;
+    const runs = [...containers.values()].flat().some(({ serviceName }) => serviceName === name);
+    return runs ? `${name} still has a container` : null;
   };
 }
 
 async function undo(work: Work, group: readonly Move[]): Promise<void> {
   const { orch, client, limitMs } = work;
+  const idle = new Set<string>();
   for (const { name } of group) {
     const own = await orch.service(name);
+    if (own !== null && stageOf(own.Spec) === "idle") idle.add(name);
     if (own !== null && stageOf(own.Spec) !== "moved")
       await orch.call("DELETE", `/services/${own.ID}`);
   }
@@ -232,7 +269,17 @@ async function undo(work: Work, group: readonly Move[]): Promise<void> {
   const results = await Promise.allSettled(
     group.map(async (move) => {
       if (!(await isParked(work, move.name))) return;
-      await waitFor(limitMs, [ended(client, move), gone(work, move)]);
+      if ((await orch.service(move.name)) !== null)
+        throw failure(
+          `${move.name} stays stopped in Swarm, because somebody has deployed it to orch`,
+        );
+      // An earlier import may have been killed on its way back.
+      await park(work, move, move.memo);
+      await waitFor(limitMs, [
+        ended(client, move),
+        gone(work, move),
+        hasNoWriter(work, move, !idle.has(move.name)),
+      ]);
       await bringBack(work, move);
     }),
   );

@@ -16,6 +16,8 @@ const memoSchema = z.object({
   constraints: z.array(z.string()),
   homes: z.array(z.object({ slot: z.int(), node: z.string() })),
   isComplete: z.boolean(),
+  /** Its group has passed the trial in orch, so no import starts it in Swarm again. */
+  isRetired: z.boolean(),
 });
 export type Memo = z.infer<typeof memoSchema>;
 
@@ -52,7 +54,7 @@ export function homesOf(tasks: readonly Task[]): Memo["homes"] {
 /** Null if the service is not parked, or if a user has started it again. */
 export function memoOf(spec: Spec): Memo | null {
   const isMarked = constraintsOf(spec).some((each) => each === NOWHERE || each === ANYWHERE);
-  if (!isMarked && replicasOf(spec) > 0) return null;
+  if (!isMarked) return null;
   try {
     return memoSchema.parse(JSON.parse(spec.Labels?.[LABEL] ?? ""));
   } catch {
@@ -62,14 +64,15 @@ export function memoOf(spec: Spec): Memo | null {
 
 /** The spec as it was before the import. */
 export function unparked(spec: Spec): Spec {
-  const memo = memoOf(spec);
+  const { replicas = replicasOf(spec), constraints = constraintsOf(spec) } = memoOf(spec) ?? {};
   const { [LABEL]: _, ...Labels } = spec.Labels ?? {};
-  return { ...(memo === null ? spec : placed(spec, memo.replicas, memo.constraints)), Labels };
+  return { ...placed(spec, replicas, constraints), Labels };
 }
 
+/** The constraint also holds against tools that scale services, such as swarm-cronjob. */
 export function parked(spec: Spec, memo: Memo): Spec {
   return {
-    ...withoutTasks(unparked(spec)),
+    ...placed(spec, 0, [...memo.constraints, NOWHERE]),
     Labels: { ...spec.Labels, [LABEL]: JSON.stringify(memo) },
   };
 }

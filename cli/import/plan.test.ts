@@ -1,96 +1,46 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
+import type { RunningContainer } from "../../node/api/docker/containers/running.ts";
 import { takenPorts } from "../../state/overlay/handover.ts";
 import { swarmNodeId } from "../../state/swarm/ids.ts";
+import {
+  entry,
+  mount,
+  orchNode,
+  type Sketch,
+  swarmNode,
+  swarmOf,
+} from "../../test/fixtures/swarm-sketch.ts";
 import { composeFiles } from "./files.ts";
 import { constraintHere, matchMachines } from "./machines.ts";
 import { constraintsOf, memoOf, parked, placed, returning } from "./parking.ts";
 import { type Plan, planImport } from "./plan.ts";
 import type { Move } from "./service-plan.ts";
-import type { Orch, OrchNode, Service, Spec, Swarm, SwarmNode } from "./shapes.ts";
+import type { Orch, Swarm } from "./shapes.ts";
 import { specAt } from "./stages.ts";
 import { type Step, stepsOf } from "./steps.ts";
 
-function swarmNode(n: number, more: Partial<SwarmNode> = {}): SwarmNode {
-  const Status = { State: "ready", Addr: `10.0.0.${n}` };
-  return {
-    ID: `s${n}`,
-    Spec: { Availability: "active" },
-    Description: { Hostname: `m${n}` },
-    Status,
-    ...more,
-  };
+/** The image `redis` declares a volume. */
+function containersOf({ services, tasks }: Swarm): Orch["containers"] {
+  const on = (n: number): RunningContainer[] =>
+    services
+      .filter(({ ID }) =>
+        tasks.some(
+          (task) =>
+            task.ServiceID === ID && task.NodeID === `s${n}` && task.Status.State === "running",
+        ),
+      )
+      .map(({ ID, Spec }) => ({
+        serviceId: ID,
+        serviceName: ID,
+        volumes: Spec.TaskTemplate.ContainerSpec?.Image === "redis" ? ["/data/"] : [],
+      }));
+  return new Map([1, 2, 3].map((n) => [`o${n}`, on(n)]));
 }
 
-function orchNode(n: number, more: Partial<OrchNode> = {}): OrchNode {
-  const overlay = { status: "on", subnet: `10.193.${n}.0/24`, port: 1, unreachable: [] } as const;
-  return {
-    id: `o${n}`,
-    name: `m${n}`,
-    status: "ready",
-    addresses: [`/ip4/10.0.0.${n}/tcp/1`],
-    labels: {},
-    overlay,
-    ...more,
-  };
-}
-
-interface Sketch {
-  /** The machine of each slot. 0 leaves the slot out. Machine 4 has no node of orch. */
-  readonly on?: readonly number[];
-  readonly hasEnded?: boolean;
-  readonly container?: object;
-  readonly networks?: readonly string[];
-  readonly spec?: object;
-}
-
-function entry(spec: Spec): Service {
-  return { ID: spec.Name, Version: { Index: 1 }, Spec: spec };
-}
-
-function swarmOf(sketches: Readonly<Record<string, Sketch>>): Swarm {
-  const all = Object.entries(sketches);
-  return {
-    nodes: [1, 2, 3, 4].map((n) => swarmNode(n)),
-    networks: ["a", "b", "lan"].map((Name) => ({
-      Id: `id-${Name}`,
-      Name,
-      Driver: Name === "lan" ? "macvlan" : "overlay",
-      Scope: "swarm",
-    })),
-    configs: [{ ID: "c", Spec: { Name: "motto", Data: btoa("hello") } }],
-    secrets: [],
-    imageVolumes: new Map([
-      ["app", []],
-      ["redis", ["/data/"]],
-    ]),
-    services: all.map(([name, { on = [1], container, networks = ["a"], spec }]) =>
-      entry({
-        Name: `shop_${name}`,
-        Labels: { "com.docker.stack.namespace": "shop" },
-        Mode: { Replicated: { Replicas: on.filter(Boolean).length } },
-        TaskTemplate: {
-          ContainerSpec: { Image: "app", ...container },
-          Networks: networks.map((each) => ({ Target: `id-${each}` })),
-        },
-        ...spec,
-      }),
-    ),
-    tasks: all.flatMap(([name, { on = [1], hasEnded }]) =>
-      on.flatMap((n, i) =>
-        n === 0
-          ? []
-          : {
-              ServiceID: `shop_${name}`,
-              NodeID: `s${n}`,
-              Slot: i + 1,
-              DesiredState: hasEnded ? "shutdown" : "running",
-              Status: { State: hasEnded ? "complete" : "running" },
-            },
-      ),
-    ),
-  };
+function obstaclesOf(swarm: Swarm, here: Partial<Orch> = {}): string | undefined {
+  return plan(swarm, here).services[0]?.obstacles.join();
 }
 
 function plan(swarm: Swarm, here: Partial<Orch> = {}, names: readonly string[] = []): Plan {
@@ -100,6 +50,7 @@ function plan(swarm: Swarm, here: Partial<Orch> = {}, names: readonly string[] =
     configs: [],
     secrets: [],
     nodes: [1, 2, 3].map((n) => orchNode(n)),
+    containers: containersOf(swarm),
     ...here,
   };
   return planImport(swarm, orch, { names, discardsAnonymous: false });
@@ -107,14 +58,6 @@ function plan(swarm: Swarm, here: Partial<Orch> = {}, names: readonly string[] =
 
 function firstMove({ services }: Plan): Move {
   return present(services[0]?.move, "the service can be translated");
-}
-
-function mount(Source: string, ReadOnly = false): object {
-  return {
-    Mounts: [
-      { Type: Source.startsWith("/") ? "bind" : "volume", Source, Target: "/data", ReadOnly },
-    ],
-  };
 }
 
 function port(PublishMode: string, PublishedPort?: number): object {
@@ -169,7 +112,8 @@ test.for<[string, Sketch]>([
   ["other names", { container: mount("d-{{.Task.Slot}}"), on: [1, 0, 2] }],
   ["other names", { container: mount("d-{{.Node.ID}}") }],
   ["anonymous volume", { container: mount("") }],
-  ["anonymous volume", { container: { Image: "redis" } }],
+  ["anonymous volume", { container: { Image: "redis" }, on: [3] }],
+  ["may have anonymous", { on: [4] }],
   ["macvlan", { networks: ["lan"] }],
   ["other content", { container: MOTTO }],
 ])("a service cannot move: %s", ([words, db]) => {
@@ -193,6 +137,63 @@ test.for([
   expect(
     plan({ ...swarm, networks: [...swarm.networks, other] }).services[0]?.obstacles,
   ).toHaveLength(count);
+});
+
+test.for([
+  ["updating", true],
+  ["paused", true],
+  ["rollback_started", true],
+  ["rollback_paused", true],
+  ["completed", false],
+  ["rollback_completed", false],
+] as const)("an update that is %s is an obstacle: %s", ([State, isObstacle]) => {
+  const swarm = swarmOf({ web: {} });
+  const services = swarm.services.map((each) => ({ ...each, UpdateStatus: { State } }));
+  expect(obstaclesOf({ ...swarm, services }) !== "").toBe(isObstacle);
+});
+
+test.for([{}, { Mode: { Global: {} } }])("data moves only if all writers are known: %j", (spec) => {
+  const swarm = swarmOf({ db: { container: DATA, spec } });
+  const lost = {
+    ServiceID: "shop_db",
+    NodeID: "s4",
+    DesiredState: "shutdown",
+    Status: { State: "running" },
+  };
+  const services = [entry(specAt(firstMove(plan(swarm)), "serving"))];
+  const seenOn = (...on: number[]): string | undefined =>
+    obstaclesOf(swarm, { containers: containersOf(swarmOf({ db: { on } })) });
+  expect(seenOn(1)).toBe("");
+  expect(seenOn()).toContain("same engine");
+  expect(seenOn(1, 2)).toContain("may run on m2");
+  expect(obstaclesOf({ ...swarm, tasks: [...swarm.tasks, lost] })).toContain("may run on m4");
+  expect(obstaclesOf(swarm, { services })).toContain("started again in Swarm");
+});
+
+test("a global service must run somewhere in orch, even if none of its machines is usable", () => {
+  expect(
+    firstMove(plan(swarmOf({ web: { on: [4], spec: { Mode: { Global: {} } } } }))).needed,
+  ).toBe(1);
+});
+
+test.for(["drain", "pause"])(
+  "a node with tasks does not get the availability %s",
+  (Availability) => {
+    const machines = matchMachines(
+      [swarmNode(1, { Spec: { Availability } })],
+      [orchNode(1, { tasks: 1 })],
+    );
+    expect(machines[0]?.action).toBeNull();
+  },
+);
+
+test.for([
+  [1, "swarm"],
+  [2, undefined],
+] as const)("only a manager's socket shows the cluster: machine %i", ([n, dockerApi]) => {
+  const swarm = swarmOf({ proxy: { on: [n], container: mount("/var/run/docker.sock") } });
+  const nodes = [swarmNode(1, { ManagerStatus: { Addr: "10.0.0.1:2377" } }), swarmNode(2)];
+  expect(firstMove(plan({ ...swarm, nodes })).service.dockerApi).toBe(dockerApi);
 });
 
 test("services that share a volume get slots that agree, or do not move", () => {
@@ -233,10 +234,13 @@ test("a host port is taken only on its machines, and the service stays on them",
   expect(stages.map(({ EndpointSpec }) => EndpointSpec?.Ports?.length)).toEqual([0, 0, 1, 1]);
 });
 
-test("a global service of the managers does not spread to machines without its data", () => {
+test.for([
+  [{ Global: {} }, DATA],
+  [{ Replicated: {} }, mount("/etc/traefik", true)],
+])("a service of the managers does not go to machines without its data: %j", ([Mode, data]) => {
   const Placement = { Constraints: ["node.role==manager"] };
-  const TaskTemplate = { ContainerSpec: { Image: "app", ...DATA }, Placement };
-  const move = firstMove(plan(swarmOf({ db: { spec: { Mode: { Global: {} }, TaskTemplate } } })));
+  const TaskTemplate = { ContainerSpec: { Image: "app", ...data }, Placement };
+  const move = firstMove(plan(swarmOf({ db: { spec: { Mode, TaskTemplate } } })));
   expect(constraintsOf(move.spec).slice(1)).toEqual(["node.hostname != m2", "node.hostname != m3"]);
 });
 
@@ -302,7 +306,7 @@ test("data never has two writers, and no client loses a stateless service or its
             at("healthy", b),
             at("serving", a),
             at("switched", a),
-            at("park", b),
+            at("retire", b),
             at("moved", b),
           ]);
       }
@@ -313,4 +317,13 @@ test("data never has two writers, and no client loses a stateless service or its
     );
   });
   fc.assert(property, { numRuns: 40 });
+});
+
+test.for([
+  [[1, 2], false],
+  [[1, 1], false],
+  [[1, 2, 1], true],
+] as const)("the way back of slots on %j is uncertain: %s", ([on, isUncertain]) => {
+  const { services } = plan(swarmOf({ db: { container: mount("d-{{.Task.Slot}}"), on } }));
+  expect(services[0]?.notes.join().includes("If the move fails")).toBe(isUncertain);
 });

@@ -1,4 +1,3 @@
-import { overlap, parseBlock } from "../../lib/ip-range.ts";
 import { listInWords } from "../../lib/words.ts";
 import { examineSpec } from "../../node/api/docker/spec/read.ts";
 import type { References } from "../../node/api/docker/spec/references.ts";
@@ -6,9 +5,10 @@ import { mayJoinOverlay } from "../../state/overlay/networks.ts";
 import type { TakenPort } from "../../state/overlay/rows.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
-import { isEngineSocket } from "../../state/swarm/socket.ts";
+import { DOCKER_API_LABEL, isEngineSocket, isSocketPath } from "../../state/swarm/socket.ts";
 import { hostPath } from "../../state/volume.ts";
 import { constraintHere, type Machine } from "./machines.ts";
+import { objectObstacles, rangeObstacles, runObstacles } from "./obstacles.ts";
 import {
   constraintsOf,
   homesOf,
@@ -33,6 +33,8 @@ export interface Scene {
 export interface Move {
   readonly swarmId: string;
   readonly name: string;
+  /** What Swarm had when the plan was made. */
+  readonly original: Spec;
   /** What orch gets in the end. It refers to networks by their names. */
   readonly spec: Spec;
   readonly job: string;
@@ -72,7 +74,7 @@ export function planService(scene: Scene, source: Service): ServicePlan {
   const stays = Mode.Replicated === undefined && (Mode.Global === undefined || memo.isComplete);
   const state = stays
     ? "stays"
-    : isMoving || (isParked && !twin)
+    : isMoving || (isParked && !twin && !memo.isRetired)
       ? "moving"
       : isParked
         ? "moved"
@@ -96,11 +98,12 @@ export function planService(scene: Scene, source: Service): ServicePlan {
     return { host, container, protocol, nodes: mode === "host" ? nodes : [] };
   });
   const needed = Mode.Global
-    ? homes.filter(({ isUsable }) => isUsable).length
+    ? homes.filter(({ isUsable }) => isUsable).length || Math.min(homes.length, 1)
     : Math.min(homes.length, service.replicas);
   const move = {
     swarmId: source.ID,
     name,
+    original: unparked(source.Spec),
     spec,
     job,
     service,
@@ -114,8 +117,7 @@ export function planService(scene: Scene, source: Service): ServicePlan {
   if (stopsFirst && needed > 0) notes.push(`It is down while it moves, because ${reason}.`);
   notes.push(...warnings, ...remarks(scene, move));
   const obstacles = [...objectObstacles(scene, move), ...(hasOverlay ? rangeObstacles(scene) : [])];
-  if (twin !== undefined && !isMoving)
-    obstacles.push("orch already has a service with this name. Remove one of the two.");
+  if (!isParked) obstacles.push(...runObstacles(scene, move, source, twin));
   return { ...plan, move, obstacles };
 }
 
@@ -130,6 +132,7 @@ function newMemo(swarm: Swarm, { ID, Spec: spec }: Service): Memo {
     constraints: [...constraintsOf(spec)],
     homes: homesOf(tasks),
     isComplete,
+    isRetired: false,
   };
 }
 
@@ -176,9 +179,17 @@ function specHere(
       `New constraints keep it on ${names}, because its ports or data are only there. Add them to your own file.`,
     );
   }
+  const Labels = { ...spec.Labels };
+  if (isOnManagersByChance(spec, homes) && !(DOCKER_API_LABEL in Labels)) {
+    Labels[DOCKER_API_LABEL] = "swarm";
+    notes.push(
+      `It gets the label ${DOCKER_API_LABEL}=swarm, because it has the socket of a manager. Add it to deploy.labels in your own file.`,
+    );
+  }
   return placed(
     {
       ...spec,
+      Labels,
       TaskTemplate: { ...spec.TaskTemplate, Networks },
       EndpointSpec: { ...spec.EndpointSpec, Ports },
     },
@@ -187,17 +198,30 @@ function specHere(
   );
 }
 
+/** Whether the service has the socket of a manager, although it does not ask for one. */
+function isOnManagersByChance(spec: Spec, homes: readonly Machine[]): boolean {
+  if (spec.Mode.Global || constraintsOf(spec).some((text) => /node\.role/i.test(text)))
+    return false;
+  const mounts = spec.TaskTemplate.ContainerSpec?.Mounts ?? [];
+  const hasSocket = mounts.some(({ Source = "" }) => isSocketPath(Source));
+  return hasSocket && homes.length > 0 && homes.every(({ isManager }) => isManager);
+}
+
 /** Whether orch could choose other machines than Swarm, although the service needs these ones. */
 function mustStay(spec: Spec, hasHostNetwork: boolean): boolean {
   const has = (form: RegExp): boolean => constraintsOf(spec).some((text) => form.test(text));
   if (has(/node\.(?:id|hostname)\s*==/i)) return false;
   const ports = spec.EndpointSpec?.Ports ?? [];
   const usesHost = hasHostNetwork || ports.some((port) => port.PublishMode === "host");
-  if (spec.Mode.Global === undefined) return usesHost;
-  // orch has no roles, so a global service would spread to machines without its data.
-  const mounts = spec.TaskTemplate.ContainerSpec?.Mounts ?? [];
-  const hasData = mounts.some(({ Source = "" }) => Source !== "" && hostPath(Source) !== null);
-  return has(/node\.role/i) && (usesHost || hasData);
+  const data = (spec.TaskTemplate.ContainerSpec?.Mounts ?? []).filter(
+    ({ Source = "" }) => Source !== "" && hostPath(Source) !== null,
+  );
+  // orch has no roles, and it ties neither global services nor read-only paths to their machines.
+  const hasRole = has(/node\.role/i);
+  if (spec.Mode.Global) return hasRole && (usesHost || data.length > 0);
+  return (
+    usesHost || (hasRole && data.some((each) => each.ReadOnly && each.Source?.startsWith("/")))
+  );
 }
 
 function whyStopFirst(
@@ -214,7 +238,7 @@ function whyStopFirst(
   return ports.length > 0 && !hasOverlay ? "it publishes ports without orch's overlay" : null;
 }
 
-function* remarks({ swarm }: Scene, { service, memo, needed, spec }: Move): Generator<string> {
+function* remarks({ orch }: Scene, { service, memo, needed, stopsFirst }: Move): Generator<string> {
   if (memo.isComplete)
     yield "Its tasks have ended. It gets 0 replicas, so that they do not run again.";
   else if (service.type === "service" && needed < service.replicas)
@@ -223,44 +247,14 @@ function* remarks({ swarm }: Scene, { service, memo, needed, spec }: Move): Gene
     yield "Its Docker socket will show the services of orch, and no longer those of Swarm.";
   else if (service.volumes.some(isEngineSocket))
     yield "Its Docker socket will not show the services of orch. For that it needs the label orch.docker-api=swarm.";
-  if (needed > 0 && !swarm.imageVolumes.has(spec.TaskTemplate.ContainerSpec?.Image ?? ""))
-    yield "Its image is not on this manager, so its VOLUME paths are unknown. Data there is lost unless it has a mount.";
-}
-
-function* objectObstacles(
-  { swarm, orch, discardsAnonymous }: Scene,
-  { spec, service, homes }: Move,
-): Generator<string> {
-  for (const { Target } of spec.TaskTemplate.Networks ?? []) {
-    const driver = swarm.networks.find(({ Name }) => Name === Target)?.Driver;
-    if (driver !== "overlay" && !["host", "bridge"].includes(Target))
-      yield `Its network ${Target} has the driver ${driver}. Declare it in the Compose file, and use \`orch run\`.`;
-  }
-  for (const { kind, name } of service.files) {
-    const [there, here] = [swarm, orch].map(
-      (side) => side[`${kind}s`].find((each) => each.Spec.Name === name)?.Spec,
-    );
-    if (there?.Templating?.Name)
-      yield `Its ${kind} ${name} is a template, which orch does not fill in.`;
-    if (here !== undefined && here.Data !== there?.Data)
-      yield `orch already has a ${kind} ${name} with other content.`;
-  }
-  const declared = swarm.imageVolumes.get(spec.TaskTemplate.ContainerSpec?.Image ?? "") ?? [];
-  const anonymous = [
-    ...service.volumes.flatMap(({ kind, target }) => (kind === "anonymous" ? target : [])),
-    ...declared.filter(
-      (path) => !service.volumes.some(({ target }) => hostPath(target) === hostPath(path)),
-    ),
-  ];
-  if (anonymous.length > 0 && homes.length > 0 && !discardsAnonymous)
-    yield `Swarm deletes the anonymous volume at ${listInWords(anonymous)} with its task. Copy the data to a named volume, or add --discard-anonymous-volumes.`;
-}
-
-/** An engine refuses orch's bridge while a network of Swarm has the same addresses. */
-function* rangeObstacles({ swarm, orch }: Scene): Generator<string> {
-  const own = orch.nodes.flatMap(({ overlay }) => (overlay?.status === "on" ? overlay.subnet : []));
-  for (const { Name, IPAM } of swarm.networks.filter(({ Scope }) => Scope === "swarm"))
-    for (const { Subnet = "" } of IPAM?.Config ?? [])
-      if (parseBlock(Subnet) !== null && own.some((each) => overlap(each, Subnet)))
-        yield `Swarm's network ${Name} (${Subnet}) overlaps orch's range. Found the cluster of orch with another --overlay-range.`;
+  const nodes = new Set(memo.homes.map(({ node }) => node));
+  const hasSlotData = JSON.stringify(service.volumes).includes(".Task.Slot");
+  // Constraints hold for all replicas, so they cannot lead one slot to a machine that has another.
+  if (hasSlotData && nodes.size > 1 && nodes.size < memo.homes.length)
+    yield "If the move fails, Swarm may start one of its replicas on a machine without that replica's data.";
+  if (stopsFirst && service.image?.includes("@") === false)
+    yield `Its image has no digest, so orch may start a newer ${service.image} than Swarm runs.`;
+  for (const { kind, name } of service.files)
+    if (kind === "secret" && orch.secrets.some((each) => each.Spec.Name === name))
+      yield `It gets the secret ${name} that orch already has. To give other content, run \`orch secret rm ${name}\` first.`;
 }

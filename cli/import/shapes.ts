@@ -1,3 +1,4 @@
+import type { RunningContainer } from "../../node/api/docker/containers/running.ts";
 import type { NodeView } from "../../node/core/views/types.ts";
 
 /* The fields of Docker's objects that the import reads. All other fields are passed on as is. */
@@ -23,7 +24,7 @@ export interface Spec {
   readonly TaskTemplate: {
     readonly ContainerSpec?: {
       readonly Image?: string;
-      readonly Mounts?: readonly { readonly Source?: string }[];
+      readonly Mounts?: readonly { readonly Source?: string; readonly ReadOnly?: boolean }[];
       readonly Secrets?: readonly { readonly SecretName: string }[] | undefined;
       readonly Configs?: readonly { readonly ConfigName: string }[] | undefined;
     };
@@ -40,6 +41,7 @@ export interface Service {
   readonly ID: string;
   readonly Version: { readonly Index: number };
   readonly Spec: Spec;
+  readonly UpdateStatus?: { readonly State?: string };
   readonly Endpoint?: { readonly Ports?: readonly Port[] };
 }
 
@@ -98,15 +100,15 @@ export interface Inventory {
 export interface Swarm extends Inventory {
   readonly nodes: readonly SwarmNode[];
   readonly tasks: readonly Task[];
-  /** The paths that each image declares as volumes, if the manager has the image. */
-  readonly imageVolumes: ReadonlyMap<string, readonly string[]>;
 }
 
 export type OrchNode = Pick<
   NodeView,
-  "id" | "name" | "status" | "addresses" | "labels" | "overlay"
+  "id" | "name" | "status" | "addresses" | "labels" | "overlay" | "tasks"
 >;
 
 export interface Orch extends Inventory {
   readonly nodes: readonly OrchNode[];
+  /** What runs in the engine of each node that has answered, by the id of the node. */
+  readonly containers: ReadonlyMap<string, readonly RunningContainer[]>;
 }

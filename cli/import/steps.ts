@@ -11,6 +11,7 @@ export interface Step {
     | "discover"
     | "switched"
     | "park"
+    | "retire"
     | "released";
   readonly moves: readonly Move[];
 }
@@ -46,8 +47,8 @@ export function stepsOf(
     ),
     finish: steps(
       // The last requests in Swarm still need their backends.
-      ["park", fronts],
-      ["park", backs],
+      ["retire", fronts],
+      ["retire", [...backs, ...stopping]],
       ["bound", group.filter(bindsLater)],
       ["healthy", group.filter(bindsLater)],
       ["released", published],

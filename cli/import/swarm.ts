@@ -1,14 +1,14 @@
-import { once } from "node:events";
 import { realpathSync } from "node:fs";
-import { createServer } from "node:net";
+import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { NodeView } from "../../node/core/views/types.ts";
 import type { Client } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output.ts";
-import { Docker, readSwarm } from "./docker.ts";
+import { Docker, readOrch, readSwarm, requireManager } from "./docker.ts";
 import { composeFiles, writeFiles } from "./files.ts";
+import { lockMachine, lockSwarm } from "./lock.ts";
 import { carryOut } from "./mover.ts";
 import { isDue, namesOf, type Plan, planImport } from "./plan.ts";
 import { planView, printPlan } from "./report.ts";
@@ -23,7 +23,16 @@ export interface ImportFlags {
 }
 
 const WAIT_MS = 300_000;
-const NOTHING = { services: [], networks: [], configs: [], secrets: [] };
+const NOTHING = {
+  services: [],
+  networks: [],
+  configs: [],
+  secrets: [],
+  nodes: [],
+  containers: new Map(),
+};
+const LAST_WARNING =
+  "Change your pipelines now. A deployment to Swarm would start these services a second time, with the same volumes.";
 
 /** `orch import swarm [STACK|SERVICE…]` */
 export async function importSwarm(
@@ -34,16 +43,23 @@ export async function importSwarm(
   const say = (line: string): void => (json || quiet ? undefined : note(line));
   const swarm = new Docker(flags.from);
   let orch: Docker | null = null;
+  let unlock: (() => Promise<unknown>) | null = null;
   try {
-    if (flags.move) await lock();
+    const manager = await requireManager(swarm);
+    if (flags.move) {
+      await lockMachine();
+      unlock = await lockSwarm(swarm, `${hostname()} (node ${manager})`);
+    }
     const there = await readSwarm(swarm);
     const nodes = await client.get<NodeView[]>("/v1/nodes").catch((error: unknown) => {
       if (flags.move || faultOf(error).code !== "unreachable") throw error;
-      say("No node of orch answers, so this plan knows only the Swarm.");
+      say(
+        "No node of orch answers, so this plan knows only the Swarm, and not the volumes that images declare.",
+      );
       return [];
     });
     if (nodes.length > 0) orch = dockerOf(client);
-    const here = { ...((await orch?.inventory()) ?? NOTHING), nodes };
+    const here = orch === null ? NOTHING : await readOrch(orch, nodes);
     const plan = planImport(there, here, {
       names,
       discardsAnonymous: flags.discardAnonymousVolumes === true,
@@ -58,8 +74,11 @@ export async function importSwarm(
         flags.secrets,
       );
       say("If this command is interrupted, repeat it to go on.");
-      await carryOut({ swarm, orch, client, limitMs: timeoutMs ?? WAIT_MS, say }, plan, secrets);
+      const limitMs = timeoutMs ?? WAIT_MS;
+      const undoMs = Math.max(limitMs, WAIT_MS);
+      await carryOut({ swarm, orch, client, limitMs, undoMs, say }, plan, secrets);
       say(`Moved ${namesOf(moved)}. From now on, deploy with DOCKER_HOST=${orch.address}`);
+      say(LAST_WARNING);
     } else
       say(
         plan.chosen.some(isDue)
@@ -69,6 +88,7 @@ export async function importSwarm(
     if (json) printJson({ ...planView(plan, files), moved: moved.map(({ name }) => name) });
     else if (quiet) for (const { path } of files) print(path);
   } finally {
+    await unlock?.();
     await Promise.all([swarm.close(), orch?.close()]);
   }
 }
@@ -79,19 +99,6 @@ function dockerOf({ endpoint: { socketPath, host } }: Client): Docker {
     return new Docker(`unix://${join(dirname(realpathSync(socketPath)), "docker.sock")}`);
   const message = `The import needs the Docker socket of a node, which ${host} does not offer`;
   throw new OrchError(fault("usage", message, "Run it on the machine of a node, without --host."));
-}
-
-/** Linux frees the name of an abstract socket when its process ends, even after SIGKILL. */
-async function lock(): Promise<void> {
-  if (process.platform !== "linux") return;
-  const server = createServer((socket) => socket.destroy())
-    .listen("\0orch-import")
-    .unref();
-  await once(server, "listening").catch(() => {
-    throw new OrchError(
-      fault("conflict", "Another import is moving services on this machine", "Wait for its end."),
-    );
-  });
 }
 
 function requireNoObstacles({ chosen }: Plan): void {

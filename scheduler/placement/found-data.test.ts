@@ -257,3 +257,15 @@ test.for(["c", "db", "cc"])(
     expect(adopt(1, "a")).toBe("refused");
   },
 );
+
+test("a job cannot adopt a volume whose data another job has on another node", () => {
+  const cluster = clusterWith({ a: HAS, b: HAS });
+  const adopt = (job: string, name: string): string =>
+    cluster.apply({ kind: "volume-adopt", volume: "shop_data", slot: 1, job, node: idOf(name) })
+      .kind;
+  expect([adopt("shop", "a"), adopt("blog", "a"), adopt("blog", "b")]).toEqual([
+    "done",
+    "done",
+    "refused",
+  ]);
+});

@@ -9,7 +9,8 @@ import { newRecord, userOf } from "./volumes.ts";
 
 /**
  * Records that a slot's data is on a node. The slot's tasks then run only there, and do not start
- * if the data is missing. Refused while a task uses the slot's data on another node.
+ * if the data is missing. Refused while a task uses the slot's data on another node, or if
+ * another job has its data there.
  */
 export function applyVolumeAdopt(
   tables: Tables,
@@ -25,6 +26,11 @@ export function applyVolumeAdopt(
     const message = `Task ${task.id} of ${task.job}.${task.service} is using the volume "${volume}" on another node`;
     const hint = `Stop it first: \`orch stop ${task.job}.${task.service}\`.`;
     return refused(fault("conflict", message, hint, { volume, task: task.id }));
+  }
+  if (old?.isUsed === true && old.job !== job) {
+    const message = `The job ${old.job} has other data in a volume "${volume}" on ${old.nodeName}`;
+    const hint = `If it no longer needs that data, run \`orch volume forget ${volume}\`.`;
+    return refused(fault("conflict", message, hint, { volume }));
   }
   const record = { ...newRecord({ name: volume, slot, job }, node, change), isUsed: true };
   tables.putVolume(record, change, `the volume ${volume} of slot ${slot} is on ${node.name}`);

@@ -46,6 +46,7 @@ const SHOP = {
     ),
     migrate: service("true", { restart_policy: { condition: "none" } }),
   },
+  networks: { default: { ipam: { config: [{ subnet: "10.200.7.0/24" }] } } },
   configs: { motto: { file: "motto" } },
   secrets: { key: { file: "secrets/shop_key" } },
 };
@@ -131,7 +132,7 @@ test(
     const traffic = new Traffic(machines.client, { targets, everyMs: 50, timeoutMs: 10_000 });
     await traffic.next(40, ({ text }) => text.trim() === "open sesame");
     const beganMs = Date.now();
-    for (const words of ["Waiting for health", "Stopping in Swarm"])
+    for (const words of ["Waiting for health", "Retiring in Swarm"])
       await killAt("shop --secrets secrets", words);
     await move("shop");
     const tookS = Math.round((Date.now() - beganMs) / 1000);
@@ -195,6 +196,18 @@ test(
     expect(await inOrch("store")).toHaveLength(5);
   },
 );
+
+test("a volume that only the image on a worker declares keeps its service in Swarm", async () => {
+  await three.sh(`docker commit -c 'VOLUME /hoard' $(docker create ${IMAGE} true) hoarder`);
+  await one.sh(`docker service create -d --no-resolve-image --name hoarder --stop-signal KILL \
+    -l com.docker.stack.namespace=hoard --constraint node.hostname==m3 hoarder sleep 9999`);
+  await expect.poll(() => inSwarm("hoard"), POLL).toBe("1/1");
+  await expect(move("hoarder")).rejects.toThrow("anonymous volume at /hoard");
+  expect(await one.sh("docker config ls --format {{.Name}}")).toBe("shop_motto");
+  await one.sh("printf elsewhere | docker config create orch-import-lock -");
+  await expect(move("hoarder")).rejects.toThrow("Another import has begun on elsewhere");
+  await one.sh("docker config rm orch-import-lock");
+});
 
 test(
   "an ingress port changes hands while another program still listens on it",

@@ -54,6 +54,8 @@ export interface AskedNode {
   engineVersion(): Promise<EngineVersion | null>;
   /** Asks a registry, for a few seconds at most. `auth` is X-Registry-Auth. Throws OrchError. */
   describeImage(image: string, auth: string): Promise<EngineAnswer>;
+  /** Asks a member which containers of services run in its engine. Rejects if it cannot tell. */
+  containersOn(node: string): Promise<readonly unknown[]>;
 }
 
 export interface DockerCall {

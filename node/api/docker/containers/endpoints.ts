@@ -6,6 +6,7 @@ import { TASK_ID_LABEL } from "../../../../state/swarm/identity.ts";
 import { swarmNetworkId, swarmTaskId } from "../../../../state/swarm/ids.ts";
 import { shownNetworks } from "../catalog.ts";
 import { type DockerCall, type Endpoint, ok, type Question, type Reply } from "../endpoint.ts";
+import { RUNNING_CONTAINERS } from "./running.ts";
 
 /*
  * The engine knows only the one bridge of the overlay. These endpoints show the cluster's networks
@@ -91,6 +92,7 @@ async function run(call: DockerCall): Promise<Reply> {
 }
 
 export const CONTAINER_ENDPOINTS: readonly Endpoint[] = [
+  RUNNING_CONTAINERS,
   { method: "GET", path: "/containers/json", questions: [MEMBERSHIPS], run },
   { method: "GET", path: "/containers/{id}/json", questions: [MEMBERSHIPS], run },
 ];

@@ -24,6 +24,7 @@ export const peerRequestSchema = z.discriminatedUnion("kind", [
     image: z.string(),
     auth: z.string().regex(/^.*$/),
   }),
+  z.object({ kind: z.literal("containers") }),
 ]);
 export type PeerRequest = z.infer<typeof peerRequestSchema>;
 

@@ -6,13 +6,14 @@ import type { NodeLoop } from "../../../event-loop.ts";
 import type { Backend } from "../../backend.ts";
 import { type Cluster, clusterOf, within } from "../../call.ts";
 import { parseClientJson } from "../client-json.ts";
+import { runningContainers } from "../containers/running.ts";
 import type { DockerCall, DockerRequest } from "../endpoint.ts";
-import { dockerError, errorAnswer } from "../errors.ts";
+import { dockerError, errorAnswer, notFound } from "../errors.ts";
 import { engineGet, OwnEngine } from "./engine.ts";
 import { Exchange } from "./exchange.ts";
 import { BrokenConnection, HttpConnection } from "./http.ts";
 import { refuseNewer } from "./old-engine.ts";
-import { peerRequestSchema } from "./peers.ts";
+import { askPeer, peerRequestSchema } from "./peers.ts";
 import { CLUSTER_MS, Questions } from "./questions.ts";
 import { ImageLookup, type LookupParts } from "./registries.ts";
 import { route } from "./route.ts";
@@ -77,7 +78,21 @@ export class DockerServer {
     const { data: asked } = peerRequestSchema.safeParse(request);
     if (asked === undefined) throw dockerError(500, "the nodes run different versions of orch");
     if (asked.kind === "question") return this.#questions.serve(asked);
+    if (asked.kind === "containers")
+      return runningContainers(await this.#engine.ask(engineGet("/containers/json"), signal));
     return [await this.#images.own(asked.image, asked.auth, signal)];
+  }
+
+  async #containersOn(id: string): Promise<readonly unknown[]> {
+    const { loop, network, backend } = this.#parts;
+    const asked = { kind: "containers" } as const;
+    const signal = AbortSignal.timeout(ENGINE_READ_MS);
+    if (id === backend.local().id) return this.answerPeer(asked, signal);
+    const peer = loop.node.memberList.members.find((member) => member.id === id);
+    if (peer === undefined) throw notFound("node", id);
+    return askPeer(network, peer.id, asked, signal).catch((error: unknown) => {
+      throw dockerError(503, messageOf(error));
+    });
   }
 
   /** Returns whether the connection can carry another request. */
@@ -160,6 +175,7 @@ export class DockerServer {
         members: loop.node.memberList.members,
         engineVersion: () => this.#engine.version(),
         describeImage: (image, auth) => this.#images.describe(image, auth, signal),
+        containersOn: (id) => this.#containersOn(id),
       },
     };
   }
