@@ -206,3 +206,14 @@ test("what has moved does not come back by scaling in Swarm, or by another impor
   await site.move();
   expect(site.containers).toEqual(["orch shop_db m2"]);
 });
+
+test("a way back that was killed is finished, even if the next import fails early", async () => {
+  const site = Object.assign(new Site(), { isHealthy: false });
+  // It removes two services, parks two, and starts one.
+  await site.move("Going back", () => (site.changesLeft = 5));
+  expect(site.containers).toHaveLength(1);
+  expect(await site.move("Stopping in Swarm", () => present(null, "it works"))).toContain(
+    "as before",
+  );
+  expect(site.containers).toEqual(IN_SWARM);
+});

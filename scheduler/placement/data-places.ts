@@ -48,7 +48,12 @@ export class DataPlaces {
       groups = dataGroups(job.spec);
       this.#groups.set(job, groups);
     }
-    const group = groups.get(service.name);
+    // An old version of the service may have data that the present one no longer mounts.
+    const group =
+      groups.get(service.name) ??
+      (volumes.length === 0
+        ? undefined
+        : dataGroups({ ...job.spec, services: [service] }).get(service.name));
     return group === undefined ? null : new ServiceData(this, dataMounts(job.name, service), group);
   }
 

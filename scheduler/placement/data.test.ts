@@ -343,3 +343,14 @@ test.each([
   cluster.settle();
   expect(placeOf(cluster, "db", 3)).toBe("nowhere pending");
 });
+
+test.each([DATA, FILES])("an update drops a $kind mount, although its node is gone", (volume) => {
+  const cluster = clusterOf("a");
+  cluster.put("shop", database({ volumes: [volume] }));
+  cluster.settle();
+  cluster.admit("b");
+  cluster.put("shop", database({ volumes: [] }));
+  cluster.apply({ kind: "node-remove", node: idOf("a"), force: true });
+  cluster.settle();
+  expect(placeOf(cluster, "db")).toBe("b running");
+});
