@@ -21,6 +21,8 @@ export function withGpus(prng: Prng, name: string, { services }: JobSpec): JobSp
     genericResources: [{ kind: "gpu", units: 1 }],
     gpu: { shareMilli: prng.pick([500, 1000]), models: [] },
     priority: prng.pick([20, 50, 80]),
+    // A rollout that loses its GPU waits until this deadline. The default is longer than a run.
+    progressDeadlineMs: 20_000,
     ...(prng.chance(500) ? ({ strategy: "pack" } as const) : {}),
   };
   return { name, services: services.map((service) => ({ ...service, ...demand })) };

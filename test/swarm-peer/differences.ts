@@ -122,3 +122,11 @@ export const REMOVED_JOB: Difference = {
   how: "The tasks of a removed job disappear. Swarm still lists them.",
   lines: /^- <short id> <id>\.\S+ \S+ m1 Complete Complete <time> ago$/,
 };
+export const QUICK_ROLLBACK: Difference = {
+  how: "The CLI may end with `rollback completed`, because the rollback has no task to start.",
+  lines: /^- verify: Service.* converged$|^\+ rollback: rollback completed$/,
+};
+export const SPARE_TASK: Difference = {
+  how: "After a rollback, Swarm sometimes lists a stopped task of the version that works.",
+  lines: /^- shop\/api:2 Shutdown$/,
+};

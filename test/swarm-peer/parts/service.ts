@@ -137,7 +137,8 @@ export const SERVICE: readonly Step[] = [
   works("docker service create -d --name waits --constraint node.labels.zone==moon $IDLE"),
   setup(`eventually 'Failed Pendin' docker service ps ${STATE} dies waits`),
   works("docker service ls"),
-  works("docker service ps job"),
+  // The CLI sorts by name, and one name contains the random id of a node.
+  works("docker service ps job | sed -E 's/job[.][0-9a-z]{25}/job.node/' | sort -b -k2,2"),
   works("docker service ps --no-trunc dies"),
   works("docker service ps --no-trunc waits", known.PENDING_CAUSE),
   works("docker service logs dies"),

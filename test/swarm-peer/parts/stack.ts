@@ -38,11 +38,15 @@ export const STACK: readonly Step[] = [
   ),
   works(`${RUNNING} | diff before -`),
   works("docker stack services shop"),
-  works("docker stack ps --format '{{.Image}} {{.DesiredState}}' -f name=shop_api shop | sort -u"),
+  works(
+    "docker stack ps --format '{{.Image}} {{.DesiredState}}' -f name=shop_api shop | sort -u",
+    known.SPARE_TASK,
+  ),
   timed(
     "the same with `service update`, which waits",
     works(
       "docker service update --no-resolve-image --image shop/api:broken shop_api | tail -1 || echo $?",
+      known.QUICK_ROLLBACK,
     ),
   ),
   fails(`echo changed >page.html; ${SHOP}`),
