@@ -185,8 +185,10 @@ async function memoryMib(machine: Machine): Promise<number> {
 test("clients that never read their logs fill no memory, and another reads on through an update", async () => {
   const two = machines.at(2);
   const flood = `sh -c 'yes $(printf %08000d 0) | head -4000; echo end $V; exec sleep 3600'`;
+  // Docker 20.10 repeats lines if it rotates a log while a client follows it.
+  const oneFile = "--log-driver json-file --log-opt max-size=100m";
   await one.docker(
-    `${CREATE} -d --name loud --constraint node.hostname==m2 -e V=1 ${IMAGE} ${flood}`,
+    `${CREATE} ${oneFile} -d --name loud --constraint node.hostname==m2 -e V=1 ${IMAGE} ${flood}`,
   );
   const follow = (): Promise<IncomingMessage> => open(one, "/services/loud/logs?stdout=1&follow=1");
   let last = "";
