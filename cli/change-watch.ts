@@ -21,6 +21,8 @@ export interface WatchOptions {
  * and a node that restores a snapshot sends no events about the log entries that it skips.
  */
 const READ_AGAIN_MS = 5_000;
+/** Timers count whole milliseconds, so they can fire this much before a caller's deadline. */
+const TIMER_SLACK_MS = 3;
 
 /**
  * Tells a waiting command when to read again. It follows the event stream, starting at the log
@@ -79,7 +81,9 @@ export class ChangeWatch {
   async next(waitMs: number = READ_AGAIN_MS): Promise<boolean> {
     const over = new AbortController();
     const signal = AbortSignal.any([over.signal, this.#signal]);
-    const late = delay(Math.min(waitMs, READ_AGAIN_MS), false as const, { signal });
+    const late = delay(Math.min(waitMs, READ_AGAIN_MS) + TIMER_SLACK_MS, false as const, {
+      signal,
+    });
     late.catch(() => undefined);
     try {
       if (!(await Promise.race([this.#change.promise, late]))) return false;
