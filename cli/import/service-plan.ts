@@ -242,7 +242,7 @@ function* remarks({ orch }: Scene, { service, memo, needed, stopsFirst }: Move):
   if (memo.isComplete)
     yield "Its tasks have ended. It gets 0 replicas, so that they do not run again.";
   else if (service.type === "service" && needed < service.replicas)
-    yield `Only ${needed} of its ${service.replicas} tasks run in Swarm, so the move waits for no more than that.`;
+    yield `Only ${needed} of its ${service.replicas} tasks run in Swarm, so the move waits for the same number in orch.`;
   if (service.dockerApi !== undefined)
     yield "Its Docker socket will show the services of orch, and no longer those of Swarm.";
   else if (service.volumes.some(isEngineSocket))
