@@ -1,5 +1,4 @@
-import { extname } from "node:path";
-import { fileURLToPath } from "node:url";
+import { programFile } from "../runtime/installation.ts";
 
 /**
  * V8's flags for a node. They halve V8's young generation. This saves about 25 MiB of memory on an
@@ -25,10 +24,7 @@ export function isRecover(words: readonly string[]): boolean {
  * reach the node. `words` are the node's command and all its arguments.
  */
 export function becomeNode(words: readonly string[]): never {
-  const program = fileURLToPath(
-    new URL(`../node/main${extname(import.meta.filename)}`, import.meta.url),
-  );
-  return replaceProcess([...NODE_FLAGS, program, ...words], process.env);
+  return replaceProcess([...NODE_FLAGS, programFile("node"), ...words], process.env);
 }
 
 /**

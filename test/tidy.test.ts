@@ -20,6 +20,7 @@ interface Room {
  * 0030.
  */
 const SCHEMAS = "state/schemas/";
+const INSTALLATION = "runtime/installation.ts";
 const VIEWS = [
   "node/core/views/types.ts",
   "node/core/views/history-types.ts",
@@ -74,7 +75,14 @@ const ROOMS: Readonly<Record<string, Room>> = {
   "runtime/channel/": { imports: ["lib/"] },
   "runtime/docker/": { imports: ["lib/", "state/", "runtime/channel/", ...ENGINE] },
   "runtime/lease-watchdog/": {
-    imports: ["lib/", "state/", "runtime/clock.ts", "runtime/docker/", "runtime/process/"],
+    imports: [
+      "lib/",
+      "state/",
+      "runtime/clock.ts",
+      "runtime/docker/",
+      "runtime/process/",
+      INSTALLATION,
+    ],
     types: ["runtime/worker/", "runtime/owner.ts"],
   },
   "runtime/memory/": { imports: ["lib/", "state/", ...ENGINE] },
@@ -149,6 +157,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
       "node/storage/files.ts",
       "node/repeated.ts",
       "runtime/docker/bridges.ts",
+      INSTALLATION,
     ],
     types: ["node/core/", "runtime/", "node/settings.ts"],
   },
@@ -161,7 +170,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
     types: ["node/core/", "node/event-loop.ts", "node/streams/"],
   },
   "node/socket-relay/": {
-    imports: ["lib/", "state/", "node/api/socket.ts", "runtime/docker/address.ts"],
+    imports: ["lib/", "state/", "node/api/socket.ts", "runtime/docker/address.ts", INSTALLATION],
     types: ["node/event-loop.ts", "runtime/"],
   },
   "node/images/": {
@@ -173,7 +182,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
     types: ["node/core/"],
   },
   "node/machine/": {
-    imports: ["lib/", "state/"],
+    imports: ["lib/", "state/", INSTALLATION],
     types: ["node/settings.ts", "runtime/engine.ts"],
   },
   "node/recovery/": {
@@ -262,6 +271,7 @@ const ROOMS: Readonly<Record<string, Room>> = {
   "cli/": {
     imports: [
       "cli/import/swarm.ts",
+      INSTALLATION,
       "lib/",
       "state/",
       "compose/document/",

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { chmod, chown, mkdir, stat, writeFile } from "node:fs/promises";
-import { extname, join, resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { engineAddresses } from "../../runtime/docker/address.ts";
@@ -14,6 +14,7 @@ import { withSocketAt } from "../../state/swarm/socket.ts";
 import { answers } from "../api/socket.ts";
 import type { NodeLoop } from "../event-loop.ts";
 import { FOLDER, SOCKET, TASKS } from "./paths.ts";
+import { programFile } from "../../runtime/installation.ts";
 
 const START_MS = 15_000;
 const LOOK_MS = 20;
@@ -129,7 +130,7 @@ export class SocketRelay {
   async #start(): Promise<void> {
     if (await answers(this.#socket)) return;
     await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-    const program = join(import.meta.dirname, `main${extname(import.meta.filename)}`);
+    const program = programFile("relay");
     const words = ["--max-semi-space-size=1", program, this.#folder];
     const child = spawn(process.execPath, words, { detached: true, stdio: "ignore" });
     child.unref();

@@ -1,8 +1,6 @@
 import { spawn } from "node:child_process";
 import { mkdirSync } from "node:fs";
-import { extname } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { TaskId } from "../../state/ids.ts";
@@ -11,6 +9,7 @@ import { machineUptimeMs } from "../clock.ts";
 import { signalGroup } from "../process/shim.ts";
 import type { LeaseGuard } from "../worker/lease.ts";
 import { type LeaseRecord, readWatchdog, readLease, writeLease } from "./file.ts";
+import { programFile } from "../installation.ts";
 
 /**
  * How long a watchdog may take to start. A busy machine needs one or two seconds. After a timeout,
@@ -132,7 +131,7 @@ export class WatchdogClient {
 
   async #start(): Promise<void> {
     if (readWatchdog(this.#options.folder) !== null) return;
-    const program = fileURLToPath(new URL(`main${extname(import.meta.filename)}`, import.meta.url));
+    const program = programFile("watchdog");
     const child = spawn(process.execPath, [...WATCHDOG_FLAGS, program, this.#options.folder], {
       detached: true,
       stdio: "ignore",

@@ -1,12 +1,11 @@
 import { spawn } from "node:child_process";
-import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { open, readdir, readFile } from "node:fs/promises";
 import { connect, type Socket } from "node:net";
-import { extname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Site } from "../site.ts";
 import { SOCKET_NAME } from "./protocol.ts";
+import { buildId, programFile } from "../../../runtime/installation.ts";
 
 /*
  * An agent is recognized by its last arguments: a mark, its folder, its version and its site. A pid
@@ -17,7 +16,6 @@ const MARK = "orch-agent";
 const START_MS = 15_000;
 const END_MS = 5_000;
 const LOOK_MS = 10;
-const EXTENSION = extname(import.meta.filename);
 
 interface Running {
   readonly pid: number;
@@ -58,24 +56,15 @@ export async function killAgents(folder: string): Promise<void> {
   }
 }
 
-/** The version is a hash of the agent's code, so most upgrades of orch leave the agent running. */
-async function identityOf(site: Site): Promise<readonly string[]> {
-  const here = import.meta.dirname;
-  const hash = createHash("sha256").update(process.version);
-  const paths = [join(here, `../site${EXTENSION}`)];
-  for (const folder of [here, join(here, "../../../state/overlay")]) {
-    const files = (await readdir(folder)).filter((file) => file.endsWith(EXTENSION));
-    paths.push(...files.toSorted().map((file) => join(folder, file)));
-  }
-  for (const code of await Promise.all(paths.map((path) => readFile(path)))) hash.update(code);
-  return [hash.digest("hex").slice(0, 12), JSON.stringify(site, Object.keys(site).toSorted())];
+function identityOf(site: Site): readonly string[] {
+  return [buildId(), JSON.stringify(site, Object.keys(site).toSorted())];
 }
 
 /** Connects to the running agent. Null if none runs with this version and site. */
 export async function adoptAgent(site: Site): Promise<Socket | null> {
   const socket = await dial(site.folder);
   if (socket === null) return null;
-  const [wanted, running] = await Promise.all([identityOf(site), findAgents(site.folder)]);
+  const [wanted, running] = [identityOf(site), await findAgents(site.folder)];
   const isFit = running.length === 1 && running[0]?.identity.join() === wanted.join();
   if (isFit && !socket.destroyed) return socket;
   socket.destroy();
@@ -85,8 +74,8 @@ export async function adoptAgent(site: Site): Promise<Socket | null> {
 /** Starts an agent in place of any other, and connects to it. Throws an Error with the reason. */
 export async function startAgent(site: Site): Promise<Socket> {
   const { folder } = site;
-  const program = join(import.meta.dirname, `main${EXTENSION}`);
-  const words = ["--max-semi-space-size=2", program, MARK, folder, ...(await identityOf(site))];
+  const program = programFile("agent");
+  const words = ["--max-semi-space-size=2", program, MARK, folder, ...identityOf(site)];
   await killAgents(folder);
   const child = spawn(process.execPath, words, { detached: true, stdio: "ignore" });
   child.unref();
