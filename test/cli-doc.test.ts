@@ -7,11 +7,11 @@ const doc = readFileSync(new URL("../docs/cli.md", import.meta.url), "utf8").rep
   " |",
 );
 
-test.each(SETTINGS.map(({ flag, value, help }) => ({ flag, value, help })))(
-  "docs/cli.md describes --$flag in the words of --help",
-  ({ flag, value, help }) => {
+test("docs/cli.md describes every flag of a node in the words of --help", () => {
+  const rows = SETTINGS.map(({ flag, value, help }) => {
     const name = value === null ? `--${flag}` : `--${flag} ${value}`;
     const row = [`\`${name}\``, help].map((cell) => cell.replaceAll("|", String.raw`\|`));
-    expect(doc).toContain(`| ${row.join(" | ")} |`);
-  },
-);
+    return `| ${row.join(" | ")} |`;
+  });
+  expect(rows.filter((row) => !doc.includes(row))).toEqual([]);
+});

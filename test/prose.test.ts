@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { offences } from "./fixtures/offences.ts";
 
 /** The rules of the project's English that a program can check. CONTRIBUTING.md has the others. */
 
@@ -44,12 +45,12 @@ function badMessages(text: string): string[] {
   });
 }
 
-test.each(files)("%s: comments fit on a page", (file) => {
-  expect(wideComments(read(file))).toEqual([]);
+test("comments fit on a page", () => {
+  expect(offences(files, (file) => wideComments(read(file)))).toEqual([]);
 });
 
-test.each(files)("%s: error messages begin with a capital letter and have no full stop", (file) => {
-  expect(badMessages(read(file))).toEqual([]);
+test("error messages begin with a capital letter and have no full stop", () => {
+  expect(offences(files, (file) => badMessages(read(file)))).toEqual([]);
 });
 
 test("a wide comment and a bad message are found", () => {

@@ -2,6 +2,8 @@ import { readdirSync, readFileSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import { expect, test } from "vitest";
 import { BREACHES } from "./fixtures/breaches.ts";
+import { offences } from "./fixtures/offences.ts";
+import { CORE, PORTS, ROOMS, SCHEMAS } from "./rooms.ts";
 
 /**
  * Checks rules for the source tree that no linter knows: which folders may import which, what the
@@ -9,279 +11,6 @@ import { BREACHES } from "./fixtures/breaches.ts";
  * the reasons.
  */
 
-interface Room {
-  readonly imports: readonly string[];
-  /** From these files and folders, only types may be imported. */
-  readonly types?: readonly string[];
-}
-
-/**
- * The only folder of the core whose files may import a package. This package is zod: see decision
- * 0030.
- */
-const SCHEMAS = "state/schemas/";
-const INSTALLATION = "runtime/installation.ts";
-const VIEWS = [
-  "node/core/views/types.ts",
-  "node/core/views/history-types.ts",
-  "node/core/views/maintenance-types.ts",
-  "node/core/views/overlay-types.ts",
-  "node/core/views/rollout-types.ts",
-  "node/core/views/why-types.ts",
-  "node/core/views/schedule-types.ts",
-];
-const ENGINE = [
-  "runtime/engine.ts",
-  "runtime/owner.ts",
-  "runtime/exit-message.ts",
-  "runtime/health-check.ts",
-];
-
-/**
- * The core. These files import only each other, and never use a clock, the network or the disk.
- * Otherwise a simulator run could not be repeated, and two nodes could get different results from
- * the same log.
- */
-const CORE = [
-  "lib/",
-  "consensus/",
-  "state/",
-  "scheduler/",
-  "runtime/worker/",
-  "runtime/memory/engine.ts",
-  ...ENGINE,
-  "node/core/",
-];
-/**
- * The only files of the core that may use promises. Their types describe the disk, the network and
- * the engine, which are asynchronous.
- */
-const PORTS = ["runtime/engine.ts", "node/core/ports/disk.ts", "node/core/ports/network.ts"];
-
-/**
- * The allowed imports of each room, besides its own files. A room is a folder or a file. A path
- * belongs to the room with the longest matching entry. A new folder must be added here.
- */
-const ROOMS: Readonly<Record<string, Room>> = {
-  "lib/": { imports: [] },
-  "consensus/": { imports: ["lib/"] },
-  "consensus/autopilot/": {
-    imports: ["lib/", "consensus/membership.ts"],
-    types: ["consensus/message.ts"],
-  },
-  "state/": { imports: ["lib/"] },
-  "scheduler/": { imports: ["lib/", "state/"] },
-  "runtime/": { imports: ["lib/", "state/", "runtime/"] },
-  "runtime/channel/": { imports: ["lib/"] },
-  "runtime/docker/": { imports: ["lib/", "state/", "runtime/channel/", ...ENGINE] },
-  "runtime/lease-watchdog/": {
-    imports: [
-      "lib/",
-      "state/",
-      "runtime/clock.ts",
-      "runtime/docker/",
-      "runtime/process/",
-      INSTALLATION,
-    ],
-    types: ["runtime/worker/", "runtime/owner.ts"],
-  },
-  "runtime/memory/": { imports: ["lib/", "state/", ...ENGINE] },
-  "runtime/process/": {
-    imports: ["lib/", "state/", "runtime/file-store.ts", "runtime/channel/", ...ENGINE],
-  },
-  "runtime/worker/": { imports: ["lib/", "state/", ...ENGINE] },
-  "compose/document/": { imports: ["lib/", "state/names.ts"] },
-  "compose/job/": {
-    imports: [
-      "state/constraint.ts",
-      "lib/",
-      "compose/document/",
-      "state/devices.ts",
-      "state/names.ts",
-      "state/sidecar.ts",
-      "state/swarm/socket.ts",
-      SCHEMAS,
-    ],
-    types: ["state/spec.ts"],
-  },
-  "compose/export/": {
-    imports: ["compose/document/", "compose/job/options.ts", "state/swarm/socket.ts"],
-    types: ["state/spec.ts"],
-  },
-  "node/core/": { imports: CORE },
-  "node/storage/": {
-    imports: ["lib/", "consensus/", "state/", "node/core/ports/disk.ts"],
-    types: ["node/core/ports/network.ts", "runtime/worker/checkpoint.ts"],
-  },
-  "node/network/": {
-    imports: ["lib/", "consensus/wire.ts", "state/", "node/core/sections.ts"],
-    types: ["node/core/", "runtime/engine.ts", "runtime/worker/checkpoint.ts"],
-  },
-  "node/api/": {
-    imports: ["lib/", "state/", "compose/", "node/machine/boot-id.ts", "node/secrets/sealing.ts"],
-    types: ["node/core/request.ts", ...VIEWS, "runtime/engine.ts"],
-  },
-  "node/api/cluster-backend.ts": {
-    imports: [
-      "lib/",
-      "state/",
-      "node/api/",
-      "node/core/",
-      "node/images/",
-      "node/inspection/",
-      "node/network/",
-      "node/secrets/",
-      "node/storage/",
-      "node/streams/",
-    ],
-    types: ["node/event-loop.ts", "runtime/"],
-  },
-  "node/api/docker/server/": {
-    imports: ["lib/", "state/", "node/api/", "node/network/", "runtime/docker/"],
-    types: ["node/", "runtime/"],
-  },
-  "node/api/docker/system/": { imports: ["lib/", "state/", "node/api/", "node/network/"] },
-  "node/api/docker/endpoints.ts": { imports: ["node/api/docker/"] },
-  "node/streams/": {
-    imports: ["lib/", "state/", "node/api/"],
-    types: ["node/core/", "node/event-loop.ts", "runtime/"],
-  },
-  "node/api/docker/": {
-    imports: ["lib/", "state/", "compose/", "node/api/", "node/core/views/", "scheduler/slots.ts"],
-    types: ["node/core/request.ts", "runtime/engine.ts"],
-  },
-  "node/overlay/": {
-    imports: [
-      "lib/",
-      "state/",
-      "node/storage/files.ts",
-      "node/repeated.ts",
-      "runtime/docker/bridges.ts",
-      INSTALLATION,
-    ],
-    types: ["node/core/", "runtime/", "node/settings.ts"],
-  },
-  "node/api/docker/services/": {
-    imports: ["lib/", "state/", "node/api/", "node/core/views/", "scheduler/slots.ts"],
-    types: ["node/core/request.ts", "runtime/engine.ts"],
-  },
-  "node/inspection/": {
-    imports: ["lib/", "state/", "node/api/", "node/overlay/", "node/core/views/check-step.ts"],
-    types: ["node/core/", "node/event-loop.ts", "node/streams/"],
-  },
-  "node/socket-relay/": {
-    imports: ["lib/", "state/", "node/api/socket.ts", "runtime/docker/address.ts", INSTALLATION],
-    types: ["node/event-loop.ts", "runtime/"],
-  },
-  "node/images/": {
-    imports: ["lib/", "state/"],
-    types: ["node/api/backend.ts", "node/core/", "node/secrets/", "runtime/"],
-  },
-  "node/secrets/": {
-    imports: ["lib/", "state/", "node/storage/"],
-    types: ["node/core/"],
-  },
-  "node/machine/": {
-    imports: ["lib/", "state/", INSTALLATION],
-    types: ["node/settings.ts", "runtime/engine.ts"],
-  },
-  "node/recovery/": {
-    imports: [
-      "lib/",
-      "state/",
-      "runtime/clock.ts",
-      "node/core/",
-      "node/machine/",
-      "node/network/",
-      "node/secrets/",
-      "node/storage/",
-    ],
-  },
-  "node/repeated.ts": { imports: [] },
-  "node/container-lists.ts": { imports: ["node/repeated.ts"], types: ["runtime/", "node/core/"] },
-  "node/engine-steps.ts": {
-    imports: ["lib/"],
-    types: ["runtime/", "state/ids.ts", "node/overlay/", "node/socket-relay/"],
-  },
-  "node/event-loop.ts": {
-    imports: [
-      "node/engine-steps.ts",
-      "node/container-lists.ts",
-      "lib/",
-      "consensus/",
-      "state/",
-      "runtime/clock.ts",
-      "node/core/",
-      "node/network/",
-      "node/storage/",
-    ],
-    types: ["runtime/", "node/secrets/", "node/overlay/", "node/socket-relay/"],
-  },
-  "node/volume-follower.ts": { imports: ["runtime/", "state/"], types: ["node/event-loop.ts"] },
-  "node/disk-follower.ts": {
-    imports: ["state/", "node/machine/"],
-    types: ["runtime/", "node/event-loop.ts", "node/settings.ts"],
-  },
-  "node/docker-follower.ts": {
-    imports: ["lib/", "runtime/", "node/volume-follower.ts"],
-    types: ["state/node-record.ts", "node/event-loop.ts", "node/overlay/"],
-  },
-  "node/device-settings.ts": { imports: ["lib/", "state/"] },
-  "node/docker-settings.ts": { imports: [] },
-  "node/settings.ts": {
-    imports: [
-      "lib/",
-      "state/",
-      "node/core/timing.ts",
-      "node/device-settings.ts",
-      "node/docker-settings.ts",
-    ],
-  },
-  "node/main.ts": {
-    imports: [
-      "lib/",
-      "state/",
-      "node/start.ts",
-      "node/stop.ts",
-      "node/rejoin.ts",
-      "node/settings.ts",
-      "node/machine/",
-      "node/network/",
-      "node/recovery/",
-      "node/storage/data-dir.ts",
-    ],
-  },
-  "node/stop.ts": { imports: ["lib/", "node/storage/data-dir.ts"] },
-  "node/rejoin.ts": { imports: ["lib/", "runtime/", "node/"] },
-  "node/start.ts": {
-    imports: ["compose/job/calendar.ts", "lib/", "consensus/", "state/", "runtime/", "node/"],
-  },
-  "cli/import/": {
-    imports: [
-      "lib/",
-      "state/",
-      "cli/",
-      "compose/export/",
-      "node/api/docker/spec/",
-      "node/machine/prompt.ts",
-    ],
-    types: [...VIEWS, "node/api/docker/containers/running.ts"],
-  },
-  // The CLI gets everything else over HTTP. Both programs ask for tokens in the same way.
-  "cli/": {
-    imports: [
-      "cli/import/swarm.ts",
-      INSTALLATION,
-      "lib/",
-      "state/",
-      "compose/document/",
-      "compose/export/",
-      "node/machine/boot-id.ts",
-      "node/machine/prompt.ts",
-    ],
-    types: VIEWS,
-  },
-};
 /** Folders without product code. `test` and `bench` may import anything. */
 const NOT_PRODUCT = ["bench", "bin", "dist", "docs", "examples", "node_modules", "test"];
 
@@ -417,8 +146,8 @@ test("every file of the product has a room, and every room has files", () => {
   expect(new Set(product.map(roomOf))).toEqual(new Set(Object.keys(ROOMS)));
 });
 
-test.each(product)("%s follows the rules of its folder", (file) => {
-  expect(problems(file, read(file))).toEqual([]);
+test("every file follows the rules of its room", () => {
+  expect(offences(product, (file) => problems(file, read(file)))).toEqual([]);
 });
 
 test("what other nodes send is parsed with lib/json.ts, which refuses the key __proto__", () => {
@@ -429,9 +158,12 @@ test("what other nodes send is parsed with lib/json.ts, which refuses the key __
   expect(careless).toEqual([]);
 });
 
-test("every file has a name in kebab-case, and is not too long", () => {
+test("every file has a name in kebab-case", () => {
   const named = files.filter((file) => !/^[a-z0-9-]+(\.[a-z]+)*\.ts$/.test(basename(file)));
   expect(named).toEqual([]);
+});
+
+test("no file is too long", () => {
   const long = files
     .map((file) => ({ file, lines: read(file).trimEnd().split("\n").length }))
     .filter(({ lines }) => lines > MAX_LINES);
@@ -466,18 +198,14 @@ function endOfBlock(code: string, from: number): number {
 }
 
 test("tests wait for conditions, never for a fixed time", () => {
-  const sleeping = others.filter(isTest).flatMap((file) => {
-    const found = sleeps(read(file));
-    return found.length === 0 ? [] : [`${file}: ${found.join(", ")}`];
-  });
-  expect(sleeping).toEqual([]);
+  expect(offences(others.filter(isTest), (file) => sleeps(read(file)))).toEqual([]);
 });
 
-test.each(BREACHES)("a violation in %s is found: %s", (file, code) => {
-  expect(problems(file, code)).not.toEqual([]);
+test("violations of the rules of a room are found", () => {
+  expect(BREACHES.filter(([file, code]) => problems(file, code).length === 0)).toEqual([]);
 });
 
-test.each([
+const ALLOWED: readonly (readonly [file: string, code: string])[] = [
   ["state/schemas/a.ts", 'import { z } from "zod";'],
   [
     "state/a.ts",
@@ -494,8 +222,10 @@ test.each([
     "runtime/worker/worker.ts",
     'import type { Engine } from "../engine.ts";\nconst most = Math.max(1, 2);',
   ],
-])("allowed code in %s is accepted", (file, code) => {
-  expect(problems(file, code)).toEqual([]);
+];
+
+test("allowed code is accepted", () => {
+  expect(ALLOWED.flatMap(([file, code]) => problems(file, code))).toEqual([]);
 });
 
 test("a wait for a fixed time is found, and a pause between two checks is accepted", () => {
