@@ -1,20 +1,6 @@
-import { existsSync, readFileSync } from "node:fs";
-import { join } from "node:path";
-import { assert } from "../../lib/assert.ts";
+import { buildId, releaseNumber } from "../../runtime/installation.ts";
 
-/**
- * orch's version, from its package.json. That file is two folders up in a checkout, and three
- * folders up in dist/.
- */
+/** The version that a node reports: the release and the build, such as `0.2.0+abc1234`. */
 export function orchVersion(): string {
-  const here = import.meta.dirname;
-  const file = [join(here, "../../package.json"), join(here, "../../../package.json")].find(
-    existsSync,
-  );
-  assert(file !== undefined, "orch runs from its package");
-  const parsed: unknown = JSON.parse(readFileSync(file, "utf8"));
-  const version: unknown =
-    typeof parsed === "object" && parsed !== null ? Reflect.get(parsed, "version") : null;
-  assert(typeof version === "string", "a package has a version");
-  return version;
+  return `${releaseNumber()}+${buildId()}`;
 }
