@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
-import { rm, writeFile } from "node:fs/promises";
+import { readFile, rm, writeFile } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import { messageOf } from "../../../lib/errors.ts";
 import { PROGRAM_PATH, run } from "../command.ts";
@@ -38,8 +38,11 @@ export async function openDevice(options: {
   if (found === null) await removeDevice(tag);
   if (found?.port !== port) await checkPort(port);
   if (found === null) await create(device);
-  if (found?.publicKey !== publicKey || found.port !== port)
-    await run("wg", ["set", device, "private-key", keyPath(folder), "listen-port", `${port}`]);
+  if (found?.publicKey !== publicKey || found.port !== port) {
+    // AppArmor may forbid `wg` to open a file in the data folder.
+    const words = ["set", device, "private-key", "/dev/stdin", "listen-port", `${port}`];
+    await run("wg", words, await readFile(keyPath(folder), "utf8"));
+  }
   await run("ip", ["link", "set", "dev", device, "mtu", `${TUNNEL_MTU}`, "up"]);
   return { isUserspace: existsSync(controlSocket(device)) };
 }
