@@ -1,9 +1,12 @@
 import { defineConfig } from "vitest/config";
+import { tallyReporter } from "./test/needs/tally.ts";
 
 const exclude = ["dist/**", "node_modules/**"];
+const runner = "test/needs/runner.ts";
 
 const REAL = {
   exclude,
+  runner,
   globalSetup: ["test/fixtures/compile-cache.ts"],
   maxWorkers: 3,
   sequence: { groupOrder: 1 },
@@ -17,10 +20,12 @@ const REAL = {
 // real container engine. Drills are system tests that take too long for `npm test`.
 export default defineConfig({
   test: {
+    reporters: ["default", tallyReporter],
     projects: [
       {
         test: {
           name: "unit",
+          runner,
           exclude: [
             ...exclude,
             "test/system/**",

@@ -1,10 +1,10 @@
 import { spawn } from "node:child_process";
-import { existsSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { present } from "../lib/assert.ts";
 import { finished, ORCH, orch, sendJson, TestApi } from "../test/fixtures/api.ts";
 import type { Finished } from "../test/fixtures/api.ts";
 import { clusterView, configView, jobView, nodeView, taskView } from "../test/fixtures/views.ts";
+import { need } from "../test/needs/need.ts";
 
 // A hostile node answers with control characters. They must have no effect on the user's terminal.
 
@@ -97,13 +97,11 @@ test("a file gets the output of a task unchanged", async () => {
   expect(stdout).toBe(`${LINE.text}\n`);
 });
 
-test.runIf(existsSync("/usr/bin/script"))(
-  "a terminal gets the output of a task with its colours and without other control characters",
-  async () => {
-    const { PATH = "", HOME = "" } = process.env;
-    const env = { PATH, HOME, TERM: "xterm", ORCH_HOST: present(api, "the node answers").host };
-    const words = ["-qefc", `${ORCH} logs c-1 -q`, "/dev/null"];
-    const { stdout } = await finished(spawn("/usr/bin/script", words, { env }));
-    expect(stdout).toBe("\u001b[31mred\tcolumnx root \u001b[0m\r\n");
-  },
-);
+test("a terminal gets the output of a task with its colours and without other control characters", async () => {
+  need("script");
+  const { PATH = "", HOME = "" } = process.env;
+  const env = { PATH, HOME, TERM: "xterm", ORCH_HOST: present(api, "the node answers").host };
+  const words = ["-qefc", `${ORCH} logs c-1 -q`, "/dev/null"];
+  const { stdout } = await finished(spawn("script", words, { env }));
+  expect(stdout).toBe("\u001b[31mred\tcolumnx root \u001b[0m\r\n");
+});

@@ -1,13 +1,25 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { constants, setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { has } from "./needs/need.ts";
+import { installUsual } from "./needs/programs.ts";
+import {
+  countsOf,
+  describeLeftOut,
+  NO_TESTS,
+  sumOf,
+  type Tally,
+  TALLY_FILE,
+} from "./needs/tally.ts";
 
 /**
  * Runs all checks and tests. `npm run check` runs the static checks, the unit tests and a short
- * simulation. `npm test` (with --all) also runs the system tests, the planted bugs and the demo. If
- * a step fails, the others still run. The last line of the output is `N passed, N failed`.
+ * simulation. `npm test` (with --all) also runs the system tests, the planted bugs and the demo,
+ * and then the files of drills that its arguments name. If a step fails, the others still run. The
+ * last line of the output is `N passed, N failed`, with `, N skipped` if tests were left out.
  */
 
 interface Step {
@@ -51,9 +63,9 @@ const PLANTED_BUGS: Step = {
 };
 const DEMO: Step = { name: "demo", command: ["node", "test/demo/main.ts"] };
 
-interface Count {
-  readonly passed: number;
-  readonly failed: number;
+/** One step for each file, because vitest ignores a missing file if it finds another one. */
+function drillStep(file: string): Step {
+  return { name: file, command: ["vitest", "run", "--project", "drills", file], isTests: true };
 }
 
 interface Run {
@@ -86,11 +98,12 @@ function sayOutput({ step, output }: Run): void {
 }
 
 /** Runs a command to its end and collects its output. Returns whether it succeeded. */
-async function runCommand(run: Run, [program = "", ...words]: readonly string[]): Promise<boolean> {
+async function runCommand(run: Run, tallyFile: string): Promise<boolean> {
+  const [program, ...words] = run.step.command;
   const color = process.stdout.isTTY ? { FORCE_COLOR: "1" } : {};
   const child = spawn(program, words, {
     stdio: ["ignore", "pipe", "pipe"],
-    env: { ...process.env, ...color },
+    env: { ...process.env, ...color, [TALLY_FILE]: tallyFile },
   });
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding("utf8").on("data", (text: string) => (run.output += text));
@@ -105,40 +118,33 @@ async function runCommand(run: Run, [program = "", ...words]: readonly string[])
   }
 }
 
-/** The result of a vitest run. A run that did not finish counts as one failure. */
-function countsOf(file: string): Count {
-  try {
-    const report: unknown = JSON.parse(readFileSync(file, "utf8"));
-    if (typeof report !== "object" || report === null) return { passed: 0, failed: 1 };
-    const number = (name: string): number => Number(Reflect.get(report, name) ?? 0);
-    return { passed: number("numPassedTests"), failed: number("numFailedTests") };
-  } catch {
-    return { passed: 0, failed: 1 };
-  }
+/** What the reporter of a vitest run wrote; null if the run did not get that far. */
+function readTally(file: string): Tally | null {
+  return existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : null;
 }
 
-interface Result extends Count {
+interface Result extends Tally {
   readonly row: string;
 }
 
 async function runStep(step: Step, folder: string): Promise<Result> {
-  const file = join(folder, `${step.name.replaceAll(" ", "-")}.json`);
-  const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${file}`];
+  const file = join(folder, encodeURIComponent(step.name));
   const run = { step, startedMs: performance.now(), output: "" };
   running.add(run);
   if (!process.stdout.isTTY) say(`${step.name}: started`);
-  const ok = await runCommand(run, [...step.command, ...(step.isTests ? reporters : [])]);
+  const ok = await runCommand(run, file);
   running.delete(run);
   sayOutput(run);
-  const { passed, failed } = step.isTests
-    ? countsOf(file)
-    : { passed: ok ? 1 : 0, failed: ok ? 0 : 1 };
-  const count = { passed, failed: ok ? failed : Math.max(failed, 1) };
+  const found = step.isTests ? readTally(file) : { ...NO_TESTS, passed: ok ? 1 : 0 };
+  const counted = found ?? NO_TESTS;
+  // A step can also fail outside of its tests.
+  const isExplained = found !== null && (ok || found.failed.length > 0);
+  const tally = isExplained ? counted : { ...counted, failed: [step.name] };
   const seconds = secondsSince(run.startedMs).padStart(4);
-  return { ...count, row: `${seconds} s  ${step.name}: ${passed} passed, ${count.failed} failed` };
+  return { ...tally, row: `${seconds} s  ${step.name}: ${countsOf(tally)}` };
 }
 
-async function runInTurn(steps: readonly Step[], folder: string): Promise<readonly Result[]> {
+async function runInTurn(steps: Iterable<Step>, folder: string): Promise<readonly Result[]> {
   const results: Result[] = [];
   for (const step of steps) results.push(await runStep(step, folder));
   return results;
@@ -146,6 +152,12 @@ async function runInTurn(steps: readonly Step[], folder: string): Promise<readon
 
 async function main(): Promise<void> {
   const startedMs = performance.now();
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: { all: { type: "boolean", default: false } },
+  });
+  const isAll = values.all;
+  if (isAll) installUsual(has("namespaces"));
   const folder = mkdtempSync(join(tmpdir(), "orch-test-"));
   const line = setInterval(showRunning, 1_000);
   // Ctrl-C also ends the running steps. Print what they have written so far, because it may show
@@ -154,18 +166,22 @@ async function main(): Promise<void> {
     for (const run of running) sayOutput(run);
     process.exit(130);
   });
-  const isAll = process.argv.includes("--all");
   const first = await runInTurn(isAll ? CHECKS : [...CHECKS, SIMULATION], folder);
   const lanes = isAll ? [[SYSTEM_TESTS], [DEMO, SIMULATION, PLANTED_BUGS]] : [];
   const others = await Promise.all(lanes.map((steps) => runInTurn(steps, folder)));
+  // Two lanes take their drills from one queue.
+  const queue = positionals.map(drillStep).values();
+  const drills = await Promise.all([runInTurn(queue, folder), runInTurn(queue, folder)]);
   clearInterval(line);
   rmSync(folder, { recursive: true, force: true });
-  const results = [...first, ...others.flat()];
-  const sum = (of: keyof Count): number => results.reduce((total, each) => total + each[of], 0);
+  const results = [...first, ...others.flat(), ...drills.flat()];
+  const total = sumOf(results);
   say(`\n${results.map(({ row }) => row).join("\n")}`);
   say(`${secondsSince(startedMs)} s in all`);
-  say(`${sum("passed")} passed, ${sum("failed")} failed`);
-  process.exitCode = sum("failed") === 0 ? 0 : 1;
+  say(describeLeftOut(total));
+  for (const name of total.failed) say(`Failed: ${name}`);
+  say(countsOf(total));
+  process.exitCode = total.failed.length === 0 ? 0 : 1;
 }
 
 await main();

@@ -1,4 +1,4 @@
-import { install } from "../../test/fixtures/docker-engine.ts";
+import { need } from "../../test/needs/need.ts";
 
 /** Answers every request itself. */
 export const NGINX = "nginx -e stderr -c /etc/plain.conf";
@@ -41,8 +41,8 @@ chmod +x api/cgi-bin/index.cgi`;
 
 /** Installs the programs of the image, and returns the script that adds them to it. */
 export function imageAdditions(hasDatabase: boolean): string {
-  install("nginx", "nginx-light");
+  need("nginx");
   if (!hasDatabase) return WEB;
-  install("pg_ctlcluster", "postgresql");
+  need("pg_ctlcluster");
   return WEB + DATABASE;
 }

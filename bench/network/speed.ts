@@ -1,8 +1,8 @@
-import { install } from "../../test/fixtures/docker-engine.ts";
 import { IMAGE, server } from "../../test/fixtures/machine-image.ts";
 import type { Machine } from "../../test/fixtures/machine.ts";
 import { Container, type Machines } from "../../test/fixtures/machines.ts";
 import { Traffic } from "../../test/fixtures/traffic.ts";
+import { need } from "../../test/needs/need.ts";
 import { NGINX } from "./image.ts";
 import { heading, row, spread } from "./table.ts";
 
@@ -37,7 +37,7 @@ function runAt(from: Machine | Container, command: string): Promise<string> {
 }
 
 export async function measureRequests(machines: Machines, seconds: number): Promise<void> {
-  install("wrk", "wrk");
+  need("wrk");
   const { caller, near, far } = await deploy(machines);
   const [client, swarm] = [machines.client, machines.at(4)];
   await swarm.sh(`docker swarm init --advertise-addr ${swarm.host}
@@ -104,7 +104,7 @@ export async function measureLookups(machines: Machines): Promise<void> {
 }
 
 export async function measureThroughput(machines: Machines, seconds: number): Promise<void> {
-  install("iperf3", "iperf3");
+  need("iperf3");
   const { caller, near, far } = await deploy(machines);
   heading("One TCP connection", "Mbit/s");
   for (const [label, from, to, address] of [

@@ -52,57 +52,51 @@ test("the check stops at the part that is broken, and ends with a real connectio
   expect(await end({}, null)).toBe("connection failed");
 });
 
-test.runIf(process.platform === "linux")(
-  "without a manager, a proxy keeps its routes and still avoids a dead machine",
-  async () => {
-    const cluster = overlayShop();
-    const rows = new ClusterRows();
-    rows.refresh(cluster.state);
-    const { directory } = rows;
-    const net = `127.${randomInt(1, 250)}.${2 * randomInt(120)}`;
-    const proxy = {
-      ...present(directory.endpointsOf("shop.proxy")[0], "the proxy runs"),
-      address: `${net}.3`,
-    };
-    directory.apply(
-      {
-        ...present(directory.whole(), "there are rows"),
-        endpoints: { upsert: [proxy], remove: [] },
-      },
-      false,
-    );
-    const site = {
-      node: proxy.node,
-      tag: "",
-      folder: "",
-      range: "",
-      subnet: `${net}.0/23`,
-      publish: null,
-    };
-    const silent = new Set<NodeId>();
-    const position = { index: 1, manager: null };
-    let hasManager = false;
-    const request = async (): Promise<Response> =>
-      hasManager
-        ? { ...position, ...listProxied(cluster.state, proxy.task) }
-        : { kind: "refused", fault: fault("no-manager", "No manager", "") };
-    const provider = new TraefikProvider(
-      { request, overlay: { site, directory, silent } },
-      () => {},
-    );
-    onTestFinished(() => provider.close());
-    const ask = (localAddress = proxy.address): Promise<string> =>
-      new Promise((resolve, reject) => {
-        get(`http://${net}.2:${PROVIDER_PORT}/traefik`, { localAddress, agent: false }, (reply) =>
-          resolve(reply.statusCode === 200 ? text(reply) : String(reply.statusCode)),
-        ).on("error", reject);
-      });
-    expect(await ask()).toBe("503");
-    hasManager = true;
-    expect((await ask()).match(/"url"/g)).toHaveLength(2);
-    await expect(ask(`${net}.4`)).rejects.toThrow(/hang up|ECONNRESET|EPIPE/);
-    hasManager = false;
-    silent.add(proxy.node);
-    expect((await ask()).match(/"url"/g)).toHaveLength(1);
-  },
-);
+test("without a manager, a proxy keeps its routes and still avoids a dead machine", async () => {
+  const cluster = overlayShop();
+  const rows = new ClusterRows();
+  rows.refresh(cluster.state);
+  const { directory } = rows;
+  const net = `127.${randomInt(1, 250)}.${2 * randomInt(120)}`;
+  const proxy = {
+    ...present(directory.endpointsOf("shop.proxy")[0], "the proxy runs"),
+    address: `${net}.3`,
+  };
+  directory.apply(
+    {
+      ...present(directory.whole(), "there are rows"),
+      endpoints: { upsert: [proxy], remove: [] },
+    },
+    false,
+  );
+  const site = {
+    node: proxy.node,
+    tag: "",
+    folder: "",
+    range: "",
+    subnet: `${net}.0/23`,
+    publish: null,
+  };
+  const silent = new Set<NodeId>();
+  const position = { index: 1, manager: null };
+  let hasManager = false;
+  const request = async (): Promise<Response> =>
+    hasManager
+      ? { ...position, ...listProxied(cluster.state, proxy.task) }
+      : { kind: "refused", fault: fault("no-manager", "No manager", "") };
+  const provider = new TraefikProvider({ request, overlay: { site, directory, silent } }, () => {});
+  onTestFinished(() => provider.close());
+  const ask = (localAddress = proxy.address): Promise<string> =>
+    new Promise((resolve, reject) => {
+      get(`http://${net}.2:${PROVIDER_PORT}/traefik`, { localAddress, agent: false }, (reply) =>
+        resolve(reply.statusCode === 200 ? text(reply) : String(reply.statusCode)),
+      ).on("error", reject);
+    });
+  expect(await ask()).toBe("503");
+  hasManager = true;
+  expect((await ask()).match(/"url"/g)).toHaveLength(2);
+  await expect(ask(`${net}.4`)).rejects.toThrow(/hang up|ECONNRESET|EPIPE/);
+  hasManager = false;
+  silent.add(proxy.node);
+  expect((await ask()).match(/"url"/g)).toHaveLength(1);
+});

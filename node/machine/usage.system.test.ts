@@ -1,9 +1,10 @@
 import { execFileSync, spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { cpus, tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { z } from "zod";
+import { need } from "../../test/needs/need.ts";
 import { usageMeter } from "./usage.ts";
 
 const MIB = 1024 * 1024;
@@ -74,41 +75,32 @@ console.log(JSON.stringify({ seconds, first, second }));
 const Figures = z.object({ networkRxBytesPerS: z.number(), networkTxBytesPerS: z.number() });
 const Measured = z.object({ seconds: z.number(), first: Figures, second: Figures });
 
-/** Only root may create network namespaces. */
-const mayUnshare = process.getuid?.() === 0 && existsSync("/usr/bin/unshare");
-
-test.runIf(mayUnshare)(
-  "network usage is in bytes per second, smoothed, over all interfaces of the node's namespace",
-  () => {
-    // A virtual cable with both ends in this namespace: one end receives what the other one sends.
-    const cable = `
+test("network usage is in bytes per second, smoothed, over all interfaces of the node's namespace", () => {
+  need("networks");
+  // A virtual cable with both ends in this namespace: one end receives what the other one sends.
+  const cable = `
     ip link set lo up
     ip link add real0 type veth peer name real1
     ip addr add 10.77.0.1/24 dev real0
     ip link set real0 up
     ip link set real1 up
     ip neigh add 10.77.0.2 lladdr 02:00:00:00:00:02 dev real0`;
-    const run = `set -e; ${cable}; exec "$0" --input-type=module --eval "$1"`;
-    const done = spawnSync(
-      "/usr/bin/unshare",
-      ["--net", "sh", "-c", run, process.execPath, SENDER],
-      {
-        encoding: "utf8",
-        timeout: 30_000,
-      },
-    );
-    expect(done.stderr).toBe("");
-    const { seconds, first, second } = Measured.parse(JSON.parse(done.stdout));
-    // The headers of each packet count, too. The kernel also sends a few packets of its own on a
-    // new interface.
-    const sent = (20 * 100 * 1_042) / seconds;
-    for (const figure of ["networkRxBytesPerS", "networkTxBytesPerS"] as const) {
-      expect(first[figure]).toBeGreaterThan(0.95 * sent);
-      expect(first[figure]).toBeLessThan(1.1 * sent);
-      // Nothing was sent between the two measurements. The second one has a weight of a quarter, so
-      // three quarters of the first value are left.
-      expect(second[figure] / first[figure]).toBeGreaterThan(0.7);
-      expect(second[figure] / first[figure]).toBeLessThan(0.8);
-    }
-  },
-);
+  const run = `set -e; ${cable}; exec "$0" --input-type=module --eval "$1"`;
+  const done = spawnSync("unshare", ["--net", "sh", "-c", run, process.execPath, SENDER], {
+    encoding: "utf8",
+    timeout: 30_000,
+  });
+  expect(done.stderr).toBe("");
+  const { seconds, first, second } = Measured.parse(JSON.parse(done.stdout));
+  // The headers of each packet count, too. The kernel also sends a few packets of its own on a
+  // new interface.
+  const sent = (20 * 100 * 1_042) / seconds;
+  for (const figure of ["networkRxBytesPerS", "networkTxBytesPerS"] as const) {
+    expect(first[figure]).toBeGreaterThan(0.95 * sent);
+    expect(first[figure]).toBeLessThan(1.1 * sent);
+    // Nothing was sent between the two measurements. The second one has a weight of a quarter, so
+    // three quarters of the first value are left.
+    expect(second[figure] / first[figure]).toBeGreaterThan(0.7);
+    expect(second[figure] / first[figure]).toBeLessThan(0.8);
+  }
+});

@@ -454,17 +454,17 @@ export function engineSuite(setup: EngineSetup): void {
       expect((await bench.firstLine(task)).text).toBe(environment.GREETING);
     });
 
-    test.runIf(setup.publishes)(
+    test.each(setup.publishes ? [FREE_PORT] : [])(
       "refuses a second task on the same port, and names the port",
-      async () => {
-        const ports = [{ container: 80, host: FREE_PORT, protocol: "tcp" as const }];
+      async (port) => {
+        const ports = [{ container: 80, host: port, protocol: "tcp" as const }];
         const [first, second] = [newTask(), newTask()];
         await bench.runs(specOf(setup, first, { ports }));
         await bench.does({ kind: "create", spec: specOf(setup, second, { ports }) });
         const outcome = await bench.step({ kind: "start", task: second });
         expect(outcome).toMatchObject({
           kind: "failed",
-          fault: { code: "engine-refused", details: { port: FREE_PORT } },
+          fault: { code: "engine-refused", details: { port } },
         });
         await bench.does({ kind: "remove", task: first });
         await bench.does({ kind: "start", task: second });

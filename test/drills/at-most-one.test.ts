@@ -1,4 +1,3 @@
-import { existsSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import type { TaskView } from "../../node/core/views/types.ts";
@@ -32,10 +31,8 @@ const LOOK_MS = 50;
  * the node down on a busy machine.
  */
 const REPLACED_MS = replacementDelayMs(GRACE_MS) + 30_000;
-const lacking = existsSync("/usr/bin/setpriv") ? null : "needs /usr/bin/setpriv";
-if (lacking !== null) process.stderr.write(`at most one task is not tested: ${lacking}\n`);
 
-describe.runIf(lacking === null)("a task that must never run twice", () => {
+describe("a task that must never run twice", () => {
   let started: ProcessCluster | null = null;
   const cluster = (): ProcessCluster => present(started, "the cluster runs");
 

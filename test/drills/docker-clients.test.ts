@@ -1,17 +1,17 @@
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { install } from "../fixtures/docker-engine.ts";
 import { IMAGE } from "../fixtures/machine-image.ts";
 import * as known from "../swarm-peer/differences.ts";
 import { Pair } from "../swarm-peer/pair.ts";
 import { setup, type Step, works } from "../swarm-peer/step.ts";
+import { need } from "../needs/need.ts";
 
 /* Clients of the Docker API must get from orch what they get from a real Swarm. */
 
 const pair = new Pair("docker");
 
 beforeAll(async () => {
-  install("prometheus", "prometheus");
-  install("/usr/lib/python3/dist-packages/docker/client.py", "python3-docker");
+  need("prometheus");
+  need("/usr/lib/python3/dist-packages/docker/client.py");
   await pair.start();
 }, 600_000);
 afterEach(() => pair.compare(setup("remove_services")));

@@ -5,8 +5,9 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
 import type { JobView, TaskView } from "../../node/core/views/types.ts";
-import { install, type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";
+import { type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";
 import { ProcessCluster } from "../fixtures/process-cluster.ts";
+import { need } from "../needs/need.ts";
 
 /** A node whose date is wrong at its start and corrected later. Its engine has the right date. */
 
@@ -26,7 +27,7 @@ let engine: PrivateEngine;
 let folder = "";
 
 beforeAll(async () => {
-  install("faketime", "faketime");
+  need("faketime");
   folder = mkdtempSync(join(tmpdir(), "orch-faketime-"));
   engine = await startPrivateEngine();
   await engine.importBusybox(IMAGE);

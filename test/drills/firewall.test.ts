@@ -2,7 +2,6 @@ import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test
 import { nodeId } from "../../state/ids.ts";
 import { FirewallLab, macOf, NAMES } from "../fixtures/firewall-lab.ts";
 import { service, task } from "../fixtures/named-rows.ts";
-import { Nat } from "../fixtures/nat.ts";
 
 const [WEB, DB, STRANGER, API] = ["10.65.0.3", "10.65.0.4", "10.65.0.5", "10.65.2.3"];
 const [TO_DB, TO_API] = ["10.64.0.1", "10.64.0.2"];
@@ -16,10 +15,8 @@ const TASKS = [
 ];
 const ROWS = [service("shop.db", TO_DB), service("shop.api", TO_API, { ports }), ...TASKS];
 const lab = new FirewallLab();
-// Skipped without root, network namespaces or iptables, because this uses the real kernel.
-const cannotRun = Nat.lacks() !== null;
 
-beforeAll(async () => (cannotRun ? undefined : lab.build(TASKS)), 120_000);
+beforeAll(() => lab.build(TASKS), 120_000);
 beforeEach(() => lab.start(ROWS));
 afterAll(() => lab.remove());
 
@@ -50,7 +47,7 @@ function bytes(hex: string): Buffer {
   return Buffer.from(hex.replaceAll(":", ""), "hex");
 }
 
-describe.skipIf(cannotRun)("paths", () => {
+describe("paths", () => {
   test.for(["TCP", "UDP"])("%s arrives with the right source", async (kind) => {
     await Promise.all([
       ...[DB, TO_DB, API, TO_API].map((to) => answers(WEB, `${kind}:${to}:80`)),
@@ -79,7 +76,7 @@ describe.skipIf(cannotRun)("paths", () => {
   );
 });
 
-describe.skipIf(cannotRun)("isolation", () => {
+describe("isolation", () => {
   test("no packet gets into another network, or out of an internal one", async () => {
     const counts = await Promise.all([DB, API, "lan"].map((at) => counter(at, "udp dport 9")));
     await lab.sh(STRANGER, "ip address add fe80::5/64 dev eth0 nodad");
@@ -127,7 +124,7 @@ describe.skipIf(cannotRun)("isolation", () => {
   });
 });
 
-describe.skipIf(cannotRun)("building anew", () => {
+describe("building anew", () => {
   test("a busy connection survives restarts", async () => {
     const handle = (): Promise<string> => lab.sh("n0", "nft -a list ruleset | grep ^table");
     const before = await handle();

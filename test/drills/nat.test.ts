@@ -21,8 +21,6 @@ const READY_MS = 60_000;
  */
 const SETTLED_MS = 110_000;
 const patient = { timeout: 60_000, interval: 100 } as const;
-const lacking = Nat.lacks();
-if (lacking !== null) process.stderr.write(`nodes behind NAT are not tested: ${lacking}\n`);
 
 function planned(folder: string, { host, namespace }: NatPlace, name: string): NodeProcess {
   return new NodeProcess({
@@ -52,7 +50,7 @@ async function managerSeenBy(node: NodeProcess): Promise<string> {
   return views.find(({ manager }) => manager)?.name ?? "nobody";
 }
 
-describe.runIf(lacking === null)("two nodes behind different NATs", () => {
+describe("two nodes behind different NATs", () => {
   const folder = mkdtempSync(join(tmpdir(), "orch-nat-"));
   let nat: Nat | null = null;
   let nodes: readonly NodeProcess[] = [];

@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -12,6 +12,7 @@ import { LIMITS } from "../../node/network/libp2p/network-limits.ts";
 import type { Network } from "../../node/core/ports/network.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { LocalNetworks } from "../fixtures/local-network.ts";
+import { need } from "../needs/need.ts";
 import type { PeerEvent, PeerOrder } from "./network-peer.ts";
 import { CLUSTER_SECRETS } from "../fixtures/secrets.ts";
 
@@ -246,37 +247,33 @@ test("gossip reaches all nodes again after one of them was killed and restarted"
   }
 });
 
-const mayMount = process.getuid?.() === 0 && existsSync("/usr/bin/unshare");
-
-test.runIf(mayMount)(
-  "a host name is resolved again for each dial, so a peer is found at its new address",
-  async () => {
-    const folder = mkdtempSync(join(tmpdir(), "orch-n-"));
-    networks.closes(() => rmSync(folder, { recursive: true }));
-    const hosts = join(folder, "hosts");
-    // Overwrite the content and do not create a new file, because the peer's /etc/hosts is a bind
-    // mount of this file.
-    const leadTo = (ip: string): void => writeFileSync(hosts, `${ip} mover.test\n`);
-    leadTo("127.0.0.31");
-    const key = await generateKeyPairFromSeed("Ed25519", randomBytes(32));
-    const first = await networks.openAs({ key, listen: ["/ip4/127.0.0.31/tcp/0"], discover: null });
-    const port = first.network.addresses()[0]?.split("/")[4] ?? "";
-    const other = await peer(randomBytes(32).toString("hex"), "/ip4/127.0.0.1/tcp/0", hosts);
-    const members = [first.network.self, other.self];
-    // Only the peer dials, because this side has no address for it.
-    first.network.admit(new Set(members), CLUSTER_SECRETS);
-    other.order({ kind: "admit", members });
-    const peers = [{ id: first.network.self, addresses: [`/dns4/mover.test/tcp/${port}`] }];
-    other.order({ kind: "connect", peers });
-    await vi.waitFor(() => expect(first.log.up).toEqual([other.self]), patient);
-    await first.network.close();
-    leadTo("127.0.0.32");
-    const second = await networks.openAs({
-      key,
-      listen: [`/ip4/127.0.0.32/tcp/${port}`],
-      discover: null,
-    });
-    second.network.admit(new Set(members), CLUSTER_SECRETS);
-    await vi.waitFor(() => expect(second.log.up).toEqual([other.self]), patient);
-  },
-);
+test("a host name is resolved again for each dial, so a peer is found at its new address", async () => {
+  need("namespaces");
+  const folder = mkdtempSync(join(tmpdir(), "orch-n-"));
+  networks.closes(() => rmSync(folder, { recursive: true }));
+  const hosts = join(folder, "hosts");
+  // Overwrite the content and do not create a new file, because the peer's /etc/hosts is a bind
+  // mount of this file.
+  const leadTo = (ip: string): void => writeFileSync(hosts, `${ip} mover.test\n`);
+  leadTo("127.0.0.31");
+  const key = await generateKeyPairFromSeed("Ed25519", randomBytes(32));
+  const first = await networks.openAs({ key, listen: ["/ip4/127.0.0.31/tcp/0"], discover: null });
+  const port = first.network.addresses()[0]?.split("/")[4] ?? "";
+  const other = await peer(randomBytes(32).toString("hex"), "/ip4/127.0.0.1/tcp/0", hosts);
+  const members = [first.network.self, other.self];
+  // Only the peer dials, because this side has no address for it.
+  first.network.admit(new Set(members), CLUSTER_SECRETS);
+  other.order({ kind: "admit", members });
+  const peers = [{ id: first.network.self, addresses: [`/dns4/mover.test/tcp/${port}`] }];
+  other.order({ kind: "connect", peers });
+  await vi.waitFor(() => expect(first.log.up).toEqual([other.self]), patient);
+  await first.network.close();
+  leadTo("127.0.0.32");
+  const second = await networks.openAs({
+    key,
+    listen: [`/ip4/127.0.0.32/tcp/${port}`],
+    discover: null,
+  });
+  second.network.admit(new Set(members), CLUSTER_SECRETS);
+  await vi.waitFor(() => expect(second.log.up).toEqual([other.self]), patient);
+});

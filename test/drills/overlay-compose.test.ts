@@ -1,8 +1,8 @@
 import { beforeAll, expect, test } from "vitest";
-import { install } from "../fixtures/docker-engine.ts";
 import { idleServices, on, server, serverOnEach } from "../fixtures/machine-image.ts";
 import type { Container } from "../fixtures/machines.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
+import { need } from "../needs/need.ts";
 
 /* What the keys of a Compose file mean in a cluster of two machines. */
 
@@ -13,7 +13,7 @@ let web: Container;
 let db: Container;
 
 beforeAll(async () => {
-  for (const program of ["socat", "tcpdump"]) install(program, program);
+  need("socat", "tcpdump");
   await machines.start("add socat");
   await client.daemon("site", "busybox httpd -f -p 0.0.0.0:80 -h image/www");
   await machines.form(2);

@@ -1,9 +1,9 @@
 import { beforeAll, beforeEach, expect, test, vi } from "vitest";
-import { install } from "../fixtures/docker-engine.ts";
 import { server } from "../fixtures/machine-image.ts";
 import type { Container } from "../fixtures/machines.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 import { Traffic } from "../fixtures/traffic.ts";
+import { need } from "../needs/need.ts";
 
 /* Harms the second of two machines, and checks what a user then sees. */
 
@@ -31,7 +31,7 @@ async function works(): Promise<void> {
 }
 
 beforeAll(async () => {
-  install("socat", "socat");
+  need("socat");
   await machines.start();
   // Many distributions have this strict check of source addresses.
   await one.sh("echo 1 >/proc/sys/net/ipv4/conf/all/rp_filter");

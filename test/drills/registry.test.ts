@@ -5,10 +5,11 @@ import { dirname, join } from "node:path";
 import { beforeAll, beforeEach, expect, test } from "vitest";
 import type { TaskView } from "../../node/core/views/types.ts";
 import { connect } from "../../runtime/docker/client.ts";
-import { install, type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";
+import { type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";
 import { orch, type OrchFinished } from "../fixtures/orch-process.ts";
 import { RealCluster } from "../fixtures/real-cluster.ts";
 import { PASSWORD, Registry, USER } from "../fixtures/registry.ts";
+import { need } from "../needs/need.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "orch-registry-"));
 let registry: Registry;
@@ -16,7 +17,7 @@ let engine: PrivateEngine;
 let cluster: RealCluster;
 
 beforeAll(async () => {
-  install("docker-registry", "docker-registry");
+  need("docker-registry");
   registry = new Registry(folder);
   await registry.listen();
   return () => {

@@ -1,7 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { keyPath } from "../../node/overlay/tunnel/keys.ts";
-import { Nat } from "../fixtures/nat.ts";
 import { peerAt } from "../fixtures/peer-rows.ts";
 import { type TunnelEnd, tunnelLab } from "../fixtures/tunnel-lab.ts";
 
@@ -22,10 +21,7 @@ async function start(...ends: readonly TunnelEnd[]): Promise<void> {
   await Promise.all(ends.map((end) => end.start()));
 }
 
-// Skipped without root, network namespaces or iptables, because this uses the real kernel.
-const cannotRun = Nat.lacks() !== null;
-
-describe.skipIf(cannotRun)("paths", () => {
+describe("paths", () => {
   test("two nodes behind NAT go through a third, also after its reboot", async () => {
     const end = tunnelLab(1, 2);
     const [relay, a, b] = [end(0), end(1), end(2)];
@@ -79,7 +75,7 @@ describe.skipIf(cannotRun)("paths", () => {
   });
 });
 
-describe.skipIf(cannotRun)("the device", () => {
+describe("the device", () => {
   test("every kind of damage is repaired and named", async () => {
     const [a, b] = pair();
     await start(a, b);

@@ -1,9 +1,9 @@
 import { join } from "node:path";
+import type { Program } from "../needs/programs.ts";
 
 /** A kind of engine that `npm run test:engines` can start. */
 export interface EngineKind {
-  /** The programs that it needs, each with its Debian package. */
-  readonly needs: Readonly<Record<string, string>>;
+  readonly needs: readonly Program[];
   /** Whether the engine and orch run as an ordinary user. */
   readonly isRootless: boolean;
   /** Returns the command that starts the engine. Null if the tests start their own engines. */
@@ -14,7 +14,6 @@ export interface EngineKind {
 const FILES = ["driver", "keys", "stack"].map((name) => `test/engines/${name}.test.ts`);
 /** A rootless engine cannot reach the registry of this test, which listens on the loopback. */
 const WITH_PULLS = [...FILES, "test/engines/disk.test.ts"];
-const DOCKER = { dockerd: "docker.io" };
 
 function dockerd(folder: string, host: string): readonly string[] {
   return ["dockerd", "--data-root", join(folder, "data"), "-H", host];
@@ -33,31 +32,21 @@ function podman(folder: string, host: string): readonly string[] {
 }
 
 export const KINDS: Readonly<Record<string, EngineKind>> = {
-  docker: { needs: DOCKER, isRootless: false, command: dockerd, files: WITH_PULLS },
+  docker: { needs: ["dockerd"], isRootless: false, command: dockerd, files: WITH_PULLS },
   rootless: {
-    needs: {
-      ...DOCKER,
-      rootlesskit: "rootlesskit",
-      slirp4netns: "slirp4netns",
-      newuidmap: "uidmap",
-    },
+    needs: ["dockerd", "rootlesskit", "slirp4netns", "newuidmap"],
     isRootless: true,
     command: rootlessDockerd,
     files: FILES,
   },
   podman: {
-    needs: {
-      podman: "podman",
-      runc: "runc",
-      "/usr/lib/podman/netavark": "netavark",
-      "/usr/lib/podman/aardvark-dns": "aardvark-dns",
-    },
+    needs: ["podman", "runc", "/usr/lib/podman/netavark", "/usr/lib/podman/aardvark-dns"],
     isRootless: false,
     command: podman,
     files: WITH_PULLS,
   },
   upgrade: {
-    needs: DOCKER,
+    needs: ["dockerd"],
     isRootless: false,
     command: null,
     files: ["test/engines/upgrade.test.ts"],

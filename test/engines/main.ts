@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { install } from "../fixtures/docker-engine.ts";
+import { need } from "../needs/need.ts";
 import { KINDS } from "./kinds.ts";
 
 /**
@@ -15,13 +15,6 @@ const USAGE = `Usage, as root: npm run test:engines -- [KIND...] [--newer FOLDER
   KIND     ${Object.keys(KINDS).join(", ")} (default: all, but upgrade only with --newer)
   --newer  folders with the programs of another version, written as in PATH
   --file   runs this test file instead of the usual ones`;
-const COMMON = {
-  ip: "iproute2",
-  iptables: "iptables",
-  busybox: "busybox-static",
-  tini: "tini",
-  "docker-registry": "docker-registry",
-};
 const NAMESPACES = ["--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"];
 
 const { values, positionals } = parseArgs({
@@ -36,8 +29,8 @@ if (process.getuid?.() !== 0 || !names.every((name) => possible.includes(name)))
 }
 
 for (const name of names) {
-  for (const [program, from] of Object.entries({ ...COMMON, ...KINDS[name]?.needs }))
-    install(program, from);
+  need("networks", "iptables", "busybox", "tini", "docker-registry");
+  need(...(KINDS[name]?.needs ?? []));
   const folder = mkdtempSync(join(tmpdir(), "orch-e-"));
   const inside = [join(import.meta.dirname, "inside.ts"), name, folder, ...(values.file ?? [])];
   const words = [...NAMESPACES, "tini", "--", process.execPath, ...inside];

@@ -3,8 +3,8 @@ import { existsSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { refuse } from "../../bench/arguments.ts";
-import { install } from "../fixtures/docker-engine.ts";
 import { bound } from "../fixtures/process-cluster.ts";
+import { need } from "../needs/need.ts";
 import { Pair, type Result } from "./pair.ts";
 import { NODE, SWARM } from "./parts/cluster.ts";
 import { configSteps, NETWORK, VOLUME } from "./parts/objects.ts";
@@ -77,7 +77,7 @@ const { values } = parseArgs({ options: { docker: list, only: list } });
 const names = Object.keys(PARTS);
 if (values.only?.some((part) => !names.includes(part)) === true)
   refuse(`--only takes one of these parts: ${names.join(", ")}`);
-install("dockerd", "docker.io");
+need("dockerd");
 const inPath = (process.env["PATH"] ?? "").split(":").map((folder) => join(folder, "docker"));
 const paths = values.docker ?? inPath.filter((path) => existsSync(path));
 const clis = new Set(paths.map((path) => realpathSync(path)));

@@ -1,8 +1,8 @@
 import { join } from "node:path";
-import { install } from "../fixtures/docker-engine.ts";
 import { IMAGE } from "../fixtures/machine-image.ts";
 import { Machines } from "../fixtures/machines.ts";
 import type { OrchFinished } from "../fixtures/orch-process.ts";
+import { need } from "../needs/need.ts";
 import type { Step } from "./step.ts";
 import { judge, type Verdict } from "./verdict.ts";
 
@@ -31,7 +31,7 @@ export class Pair {
   /** `cli` is the program that steps call as `docker`. */
   constructor(cli: string) {
     this.#cli = cli;
-    install("jq", "jq");
+    need("jq");
   }
 
   async start(): Promise<void> {

@@ -17,6 +17,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { environmentOf, orch, spawnOrch } from "../fixtures/orch-process.ts";
 import { patient, RealCluster } from "../fixtures/real-cluster.ts";
+import { need } from "../needs/need.ts";
 
 // Attacks by another user of the machine, who reads what every user can read, and listens where a
 // node would listen.
@@ -161,28 +162,26 @@ describe("the greeting of a new cluster", () => {
 });
 
 describe("a token", () => {
-  test.runIf(isRoot)(
-    "causes a warning if it is an argument while another user runs a program",
-    async () => {
-      const { dataDir, api } = running().node(1);
-      const file = join(dataDir, "admin.token");
-      const admin = readFileSync(file, "utf8").trim();
-      const words = ["cluster", "status", "--host", `http://${api}`];
-      const other = spawn("sleep", ["600"], { uid: NOBODY, gid: NOBODY });
-      try {
-        await once(other, "spawn");
-        const warned = await orch([...words, "--token", admin]);
-        expect(warned).toMatchObject({
-          code: 0,
-          stderr: expect.stringMatching(/^Warning: .*token/),
-        });
-        expect(warned.stderr).not.toContain(admin);
-        expect(await orch([...words, "--token-file", file])).toMatchObject({ code: 0, stderr: "" });
-      } finally {
-        other.kill("SIGKILL");
-      }
-    },
-  );
+  test("causes a warning if it is an argument while another user runs a program", async () => {
+    need("root");
+    const { dataDir, api } = running().node(1);
+    const file = join(dataDir, "admin.token");
+    const admin = readFileSync(file, "utf8").trim();
+    const words = ["cluster", "status", "--host", `http://${api}`];
+    const other = spawn("sleep", ["600"], { uid: NOBODY, gid: NOBODY });
+    try {
+      await once(other, "spawn");
+      const warned = await orch([...words, "--token", admin]);
+      expect(warned).toMatchObject({
+        code: 0,
+        stderr: expect.stringMatching(/^Warning: .*token/),
+      });
+      expect(warned.stderr).not.toContain(admin);
+      expect(await orch([...words, "--token-file", file])).toMatchObject({ code: 0, stderr: "" });
+    } finally {
+      other.kill("SIGKILL");
+    }
+  });
 
   test("is read from a file or from a line of stdin", async () => {
     const { dataDir, api } = running().node(1);
@@ -220,7 +219,8 @@ describe("a program of another user", () => {
     }
   });
 
-  test.runIf(isRoot)("that listens at a socket is sent nothing", async () => {
+  test("that listens at a socket is sent nothing", async () => {
+    need("root");
     const open = join(folder, "open");
     mkdirSync(open);
     chmodSync(open, 0o1777);

@@ -1,0 +1,94 @@
+import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { delimiter, resolve } from "node:path";
+import { attempt } from "../fixtures/switch.ts";
+
+/** The programs that tests need, each with its Debian package. Only this file calls apt. */
+
+/** `npm test` installs these before it starts. They include those of the drills in .ci/run. */
+const USUAL = {
+  git: "git",
+  "dpkg-deb": "dpkg",
+  xz: "xz-utils",
+  curl: "curl",
+  script: "bsdutils",
+  setpriv: "util-linux",
+  unshare: "util-linux",
+  ip: "iproute2",
+} as const;
+
+/** `npm test` installs these too, unless it may not make the namespaces in which they run. */
+const FOR_NAMESPACES = {
+  dockerd: "docker.io",
+  busybox: "busybox-static",
+  sysctl: "procps",
+  iptables: "iptables",
+  nft: "nftables",
+  wg: "wireguard-tools",
+  "wireguard-go": "wireguard-go",
+  conntrack: "conntrack",
+} as const;
+
+/** The first drill or benchmark that needs one of these installs it. */
+const RARE = {
+  faketime: "faketime",
+  socat: "socat",
+  tcpdump: "tcpdump",
+  jq: "jq",
+  zsh: "zsh",
+  fish: "fish",
+  "docker-registry": "docker-registry",
+  prometheus: "prometheus",
+  "/usr/lib/python3/dist-packages/docker/client.py": "python3-docker",
+  nginx: "nginx-light",
+  pg_ctlcluster: "postgresql",
+  wrk: "wrk",
+  iperf3: "iperf3",
+  tini: "tini",
+  rootlesskit: "rootlesskit",
+  slirp4netns: "slirp4netns",
+  newuidmap: "uidmap",
+  podman: "podman",
+  runc: "runc",
+  "/usr/lib/podman/netavark": "netavark",
+  "/usr/lib/podman/aardvark-dns": "aardvark-dns",
+} as const;
+
+export const PACKAGES = { ...USUAL, ...FOR_NAMESPACES, ...RARE } as const;
+export type Program = keyof typeof PACKAGES;
+
+/** Set after apt has failed, so that not every test file waits for the same failure. */
+const APT_FAILED = "ORCH_TEST_APT_FAILED";
+
+/** Where a program is; null if it is missing. */
+export function pathOf(program: string): string | null {
+  const folders = (process.env["PATH"] ?? "").split(delimiter);
+  const path = folders.map((folder) => resolve(folder, program)).find((each) => existsSync(each));
+  if (path === undefined) return null;
+  // Images get busybox without libraries, so the one of the package `busybox` does not count.
+  return program === "busybox" && attempt("ldd", path) ? null : path;
+}
+
+/** Installs what `npm test` needs, as `install` does. */
+export function installUsual(hasNamespaces: boolean): void {
+  const wanted = Object.entries({ ...USUAL, ...(hasNamespaces ? FOR_NAMESPACES : {}) });
+  install(wanted.filter(([program]) => pathOf(program) === null).map(([, name]) => name));
+}
+
+/** Names the packages and installs them. Does nothing without root or without apt. */
+export function install(packages: readonly string[]): void {
+  const canInstall = process.getuid?.() === 0 && pathOf("apt-get") !== null;
+  if (packages.length === 0 || !canInstall || APT_FAILED in process.env) return;
+  const names = [...new Set(packages)];
+  process.stderr.write(`Installing Debian packages for the tests: ${names.join(" ")}\n`);
+  // A new machine may have no package lists, or outdated ones.
+  const script = 'apt-get update; apt-get install -y --no-install-recommends "$@"';
+  // Several test files may do this at the same time.
+  const done = spawnSync("flock", ["/run/orch-test-apt.lock", "sh", "-c", script, "sh", ...names], {
+    env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" },
+    encoding: "utf8",
+  });
+  if (done.status === 0) return;
+  process.env[APT_FAILED] = "true";
+  process.stderr.write(`apt failed:\n${done.error?.message ?? done.stdout + done.stderr}\n`);
+}
