@@ -33,6 +33,13 @@ export function addCluster(program: Command): void {
       await withContext(flagsOf(command), clusterRelease);
     });
   cluster
+    .command("finalize")
+    .description("end an upgrade: allow the new features, and give up the way back")
+    .action(async (_flags: unknown, command: Command) => {
+      const { clusterFinalize } = await import("./commands/cluster.ts");
+      await withContext(flagsOf(command), clusterFinalize);
+    });
+  cluster
     .command("backup")
     .description("write all current jobs, configs and tasks to a file")
     .argument("<file>", "the file to create or replace, or - for stdout")

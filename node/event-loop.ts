@@ -1,6 +1,6 @@
 import { performance } from "node:perf_hooks";
 import { NONE } from "../consensus/message.ts";
-import { type Fault, fault, faultOf } from "../lib/errors.ts";
+import { type Fault, faultOf } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { Prng } from "../lib/prng.ts";
 import type { ContainerSpec, EngineStep, PullContext, Usage } from "../runtime/engine.ts";
@@ -17,19 +17,18 @@ import type { Effect, NodeInput } from "./core/effect.ts";
 import { leftFault } from "./core/shutdown.ts";
 import { knownMembersFor } from "./core/membership/member-sync.ts";
 import { secretsOf } from "./network/cluster-id.ts";
-import type { NodeMessage } from "./core/message.ts";
 import type { Request, Response } from "./core/request.ts";
 import { EngineSteps } from "./engine-steps.ts";
 import { ContainerLists } from "./container-lists.ts";
 import { decodeDigest, encodeDigest } from "./network/gossip-codec.ts";
-import { LIMITS } from "./network/libp2p/network-limits.ts";
 import type { Network } from "./core/ports/network.ts";
 import { Node } from "./core/node.ts";
 import type { NodeSetup } from "./core/node-setup.ts";
 import { fetchSnapshot } from "./storage/snapshot-transfer.ts";
 import type { Disk, DiskImage } from "./core/ports/disk.ts";
 import { decodeKnownMembers, encodeKnownMembers } from "./network/known-members-codec.ts";
-import { decodeMessage, encodeMessage } from "./network/wire.ts";
+import { sendWithinLevel } from "./network/level-gate.ts";
+import { Messenger } from "./network/messenger.ts";
 import type { Overlay } from "./overlay/overlay.ts";
 import type { Vault } from "./secrets/vault.ts";
 import type { SocketRelay } from "./socket-relay/relay.ts";
@@ -76,6 +75,7 @@ export class NodeLoop {
   readonly overlay: Overlay;
   readonly #parts: LoopParts;
   readonly #steps: EngineSteps;
+  readonly #messenger: Messenger;
   #network: Network | null = null;
   #inbox: NodeInput[] = [];
   #stopped = false;
@@ -118,6 +118,12 @@ export class NodeLoop {
     const { config: setup, image, state } = parts;
     this.node = new Node(setup, image, state, new Prng(seed), epochMs());
     this.overlay = parts.overlay;
+    this.#messenger = new Messenger({
+      send: (to, frame) => this.#network?.send(to, frame),
+      featureLevel: () => this.node.featureLevel,
+      self: `Node ${setup.facts.name} (orch ${setup.orchVersion})`,
+      log: parts.log,
+    });
     this.#lists = new ContainerLists({ ...parts, deliver: (input) => this.deliver(input) });
     this.#steps = new EngineSteps({ ...parts, containers: () => this.containers() });
   }
@@ -166,7 +172,7 @@ export class NodeLoop {
   }
 
   frame(from: NodeId, frame: Uint8Array): void {
-    const message = decodeMessage(frame);
+    const message = this.#messenger.read(from, frame);
     if (message === null) this.counts.messagesRejected += 1;
     else if (message.kind !== "raft" || this.#parts.vault.mayFollow(from, message))
       this.deliver({ kind: "message", from, message });
@@ -207,6 +213,12 @@ export class NodeLoop {
   }
 
   request(request: Request, timeoutMs: number): Promise<Response> {
+    return sendWithinLevel(request, this.node.featureLevel, (each) =>
+      this.#submit(each, timeoutMs),
+    );
+  }
+
+  #submit(request: Request, timeoutMs: number): Promise<Response> {
     if (this.#hasLeft) return Promise.resolve(LEFT);
     this.#requests += 1;
     const id = this.#requests;
@@ -301,7 +313,7 @@ export class NodeLoop {
         this.#persist(effect);
         return;
       case "send":
-        this.#send(effect.to, effect.message);
+        this.#messenger.send(effect.to, effect.message);
         return;
       case "reply": {
         const resolve = this.#waiting.get(effect.id);
@@ -375,28 +387,6 @@ export class NodeLoop {
    * Sends a message. A message that is too long for a frame is logged and dropped. If it was the
    * answer to a request, the other node gets a refusal instead.
    */
-  #send(to: NodeId, message: NodeMessage): void {
-    const frame = encodeMessage(message);
-    if (frame.length <= LIMITS.maxFrameBytes) {
-      this.#network?.send(to, frame);
-      return;
-    }
-    this.#parts.log(
-      `A ${message.kind} message of ${frame.length} bytes for ${to} is too long to send`,
-    );
-    if (message.kind !== "forwarded") return;
-    const response: Response = {
-      kind: "refused",
-      fault: fault(
-        "too-large",
-        `The answer has ${frame.length} bytes, which is too long for one message`,
-        "Ask for one job or one node, or leave out --all. Or ask the manager directly with --host.",
-      ),
-    };
-    const outcome = { kind: "answered", response } as const;
-    this.#network?.send(to, encodeMessage({ kind: "forwarded", id: message.id, outcome }));
-  }
-
   #persist(effect: Extract<Effect, { kind: "persist" }>): void {
     const begunMs = performance.now();
     this.#parts.disk.write(effect.data).then(

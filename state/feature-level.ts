@@ -1,20 +1,68 @@
+import { type Fault, fault } from "../lib/errors.ts";
+import { listInWords } from "../lib/words.ts";
+import type { DataOf } from "./schemas/data.ts";
+import type { NewerPart } from "./schemas/levels.ts";
+import type { upgradeSchema } from "./schemas/upgrade.ts";
+
 /**
- * The feature level that this version of orch supports. It allows nodes of two versions to share a
- * log while a cluster is upgraded node by node. The cluster has its own feature level in the
- * replicated state, and the log must not contain anything that came with a higher level. That level
- * starts as the level of the founding node. The command `feature-level` raises it as soon as all
- * members support the next one. Nodes with a lower level cannot join.
+ * The highest feature level that this version of orch supports (decision 0060). The cluster has its
+ * own level in the replicated state, and nodes store, send and hash nothing that came with a higher
+ * one. So nodes of two versions can share a cluster. A new cluster starts at the level of its first
+ * node, and only `orch cluster finalize` raises it.
  *
- * To add a level, increase this number and list below what is new: a command, a field of a command,
- * another rule of `apply`, or another bound in schemas/. `apply` must decide by the level of the
- * cluster, never by this constant, because all nodes must apply an entry in the same way, whatever
- * their version. Do not propose anything new before the cluster has reached the level.
+ * - 1: everything in release 0.1.0.
+ * - 2: everything since, up to the next release.
  *
- * A looser rule in schemas/ needs a new level, because older nodes would refuse the new data. But a
- * rule for stored data may never become stricter, not even with a new level. The state may contain
- * data that only the old rule allows, and an upgraded node would then refuse its own snapshot.
- * Check a stricter rule only where users submit something.
- *
- * - 1: all commands that schemas/command.ts contains now.
+ * A new command, field or value declares its level with `since` (schemas/levels.ts). A new rule of
+ * `apply` asks for the level of the cluster, never for this constant, because all versions must
+ * apply an entry in the same way. A rule for stored data may never become stricter, because an
+ * upgraded node would refuse its own snapshot. Check a stricter rule where users submit something.
  */
-export const FEATURE_LEVEL = 1;
+export const FEATURE_LEVEL = 2;
+
+export type Upgrade = DataOf<typeof upgradeSchema>;
+
+/** The upgrade of a cluster whose manager runs release 0.1.0, which does not report one. */
+export function upgradeUnderOldManager(
+  managerVersion: string,
+  nodes: readonly { readonly name: string; readonly version: string | null }[],
+): Upgrade {
+  const outdated = nodes.filter(({ version }) => version === managerVersion);
+  return { level: FEATURE_LEVEL, outdated: outdated.map(({ name }) => name), unheard: [] };
+}
+
+/** Says what an operator has to do to complete an upgrade. */
+export function nextSteps({ outdated, unheard }: Upgrade): string {
+  const steps = [
+    ...(outdated.length > 0 ? [`Upgrade orch on ${someNames(outdated)}.`] : []),
+    ...(unheard.length > 0 ? [`Start or remove ${someNames(unheard)}.`] : []),
+  ];
+  return [...steps, `${steps.length > 0 ? "Then run" : "Run"} \`orch cluster finalize\`.`].join(
+    " ",
+  );
+}
+
+const NAMES_SHOWN = 10;
+
+function someNames(names: readonly string[]): string {
+  const more = names.length > NAMES_SHOWN ? [`${names.length - NAMES_SHOWN} more nodes`] : [];
+  return listInWords([...names.slice(0, NAMES_SHOWN), ...more]);
+}
+
+/** The refusal of a request with something that the cluster's level does not have yet. */
+export function tooEarlyFault(
+  part: NewerPart,
+  clusterLevel: number,
+  pending: Upgrade | null,
+): Fault {
+  const upgrade = pending ?? { level: part.level, outdated: [], unheard: [] };
+  const what = part.place === "" ? "This request" : `The field ${part.place}`;
+  const message = `${what} needs feature level ${part.level}, but the cluster is at level ${clusterLevel}`;
+  return fault("too-old", message, nextSteps(upgrade), { ...upgrade, clusterLevel });
+}
+
+/** The refusal of `orch cluster finalize` while nodes are outdated or unheard. */
+export function unfinishedFault(upgrade: Upgrade, clusterLevel: number): Fault {
+  const message = `The cluster stays at feature level ${clusterLevel}, because not every node is known to support level ${upgrade.level}`;
+  return fault("too-old", message, nextSteps(upgrade), { ...upgrade, clusterLevel });
+}

@@ -61,6 +61,8 @@ function taskSection(table: TaskTable): Section {
 
 /** The fields of a task in a snapshot, except its service, which is written as a number. */
 const FIELDS = taskRowSchema.keyof().options;
+/** Release 0.1.0 expects a cell for each of its fields, and no other cell. */
+const LEVEL_1_FIELDS = FIELDS.indexOf("containerId") + 1;
 /** In a list, JSON writes an absent value as null. */
 const OPTIONAL: ReadonlySet<string> = new Set(
   FIELDS.filter((field) => taskRowSchema.shape[field].safeParse(undefined).success),
@@ -71,7 +73,13 @@ const OPTIONAL: ReadonlySet<string> = new Set(
  * be twice as large.
  */
 function cellsOf(task: Task, services: ServiceNumbers): readonly unknown[] {
-  return [services.of(task.spec), ...FIELDS.map((field) => task[field])];
+  return [services.of(task.spec), ...withoutUnused(FIELDS.map((field) => task[field]))];
+}
+
+/** Drops the empty cells of later levels at the end, so that a new field changes no old row. */
+function withoutUnused(cells: unknown[]): readonly unknown[] {
+  while (cells.length > LEVEL_1_FIELDS && cells.at(-1) === undefined) cells.pop();
+  return cells;
 }
 
 function taskOf(cells: unknown, shared: SharedParts): Task {
@@ -99,7 +107,8 @@ function taskOf(cells: unknown, shared: SharedParts): Task {
  * because their wording may differ between versions of orch.
  */
 export function hashedText(task: Task): string {
-  return JSON.stringify(
-    FIELDS.map((field) => (field === "message" || field === "decision" ? "" : task[field])),
+  const cells = FIELDS.map((field) =>
+    field === "message" || field === "decision" ? "" : task[field],
   );
+  return JSON.stringify(withoutUnused(cells));
 }

@@ -8,6 +8,7 @@ import type {
   TransferView,
   WriteView,
 } from "../../node/core/views/types.ts";
+import { nextSteps, unfinishedFault, upgradeUnderOldManager } from "../../state/feature-level.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
 import { MANAGER_MS, noManager } from "./no-manager.ts";
@@ -42,7 +43,8 @@ export async function clusterStatus(context: CommandContext): Promise<void> {
     ["Log", logText(cluster, client.dateMs)],
     ...followerRows(cluster.log),
     ["Level", `feature level ${cluster.log.featureLevel}`],
-    ["Version", cluster.version],
+    ["Version", versionsText(nodes) ?? cluster.version],
+    ...upgradeRows(cluster, nodes),
   ];
   for (const [label, ...value] of rows) {
     print((label === "" ? "" : `${label}:`).padEnd(10), ...value);
@@ -61,6 +63,23 @@ async function managed(context: CommandContext): Promise<ClusterView> {
       throw await noManager(context, error);
     throw error;
   }
+}
+
+/** Null if all nodes run the same version. */
+function versionsText(nodes: readonly NodeView[]): string | null {
+  const groups = [...Map.groupBy(nodes, ({ version }) => version)];
+  if (groups.length < 2) return null;
+  return groups
+    .map(([version, some]) => `${version} on ${some.length} of ${nodes.length} nodes`)
+    .join(", ");
+}
+
+function upgradeRows({ upgrade, version }: ClusterView, nodes: readonly NodeView[]): Row[] {
+  const isUnreported = upgrade === undefined && nodes.some((node) => node.version !== version);
+  const pending = isUnreported ? upgradeUnderOldManager(version, nodes) : (upgrade ?? null);
+  if (pending === null) return [];
+  const text = `not finalized, so the features of level ${pending.level} are off. ${nextSteps(pending)}`;
+  return [["Upgrade", paint("yellow", text)]];
 }
 
 function holdRows(massFailureHold: MassFailureHoldView | null): Row[] {
@@ -115,6 +134,28 @@ export async function clusterRelease({ client, json, quiet }: CommandContext): P
   if (massFailureHold === null) return note("There was no mass-failure hold.");
   note(
     `The mass-failure hold was released. ${tasks(massFailureHold.held)} of ${massFailureHold.down} nodes can be replaced now.`,
+  );
+}
+
+/** `orch cluster finalize` */
+export async function clusterFinalize({ client, json, quiet }: CommandContext): Promise<void> {
+  const { changed } = await client
+    .write<WriteView>("POST", "/v1/cluster/finalize", {})
+    .catch(async (error: unknown) => {
+      // A node of release 0.1.0 does not know the route.
+      if (!(error instanceof OrchError) || error.fault.code !== "not-found") throw error;
+      const { upgrade, version, log } = await client.get<ClusterView>("/v1/cluster");
+      const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
+      const pending = upgrade ?? upgradeUnderOldManager(version, nodes);
+      throw new OrchError(unfinishedFault(pending, log.featureLevel));
+    });
+  const { featureLevel } = (await client.get<ClusterView>("/v1/cluster")).log;
+  if (json) return printJson({ changed, featureLevel });
+  if (quiet) return print(String(featureLevel));
+  note(
+    changed
+      ? `The cluster is at feature level ${featureLevel} now. Older versions of orch can no longer run in it.`
+      : `The cluster is at feature level ${featureLevel} already, and no node supports a higher one.`,
   );
 }
 

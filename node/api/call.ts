@@ -141,6 +141,7 @@ export interface Cluster {
    * when the current manager has given up its role.
    */
   transfer(node: string | null): Promise<ClusterReply>;
+  finalize(): Promise<ClusterReply>;
 }
 
 export interface ClusterReply {
@@ -295,6 +296,8 @@ export function clusterOf(backend: Backend, timeoutMs: number, stale: boolean): 
         "unknown",
         "The write may have been done. Send it again with the same Idempotency-Key, so that it is not done twice.",
       ),
+    finalize: async () =>
+      ask({ kind: "finalize" }, "no-manager", "Try again. It is safe to repeat."),
     transfer: async (node) =>
       ask(
         { kind: "transfer", node },

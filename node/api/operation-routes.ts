@@ -5,7 +5,14 @@ import { type NodeId, nodeId } from "../../state/ids.ts";
 import type { Cluster, Route } from "./call.ts";
 import { json, NO_BODY, route } from "./call.ts";
 import { QUERY } from "./input.ts";
-import { EMPTY_BODY, NAME_SCHEMA, NO_PARAMS, WRITE_QUERY, writeRoute } from "./plain-routes.ts";
+import {
+  EMPTY_BODY,
+  forwarded,
+  NAME_SCHEMA,
+  NO_PARAMS,
+  WRITE_QUERY,
+  writeRoute,
+} from "./plain-routes.ts";
 import { clusterSchema, nodeSchema } from "./schemas.ts";
 import { jobSpecSchema, originSchema, restoredVersionSchema } from "../../state/schemas/job.ts";
 import { configLabelsSchema } from "../../state/schemas/cluster.ts";
@@ -77,6 +84,19 @@ const clusterRoutes: readonly Route[] = [
       }
       return json({ from, manager, changed }, done.headers);
     },
+  }),
+  route({
+    id: "finalizeUpgrade",
+    method: "POST",
+    path: "/v1/cluster/finalize",
+    summary: "Raises the feature level after an upgrade. Older versions cannot run afterwards",
+    params: NO_PARAMS,
+    query: WRITE_QUERY,
+    headers: ["orch-timeout"],
+    body: EMPTY_BODY,
+    answer: { kind: "one", shape: "Write" },
+    faults: ["too-old", "no-manager"],
+    run: async ({ cluster }) => forwarded(await cluster.finalize()),
   }),
   writeRoute({
     id: "releaseHold",

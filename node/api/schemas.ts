@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { upgradeSchema } from "../../state/schemas/upgrade.ts";
 import { diskPressureSchema } from "../../state/schemas/node.ts";
 import { ERRORS } from "../../lib/errors.ts";
 import type { Fault } from "../../lib/errors.ts";
@@ -339,6 +340,7 @@ export const clusterSchema: z.ZodType<ClusterView> = z.object({
     .describe("Present if too many nodes went down together; null otherwise"),
   log: logSchema,
   version: z.string(),
+  upgrade: upgradeSchema.nullish().describe("Present while an upgrade is not finalized"),
 });
 
 const write = {

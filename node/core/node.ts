@@ -193,6 +193,11 @@ export class Node {
     return this.#leader() ?? this.#session.manager;
   }
 
+  /** The cluster's feature level is at least this. */
+  get featureLevel(): number {
+    return Math.max(this.#replica.state.featureLevel, this.#session.featureLevel);
+  }
+
   /** The events after the log index `index` that are still in memory, oldest first. */
   eventsSince(index: number): readonly StateEvent[] {
     return this.#events.since(index);

@@ -20,7 +20,9 @@ export type Request =
    * Transfers the manager's role to a node, by id or name. Null: to the voter that is most up to
    * date.
    */
-  | { readonly kind: "transfer"; readonly node: string | null };
+  | { readonly kind: "transfer"; readonly node: string | null }
+  /** Raises the feature level to the one that all members support. It can be repeated. */
+  | { readonly kind: "finalize" };
 
 /** The commands that users may send. Only the manager itself proposes the others. */
 export type UserCommand = DataOf<typeof userCommandSchema>;

@@ -4,6 +4,8 @@ import type { NodeId, TaskId } from "../../state/ids.ts";
 import { LEASE_MS } from "../../state/lease.ts";
 import { same } from "../../state/equal.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
+import { newerPart } from "../../state/schemas/levels.ts";
+import { nodeFactsSchema } from "../../state/schemas/node.ts";
 import type { TaskReport } from "../../state/task.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import type { Effect } from "./effect.ts";
@@ -46,6 +48,7 @@ const OPENING = 0;
 export class SessionClient {
   readonly #context: SessionClientContext;
   #facts: NodeFacts;
+  #featureLevel = 1;
   #session = 0;
   #state: "closed" | "opening" | "open" = "closed";
   #manager: NodeId | null = null;
@@ -77,6 +80,11 @@ export class SessionClient {
   /** The manager with which this node has a session; null if it has none. */
   get manager(): NodeId | null {
     return this.#state === "open" ? this.#manager : null;
+  }
+
+  /** The cluster's feature level, as far as a manager has told. */
+  get featureLevel(): number {
+    return this.#featureLevel;
   }
 
   /** The node to which the latest session request was sent; null before the first request. */
@@ -234,6 +242,12 @@ export class SessionClient {
     // Send a beat at the next tick, because it acknowledges the update. Without it, the manager
     // would treat the update as lost.
     this.#beatAtMs = 0;
+    if (update.featureLevel > this.#featureLevel) {
+      // The next tick opens another session, with the facts that the lower level has left out.
+      if (newerPart(nodeFactsSchema, this.#facts, this.#featureLevel) !== null)
+        this.#state = "closed";
+      this.#featureLevel = update.featureLevel;
+    }
     return update;
   }
 

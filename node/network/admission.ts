@@ -4,6 +4,7 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
 import { nodeId, type NodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
+import { withoutNewer } from "../../state/schemas/levels.ts";
 import { nodeFactsSchema } from "../../state/schemas/node.ts";
 import type { Node } from "../core/node.ts";
 import type { JoinAddress, Identity } from "../core/ports/disk.ts";
@@ -29,7 +30,9 @@ const text = new TextEncoder();
 const utf8 = new TextDecoder();
 
 export function encodeHello(facts: NodeFacts): Uint8Array {
-  return text.encode(JSON.stringify({ facts, attempt: randomUUID() }));
+  // The cluster's feature level is not known yet. The first session brings the other facts.
+  const basic = withoutNewer<NodeFacts>(nodeFactsSchema, facts, 1);
+  return text.encode(JSON.stringify({ facts: basic, attempt: randomUUID() }));
 }
 
 /** How long the joining node waits for the manager to admit it. */

@@ -3,6 +3,7 @@ import { taskReportSchema } from "../../state/schemas/task.ts";
 import { jobPutSchema, userCommandSchema } from "../../state/schemas/command.ts";
 import { faultSchema } from "../../state/schemas/fault.ts";
 import { countSchema, nodeIdSchema, raftIdSchema } from "../../state/schemas/ids.ts";
+import { since } from "../../state/schemas/levels.ts";
 import {
   addressesSchema,
   figureSchema,
@@ -90,10 +91,11 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   }),
 ]);
 
-const request: z.ZodType<Request> = z.discriminatedUnion("kind", [
+export const requestSchema: z.ZodType<Request> = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("write"), key: text, command: userCommandSchema }),
   z.object({ kind: z.literal("read"), query, stale: z.boolean() }),
   z.object({ kind: z.literal("transfer"), node: text.nullable() }),
+  since(2, z.object({ kind: z.literal("finalize") })),
 ]);
 
 const response: z.ZodType<Response> = z.discriminatedUnion("kind", [
@@ -185,6 +187,6 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
     }),
     z.object({ kind: z.literal("session-reports"), session, batch: count, reports }),
     z.object({ kind: z.literal("session-reports-ack"), session, batch: count }),
-    z.object({ kind: z.literal("forward"), id: count, request, since: count }),
+    z.object({ kind: z.literal("forward"), id: count, request: requestSchema, since: count }),
     z.object({ kind: z.literal("forwarded"), id: count, outcome }),
   ]);

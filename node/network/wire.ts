@@ -1,5 +1,8 @@
+import { z } from "zod";
 import { decodeRaft, encodeRaft, RAFT } from "../../consensus/wire.ts";
 import { parseJson } from "../../lib/json.ts";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
+import { countSchema } from "../../state/schemas/ids.ts";
 import type { MemberDelta, NodeMessage, AssignmentUpdate } from "../core/message.ts";
 import { messageSchema } from "./schemas.ts";
 
@@ -59,6 +62,34 @@ export function decodeMessage(frame: Uint8Array): NodeMessage | null {
     if (frame[0] !== JSON_MESSAGE) return null;
     const parsed = parseJson(utf8.decode(frame.subarray(1)));
     return isJsonMessage(parsed) ? parsed : null;
+  } catch {
+    return null;
+  }
+}
+
+const salvageSchema = z.discriminatedUnion("kind", [
+  z.object({ kind: z.enum(["forward", "forwarded"]), id: countSchema }),
+  z.object({
+    kind: z.literal("session-update"),
+    session: countSchema,
+    seq: countSchema,
+    full: z.boolean(),
+    index: countSchema,
+    featureLevel: countSchema.gt(FEATURE_LEVEL),
+  }),
+]);
+
+/**
+ * Returns what still counts of a frame that `decodeMessage` refuses: the id of a request or answer
+ * for which somebody waits, or an update without rows whose feature level stops this node.
+ */
+export function salvageMessage(
+  frame: Uint8Array,
+): { readonly kind: "forward" | "forwarded"; readonly id: number } | AssignmentUpdate | null {
+  try {
+    if (frame[0] !== JSON_MESSAGE) return null;
+    const rest = salvageSchema.parse(parseJson(utf8.decode(frame.subarray(1))));
+    return rest.kind === "session-update" ? { ...rest, members: null, joinSecret: "" } : rest;
   } catch {
     return null;
   }

@@ -56,7 +56,7 @@ function boundOf(origin: string, relation: string, bound: number | bigint): stri
   return `have ${relation} ${bound} ${unit}${Number(bound) === 1 ? "" : "s"}`;
 }
 
-function pathText(path: readonly PropertyKey[]): string {
+export function pathText(path: readonly PropertyKey[]): string {
   return path
     .map((key, i) => (typeof key === "number" ? `[${key}]` : `${i === 0 ? "" : "."}${String(key)}`))
     .join("");

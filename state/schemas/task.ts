@@ -149,8 +149,8 @@ export const taskSchema = z.object({
   finishedAtMs: z.int().nullable(),
   /** The log index of the last change. */
   modifiedIndex: countSchema,
-  // New fields are optional and come last, because backups have the values in this order.
   containerId: containerIdSchema,
+  // New fields are optional and come last, because snapshots have the values in this order.
 });
 
 /** A task in a snapshot. It has no spec, because the snapshot contains each service separately. */

@@ -144,15 +144,16 @@ export class RareFaults {
   }
 
   /**
-   * When the manager is about to raise the feature level, adds a node that does not support the new
-   * level and asks to join.
+   * Finalizes an upgrade when all members have it. Just before, a node that does not support the
+   * new level asks to join.
    */
   #watchLevel(manager: SimHost): void {
     const world = this.#world;
     const replica = manager.node?.replica;
     if (replica === undefined || world.hosts.size >= HOSTS_MAX) return;
     const { featureLevel, nodes } = replica.state;
-    for (const node of nodes.values()) if (node.featureLevel <= featureLevel) return;
+    for (const id of nodes.keys())
+      if ((world.hosts.get(id)?.facts.featureLevel ?? 0) <= featureLevel) return;
     if (nodes.size === 0 || !this.#isNews(`level/${featureLevel}/${replica.raft.term}`)) return;
     // Stall all disks, which delays the new level and the admission. So the node asks to join
     // before the new level is applied.
@@ -161,6 +162,7 @@ export class RareFaults {
     }
     world.count("level before a join");
     world.grow(featureLevel);
+    this.#soon(AUTOPILOT_MS, () => manager.request({ kind: "finalize" }, 5_000, () => {}));
   }
 
   /**

@@ -10,6 +10,7 @@ import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 import type { Reads } from "./reads.ts";
 import { isChange } from "./reports.ts";
+import type { Upgrades } from "./upgrades.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 
 type MessageOf<Kind extends NodeMessage["kind"]> = Extract<NodeMessage, { kind: Kind }>;
@@ -26,6 +27,7 @@ export interface DispatcherParts {
   readonly reads: Reads;
   readonly liveness: NodeLiveness;
   readonly sessions: SessionTable;
+  readonly upgrades: Upgrades;
 }
 
 /**
@@ -112,11 +114,11 @@ export class Dispatcher implements ManagerPart {
   /** Handles a worker's request to open a session. `membersRevision`: see `SessionTable.open`. */
   opened(
     from: NodeId,
-    { session, raftId, facts, reports }: MessageOf<"session-open">,
+    { session, raftId, facts: reported, reports }: MessageOf<"session-open">,
     membersRevision: number,
     now: Millis,
   ): void {
-    const { proposals, sessions, liveness } = this.#parts;
+    const { proposals, sessions, liveness, upgrades } = this.#parts;
     const { replica, send } = this.#context;
     if (replica.hasLost(raftId)) {
       send(from, { kind: "session-removed", session, left: false });
@@ -128,6 +130,7 @@ export class Dispatcher implements ManagerPart {
       return;
     }
     if (sessions.isPast(from, session)) return;
+    const facts = upgrades.factsToRecord(from, reported);
     const inFlight = this.#factsInFlight.get(from) ?? 0;
     // A subnet may have become free since the node last asked for one.
     const lacksSubnet = facts.overlay?.kind === "on" && record.subnet === undefined;

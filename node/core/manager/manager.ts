@@ -12,6 +12,7 @@ import type { ManagerContext, ManagerPart } from "./part.ts";
 import { Proposals } from "./proposals.ts";
 import { Reads } from "./reads.ts";
 import { Scheduling } from "./scheduling.ts";
+import { Upgrades } from "./upgrades.ts";
 import { UserRequests } from "./user-requests.ts";
 import { VoterManager } from "./voter-manager.ts";
 import { SessionTable } from "./worker-sessions.ts";
@@ -49,6 +50,7 @@ export class Manager {
     const transfers = new LeadershipTransfers(context);
     const reads = new Reads(replica.raft);
     const liveness = new NodeLiveness(context, proposals, sessions);
+    const upgrades = new Upgrades(replica, proposals, sessions);
     const noteMassFailure = massFailureNotes(note);
     this.#reads = reads;
     this.#scheduling = new Scheduling(context, proposals, {
@@ -56,8 +58,9 @@ export class Manager {
       isSeenRunning: ({ id, node, pause }) =>
         node !== null && (pause === "restart" ? sessions.has(node) : sessions.isRunning(node, id)),
     });
-    this.#requests = new UserRequests(context, { proposals, reads, transfers, sessions }, now);
-    this.#dispatcher = new Dispatcher(context, { proposals, reads, liveness, sessions }, now);
+    const shared = { proposals, reads, sessions, upgrades };
+    this.#requests = new UserRequests(context, { ...shared, transfers }, now);
+    this.#dispatcher = new Dispatcher(context, { ...shared, liveness }, now);
     this.#parts = [
       this.#requests,
       this.#dispatcher,

@@ -1,6 +1,8 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { Command, Envelope } from "../../../state/command.ts";
 import type { Outcome, StateEvent } from "../../../state/outcome.ts";
+import { commandSchema } from "../../../state/schemas/command.ts";
+import { withoutNewer } from "../../../state/schemas/levels.ts";
 import type { AppliedEntry, Replica } from "../replica.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
 
@@ -12,6 +14,9 @@ export type Settled = (outcome: Outcome | null, events: readonly StateEvent[]) =
 
 /** The idempotency key of the request that caused a command. */
 export type RequestKey = Pick<Envelope, "key" | "since">;
+
+/** The refusal of a command that needs a higher feature level than the cluster has. */
+const TOO_EARLY = { kind: "refused", reason: "too-early" } as const;
 
 const NO_KEY: RequestKey = { key: null, since: null };
 
@@ -32,15 +37,19 @@ export class Proposals implements ManagerPart {
 
   /**
    * Proposes a command. Calls `settled` once if the command was proposed, and never if it was
-   * refused.
+   * refused. Every command passes here, so this keeps the log within the cluster's feature level:
+   * a user's command with a newer part is refused, and any other loses its newer fields.
    */
   propose(
-    command: Command,
+    wanted: Command,
     now: Millis,
     settled: Settled = () => {},
     { key, since }: RequestKey = NO_KEY,
-  ): ReturnType<Replica["propose"]> {
+  ): ReturnType<Replica["propose"]> | typeof TOO_EARLY {
     const { replica, settings, clock } = this.#context;
+    const { featureLevel } = replica.state;
+    const command = withoutNewer<Command>(commandSchema, wanted, featureLevel);
+    if (command === null || (key !== null && command !== wanted)) return TOO_EARLY;
     const renewal = command.kind === "node-remove" ? { joinSecret: settings.newJoinSecret() } : {};
     const stamp = clock.stamp(replica.state, now);
     const outcome = replica.propose({ command, key, since, ...stamp, ...renewal });

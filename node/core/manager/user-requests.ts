@@ -1,10 +1,14 @@
 import { isLogHolder } from "../../../consensus/membership.ts";
+import { present } from "../../../lib/assert.ts";
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import { refuseRemoval } from "../../../state/apply/nodes.ts";
 import type { Command } from "../../../state/command.ts";
+import { tooEarlyFault } from "../../../state/feature-level.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Outcome } from "../../../state/outcome.ts";
+import { commandSchema } from "../../../state/schemas/command.ts";
+import { newerPart } from "../../../state/schemas/levels.ts";
 import { answered, type ForwardedRequest, tryAgain } from "../message.ts";
 import type { Query, Request, Response, UserCommand } from "../request.ts";
 import { removedFault } from "../shutdown.ts";
@@ -15,6 +19,7 @@ import type { LeadershipTransfers } from "./leadership-transfers.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals, RequestKey } from "./proposals.ts";
 import type { Reads } from "./reads.ts";
+import type { Upgrades } from "./upgrades.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 
 export interface UserRequestsParts {
@@ -22,6 +27,7 @@ export interface UserRequestsParts {
   readonly reads: Reads;
   readonly transfers: LeadershipTransfers;
   readonly sessions: SessionTable;
+  readonly upgrades: Upgrades;
 }
 
 /** Answers the requests of users, which their nodes forward to the manager. */
@@ -62,6 +68,11 @@ export class UserRequests implements ManagerPart {
       this.#parts.reads.ask({
         confirmed: () => this.#answer(from, id, this.#queryResponse(from, request.query)),
         failed: () => this.#tryAgain(from, id, false),
+      });
+    } else if (request.kind === "finalize") {
+      this.#parts.upgrades.finalize(now, (outcome) => {
+        if (outcome === null) this.#tryAgain(from, id, false);
+        else this.#answer(from, id, this.#writeResponse(outcome, null));
       });
     } else {
       this.#parts.transfers.ask(from, id, request.node);
@@ -140,6 +151,11 @@ export class UserRequests implements ManagerPart {
     }
     if (proposal.reason === "overloaded") {
       this.#answer(from, id, { kind: "refused", fault: OVERLOADED });
+    } else if (proposal.reason === "too-early") {
+      const { featureLevel } = this.#context.replica.state;
+      const part = present(newerPart(commandSchema, command, featureLevel), "a part is too new");
+      const refusal = tooEarlyFault(part, featureLevel, this.#parts.upgrades.pending);
+      this.#answer(from, id, { kind: "refused", fault: refusal });
     } else if (proposal.reason === "too-large") {
       this.#answer(from, id, { kind: "refused", fault: TOO_LARGE });
     } else {
@@ -147,12 +163,12 @@ export class UserRequests implements ManagerPart {
     }
   }
 
-  #writeResponse(outcome: Outcome, command: UserCommand): Response {
+  #writeResponse(outcome: Outcome, command: UserCommand | null): Response {
     if (outcome.kind === "refused") return outcome;
     const { replica, self } = this.#context;
     const { state } = replica;
     const body =
-      command.kind === "node-admit"
+      command?.kind === "node-admit"
         ? { clusterId: state.clusterId, raftId: state.nodes.get(command.node)?.raftId ?? 0 }
         : { version: outcome.version, changed: outcome.changed };
     return { kind: "ok", index: replica.raft.appliedIndex, manager: self, body };
@@ -175,6 +191,7 @@ export class UserRequests implements ManagerPart {
       quorum: true,
       log: logView(replica),
       orchVersion: settings.orchVersion,
+      upgrade: query.kind === "cluster" ? this.#parts.upgrades.pending : null,
     });
     if (result.kind === "refused") return result;
     return { kind: "ok", index, manager: self, body: result.body };

@@ -39,7 +39,7 @@ interface QuorumCheck {
 
 /**
  * Carries out what the autopilot decides about voters and standbys. It also removes nodes that have
- * finished leaving, and raises the feature level when all nodes understand it.
+ * finished leaving.
  */
 export class VoterManager implements ManagerPart {
   readonly #context: VoterManagerContext;
@@ -85,7 +85,6 @@ export class VoterManager implements ManagerPart {
     if (now - this.#cleanedUpAtMs < AUTOPILOT_MS) return;
     this.#cleanedUpAtMs = now;
     this.#removeLeaving(now);
-    this.#raiseLevel(now);
   }
 
   #settleCommitted(now: Millis): void {
@@ -201,13 +200,5 @@ export class VoterManager implements ManagerPart {
       const isBusy = isAwaited && state.tasksOfNode(id).some((task) => !isTerminal(task.state));
       if (!isBusy) propose({ kind: "node-remove", node: id, force: true }, now);
     }
-  }
-
-  #raiseLevel(now: Millis): void {
-    const { replica, propose } = this.#context;
-    const { nodes, featureLevel } = replica.state;
-    const level = Math.min(...[...nodes.values()].map((node) => node.featureLevel));
-    if (Number.isFinite(level) && level > featureLevel)
-      propose({ kind: "feature-level", level }, now);
   }
 }

@@ -44,6 +44,8 @@ interface WorkerSession {
    * the log index of that declaration.
    */
   livenessUpdate: { readonly livenessIndex: number; readonly seq: number } | null;
+  /** The cluster's feature level in the last update. */
+  featureLevel: number;
   /** Whether the node flaps. If so, it gets updates although it still counts as down. */
   isDamped: boolean;
 }
@@ -107,6 +109,7 @@ export class SessionTable {
       members: { revision: -1, baseRevision: opening.membersRevision, sentAtMs: 0 },
       running: repeated?.running ?? new Map(),
       livenessUpdate: null,
+      featureLevel: 0,
       isDamped: false,
     });
     if (this.takeBatch(node, 0)) this.reported(node, opening.reports);
@@ -375,7 +378,9 @@ export class SessionTable {
       ? sectionsFor(session.sent, record, this.#source(state), full)
       : null;
     if (hasSections) session.dirty = false;
-    if (sections === null && overlay === null && !newMembers && !newLiveness) return null;
+    const hasNews = newMembers || newLiveness || session.featureLevel < state.featureLevel;
+    if (sections === null && overlay === null && !hasNews) return null;
+    session.featureLevel = state.featureLevel;
     session.seq = seq;
     session.sentAtMs = now;
     if (newLiveness) {

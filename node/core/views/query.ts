@@ -2,7 +2,6 @@ import type { Fault } from "../../../lib/errors.ts";
 import { fault } from "../../../lib/errors.ts";
 import { unreachable } from "../../../lib/assert.ts";
 import type { Millis } from "../../../lib/millis.ts";
-import { massFailureHold, countHeld } from "../../../scheduler/mass-failure.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { type Config, type ConfigKind, contentBytes } from "../../../state/config.ts";
 import type { NodeId } from "../../../state/ids.ts";
@@ -19,6 +18,7 @@ import { isTerminal } from "../../../state/task.ts";
 import type { Suspicion } from "../failure-detector/alerts.ts";
 import type { Measured } from "../membership/gossip.ts";
 import type { Query } from "../request.ts";
+import { clusterView } from "./cluster.ts";
 import { type ClusterDate, dateOf, dateOrNull } from "./date.ts";
 import { explainsEmptySlot } from "./empty-slot.ts";
 import { answerHistory } from "./history.ts";
@@ -34,7 +34,6 @@ import { whyNotView } from "./why-not.ts";
 import { slotOf, whyView } from "./why.ts";
 import { listVolumes } from "./volumes.ts";
 import type {
-  MassFailureHoldView,
   ClusterView,
   ConfigContentView,
   ConfigView,
@@ -75,6 +74,8 @@ export interface QueryContext extends ViewContext {
   readonly quorum: boolean;
   readonly log: LogView;
   readonly orchVersion: string;
+  /** Only the manager knows it. */
+  readonly upgrade?: ClusterView["upgrade"];
 }
 
 export type QueryResult =
@@ -341,44 +342,6 @@ function configView(kind: ConfigKind, config: Config, source: ClusterDate): Conf
 export function eventView(event: StateEvent, source: ClusterDate): EventView {
   const { timeMs, message, swarm: _forDocker, isSwarmOnly: _flag, ...rest } = event;
   return { ...rest, time: dateOf(timeMs, source), message: messageText(message, source) };
-}
-
-function clusterView(state: ClusterState, context: QueryContext): ClusterView {
-  const nodes = [...state.nodes.values()].toSorted(byName);
-  const withId = (ids: ReadonlySet<number>): string[] =>
-    nodes.filter((node) => ids.has(node.raftId)).map((node) => node.id);
-  return {
-    id: state.clusterId,
-    manager: context.manager,
-    term: context.term,
-    commitIndex: context.commitIndex,
-    voters: withId(context.voters),
-    standbys: withId(context.learners),
-    nodes: nodes.length,
-    nodesReady: nodes.filter((node) => node.liveness === "ready").length,
-    jobs: state.jobs.size,
-    tasksRunning: state.taskCount("running"),
-    tasksPending: state.taskCount("pending"),
-    quorum: context.quorum,
-    massFailureHold: massFailureHoldView(state, context),
-    log: context.log,
-    version: context.orchVersion,
-  };
-}
-
-function massFailureHoldView(
-  state: ClusterState,
-  { massFailurePercent, timeMs }: ViewContext,
-): MassFailureHoldView | null {
-  const hold = massFailureHold(state, massFailurePercent, timeMs);
-  if (hold === null) return null;
-  return {
-    down: hold.down.size,
-    nodes: hold.nodes,
-    held: countHeld(state, hold),
-    since: dateOf(hold.sinceMs, state),
-    until: dateOf(hold.untilMs, state),
-  };
 }
 
 function listTasks(state: ClusterState, query: Extract<Query, { kind: "tasks" }>): QueryResult {

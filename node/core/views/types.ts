@@ -1,5 +1,6 @@
 import type { ScheduleView } from "./schedule-types.ts";
 import type { DiskPressure } from "../../../state/disk-pressure.ts";
+import type { Upgrade } from "../../../state/feature-level.ts";
 import type { Origin } from "../../../state/job.ts";
 import type { Reason } from "../../../state/reason.ts";
 import type { JobSpec } from "../../../state/spec.ts";
@@ -309,6 +310,8 @@ export interface ClusterView {
   /** The state of the manager's copy of the log and of all other copies. */
   readonly log: LogView;
   readonly version: string;
+  /** Null if no upgrade waits. Absent in a stale answer, and if the manager runs release 0.1.0. */
+  readonly upgrade?: Upgrade | null | undefined;
 }
 
 /** The answer to a write. */

@@ -1,0 +1,44 @@
+import { countHeld, massFailureHold } from "../../../scheduler/mass-failure.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import { dateOf } from "./date.ts";
+import type { QueryContext, ViewContext } from "./query.ts";
+import type { ClusterView, MassFailureHoldView } from "./types.ts";
+
+export function clusterView(state: ClusterState, context: QueryContext): ClusterView {
+  const nodes = [...state.nodes.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const withId = (ids: ReadonlySet<number>): string[] =>
+    nodes.filter((node) => ids.has(node.raftId)).map((node) => node.id);
+  return {
+    id: state.clusterId,
+    manager: context.manager,
+    term: context.term,
+    commitIndex: context.commitIndex,
+    voters: withId(context.voters),
+    standbys: withId(context.learners),
+    nodes: nodes.length,
+    nodesReady: nodes.filter((node) => node.liveness === "ready").length,
+    jobs: state.jobs.size,
+    tasksRunning: state.taskCount("running"),
+    tasksPending: state.taskCount("pending"),
+    quorum: context.quorum,
+    massFailureHold: massFailureHoldView(state, context),
+    log: context.log,
+    version: context.orchVersion,
+    upgrade: context.upgrade,
+  };
+}
+
+function massFailureHoldView(
+  state: ClusterState,
+  { massFailurePercent, timeMs }: ViewContext,
+): MassFailureHoldView | null {
+  const hold = massFailureHold(state, massFailurePercent, timeMs);
+  if (hold === null) return null;
+  return {
+    down: hold.down.size,
+    nodes: hold.nodes,
+    held: countHeld(state, hold),
+    since: dateOf(hold.sinceMs, state),
+    until: dateOf(hold.untilMs, state),
+  };
+}

@@ -1,0 +1,82 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import { z } from "zod";
+import { declaredLevel } from "../../state/schemas/levels.ts";
+import type { JsonSchema } from "../fixtures/from-schema.ts";
+
+/* Lists every field, value and bound of what nodes store and send to each other. */
+
+export const SHAPES_FILE = "shapes.json.gz";
+
+export interface Shapes {
+  readonly featureLevel: number;
+  readonly lines: readonly string[];
+}
+
+/** The schemas, by the file that exports them. */
+const SHARED: Readonly<Record<string, readonly string[]>> = {
+  "state/schemas/batch.ts": ["timetableSchema"],
+  "state/schemas/cluster.ts": ["snapshotHeadSchema", "configSchema", "cachedOutcomeSchema"],
+  "state/schemas/command.ts": ["commandSchema"],
+  "state/schemas/job-history.ts": ["historyRowSchema"],
+  "state/schemas/job.ts": ["jobRowSchema"],
+  "state/schemas/network.ts": ["networkRecordSchema"],
+  "state/schemas/node.ts": ["nodeRecordSchema"],
+  "state/schemas/overlay.ts": ["addressCursorSchema"],
+  "state/schemas/service-record.ts": ["serviceRecordRowSchema"],
+  "state/schemas/task.ts": ["taskSchema", "serviceSlotsSchema", "portCursorSchema"],
+  "state/schemas/volume.ts": ["volumeRecordSchema"],
+  "node/network/schemas.ts": ["messageSchema", "digestSchema"],
+  "node/inspection/inspector.ts": ["questionSchema"],
+  "node/secrets/vault.ts": ["VaultRequest"],
+  "node/storage/snapshot-transfer.ts": ["SnapshotRequest"],
+};
+
+/** The lines of a build, without the parts that it declares to need more than `level`. */
+export async function sharedLines(buildFolder: string, level: number): Promise<readonly string[]> {
+  const files = Object.entries(SHARED).map(async ([file, names]) => {
+    const module = await import(join(buildFolder, file));
+    return names.flatMap((name) => schemaLines(name, module[name], level));
+  });
+  return (await Promise.all(files)).flat();
+}
+
+export async function recordShapes(buildFolder: string, outFolder: string): Promise<void> {
+  const { FEATURE_LEVEL: featureLevel } = await import(join(buildFolder, "state/feature-level.ts"));
+  const shapes: Shapes = { featureLevel, lines: await sharedLines(buildFolder, featureLevel) };
+  writeFileSync(join(outFolder, SHAPES_FILE), gzipSync(JSON.stringify(shapes), { level: 9 }));
+}
+
+export function schemaLines(name: string, schema: z.ZodType, level: number): readonly string[] {
+  const json = z.toJSONSchema(schema, {
+    io: "input",
+    override: ({ zodSchema, jsonSchema }) => {
+      if (declaredLevel(zodSchema) > level) jsonSchema["isNewer"] = true;
+    },
+  });
+  return [...new Set(linesOf(name, json))];
+}
+
+function* linesOf(path: string, schema: JsonSchema | boolean): Iterable<string> {
+  if (typeof schema === "boolean") return yield `${path}: ${schema}`;
+  if (schema["isNewer"] === true) return;
+  const { anyOf, oneOf, properties = {}, required = [], enum: values, ...others } = schema;
+  const { items, prefixItems, additionalProperties, propertyNames, ...own } = others;
+  const { description: _text, $schema: _draft, ...rules } = own;
+  for (const option of anyOf ?? oneOf ?? []) yield* linesOf(`${path}${tagOf(option)}`, option);
+  if (Object.keys(rules).length > 0) yield `${path}: ${JSON.stringify(rules)}`;
+  for (const value of values ?? []) yield `${path} = ${JSON.stringify(value)}`;
+  // Older nodes do not send a newer field, so it is listed if it is required.
+  for (const field of required) yield `${path}.${field} is required`;
+  for (const [field, part] of Object.entries(properties)) yield* linesOf(`${path}.${field}`, part);
+  for (const [at, part] of (prefixItems ?? []).entries()) yield* linesOf(`${path}[${at}]`, part);
+  for (const part of [items ?? []].flat()) yield* linesOf(`${path}[]`, part);
+  if (additionalProperties !== undefined) yield* linesOf(`${path}.*`, additionalProperties);
+  if (propertyNames !== undefined) yield* linesOf(`${path}.(name)`, propertyNames);
+}
+
+function tagOf({ properties }: JsonSchema): string {
+  const kind = properties?.["kind"];
+  return typeof kind === "object" ? `<${String(kind.const ?? kind.enum?.[0])}>` : "";
+}
