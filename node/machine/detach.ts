@@ -1,16 +1,9 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, fstatSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
-import { join, resolve } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
+import { resolve } from "node:path";
 import { fault, OrchError } from "../../lib/errors.ts";
-
-/**
- * How long a node may take until it is ready. It first reads and applies its log, which may be
- * large.
- */
-const READY_MS = 60_000;
-const LOOK_MS = 100;
+import { NOT_READY, untilReady } from "./readiness.ts";
 
 /**
  * The message that a background node sends to its parent process, once the node has locked its data
@@ -31,7 +24,7 @@ export function tellStarter(): void {
  * Starts the node in the background, with its output in `<data-dir>.log`, and waits until it is
  * ready. Then returns exit code 0. If the node ends before that, shows its output on stderr and
  * returns its exit code (1 instead of 0), or 128 plus the signal's number if a signal ended it.
- * Throws OrchError unreachable if the node runs but is not ready in time.
+ * Throws OrchError unreachable if the node runs but stops making progress.
  */
 export async function startDetached(dataDir: string, words: readonly string[]): Promise<number> {
   const folder = resolve(dataDir);
@@ -50,30 +43,28 @@ export async function startDetached(dataDir: string, words: readonly string[]): 
   // folder. So also wait for a message from the child.
   const heard: unknown[] = [];
   child.on("message", (said) => heard.push(said));
-  const deadline = performance.now() + READY_MS;
-  while (!hasEnded(child) && performance.now() < deadline) {
-    if (heard.includes(SERVING) && (await isReady(join(folder, "orch.sock")))) {
-      process.stdout.write(`orch runs as process ${child.pid ?? 0}; its log: ${logPath}\n`);
-      release(child);
-      return 0;
-    }
-    await delay(LOOK_MS);
+  const outcome = await untilReady({
+    pid: child.pid ?? 0,
+    dataDir: folder,
+    isServing: () => heard.includes(SERVING),
+    hasEnded: () => child.exitCode !== null || child.signalCode !== null,
+  });
+  if (outcome === "ready") {
+    process.stdout.write(`orch runs as process ${child.pid ?? 0}; its log: ${logPath}\n`);
+    release(child);
+    return 0;
   }
   const output = readFileSync(logPath).subarray(from).toString("utf8").trimEnd();
-  if (hasEnded(child)) return ended(child, output, logPath);
+  if (outcome === "ended") return ended(child, output, logPath);
   release(child);
   const end = output.split("\n").slice(-10).join("\n");
   throw new OrchError(
     fault(
       "unreachable",
-      `The node is not ready yet. The end of ${logPath}:\n${end}`,
-      "It is still starting. Watch its log.",
+      `${NOT_READY[outcome]}. The end of ${logPath}:\n${end}`,
+      "It keeps trying. Watch its log.",
     ),
   );
-}
-
-function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
-  return exitCode !== null || signalCode !== null;
 }
 
 function release(child: ChildProcess): void {
@@ -92,19 +83,4 @@ function ended({ exitCode, signalCode }: ChildProcess, output: string, logPath: 
   else process.stderr.write(`Error: The node was ended by ${signalCode}\n`);
   process.stderr.write(`Hint: Its output is in ${logPath}. Start it again.\n`);
   return signalCode === null ? 1 : 128 + constants.signals[signalCode];
-}
-
-async function isReady(socketPath: string): Promise<boolean> {
-  // Import this late, because only the process that starts a node in the background needs it.
-  const { Client } = await import("undici");
-  const client = new Client("http://localhost", { connect: { socketPath } });
-  try {
-    const { statusCode, body } = await client.request({ path: "/readyz", method: "GET" });
-    await body.dump();
-    return statusCode === 200;
-  } catch {
-    return false;
-  } finally {
-    await client.destroy();
-  }
 }
