@@ -8,7 +8,7 @@ import { programFile } from "../runtime/installation.ts";
 export const NODE_FLAGS: readonly string[] = ["--max-semi-space-size=8"];
 
 /** The commands of `orch node` that run or stop a node. node/main.ts reads their flags. */
-const NODE_COMMANDS: readonly string[] = ["init", "join", "start", "stop", "rejoin"];
+const NODE_COMMANDS: readonly string[] = ["init", "join", "start", "stop", "rejoin", "uninstall"];
 
 export function isNodeCommand(word: string | undefined): boolean {
   return word !== undefined && NODE_COMMANDS.includes(word);

@@ -9,6 +9,7 @@ const NODE_PROGRAMS = [
   ["start", "start this machine's node again"],
   ["stop", "stop this machine's node; its tasks keep running"],
   ["rejoin", "join again after leaving, or if the data folder is an old copy or damaged"],
+  ["uninstall", "remove this machine's node, with its service, rules and interfaces"],
 ] as const;
 
 export function addNode(program: Command): void {
@@ -27,7 +28,7 @@ export function addNode(program: Command): void {
       .allowUnknownOption()
       .allowExcessArguments()
       .action(async (_flags: unknown, command: Command) => {
-        if (name === "stop") refuseHost(command);
+        if (name === "stop" || name === "uninstall") refuseHost(command, name);
         const { becomeNode } = await import("./become-node.ts");
         becomeNode([name, ...command.args]);
       });
@@ -79,8 +80,8 @@ export function addNode(program: Command): void {
 }
 
 /** Refuses --host, because the user means another machine than the one whose node would stop. */
-function refuseHost(command: Command): void {
+function refuseHost(command: Command, name: "stop" | "uninstall"): void {
   if (flagsOf(command).host === undefined) return;
-  const message = "Only this machine's node can be stopped, so --host is not allowed";
-  throw new OrchError(fault("usage", message, "Run `orch node stop` on the node's machine."));
+  const message = `Only this machine's node can be ${name === "stop" ? "stopped" : "uninstalled"}, so --host is not allowed`;
+  throw new OrchError(fault("usage", message, `Run \`orch node ${name}\` on the node's machine.`));
 }

@@ -1,15 +1,26 @@
 import { fstatSync } from "node:fs";
+import { flushCompileCache } from "node:module";
 import { isatty } from "node:tty";
 import { Command, CommanderError, Option } from "commander";
 import { ERRORS, type Fault, fault, faultOf, OrchError } from "../lib/errors.ts";
 import { plain, plainLines } from "../lib/plain.ts";
 import { suggest } from "../lib/suggest.ts";
+import { type Entrance, isRestart } from "./entrance.ts";
 import { startDetached, tellStarter } from "./machine/detach.ts";
 import { askToken } from "./machine/prompt.ts";
 import { orchVersion } from "./machine/version.ts";
 import { isIgnorableNetworkError } from "./network/libp2p/ignorable-errors.ts";
+import type { TakenOrder } from "./service/handover.ts";
+import {
+  hasSystemd,
+  isService,
+  isUnderAnyUnit,
+  isUnderOwnUnit,
+  systemctl,
+  unitOf,
+} from "./service/systemd.ts";
+import { exitUnderUnit, ROOT_DATA_DIR } from "./service/unit.ts";
 import { type NodeSettings, readSettings, SETTINGS } from "./settings.ts";
-import type { RejoinTarget } from "./rejoin.ts";
 import type { PreparedNode, StartMode } from "./start.ts";
 
 /**
@@ -18,7 +29,11 @@ import type { PreparedNode, StartMode } from "./start.ts";
  * same, so that the signals of a supervisor reach the node.
  */
 
+/** Set if this is the unit's process, and a command with `--service` waits for it. */
+let order: TakenOrder | null = null;
+
 function log(line: string): void {
+  order?.report({ kind: "log", line });
   process.stderr.write(`${new Date().toISOString()} ${plain(line)}\n`);
 }
 
@@ -31,7 +46,8 @@ function showFault({ code, message, hint, details }: Fault): void {
 
 function die(reason: Fault): never {
   showFault(reason);
-  process.exit(ERRORS[reason.code].exit);
+  order?.report({ kind: "failed", fault: reason });
+  process.exit(isUnderOwnUnit() ? exitUnderUnit(reason.code) : ERRORS[reason.code].exit);
 }
 
 type Flags = Readonly<Record<string, readonly string[]>>;
@@ -47,6 +63,13 @@ function withSettings(command: Command): Command {
   return command
     .option("--config <FILE>", "YAML file with settings of the same names (also ORCH_CONFIG)")
     .option("--detach", "run in the background, and return when the node is ready")
+    .addOption(
+      new Option(
+        "--service",
+        "run as a systemd service that starts at every boot, and return when the node is ready",
+      ).conflicts("detach"),
+    )
+    .option("--no-service", "run without systemd, although this machine has the service")
     .addHelpText(
       "after",
       "\nTo stop the node, press Ctrl-C or run `orch node stop`. Its tasks keep running.",
@@ -69,9 +92,9 @@ function given(command: Command): Flags {
   return flags;
 }
 
-function settingsOf(command: Command, isRestart: boolean): NodeSettings {
+function settingsOf(command: Command, hasRun: boolean): NodeSettings {
   const file = command.opts<{ config?: string }>().config ?? process.env["ORCH_CONFIG"] ?? null;
-  return readSettings(given(command), process.env, file, isRestart);
+  return readSettings(given(command), process.env, file, hasRun);
 }
 
 async function hasLeft(command: Command): Promise<boolean> {
@@ -79,25 +102,56 @@ async function hasLeft(command: Command): Promise<boolean> {
   return wasRemoved(settingsOf(command, false).dataDir);
 }
 
-async function run(
-  asked: StartMode | ({ readonly kind: "rejoin" } & RejoinTarget),
-  command: Command,
-): Promise<void> {
-  const options = command.opts<{ detach?: true }>();
-  const isRestart = asked.kind === "start" || asked.kind === "rejoin";
-  const settings = settingsOf(command, isRestart);
-  if (isRestart) {
+/** Call this before asking for a token, so that nobody types it in vain. */
+async function refuseUnfitService(command: Command): Promise<void> {
+  if (command.opts<StartFlags>().service !== true) return;
+  const { refuseUnfit } = await import("./service/install.ts");
+  await refuseUnfit(settingsOf(command, false));
+}
+
+interface StartFlags {
+  readonly detach?: true;
+  readonly service?: boolean;
+}
+
+/** Runs the node under systemd, in the background or in this process. */
+async function run(asked: Entrance, command: Command): Promise<void> {
+  const { detach, service } = command.opts<StartFlags>();
+  if (isUnderOwnUnit() && asked.kind === "start") {
+    order = await (await import("./service/handover.ts")).takeOrder();
+    if (order !== null)
+      return runHere(
+        order.entrance,
+        readSettings(order.flags, process.env, null, isRestart(order.entrance)),
+      );
+  }
+  const settings = settingsOf(command, isRestart(asked));
+  if (isRestart(asked)) {
     // Check this first, because everything below creates files, even in a wrong folder.
     const { requireNode } = await import("./storage/data-dir.ts");
     requireNode(settings.dataDir);
   }
-  if (options.detach === true) {
-    process.exitCode = await startDetached(
-      settings.dataDir,
-      process.argv.slice(2).filter((word) => word !== "--detach"),
-    );
-    return;
+  const mayChoose =
+    service === undefined && !settings.ephemeral && !isUnderAnyUnit() && !process.connected;
+  // A node that is a service stays one, whichever command a hint has told the person to run.
+  if (service === true || (mayChoose && isRestart(asked) && (await isService(settings.dataDir)))) {
+    const { refuseUnfit, startService } = await import("./service/install.ts");
+    await refuseUnfit(settings);
+    return startService(settings, asked);
   }
+  // Scripts that run nodes in folders of their own, such as `orch dev`, need no hint.
+  if (mayChoose && hasSystemd() && (isatty(2) || settings.dataDir === ROOT_DATA_DIR))
+    process.stderr.write(
+      "Hint: To start this node at every boot, run `orch node start --service` as root.\n",
+    );
+  if (detach !== true) return runHere(asked, settings);
+  process.exitCode = await startDetached(
+    settings.dataDir,
+    process.argv.slice(2).filter((word) => word !== "--detach"),
+  );
+}
+
+async function runHere(asked: Entrance, settings: NodeSettings): Promise<void> {
   // The node starts other processes, which must not inherit the token.
   delete process.env["ORCH_JOIN_TOKEN"];
   // The operator's shell may point Docker's tools at this node, which is not an engine.
@@ -127,8 +181,13 @@ async function run(
   // React to signals before the node starts, because other processes may ask the node to end as
   // soon as they hear from it.
   untilAsked(node, settings.ephemeral, leaving.promise);
-  for (const line of await node.start()) process.stdout.write(`${plain(line)}\n`);
+  const lines = await node.start();
+  // The lines of a new cluster contain its join token, which does not belong in the journal.
+  if (order !== null) order.report({ kind: "serving", lines });
+  else for (const line of lines) process.stdout.write(`${plain(line)}\n`);
   tellStarter();
+  // Node.js would write the cache only at a clean exit, which a machine that loses power never has.
+  flushCompileCache();
 }
 
 /** How long a node that has left still answers requests, so that clients learn that it has left. */
@@ -201,6 +260,7 @@ function program(): Command {
       )
       .option("--token-file <FILE>", "file with the token"),
   ).action(async (peer: string, _options: unknown, command: Command) => {
+    await refuseUnfitService(command);
     const token = await joinToken(command.opts<{ token?: string }>().token);
     await run({ kind: (await hasLeft(command)) ? "rejoin" : "join", peer, token }, command);
   });
@@ -220,6 +280,7 @@ function program(): Command {
       )
       .option("--token-file <FILE>", "file with the token"),
   ).action(async (peer: string | undefined, _options: unknown, command: Command) => {
+    await refuseUnfitService(command);
     const told = command.opts<{ token?: string }>().token ?? process.env["ORCH_JOIN_TOKEN"] ?? "";
     // The token in the folder of a node that has left was replaced.
     const token = (await hasLeft(command)) ? await joinToken(told) : told;
@@ -240,7 +301,28 @@ function program(): Command {
       process.exitCode = await recoverCluster({ dataDir, yes: flags.yes === true });
     });
   addStop(root);
+  addUninstall(root);
   return root;
+}
+
+function addUninstall(root: Command): void {
+  root
+    .command("uninstall")
+    .description(
+      "remove this machine's node: its service, containers, firewall rules, interfaces and helper processes; volumes stay",
+    )
+    .option("--data-dir <DIR>", "the node's data folder")
+    .option("--config <FILE>", "YAML file with the node's settings (also ORCH_CONFIG)")
+    .option("--force", "go on even if tasks run, or if the node has not left its cluster")
+    .option(
+      "--delete-data",
+      "also delete the data folder, with the node's copy of all jobs and secrets",
+    )
+    .action(async (flags: { force?: true; deleteData?: true }, command: Command) => {
+      const { uninstall } = await import("./service/uninstall.ts");
+      const { force = false, deleteData = false } = flags;
+      await uninstall(settingsOf(command, false), { force, deleteData });
+    });
 }
 
 function addStop(root: Command): void {
@@ -260,10 +342,17 @@ function addStop(root: Command): void {
       }
       const { dataDir } = settingsOf(command, false);
       const { stopNode } = await import("./stop.ts");
-      const pid = await stopNode(dataDir);
+      const unit = await unitOf(dataDir);
+      // Only systemd knows of a node that is still loading, or that it is about to start again.
+      if (unit?.isActive === true) await systemctl("stop");
+      const pid = unit?.pid ?? (await stopNode(dataDir));
       const result = pid === null ? "does not run" : "has stopped. Tasks that it had keep running";
       if (flags.json) process.stdout.write(`${JSON.stringify({ changed: pid !== null, pid })}\n`);
       else process.stderr.write(`The node in ${plain(dataDir)} ${result}.\n`);
+      if (unit?.isEnabled === true && !flags.json)
+        process.stderr.write(
+          "Its service starts again at the next boot, or with `orch node start`.\n",
+        );
     });
 }
 

@@ -1,4 +1,4 @@
-import { readdirSync, statSync } from "node:fs";
+import { existsSync, readdirSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { fault, faultOf, OrchError } from "../lib/errors.ts";
@@ -14,7 +14,11 @@ const LOOK_MS = 50;
  */
 export async function stopNode(dataDir: string): Promise<number | null> {
   requireNode(dataDir);
-  const path = resolve(dataDir);
+  return stopProcess(resolve(dataDir));
+}
+
+/** Like `stopNode`, but also for a folder that is damaged or does not exist. */
+export async function stopProcess(path: string): Promise<number | null> {
   const user = userOf(path);
   if (user === null) return null;
   const { pid } = user;
@@ -30,9 +34,14 @@ export async function stopNode(dataDir: string): Promise<number | null> {
   throw new OrchError(fault("data-in-use", message, hint, { dir: path, pid }));
 }
 
+/** The id of the process that runs the node of a folder; null if there is none, or it is unknown. */
+export function runningPid(path: string): number | null {
+  return userOf(path)?.pid ?? null;
+}
+
 /** Waits a limited time for the end of the process that uses the folder, if there is one. */
 export async function untilFree(path: string): Promise<void> {
-  const pid = userOf(path)?.pid ?? null;
+  const pid = runningPid(path);
   if (pid !== null) await hasEnded(path, pid);
 }
 
@@ -48,6 +57,7 @@ async function hasEnded(path: string, pid: number): Promise<boolean> {
 
 /** The process that has locked the folder; null if there is none. Its id may be unknown. */
 function userOf(path: string): { readonly pid: number | null } | null {
+  if (!existsSync(join(path, LOCK_FILE))) return null;
   try {
     lockDataDir(path)();
     return null;

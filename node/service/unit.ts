@@ -2,6 +2,12 @@ import { type ErrorCode, ERRORS, fault, OrchError } from "../../lib/errors.ts";
 
 export const UNIT_NAME = "orch.service";
 
+/** The data folder of a node that root starts without `--data-dir`. */
+export const ROOT_DATA_DIR = "/var/lib/orch";
+
+/** systemd creates this folder for the unit. */
+export const CACHE_FOLDER = "/var/cache/orch";
+
 /** The unit sets this variable, so that the node knows who will read its exit code. */
 export const UNIT_VARIABLE = "ORCH_UNDER_SYSTEMD";
 
@@ -68,6 +74,35 @@ WantedBy=multi-user.target
 `;
 }
 
+/** A drop-in that adds variables to the unit. */
+export function environmentText(variables: Readonly<Record<string, string>>): string {
+  const lines = Object.entries(variables).map(
+    ([name, value]) => `Environment=${quoted(`${name}=${value}`)}\n`,
+  );
+  return `# \`orch node start --service\` replaces this file.\n[Service]\n${lines.join("")}`;
+}
+
+/** Reads what `environmentText` has written. */
+export function variablesOf(text: string): Readonly<Record<string, string>> {
+  const words = (text.match(/(?<=^Environment=).*/gm) ?? []).map(unquoted);
+  return Object.fromEntries(words.map((word) => word.split(/=(.*)/s, 2)));
+}
+
+/** Reads the paths of a unit, also of one that a person wrote. Null if it does not run a node. */
+export function pathsOf(text: string): UnitPaths | null {
+  const line = [...text.matchAll(/^ExecStart=(.*)$/gm)].at(-1)?.[1] ?? "";
+  const [launcher = "", ...rest] = (line.match(/"(?:\\.|[^"\\])*"|\S+/g) ?? []).map(unquoted);
+  const words = rest.flatMap((word) => word.replaceAll("$$", "$").split(/(?<=^--data-dir)=/));
+  if (words[0] !== "node" || words[1] !== "start") return null;
+  const at = words.lastIndexOf("--data-dir");
+  return { launcher, dataDir: at < 0 ? ROOT_DATA_DIR : (words[at + 1] ?? "") };
+}
+
+/** Whether `unitText` of any version wrote this unit. */
+export function isOwnUnit(text: string): boolean {
+  return text.includes(`${UNIT_VARIABLE}=true`);
+}
+
 /** Writes a text as one word of a unit file. */
 function quoted(text: string): string {
   if (/\p{Cc}/u.test(text)) {
@@ -76,4 +111,9 @@ function quoted(text: string): string {
   }
   if (/^[\w/.:=-]+$/.test(text)) return text;
   return `"${text.replaceAll(/["\\]/g, "\\$&").replaceAll("%", "%%")}"`;
+}
+
+function unquoted(word: string): string {
+  const inner = word.replace(/^"(.*)"$/s, "$1");
+  return inner.replaceAll(/\\(.)/g, "$1").replaceAll("%%", "%");
 }

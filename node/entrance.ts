@@ -1,0 +1,10 @@
+import type { RejoinTarget } from "./rejoin.ts";
+import type { StartMode } from "./start.ts";
+
+/** How a node gets into its cluster: one value for each of `orch node init|join|start|rejoin`. */
+export type Entrance = StartMode | ({ readonly kind: "rejoin" } & RejoinTarget);
+
+/** Whether the node has run before, so that its folder must exist and its stored settings count. */
+export function isRestart({ kind }: Entrance): boolean {
+  return kind === "start" || kind === "rejoin";
+}
