@@ -34,7 +34,7 @@ export async function stopProcess(path: string): Promise<number | null> {
   throw new OrchError(fault("data-in-use", message, hint, { dir: path, pid }));
 }
 
-/** The id of the process that runs the node of a folder; null if there is none, or it is unknown. */
+/** The id of the process that runs the node of a folder; null if none is known to run. */
 export function runningPid(path: string): number | null {
   return userOf(path)?.pid ?? null;
 }

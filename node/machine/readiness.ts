@@ -71,7 +71,7 @@ function processorTime(pid: number): string {
   }
 }
 
-/** Asks the API of a folder's node. Returns the answer whatever its status; null if there is none. */
+/** Asks the node of a folder. Returns the answer whatever its status; null if there is none. */
 export async function askNode(dataDir: string, path: string, limitMs: number): Promise<unknown> {
   const signal = AbortSignal.timeout(Math.ceil(limitMs));
   const request = { socketPath: join(dataDir, "orch.sock"), path, agent: false, signal };

@@ -103,7 +103,7 @@ export async function removeJobNetworks(
   }
 }
 
-/** Removes the name server, the firewall rules, the interfaces with their routes, and the bridge. */
+/** Removes the name server, the rules, the interfaces with their routes, and the bridge. */
 export async function removeOverlay({ dataDir, identity, engine }: Footprint): Promise<void> {
   // Without these programs the node never had an overlay.
   if (!hasProgram("ip") || !hasProgram("nft")) return;

@@ -1,6 +1,6 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { ERRORS } from "../../lib/errors.ts";
+import type { ErrorCode } from "../../lib/errors.ts";
 import { environmentText, exitUnderUnit, pathsOf, unitText, variablesOf } from "./unit.ts";
 
 const USUAL = { launcher: "/usr/bin/orch", dataDir: "/var/lib/orch" };
@@ -37,7 +37,7 @@ test("a unit that a person wrote is understood", () => {
 
 test("systemd restarts the node after each error that may pass, and after no lasting one", () => {
   const final = /^RestartPreventExitStatus=(.*)$/m.exec(unitText(USUAL))?.[1]?.split(" ");
-  const isFinal = (code: keyof typeof ERRORS): boolean =>
+  const isFinal = (code: ErrorCode): boolean =>
     final?.includes(String(exitUnderUnit(code))) === true;
   // `invalid` is also the error for an address that the machine does not have yet.
   const passing = ["port-in-use", "data-in-use", "data-unwritable", "invalid", "bug"] as const;
