@@ -6,6 +6,7 @@ import { action, JOBS, NODES, perform, STATES } from "../../test/fixtures/random
 import { RollingHash } from "../../lib/rolling-hash.ts";
 import { portKey } from "../allocation.ts";
 import { ClusterState, decodeEnvelope, encodeEnvelope, MAX_KEYS } from "../cluster.ts";
+import { FEATURE_LEVEL } from "../feature-level.ts";
 import type { Envelope, PlanAction } from "../command.ts";
 import { taskId } from "../ids.ts";
 import { SnapshotError } from "./error.ts";
@@ -322,9 +323,9 @@ describe("a decoder", () => {
   });
 
   it("says that a newer version of orch wrote the snapshot", () => {
-    const first = textOf(whole[0]).replace('"orchSnapshot":1', '"orchSnapshot":2');
+    const first = textOf(whole[0]).replace('"orchSnapshot":1', '"orchSnapshot":99');
     expect(verdict([bytesOf(first)])).toBe(
-      "data-newer: Snapshot, chunk 1: it has format 2, but this version of orch reads up to 1; a newer version of orch wrote it",
+      `data-newer: Snapshot, chunk 1: it has format 99, but this version of orch reads up to ${FEATURE_LEVEL}; a newer version of orch wrote it`,
     );
     const section = bytesOf('{"section":"moods","rows":[1]}');
     expect(verdict(sealed([...others, section]))).toMatch(

@@ -1,6 +1,7 @@
 import { assert } from "../../lib/assert.ts";
 import { RollingHash } from "../../lib/rolling-hash.ts";
 import { ClusterState } from "../cluster.ts";
+import { FEATURE_LEVEL } from "../feature-level.ts";
 import { snapshotHeadSchema } from "../schemas/cluster.ts";
 import type { FrozenSection } from "../table.ts";
 import { type FrozenState, Tables } from "../tables.ts";
@@ -17,12 +18,6 @@ import { ServiceNumbers, SharedParts } from "./shared-parts.ts";
  *   {"chunks": 7, "hash": "…"}         the last chunk: how many came before it, and their hash
  */
 
-/**
- * The version of the snapshot format. Increase it if older versions of orch would misread the rows
- * of a section, and keep the code that reads the older format. It can stay the same when a section
- * is added, because older versions refuse unknown sections.
- */
-const FORMAT = 1;
 /** The largest size of a chunk. */
 export const MAX_CHUNK_BYTES: number = 1024 * 1024;
 /**
@@ -58,7 +53,9 @@ export function* snapshotChunks(frozen: FrozenState): Generator<Uint8Array> {
 }
 
 function* chunkTexts({ cluster, hash, sections }: FrozenState): Iterable<string> {
-  yield JSON.stringify({ orchSnapshot: FORMAT, ...cluster, hash });
+  // The format is the feature level, so that an older version does not take new fields for damage.
+  const format = Math.min(Math.max(cluster.featureLevel, 1), FEATURE_LEVEL);
+  yield JSON.stringify({ orchSnapshot: format, ...cluster, hash });
   const services = new ServiceNumbers();
   for (const section of sections) yield* sectionTexts(section, services);
 }
@@ -182,10 +179,15 @@ export class SnapshotDecoder {
 
   #readHead({ orchSnapshot, ...head }: Record<string, unknown>): void {
     check(typeof orchSnapshot === "number", "it is not the start of a snapshot of orch");
-    if (orchSnapshot > FORMAT) {
-      throw newer(`it has format ${orchSnapshot}, but this version of orch reads up to ${FORMAT}`);
+    if (orchSnapshot > FEATURE_LEVEL) {
+      throw newer(
+        `it has format ${orchSnapshot}, but this version of orch reads up to ${FEATURE_LEVEL}`,
+      );
     }
-    check(orchSnapshot === FORMAT, `this version of orch cannot read format ${orchSnapshot}`);
+    check(
+      Number.isInteger(orchSnapshot) && orchSnapshot >= 1,
+      `this version of orch cannot read format ${orchSnapshot}`,
+    );
     accept(snapshotHeadSchema, head);
     const { hash, ...cluster } = head;
     this.#tables.restoreCluster(cluster, hash);
