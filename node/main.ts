@@ -194,8 +194,8 @@ async function runHere(asked: Entrance, settings: NodeSettings): Promise<void> {
 const FAREWELL_MS = 2_000;
 
 /**
- * Shuts the node down on SIGTERM, SIGINT or SIGHUP, and when it has left its cluster. An ephemeral
- * node also shuts down when the process that started it has ended.
+ * Shuts the node down on a signal, and when it has left its cluster. SIGUSR2 means that it will be
+ * started again. An ephemeral node also shuts down when the process that started it has ended.
  */
 function untilAsked(node: PreparedNode, ephemeral: boolean, left: Promise<void>): void {
   let ending = false;
@@ -203,12 +203,12 @@ function untilAsked(node: PreparedNode, ephemeral: boolean, left: Promise<void>)
     if (ending) return;
     ending = true;
     log(`Stopping: ${why}`);
-    node.stop().then(
+    node.stop(why === "SIGUSR2").then(
       () => process.exit(0),
       (error: unknown) => die(faultOf(error)),
     );
   };
-  for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const)
+  for (const signal of ["SIGTERM", "SIGINT", "SIGHUP", "SIGUSR2"] as const)
     process.on(signal, () => end(signal));
   void left.then(() => {
     log("This node has left its cluster. `orch node rejoin` brings it back");

@@ -75,8 +75,8 @@ export interface PreparedNode {
    * the terminal. If this fails, closes everything again and throws OrchError.
    */
   start(): Promise<readonly string[]>;
-  /** Shuts the node down in an orderly way, even while it is starting. */
-  stop(): Promise<void>;
+  /** Shuts the node down in order, even while it starts. `isRestart`: it will be back at once. */
+  stop(isRestart?: boolean): Promise<void>;
 }
 
 export interface RunOptions {
@@ -127,10 +127,11 @@ export async function prepareNode(
       started = orElseClose(start(settings, parts, closers));
       return [...parts.greeting, ...apiLines(await started)];
     },
-    stop: async () => {
+    stop: async (isRestart = false) => {
       // If `start` has failed, it has already closed everything and thrown the reason.
       const api = await started?.catch(() => null);
       if (api === null) return;
+      if (isRestart) parts.loop.deliver({ kind: "restarting" });
       if (settings.ephemeral) await end(parts, api);
       else await parts.loop.transferLeadership(TRANSFER_MS);
       if (settings.ephemeral || parts.loop.hasLeft) await parts.overlay.remove();

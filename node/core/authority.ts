@@ -75,6 +75,7 @@ const SENDERS: Readonly<Record<Kind, Sender>> = {
   "probe-indirect": "member",
   "probe-indirect-reply": "member",
   alerts: "member",
+  restarting: "member",
   // Only log holders send this message, but the receiver may not know yet that the sender holds the
   // log. So any member may send it.
   undialable: "member",

@@ -77,6 +77,8 @@ export type NodeInput =
     }
   /** The node is about to end, so another voter should lead. */
   | { readonly kind: "transfer" }
+  /** The node is about to end, and will start again at once. */
+  | { readonly kind: "restarting" }
   | { readonly kind: "usage"; readonly usage: Usage }
   | { readonly kind: "gossip"; readonly from: NodeId; readonly digest: Digest }
   /**

@@ -78,6 +78,8 @@ export type NodeMessage =
   /** An observer that doesn't hear its subject asks the receiver to probe it. */
   | { readonly kind: "probe-indirect"; readonly n: number; readonly subject: NodeId }
   | { readonly kind: "probe-indirect-reply"; readonly n: number; readonly there: boolean }
+  /** The sender's process ends now and starts again at once. The message goes to log holders. */
+  | { readonly kind: "restarting" }
   /** Whether the sender, a log holder, fails to dial the receiver. */
   | { readonly kind: "undialable"; readonly undialable: boolean }
   /**

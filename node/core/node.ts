@@ -262,6 +262,8 @@ export class Node {
       case "transfer":
         this.#replica.transferLeadership();
         return;
+      case "restarting":
+        return this.#detector.announceRestart();
       case "usage":
         this.#digests.measured(input.usage, this.#worker.live(), this.#now);
         return;
@@ -272,10 +274,7 @@ export class Node {
         this.#clock.dateSet(input.leadMs);
         return;
       case "new-facts":
-        this.#setup = {
-          ...this.#setup,
-          facts: this.#session.changed(input.facts, this.#now),
-        };
+        this.#setup = { ...this.#setup, facts: this.#session.changed(input.facts, this.#now) };
         return;
       case "known-members":
         this.#memberSync.onKnownMembers(input.by, input.knownMembers, this.#now);

@@ -84,6 +84,12 @@ export const MEMBERS_PER_TURN = 8_000;
 export const FLAP_DAMPING_MS: readonly number[] = [0, 0, 0, 5_000, 15_000, 60_000];
 
 /**
+ * How long a node that has announced its restart may be away before it is declared down. Its tasks
+ * keep running meanwhile, so even a slow machine's restart starts no replacements.
+ */
+export const RESTART_GRACE_MS = 60_000;
+
+/**
  * How long a new manager usually waits for a node to open a session before it declares the node
  * down.
  */

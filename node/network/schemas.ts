@@ -127,6 +127,7 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
     z.object({ kind: z.literal("probe-reply"), n: count }),
     z.object({ kind: z.literal("probe-indirect"), n: count, subject: nodeRef }),
     z.object({ kind: z.literal("probe-indirect-reply"), n: count, there: z.boolean() }),
+    since(2, z.object({ kind: z.literal("restarting") })),
     z.object({ kind: z.literal("undialable"), undialable: z.boolean() }),
     z.object({
       kind: z.literal("alerts"),

@@ -61,6 +61,8 @@ CacheDirectory=orch
 Environment=NODE_COMPILE_CACHE=%C/orch ${UNIT_VARIABLE}=true
 Restart=on-failure
 RestartSec=2
+# On this signal the node tells the cluster that it will be back, so no task is replaced.
+RestartKillSignal=SIGUSR2
 # A wrong setting, a node that is no longer a member, and a data folder that cannot be used.
 RestartPreventExitStatus=${ERRORS.usage.exit} ${ERRORS.removed.exit} ${LASTING_EXIT}
 # Tasks without an image and the node's helper processes share this control group. They outlive

@@ -138,7 +138,8 @@ export class RareFaults {
       world.queue.after(i * 300, () => {
         if (!world.faultsOn || !host.isUp || host.facts.featureLevel > lowest) return;
         host.facts = { ...host.facts, featureLevel: lowest + 1 };
-        world.crash(host, "upgrade", 200);
+        host.deliver({ kind: "restarting" });
+        world.queue.after(TICK_MS, () => host.isUp && world.crash(host, "upgrade", 200));
       });
     });
   }

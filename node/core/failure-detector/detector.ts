@@ -2,16 +2,18 @@ import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { MemberList } from "../membership/member-list.ts";
 import type { NodeMessage } from "../message.ts";
+import { RESTART_GRACE_MS, SESSION_GRACE_MS } from "../timing.ts";
 import { Alerts, type Suspicion } from "./alerts.ts";
 import { Observer, type ObserverMessage } from "./observer.ts";
 import { type Neighbours, neighboursOf, Rings } from "./rings.ts";
 
 export type DetectorMessage =
   | ObserverMessage
-  | Extract<NodeMessage, { kind: "alerts" | "undialable" }>;
+  | Extract<NodeMessage, { kind: "alerts" | "undialable" | "restarting" }>;
 
 export function isDetectorMessage(m: NodeMessage): m is DetectorMessage {
-  return m.kind === "alerts" || m.kind === "undialable" || m.kind.startsWith("probe");
+  const isStatus = m.kind === "alerts" || m.kind === "undialable" || m.kind === "restarting";
+  return isStatus || m.kind.startsWith("probe");
 }
 
 /** What the observers of a node report about it. */
@@ -35,6 +37,8 @@ export class FailureDetector {
   readonly #undialable: Set<NodeId> = new Set();
   /** The members that have reported that they cannot dial this node. */
   readonly #undialableFrom: Set<NodeId> = new Set();
+  /** Until when the members that have announced a restart are not declared down. */
+  readonly #restarting: Map<NodeId, Millis> = new Map();
   #revision = -1;
   #members: ReadonlySet<NodeId> = new Set();
   #holders: readonly NodeId[] = [];
@@ -76,6 +80,15 @@ export class FailureDetector {
     this.#send(peer, { kind: "undialable", undialable: !dialable });
   }
 
+  /** Tells all log holders, because any of them may be the manager by the time this node ends. */
+  announceRestart(): void {
+    for (const id of this.#holders) if (id !== this.#self) this.#send(id, { kind: "restarting" });
+  }
+
+  isRestarting(node: NodeId, now: Millis): boolean {
+    return now < (this.#restarting.get(node) ?? 0);
+  }
+
   isConnected(node: NodeId): boolean {
     return this.#connected.has(node);
   }
@@ -95,6 +108,10 @@ export class FailureDetector {
 
   peerUp(peer: NodeId, now: Millis): void {
     this.#connected.add(peer);
+    // The new process is there, and only has to open its session.
+    const untilMs = this.#restarting.get(peer);
+    if (untilMs !== undefined)
+      this.#restarting.set(peer, Math.min(untilMs, now + SESSION_GRACE_MS));
     // Tell the peer again that this node cannot dial it, because it may have restarted since.
     if (this.#undialable.has(peer)) this.#send(peer, { kind: "undialable", undialable: true });
     this.#observer.peerUp(peer, now);
@@ -115,6 +132,10 @@ export class FailureDetector {
     if (m.kind === "undialable") {
       if (m.undialable) this.#undialableFrom.add(from);
       else this.#undialableFrom.delete(from);
+      return;
+    }
+    if (m.kind === "restarting") {
+      this.#restarting.set(from, now + RESTART_GRACE_MS);
       return;
     }
     if (m.kind !== "alerts") {
@@ -146,8 +167,8 @@ export class FailureDetector {
     this.#members = new Set(ids);
     this.#holders = members.filter(({ holdsLog }) => holdsLog).map(({ id }) => id);
     this.#rings = null;
-    for (const known of [this.#undialable, this.#undialableFrom]) {
-      for (const id of known) if (!this.#members.has(id)) known.delete(id);
+    for (const known of [this.#undialable, this.#undialableFrom, this.#restarting]) {
+      for (const id of known.keys()) if (!this.#members.has(id)) known.delete(id);
     }
     this.#observer.watch(neighboursOf(this.#self, ids).subjects, this.#members, now);
   }

@@ -131,6 +131,7 @@ export class Dispatcher implements ManagerPart {
     }
     if (sessions.isPast(from, session)) return;
     const facts = upgrades.factsToRecord(from, reported);
+    if (facts.orchVersion !== record.orchVersion) liveness.upgraded(from);
     const inFlight = this.#factsInFlight.get(from) ?? 0;
     // A subnet may have become free since the node last asked for one.
     const lacksSubnet = facts.overlay?.kind === "on" && record.subnet === undefined;

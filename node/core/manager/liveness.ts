@@ -18,11 +18,17 @@ export class NodeLiveness implements ManagerPart {
   readonly #sessions: SessionTable;
   /** The changes of liveness that are proposed but not applied yet. */
   readonly #inFlight: Map<NodeId, "ready" | "down"> = new Map();
+  /** The nodes that have come back with another version of orch. That is not flapping. */
+  readonly #upgraded: Set<NodeId> = new Set();
 
   constructor(context: ManagerContext, proposals: Proposals, sessions: SessionTable) {
     this.#context = context;
     this.#proposals = proposals;
     this.#sessions = sessions;
+  }
+
+  upgraded(node: NodeId): void {
+    this.#upgraded.add(node);
   }
 
   isGoingDown(node: NodeId): boolean {
@@ -36,6 +42,7 @@ export class NodeLiveness implements ManagerPart {
     const isReady = (observer: NodeId): boolean => nodes.get(observer)?.liveness === "ready";
     for (const { id, liveness } of nodes.values()) {
       if (liveness === "down" || id === self || this.#inFlight.has(id)) continue;
+      if (detector.isRestarting(id, now)) continue;
       const own = { ...this.#sessions.evidence(id), sureSinceMs: detector.sureSinceMs(id, now) };
       if (now < soonestDownAtMs(own)) continue;
       const lostAtMs = detector.lost.get(id) ?? null;
@@ -55,7 +62,8 @@ export class NodeLiveness implements ManagerPart {
     const { state } = this.#context.replica;
     const record = state.nodes.get(node);
     if (record?.liveness !== "down" || this.#inFlight.has(node)) return;
-    const dampingMs = FLAP_DAMPING_MS[record.downs] ?? FLAP_DAMPING_MS.at(-1) ?? 0;
+    const downs = this.#upgraded.has(node) ? 0 : record.downs;
+    const dampingMs = FLAP_DAMPING_MS[downs] ?? FLAP_DAMPING_MS.at(-1) ?? 0;
     const running = this.#sessions.stillRunning(node, state);
     const tasks = running.flatMap((id) => state.tasks.get(id) ?? []);
     const isLast = (task: Task): boolean =>
@@ -85,7 +93,9 @@ export class NodeLiveness implements ManagerPart {
       () => this.#inFlight.delete(node),
     );
     if (outcome.kind === "proposed") this.#inFlight.set(node, liveness);
-    if (liveness === "down") this.#sessions.delete(node);
+    if (liveness === "ready") return;
+    this.#sessions.delete(node);
+    this.#upgraded.delete(node);
   }
 }
 

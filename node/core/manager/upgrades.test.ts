@@ -36,7 +36,8 @@ it("only finalize raises the level, and until then no record lets an old manager
   expect(ask(c, STATUS)).toMatchObject({
     body: { log: { featureLevel: 1 }, upgrade: { level: 2, outdated: [], unheard: [] } },
   });
-  const levels = (): number[] => [...a.node.replica.state.nodes.values()].map((each) => each.featureLevel);
+  const levels = (): number[] =>
+    [...a.node.replica.state.nodes.values()].map((each) => each.featureLevel);
   expect(levels()).toEqual([1, 1, 1]);
   expect(ask(c, FINALIZE)).toMatchObject({ body: { changed: true } });
   world.pass(1_000);
