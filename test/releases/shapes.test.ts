@@ -14,7 +14,10 @@ test.for(RELEASES)("all that nodes share beyond %s declares a later level", asyn
   const bytes = readFileSync(join(import.meta.dirname, release, SHAPES_FILE));
   const { featureLevel, lines }: Shapes = JSON.parse(gunzipSync(bytes).toString());
   const [released, today] = [new Set(lines), new Set(await sharedLines(CHECKOUT, featureLevel))];
-  const changes = { undeclared: [...today.difference(released)], lost: [...released.difference(today)] };
+  const changes = {
+    undeclared: [...today.difference(released)],
+    lost: [...released.difference(today)],
+  };
   expect(changes, "Declare what is new with `since`").toEqual({ undeclared: [], lost: [] });
 });
 

@@ -1,0 +1,75 @@
+import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { assert } from "../../lib/assert.ts";
+
+const CHECKOUT = join(import.meta.dirname, "../..");
+const NOT_COPIED = /^(\.|node_modules$|dist$|test$|docs$|bench$)/;
+const IMPORT = 'import { z } from "zod";';
+const FIELD = "motto: planted(2, z.string()).optional(),";
+
+/** A text of the source, and the text that is put behind it. */
+type Addition = readonly [file: string, after: string, added: string];
+
+/**
+ * What a later version might add: the field `motto` of services, tasks, reports and nodes, and the
+ * command `cheer`. Only the declared levels keep them from older nodes.
+ */
+const ADDITIONS: readonly Addition[] = [
+  ...["service", "task", "node", "command"].map((name): Addition => [
+    `state/schemas/${name}.ts`,
+    IMPORT,
+    'import { since as planted } from "./levels.ts";',
+  ]),
+  ["state/schemas/service.ts", "  partition: partitionSchema,", FIELD],
+  ["compose/job/sections.ts", '    "progress_deadline",', '"motto",'],
+  [
+    "compose/job/service.ts",
+    '    type: "service",',
+    '...(fields.get("x-orch")?.tree.entries?.has("motto") && { motto: "service" }),',
+  ],
+  ["state/schemas/task.ts", "have the values in this order.\n", FIELD],
+  ["state/schemas/task.ts", "export const taskReportSchema = z.object({", FIELD],
+  ["node/core/session-client.ts", "      ...report,", 'motto: "report",'],
+  ["state/apply/reports.ts", "    ...task,", "...(report.motto && { motto: report.motto }),"],
+  ["state/schemas/node.ts", "export const nodeFactsSchema = z.object({", FIELD],
+  ["node/machine/machine.ts", "    featureLevel: FEATURE_LEVEL,", 'motto: "node",'],
+  ["node/core/manager/facts.ts", "    facts.featureLevel,", "facts.motto,"],
+  [
+    "state/schemas/command.ts",
+    '  z.object({ kind: z.literal("hold-release") }),',
+    'planted(2, z.object({ kind: z.literal("cheer") })),',
+  ],
+  [
+    "state/cluster.ts",
+    "  switch (command.kind) {",
+    `case "cheer":
+      tables.releaseHold(change, "the cluster was cheered");
+      return { kind: "done", changed: true, version: null };`,
+  ],
+  [
+    "node/api/operation-routes.ts",
+    "const clusterRoutes: readonly Route[] = [",
+    `writeRoute({
+      id: "cheer", method: "POST", path: "/v1/cluster/cheer", summary: "Cheers", params: NO_PARAMS,
+      query: WRITE_QUERY, body: EMPTY_BODY, faults: [], command: () => ({ kind: "cheer" }),
+    }),`,
+  ],
+  // This build writes snapshots often, so that a node that goes back has to read one.
+  ["node/core/timing.ts", "  raft: RAFT_BOUNDS,", "snapshotEntries: 40,"],
+];
+
+/** Copies this checkout into a folder, and adds new fields and a new command. Returns its `orch`. */
+export function plantedBuild(folder: string): string {
+  for (const name of readdirSync(CHECKOUT).filter((each) => !NOT_COPIED.test(each)))
+    cpSync(join(CHECKOUT, name), join(folder, name), { recursive: true });
+  symlinkSync(join(CHECKOUT, "node_modules"), join(folder, "node_modules"));
+  for (const [file, after, added] of ADDITIONS) {
+    const source = readFileSync(join(folder, file), "utf8");
+    assert(source.includes(after), `${file} still has the place for a planted line: ${after}`);
+    writeFileSync(
+      join(folder, file),
+      source.replace(after, () => `${after}\n${added}\n`),
+    );
+  }
+  return join(folder, "bin/orch");
+}
