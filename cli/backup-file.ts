@@ -39,7 +39,8 @@ export async function readBackup(
       }
       await each(line);
     }
-    return { ...reader.finish(), sha256 };
+    const old = reader.isOld ? await import("../node/storage/format-1/convert.ts") : null;
+    return { ...reader.finish(old?.convertBackup), sha256 };
   } catch (error) {
     if (!(error instanceof SnapshotError)) throw error;
     const code = error.code === "data-newer" ? "data-newer" : "data-damaged";

@@ -50,7 +50,7 @@ export async function rejoin(
   const note = copyNoteOf(path);
   // A node that has just left still runs for a moment.
   if (wasRemoved(path)) await untilFree(path);
-  else if (note === null) await refuseHealthy(path);
+  else if (note === null) await refuseHealthy(path, log);
   const unlock = lockDataDir(path);
   let aside: string;
   let identity: Identity;
@@ -94,10 +94,10 @@ export async function rejoin(
 }
 
 /** Throws OrchError unless the log of the folder is damaged. */
-async function refuseHealthy(path: string): Promise<void> {
+async function refuseHealthy(path: string, log: (line: string) => void): Promise<void> {
   let identity: Identity | null;
   try {
-    const dataDir = await openDataDir(path, orchVersion());
+    const dataDir = await openDataDir(path, orchVersion(), log);
     try {
       const { disk, image } = await openDisk(dataDir);
       ({ identity } = image);

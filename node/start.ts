@@ -171,7 +171,7 @@ async function prepare(
   closers: Closers,
 ): Promise<Parts> {
   const version = orchVersion();
-  const dataDir = await openDataDir(settings.dataDir, version);
+  const dataDir = await openDataDir(settings.dataDir, version, options.log);
   closers.add(() => dataDir.release());
   const opened = await openDisk(dataDir);
   closers.add(() => opened.disk.close());
@@ -290,6 +290,7 @@ async function start(settings: NodeSettings, parts: Parts, closers: Closers): Pr
   const overlayBuilt = parts.overlay.start(loop);
   loop.start(network);
   backend.docker = docker;
+  closers.add(parts.vault.awaitFirstKey());
   const stopFollowing = followAddresses(
     () => ownAddresses(settings, network.addresses()),
     (addresses) => loop.deliver({ kind: "new-facts", facts: { addresses } }),

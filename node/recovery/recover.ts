@@ -40,7 +40,7 @@ export async function recoverCluster({ dataDir, yes }: RecoverFlags): Promise<nu
     const hint = "Name the data folder of a surviving node with --data-dir.";
     throw new OrchError(fault("not-initialized", `There is no data folder ${dataDir}`, hint));
   }
-  const folder = await openDataDir(dataDir, orchVersion());
+  const folder = await openDataDir(dataDir, orchVersion(), say);
   try {
     const { disk, image } = await openDisk(folder);
     try {
@@ -92,7 +92,7 @@ async function recover(
   if (isKeyLost) await sealingKey.create();
   await disk.write(recoveryWrite(found, secrets));
   say("");
-  if (isKeyLost) {
+  if (isKeyLost && state.secrets.size > 0) {
     say(
       "The key that opens the secrets was missing, so there is a new one. Set all secrets again with",
     );

@@ -81,10 +81,43 @@ export class Vault {
       this.#isKeyLost = false;
     } catch (error) {
       const { code, message } = faultOf(error);
-      if (code === "key-missing" && !this.#isKeyLost) this.#log(message);
+      const hasSecrets = this.#node.replica.state.secrets.size > 0;
+      if (code === "key-missing" && !this.#isKeyLost && hasSecrets) this.#log(message);
       if (code === "key-missing") this.#isKeyLost = true;
     }
     setTimeout(() => (this.#asksForKey = false), KEY_RETRY_MS).unref();
+  }
+
+  /**
+   * A cluster that was migrated from data format 1 has no key, so its manager creates one. Returns
+   * a function that ends the wait for that.
+   */
+  awaitFirstKey(): () => void {
+    let isBusy = false;
+    const timer = setInterval(() => {
+      if (this.#key.bytes !== null) clearInterval(timer);
+      if (isBusy || !this.#mayCreateKey) return;
+      isBusy = true;
+      void this.#createKey()
+        .catch((error: unknown) => this.#log(`Cannot store the key: ${faultOf(error).message}`))
+        .finally(() => (isBusy = false));
+    }, KEY_RETRY_MS).unref();
+    return () => clearInterval(timer);
+  }
+
+  get #mayCreateKey(): boolean {
+    const { isManager, state } = this.#node.replica;
+    return this.#key.bytes === null && isManager && state.secrets.size === 0;
+  }
+
+  /** All other log holders must say that they have no key, so that there are never two. */
+  async #createKey(): Promise<void> {
+    for (const holder of this.#node.memberList.others("holders")) {
+      const answer = await this.#askOne(holder, { kind: "sealing-key" }).catch(faultOf);
+      if (answer instanceof Uint8Array) return this.#key.keep(answer);
+      if (answer.code !== "key-missing") return;
+    }
+    if (this.#mayCreateKey) await this.#key.create();
   }
 
   /**
@@ -261,7 +294,7 @@ function noHolder(): OrchError {
 function noKey(): OrchError {
   const message = "No log holder has the key that opens the secrets of this cluster";
   const hint =
-    "Copy the file sealing.key from a copy of a voter's data folder, and restart that voter. If there is none, see docs/operations.md.";
+    "A cluster without secrets creates one when all log holders are up. Otherwise copy the file sealing.key from a copy of a voter's data folder, and restart that voter. If there is none, see docs/operations.md.";
   return new OrchError(fault("key-missing", message, hint));
 }
 

@@ -32,6 +32,8 @@ import { createSegments, segmentNumbers } from "./segments.ts";
  *     log/          the segments of the log, each with the same id (segments.ts)
  *     snapshots/    one file for each snapshot; the log names the one it continues (snapshots.ts)
  *     old-log-T/    logs that could no longer be used; nothing reads them
+ *     migration/    the converted log, while a folder of format 1 is being migrated
+ *     format-1/     the files that the migration has replaced; nothing reads them
  *
  * In a new folder the log is first called `log-new`. Then log.id and format.json are written. The
  * last step renames the log to `log`. So a folder with a format.json once had all parts, and a part
@@ -65,12 +67,13 @@ export const LOG_FOLDER = "log";
 /** The folder with the snapshots. */
 export const SNAPSHOT_FOLDER = "snapshots";
 
-/** Format 1 had no records of services. Nodes that added them later would not agree on them. */
 const FORMAT = 2;
 const FORMAT_FILE = "format.json";
 export const LOCK_FILE = "lock";
 export const LOG_ID_FILE = "log.id";
 const NEW_LOG_FOLDER = "log-new";
+const DRAFT_FOLDER = "migration";
+const FORMAT_1_FOLDER = "format-1";
 const PROBE_FILE = "probe";
 const TEMPORARY = ".tmp";
 /** The name prefix of the subfolders with old logs. */
@@ -86,6 +89,7 @@ const NOTHING_YET: ReadonlySet<string> = new Set([
   NEW_LOG_FOLDER,
   "lost+found",
 ]);
+const USE_NEWER = "Use the newer orch that last ran here. An older one cannot read its data.";
 const FOREIGN =
   "Check --data-dir. If this was the folder of a node, keep it, and join with an empty folder as --data-dir.";
 
@@ -97,11 +101,15 @@ const held = new Set<DatabaseSync>();
 
 /**
  * Opens the data folder for this process, and creates it (mode 0700) if it does not exist.
- * `version` is the version of orch, which is written into a new folder. Throws OrchError
- * data-in-use, data-newer, data-older, data-damaged or data-unwritable. After an error the folder
- * is not locked.
+ * `version` is the version of orch, which is written into a new folder. Migrates a folder of format
+ * 1, and tells `log` about it. Throws OrchError data-in-use, data-newer, data-older, data-damaged
+ * or data-unwritable. After an error the folder is not locked.
  */
-export async function openDataDir(dir: string, version: string): Promise<DataDir> {
+export async function openDataDir(
+  dir: string,
+  version: string,
+  log?: (line: string) => void,
+): Promise<DataDir> {
   const path = resolve(dir);
   // Check this before changing anything, because the folder may belong to something else, such as
   // /tmp.
@@ -113,8 +121,13 @@ export async function openDataDir(dir: string, version: string): Promise<DataDir
   const lock = takeLock(path);
   try {
     const names = trying(path, "cannot read the folder", () => readdirSync(path));
-    if (names.includes(FORMAT_FILE)) checkFormat(path);
-    else create(path, names, version);
+    if (!names.includes(FORMAT_FILE)) create(path, names, version);
+    else if (readFormat(path) === 1) await beginMigration(path, version);
+    if (existsSync(join(path, DRAFT_FOLDER))) {
+      trying(path, "cannot migrate it", () => finishMigration(path));
+      const aside = join(path, FORMAT_1_FOLDER);
+      log?.(`Migrated the data folder to format ${FORMAT}. The old files are in ${aside}`);
+    }
     const logId = checkWhole(path);
     held.add(lock);
     return {
@@ -128,6 +141,50 @@ export async function openDataDir(dir: string, version: string): Promise<DataDir
     lock.close();
     throw error;
   }
+}
+
+/**
+ * Writes the converted log into a subfolder, and then replaces format.json. Before that last step
+ * the folder still belongs to the older orch, so every attempt starts again from the old log.
+ */
+async function beginMigration(path: string, version: string): Promise<void> {
+  const { convertFolder } = await import("./format-1/folder.ts");
+  const draft = join(path, DRAFT_FOLDER);
+  const aside = join(path, FORMAT_1_FOLDER);
+  try {
+    rmSync(draft, { recursive: true, force: true });
+    mkdirSync(draft, { mode: 0o700 });
+    create(draft, [], version);
+    await convertFolder(unlocked(path), unlocked(draft));
+    // The files of an earlier migration are out of date if the user went back in the meantime.
+    rmSync(aside, { recursive: true, force: true });
+    mkdirSync(aside, { mode: 0o700 });
+    writeDurably(aside, FORMAT_FILE, readFileSync(join(path, FORMAT_FILE), "utf8"));
+    syncFolder(path);
+    renameSync(join(draft, FORMAT_FILE), join(path, FORMAT_FILE));
+  } catch (error) {
+    throw error instanceof OrchError ? error : unwritable(path, "cannot migrate it", error);
+  }
+}
+
+/** A folder that the caller's lock already protects. */
+function unlocked(path: string): DataDir {
+  return { path, logId: checkWhole(path), release: () => undefined };
+}
+
+/** Exchanges the old files for the converted ones. After a crash, it continues where it was. */
+function finishMigration(path: string): void {
+  const draft = join(path, DRAFT_FOLDER);
+  const aside = join(path, FORMAT_1_FOLDER);
+  syncFolder(path);
+  for (const name of [LOG_FOLDER, SNAPSHOT_FOLDER, LOG_ID_FILE]) {
+    if (!existsSync(join(draft, name))) continue;
+    if (existsSync(join(path, name))) renameSync(join(path, name), join(aside, name));
+    syncFolder(aside);
+    renameSync(join(draft, name), join(path, name));
+    syncFolder(path);
+  }
+  rmSync(draft, { recursive: true });
 }
 
 /**
@@ -152,6 +209,7 @@ export function renewLog(path: string, version: string): string {
   return trying(path, "cannot replace the log", () => {
     const aside = join(path, `${ASIDE}${new Date().toISOString().replaceAll(":", "-")}`);
     mkdirSync(aside, { mode: 0o700 });
+    rmSync(join(path, DRAFT_FOLDER), { recursive: true, force: true });
     for (const name of [LOG_FOLDER, SNAPSHOT_FOLDER, LOG_ID_FILE, SEALING_KEY_FILE]) {
       if (existsSync(join(path, name))) renameSync(join(path, name), join(aside, name));
     }
@@ -187,6 +245,11 @@ export function noNode(path: string): OrchError {
 export function damaged(path: string, what: string, cause?: unknown): OrchError {
   const hint = `Run \`orch node rejoin --data-dir ${path}\`. It keeps the damaged log in a subfolder, and the node gets its data from the others.`;
   return refusal("data-damaged", path, what, hint, cause);
+}
+
+/** The error for a folder with a part that a newer orch wrote. `what` names that part. */
+export function newer(path: string, what: string, cause: unknown): OrchError {
+  return refusal("data-newer", path, what, USE_NEWER, cause);
 }
 
 /**
@@ -267,7 +330,7 @@ function holderOf(file: string): number | null {
   return null;
 }
 
-function checkFormat(path: string): void {
+function readFormat(path: string): number {
   const text = trying(path, `cannot read ${FORMAT_FILE}`, () =>
     readFileSync(join(path, FORMAT_FILE), "utf8"),
   );
@@ -285,22 +348,17 @@ function checkFormat(path: string): void {
   if (typeof format !== "number" || !Number.isInteger(format) || format < 1) {
     throw damaged(path, `${FORMAT_FILE} does not contain the number of a format`);
   }
-  if (format < FORMAT) {
-    const message = `The data folder ${path} has format ${format}, but this orch reads only format ${FORMAT}`;
-    const hint =
-      "Run `orch cluster backup` with the older orch, and restore the file into a new cluster.";
-    throw new OrchError(fault("data-older", message, hint, { dir: path, format }));
-  }
   if (format > FORMAT) {
     throw new OrchError(
       fault(
         "data-newer",
         `The data folder ${path} has format ${format}, made by ${String(createdBy)}, but this orch reads only formats up to ${FORMAT}`,
-        "Use the newer orch that last ran here. An older one cannot read its data.",
+        USE_NEWER,
         { dir: path, format, supported: FORMAT },
       ),
     );
   }
+  return format;
 }
 
 function refuseForeign(path: string): void {

@@ -14,6 +14,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { crc32 } from "node:zlib";
 import { setImmediate } from "node:timers/promises";
 import { afterAll, afterEach, describe, expect, test } from "vitest";
 import { faultOf } from "../../lib/errors.ts";
@@ -162,10 +163,16 @@ describe("the data folder", () => {
     }
   });
 
-  test("of an older format is refused", async () => {
+  test("with a segment of a newer format is refused, but not as damaged", async () => {
     const path = await usedFolder();
-    writeFileSync(join(path, "format.json"), '{"format":1}');
-    expect((await faultAt(path)).code).toBe("data-older");
+    const file = join(path, "log", readdirSync(join(path, "log")).toSorted()[0] ?? "");
+    const bytes = readFileSync(file);
+    bytes.writeUInt32LE(2, 8);
+    writeFileSync(file, bytes);
+    expect((await faultAt(path)).code).toBe("data-damaged");
+    bytes.writeUInt32LE(crc32(bytes.subarray(0, 48)), 48);
+    writeFileSync(file, bytes);
+    expect((await faultAt(path)).code).toBe("data-newer");
   });
 
   test("of a newer orch is refused, and the hint says what to do", async () => {

@@ -11,7 +11,7 @@ import type {
   SnapshotSum,
 } from "../core/ports/disk.ts";
 import type { DataDir } from "./data-dir.ts";
-import { damaged, KEY_FILE, LOG_FOLDER, LOG_ID_FILE, unwritable } from "./data-dir.ts";
+import { damaged, KEY_FILE, LOG_FOLDER, LOG_ID_FILE, newer, unwritable } from "./data-dir.ts";
 import { FailStop } from "./fail-stop.ts";
 import {
   beginningOf,
@@ -25,7 +25,7 @@ import {
   compactionProblem,
 } from "./log.ts";
 import type { CarriedParts, LogState } from "./log.ts";
-import { Damage, encodeRecord } from "./records.ts";
+import { Damage, encodeRecord, NewerFormat } from "./records.ts";
 import type { Marker } from "./records.ts";
 import { readSegments, Segments } from "./segments.ts";
 import type { Tail } from "./segments.ts";
@@ -58,8 +58,8 @@ export interface OpenDisk {
 
 /**
  * Opens the log of a data folder and reads all of it. The disk's `close` also releases the folder.
- * Throws OrchError data-damaged (the message says what failed) or data-unwritable. After an error
- * the folder stays locked until the caller releases it.
+ * Throws OrchError data-damaged (the message says what failed), data-newer or data-unwritable.
+ * After an error the folder stays locked until the caller releases it.
  */
 export async function openDisk(dir: DataDir): Promise<OpenDisk> {
   const { image, state, tail } = readLog(dir);
@@ -212,6 +212,7 @@ function readLog(dir: DataDir): { image: DiskImage; state: LogState; tail: Tail 
     );
     return { ...replay.end(), tail };
   } catch (error) {
+    if (error instanceof NewerFormat) throw newer(dir.path, error.message, error);
     if (error instanceof Damage)
       throw damaged(dir.path, `the log is damaged: ${error.message}`, error);
     throw unwritable(dir.path, "cannot open the log", error);

@@ -1,5 +1,5 @@
 import { crc32 } from "node:zlib";
-import { Damage } from "./records.ts";
+import { Damage, NewerFormat } from "./records.ts";
 
 /**
  * The bytes of a segment: one sector with its head, then records, then zeros.
@@ -174,9 +174,14 @@ function checkHead(
     throw new Damage("its file does not begin with the head of a segment");
   const crc = crc32(bytes.subarray(0, SEGMENT_HEAD_BYTES - 4));
   const isIntact = bytes.readUInt32LE(SEGMENT_HEAD_BYTES - 4) === crc;
+  const format = bytes.readUInt32LE(8);
+  if (isIntact && format > FORMAT) {
+    const known = `this orch reads only formats up to ${FORMAT}`;
+    throw new NewerFormat(`segment ${number} of the log has format ${format}, but ${known}`);
+  }
   if (!isIntact || !isZero(bytes, SEGMENT_HEAD_BYTES, SECTOR_BYTES))
     throw new Damage("its head fails its checksum");
-  if (bytes.readUInt32LE(8) !== FORMAT) throw new Damage("its format is unknown");
+  if (format !== FORMAT) throw new Damage("its format is unknown");
   const head: SegmentHead = {
     logId: bytes.toString("hex", 16, 16 + LOG_ID_BYTES),
     number: Number(bytes.readBigUInt64LE(32)),

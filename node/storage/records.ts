@@ -73,6 +73,11 @@ export class Damage extends Error {
   override name = "Damage";
 }
 
+/** Thrown if a part of the log is intact, but in a format that this version does not know. */
+export class NewerFormat extends Error {
+  override name = "NewerFormat";
+}
+
 /** A record that is ready to be written. */
 export interface EncodedRecord {
   readonly bytes: number;
@@ -221,12 +226,11 @@ function isIdentity(value: unknown): value is Identity {
     "clusterId" in value &&
     "node" in value &&
     "peers" in value &&
-    "joinSecret" in value &&
-    "memberSecret" in value
+    "joinSecret" in value
   );
 }
 
-function isWorkerCheckpoint(value: unknown): value is WorkerCheckpoint {
+export function isWorkerCheckpoint(value: unknown): value is WorkerCheckpoint {
   return (
     typeof value === "object" &&
     value !== null &&

@@ -61,6 +61,9 @@ export function* backupLines(
   for (const chunk of snapshotChunks(state)) yield decoder.decode(chunk);
 }
 
+/** Reads the snapshot in a backup of data format 1. Throws SnapshotError. */
+export type OldReader = (chunks: readonly string[]) => ClusterState;
+
 /**
  * Reads a backup line by line. Throws SnapshotError if the text is not a complete backup, or if a
  * newer version of orch wrote it.
@@ -68,6 +71,8 @@ export function* backupLines(
 export class BackupReader {
   readonly #snapshot = new SnapshotDecoder();
   readonly #encoder = new TextEncoder();
+  /** The chunks of a backup of data format 1. Null for all later backups. */
+  #oldChunks: string[] | null = null;
   #head: BackupHead | null = null;
   #lines = 0;
   #end: BackupEnd | null = null;
@@ -79,15 +84,37 @@ export class BackupReader {
   add(line: string): BackupEnd | null {
     check(this.#end === null, "there is data after the last line of the backup");
     if (this.#head === null) {
-      this.#head = headOf(line);
+      this.#head = this.#headOf(line);
     } else if (line.startsWith('{"lines":')) {
       this.#end = this.#endOf(line);
       return this.#end;
-    } else {
+    } else if (this.#oldChunks === null) {
       this.#snapshot.add(this.#encoder.encode(line));
+    } else {
+      this.#oldChunks.push(line);
     }
     this.#lines += 1;
     return null;
+  }
+
+  #headOf(line: string): BackupHead {
+    const found = parse(line);
+    const isBackup = typeof found === "object" && found !== null && "orchBackup" in found;
+    check(isBackup && typeof found.orchBackup === "number", "this is not a backup of orch");
+    if (found.orchBackup > FORMAT) {
+      const message = `the backup has format ${found.orchBackup}, but this version of orch reads up to ${FORMAT}`;
+      throw new SnapshotError(message, "data-newer");
+    }
+    // Backups of data format 1 have the same number, but lack this field.
+    if (!("secretsSalt" in found)) this.#oldChunks = [];
+    const head: unknown = { secretsSalt: null, ...found };
+    accept(backupHeadSchema, head);
+    return head;
+  }
+
+  /** Whether the backup is one of data format 1, so that `finish` needs a reader for it. */
+  get isOld(): boolean {
+    return this.#oldChunks !== null;
   }
 
   #endOf(line: string): BackupEnd {
@@ -98,25 +125,15 @@ export class BackupReader {
   }
 
   /** Returns the content of the backup. Call this after the last line. */
-  finish(): { readonly head: BackupHead; readonly state: ClusterState } {
+  finish(readOld?: OldReader): { readonly head: BackupHead; readonly state: ClusterState } {
     const head = this.#head;
     if (head === null || this.#end === null) {
       throw new SnapshotError(`the backup is cut off after ${this.#lines} lines`);
     }
-    return { head, state: this.#snapshot.finish() };
+    if (this.#oldChunks === null) return { head, state: this.#snapshot.finish() };
+    check(readOld !== undefined, "the backup is from an older version of orch");
+    return { head, state: readOld(this.#oldChunks) };
   }
-}
-
-function headOf(line: string): BackupHead {
-  const head = parse(line);
-  const isBackup = typeof head === "object" && head !== null && "orchBackup" in head;
-  check(isBackup && typeof head.orchBackup === "number", "this is not a backup of orch");
-  if (head.orchBackup > FORMAT) {
-    const message = `the backup has format ${head.orchBackup}, but this version of orch reads up to ${FORMAT}`;
-    throw new SnapshotError(message, "data-newer");
-  }
-  accept(backupHeadSchema, head);
-  return head;
 }
 
 function parse(line: string): unknown {

@@ -1,0 +1,54 @@
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { snapshotChunks } from "../../../state/snapshot/snapshot.ts";
+import type { DiskImage } from "../../core/ports/disk.ts";
+import type { DataDir } from "../data-dir.ts";
+import { openDisk } from "../disk.ts";
+import { writeSecret } from "../files.ts";
+import { convertLog } from "./convert.ts";
+
+/**
+ * Fills the new log of `draft` with the content of the folder `old`, which the older orch can still
+ * use afterwards. Format 1 has the same segments and snapshot files, with other content. Throws
+ * OrchError, and the system's errors.
+ */
+export async function convertFolder(old: DataDir, draft: DataDir): Promise<void> {
+  const { image, chunks } = await read(old);
+  const { write, state } = convertLog(image, chunks);
+  const { disk } = await openDisk(draft);
+  try {
+    if (write.compaction !== null)
+      await disk.saveSnapshot(write.compaction.meta, snapshotChunks(state.freeze()));
+    await disk.write(write);
+  } finally {
+    await disk.close();
+  }
+  for (const { task, container } of write.worker?.assignments ?? []) {
+    const { ports, stopGraceMs } = container;
+    const file = join(old.path, "runtime", "tasks", task, "spec.json");
+    await addFields(file, { ports, stopGraceMs, health: null, account: null });
+  }
+}
+
+async function read(old: DataDir): Promise<{ image: DiskImage; chunks: string[] }> {
+  const { disk, image } = await openDisk(old);
+  const chunks: string[] = [];
+  try {
+    if (image.snapshot !== null)
+      for await (const chunk of disk.readSnapshot(image.snapshot, 0))
+        chunks.push(new TextDecoder().decode(chunk));
+    return { image, chunks };
+  } finally {
+    await disk.close();
+  }
+}
+
+/** Completes the file with which a process is restarted. The older orch ignores the new fields. */
+async function addFields(file: string, fields: object): Promise<void> {
+  // A container has no such file, and the driver replaces a task whose file is damaged.
+  const stored = await readFile(file, "utf8")
+    .then((text): unknown => JSON.parse(text))
+    .catch(() => null);
+  if (typeof stored === "object" && stored !== null)
+    await writeSecret(file, JSON.stringify({ ...stored, ...fields }));
+}
