@@ -100,3 +100,23 @@ describe("a node that ran before", () => {
     expect(refusal(() => readSettings(flags, {}, null, true))).toContain(SETTINGS_FILE);
   });
 });
+
+describe("the old name of a setting", () => {
+  it("works as a variable and in the file, and is stored under the new name", () => {
+    expect(read("", {}, { ORCH_BRAKE: "70" }).massFailurePercent).toBe(70);
+    const { massFailurePercent, explicit } = read("brake: 60");
+    expect(massFailurePercent).toBe(60);
+    expect(explicit).toEqual({ name: ["n1"], "mass-failure-percent": ["60"] });
+  });
+
+  it("works in the settings that an earlier version stored", () => {
+    writeFileSync(join(folder, SETTINGS_FILE), JSON.stringify({ name: ["n1"], brake: ["80"] }));
+    expect(readSettings({ "data-dir": [folder] }, {}, null, true).massFailurePercent).toBe(80);
+  });
+
+  it("has the rank of its place, and loses to the new name only in the same place", () => {
+    const both = "brake: 60\nmass-failure-percent: 65";
+    expect(read(both).massFailurePercent).toBe(65);
+    expect(read(both, {}, { ORCH_BRAKE: "70" }).massFailurePercent).toBe(70);
+  });
+});

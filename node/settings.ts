@@ -8,6 +8,7 @@ import { DEVICE_SETTINGS, type DeviceSettings, readDeviceSettings } from "./devi
 import { DOCKER_SETTINGS, type DockerSettings, readDockerSettings } from "./docker-settings.ts";
 import { fault, messageOf, OrchError } from "../lib/errors.ts";
 import { isLoopbackHost } from "../lib/loopback.ts";
+import { withNewSettings } from "../lib/old-names.ts";
 import { MASS_FAILURE_PERCENT, REPLACE_AFTER_MS } from "./core/timing.ts";
 import { isLine, LABEL_KEY, NODE_NAME } from "../state/names.ts";
 
@@ -262,8 +263,9 @@ export function readSettings(
   isRestart: boolean,
 ): NodeSettings {
   const fromFile = file === null ? {} : readFile(file);
+  const variables = withNewSettings(env, variableOf);
   const said = ({ flag, many }: Setting): readonly string[] | undefined => {
-    const variable = env[`ORCH_${flag.toUpperCase().replaceAll("-", "_")}`] ?? "";
+    const variable = variables[variableOf(flag)] ?? "";
     const words = many ? variable.split(",") : [variable];
     return flags[flag] ?? (variable === "" ? fromFile[flag] : words);
   };
@@ -278,6 +280,10 @@ export function readSettings(
     raw.set(flag, words ?? byDefault(setting));
   }
   return { ...settingsOf(raw), explicit };
+}
+
+function variableOf(flag: string): string {
+  return `ORCH_${flag.toUpperCase().replaceAll("-", "_")}`;
 }
 
 function byDefault({ fallback }: Setting): readonly string[] {
@@ -362,17 +368,19 @@ function readFile(file: string): Readonly<Record<string, readonly string[]>> {
     throw usage("config", `${file} is not a map of settings`, "Write lines such as `name: web-1`.");
   }
   return Object.fromEntries(
-    Object.entries(content).map(([key, value]: [string, unknown]) => {
-      if (!SETTINGS.some(({ flag }) => flag === key)) {
-        const known = SETTINGS.map(({ flag }) => flag).join(", ");
-        throw usage("config", `${file}: unknown setting "${key}"`, `The settings are ${known}.`);
-      }
-      const words: unknown[] = Array.isArray(value) ? value : [value];
-      if (words.some((word) => typeof word === "object")) {
-        throw usage("config", `${file}: "${key}" must be a text, a number or a list of them`, "");
-      }
-      return [key, words.map(String)];
-    }),
+    Object.entries(withNewSettings<unknown>({ ...content })).map(
+      ([key, value]: [string, unknown]) => {
+        if (!SETTINGS.some(({ flag }) => flag === key)) {
+          const known = SETTINGS.map(({ flag }) => flag).join(", ");
+          throw usage("config", `${file}: unknown setting "${key}"`, `The settings are ${known}.`);
+        }
+        const words: unknown[] = Array.isArray(value) ? value : [value];
+        if (words.some((word) => typeof word === "object")) {
+          throw usage("config", `${file}: "${key}" must be a text, a number or a list of them`, "");
+        }
+        return [key, words.map(String)];
+      },
+    ),
   );
 }
 

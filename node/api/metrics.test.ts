@@ -19,12 +19,14 @@ test("the text has the figures of the node, of the API and of the process", () =
   const diskWrite = new Histogram();
   for (const ms of [0.4, 3, 9_000]) diskWrite.add(ms);
   const api = { ...NONE, requests: 5, tooLarge: 1 };
-  const counters = { "raft.messagesSent": 12 };
+  const counters = { "raft.messagesSent": 12, inputs: 7 };
   const histograms = { diskWrite: diskWrite.view() };
   const text = metricsText(local, counters, api, histograms, processSamples());
   expect(text).toContain(`\norch_raft_term ${local.term}\n`);
   expect(text).toContain("\norch_raft_leader 1\n");
   expect(text).toContain("\norch_raft_messages_sent_total 12\n");
+  expect(text).toContain("\norch_inputs_total 7\n");
+  expect(text).toContain("\norch_events_total 7\n");
   expect(text).toContain(`\norch_raft_log_entries ${local.log.entries}\n`);
   expect(text).toContain('\norch_disk_write_seconds_bucket{le="0.004"} 2\n');
   expect(text).toContain('\norch_disk_write_seconds_bucket{le="+Inf"} 3\n');

@@ -1,4 +1,5 @@
 import type { HistogramView } from "../../lib/histogram.ts";
+import { OLD_METRICS } from "../../lib/old-names.ts";
 import type { LocalView } from "../core/views/types.ts";
 
 /** Counters of the API since the node started. */
@@ -47,7 +48,7 @@ export function metricsText(
   ];
   const seen = new Set<string>();
   const lines: string[] = [];
-  for (const sample of samples) {
+  for (const sample of samples.flatMap(withOldName)) {
     // Two counters can get the same metric name, because `snakeCase` replaces characters.
     // Prometheus accepts each metric only once.
     if (seen.has(sample.name) || !Number.isFinite(sample.value)) continue;
@@ -59,6 +60,12 @@ export function metricsText(
     lines.push(...histogramLines(`orch_${snakeCase(name)}_seconds`, view));
   }
   return `${lines.join("\n")}\n`;
+}
+
+function withOldName(sample: Sample): readonly Sample[] {
+  const name = OLD_METRICS[sample.name];
+  if (name === undefined) return [sample];
+  return [sample, { ...sample, name, help: `The old name of ${sample.name}.` }];
 }
 
 function histogramLines(name: string, { buckets, count, sumMs }: HistogramView): string[] {

@@ -1,7 +1,8 @@
 import { z } from "zod";
-import { unreachable } from "../../lib/assert.ts";
+import { assert, unreachable } from "../../lib/assert.ts";
 import { ERRORS } from "../../lib/errors.ts";
 import type { ErrorCode } from "../../lib/errors.ts";
+import { OLD_FIELDS } from "../../lib/old-names.ts";
 import type { ResultShape, Route } from "./call.ts";
 import { HEADERS } from "./input.ts";
 import { SHAPES } from "./schemas.ts";
@@ -178,9 +179,22 @@ function componentSchemas(): Json {
     io: "output",
     override: ({ jsonSchema: schema }) => tidy(schema, "output"),
   });
+  for (const [id, schema] of Object.entries(schemas)) addOldFields(schema, OLD_FIELDS[id] ?? {});
   return Object.fromEntries(
     Object.entries(schemas).map(([id, { $id: _id, $schema: _schema, ...rest }]) => [id, rest]),
   );
+}
+
+function addOldFields(
+  { properties = {}, required }: z.core.JSONSchema.BaseSchema,
+  oldNames: Readonly<Record<string, string>>,
+): void {
+  for (const [name, old] of Object.entries(oldNames)) {
+    const field = properties[name];
+    assert(typeof field === "object", `the field ${name} exists`);
+    properties[old] = { ...field, deprecated: true, description: `The old name of ${name}` };
+    required?.push(old);
+  }
 }
 
 /** The JSON schema of a part of a request. */

@@ -14,7 +14,7 @@ import {
   writeRoute,
 } from "./plain-routes.ts";
 import { clusterSchema, nodeSchema } from "./schemas.ts";
-import { jobSpecSchema, originSchema, restoredVersionSchema } from "../../state/schemas/job.ts";
+import { originSchema, restoredVersionSchema } from "../../state/schemas/job.ts";
 import { configLabelsSchema } from "../../state/schemas/cluster.ts";
 import { newNetworkSchema } from "../../state/schemas/network.ts";
 import { contentSchema } from "../../state/schemas/command.ts";
@@ -22,6 +22,7 @@ import { configNameSchema, nameSchema } from "../../state/schemas/service.ts";
 import { configKey } from "../../state/config.ts";
 import type { JobContent } from "../../state/spec.ts";
 import { backupKeySchema, openBackup, sealContents } from "./sealed.ts";
+import { specInputSchema } from "./spec-input.ts";
 import { backupStream } from "./streams.ts";
 
 /**
@@ -149,7 +150,7 @@ const restoreRoutes: readonly Route[] = [
     params: z.strictObject({ name: nameSchema }),
     query: WRITE_QUERY,
     body: z.strictObject({
-      spec: jobSpecSchema,
+      spec: specInputSchema,
       stopped: z.array(NAME_SCHEMA).describe("The services that stay stopped"),
       version: restoredVersionSchema,
       origin: originSchema.nullish().describe("Where the job came from"),

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import type { ErrorCode } from "../../lib/errors.ts";
+import { withOldFields } from "../../lib/old-names.ts";
 import type { Query, UserCommand } from "../core/request.ts";
 import type { ResultShape, Call, ClusterReply, HttpResult, Route } from "./call.ts";
 import { json, NO_BODY, route } from "./call.ts";
@@ -49,7 +50,10 @@ export function readRoute<P extends z.ZodObject>(definition: ReadDefinition<P>):
     headers: ["orch-timeout"],
     body: NO_BODY,
     faults: namesOne ? ["not-found", "no-manager"] : ["no-manager"],
-    run: async (call) => forwarded(await call.cluster.read(query(call.params))),
+    run: async (call) => {
+      const { body, headers } = await call.cluster.read(query(call.params));
+      return json("shape" in answer ? withOldFields(answer.shape, body) : body, headers);
+    },
   });
 }
 

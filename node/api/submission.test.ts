@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { documentData } from "../../compose/document/data.ts";
 import { OrchError } from "../../lib/errors.ts";
 import type { Fault } from "../../lib/errors.ts";
+import { jobSpecSchema } from "../../state/schemas/job.ts";
 import { loadFolder } from "../../test/fixtures/document.ts";
 import { submissionOf, submissionSchema } from "./submission.ts";
 
@@ -136,4 +137,38 @@ test("every body is accepted or refused with a fault", () => {
       },
     ),
   );
+});
+
+test("a spec in the form of the first release is completed", () => {
+  const mount = { target: "/data", readOnly: false };
+  const old = {
+    name: "web",
+    type: "service",
+    image: "nginx",
+    driver: null,
+    entrypoint: null,
+    command: null,
+    environment: {},
+    workingDir: null,
+    ports: [{ container: 80, host: 8080, protocol: "tcp" }],
+    volumes: [
+      { kind: "named", name: "data", ...mount },
+      { kind: "bind", source: "/srv", ...mount, target: "/srv" },
+      { kind: "tmpfs", target: "/tmp", sizeMib: null },
+    ],
+    replicas: 1,
+    reservations: { cpuMilli: 100, memoryMib: 64, diskMib: 0 },
+    limits: { cpuMilli: null, memoryMib: null },
+    restart: { condition: "any", delayMs: 5000, maxAttempts: null, windowMs: 5000 },
+    constraints: [{ attribute: "node.labels.zone", operator: "==", value: "eu" }],
+    stopGraceMs: 10_000,
+  };
+  const sent = (...services: object[]): object => ({ spec: { name: old.name, services } });
+  const { spec } = submissionSchema.parse(sent(old));
+  expect(spec?.services).toMatchObject([old]);
+  // The state gets the same bytes as from a client that sends every field.
+  expect(JSON.stringify(jobSpecSchema.parse(spec))).toBe(JSON.stringify(spec));
+  expect(submissionSchema.safeParse(sent({ ...old, driver: "process" })).success).toBe(false);
+  expect(submissionSchema.safeParse(sent({ ...old, unknown: 1 })).success).toBe(false);
+  expect(submissionSchema.safeParse(sent(old, old)).success).toBe(false);
 });

@@ -12,7 +12,8 @@ import { timingProblem } from "../../compose/job/calendar.ts";
 import { readDocumentData } from "../../compose/document/data.ts";
 import { invalidFault } from "../../compose/document/problem.ts";
 import type { ProblemView } from "../core/views/types.ts";
-import { jobSpecSchema, originSchema } from "../../state/schemas/job.ts";
+import { originSchema } from "../../state/schemas/job.ts";
+import { specInputSchema } from "./spec-input.ts";
 
 /** The body of PUT /v1/jobs/{name}. */
 export interface JobSubmission {
@@ -62,7 +63,7 @@ export const submissionSchema: z.ZodType<JobSubmission> = z
       .record(z.string(), z.string())
       .nullish()
       .describe("Values for the variables in the file; COMPOSE_PROFILES chooses the profiles"),
-    spec: jobSpecSchema
+    spec: specInputSchema
       .refine(
         ({ services }) => services.every(({ schedule }) => !schedule || !timingProblem(schedule)),
         "must have valid cron expressions and time zones",
