@@ -49,7 +49,7 @@ for (const command of (await parserOf("node/main.ts")).commands)
     command,
   );
 
-// The variables of a node's settings are not in the source, because their names come from the flags.
+// This misses the variables of a node's settings. Their names come from the flags above.
 const SOURCE = "{cli,compose,node,runtime,scheduler,state}/**/*.ts";
 for (const file of globSync(SOURCE, { cwd: build }).filter((each) => !each.endsWith(".test.ts"))) {
   const code = readFileSync(join(build, file), "utf8").replaceAll(/\/\*[^]*?\*\/|\s\/\/ .*/g, "");

@@ -130,6 +130,8 @@ export interface Tour {
   readonly fields: Surface;
   /** What the commands said that ended with an unexpected code, by command. */
   readonly failures: Readonly<Record<string, string>>;
+  /** The backup that the tour wrote. Empty if it wrote none. */
+  readonly backup: string;
 }
 
 interface TourOptions {
@@ -138,13 +140,19 @@ interface TourOptions {
   /** The commands that the CLI has, such as `orch job ls`. The tour leaves out all others. */
   readonly commands: readonly string[];
   readonly json: boolean;
+  /** The backup to restore if the tour writes none. */
+  readonly backup?: string;
 }
 
-export async function tour({ cliBuild, nodeBuild, commands, json }: TourOptions): Promise<Tour> {
+export async function tour(options: TourOptions): Promise<Tour> {
+  const { cliBuild, nodeBuild, commands, json, backup = "" } = options;
   const lab = new Lab();
   try {
     const fields = new Surface();
     const failures: Record<string, string> = {};
+    const backupFile = join(lab.folder, "backup.jsonl");
+    writeFileSync(backupFile, backup);
+    writeFileSync(join(lab.folder, "compose.yaml"), COMPOSE);
     await lab.startCluster(nodeBuild);
     for (const step of STEPS) {
       const [command = "", rest = ""] = step.line.split(" | ");
@@ -155,7 +163,7 @@ export async function tour({ cliBuild, nodeBuild, commands, json }: TourOptions)
       if (!isExpected) failures[command] = `exit ${code}: ${stderr}`;
       else if (json) fields.add(`json orch ${command}`, ...fieldsOf(stdout));
     }
-    return { fields, failures };
+    return { fields, failures, backup: readFileSync(backupFile, "utf8") };
   } finally {
     await lab.close();
   }
@@ -173,7 +181,14 @@ function fieldsOf(stdout: string): readonly string[] {
 /** Starts a node of this build, and returns its metrics with their types and labels. */
 export async function metricsOf(build: string): Promise<Surface> {
   const lab = new Lab();
-  const metrics = await lab.metrics(build).finally(() => lab.close());
+  try {
+    return metricsIn(await lab.metrics(build));
+  } finally {
+    await lab.close();
+  }
+}
+
+function metricsIn(metrics: string): Surface {
   const surface = new Surface();
   for (const [, name, type = ""] of metrics.matchAll(/^# TYPE (\w+) (\w+)$/gm))
     surface.add(`metric ${name}`, type);
@@ -186,12 +201,11 @@ export async function metricsOf(build: string): Promise<Surface> {
 
 /** A folder with the nodes and files of one tour. */
 class Lab {
-  readonly #folder = mkdtempSync(join(tmpdir(), "orch-tour-"));
+  readonly folder = mkdtempSync(join(tmpdir(), "orch-tour-"));
   readonly #nodes: ChildProcessWithoutNullStreams[] = [];
 
   /** Starts the nodes a, b and c. */
   async startCluster(build: string): Promise<void> {
-    writeFileSync(join(this.#folder, "compose.yaml"), COMPOSE);
     const { listen } = await this.#startNode(build, "a", ["init"]);
     const token = (await this.run(build, ["node", "token", "--quiet"])).stdout.trim();
     const joining = ["join", listen, "--token", token];
@@ -216,7 +230,7 @@ class Lab {
 
   async metrics(build: string): Promise<string> {
     const { api } = await this.#startNode(build, "a", ["init"]);
-    const token = readFileSync(join(this.#folder, "a/admin.token"), "utf8").trim();
+    const token = readFileSync(join(this.folder, "a/admin.token"), "utf8").trim();
     const headers = { authorization: `Bearer ${token}` };
     return (await fetch(`http://${api}/metrics`, { headers })).text();
   }
@@ -225,7 +239,7 @@ class Lab {
     const running = this.#nodes.filter((node) => (node.exitCode ?? node.signalCode) === null);
     for (const node of running) node.kill();
     await Promise.all(running.map((node) => once(node, "exit")));
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.folder, { recursive: true, force: true });
   }
 
   async #startNode(
@@ -235,7 +249,7 @@ class Lab {
   ): Promise<{ readonly listen: string; readonly api: string }> {
     const { host, listen, api } = ownAddresses();
     const settings = { name, driver: "process", listen, api, publish: host };
-    const flags = Object.entries({ ...settings, "data-dir": join(this.#folder, name) });
+    const flags = Object.entries({ ...settings, "data-dir": join(this.folder, name) });
     const node = this.#spawn(build, [
       "node",
       ...words,
@@ -259,12 +273,12 @@ class Lab {
 
   #spawn(build: string, words: readonly string[]): ChildProcessWithoutNullStreams {
     return spawn(join(build, "bin/orch"), words, {
-      cwd: this.#folder,
+      cwd: this.folder,
       env: {
         PATH: process.env["PATH"],
-        HOME: this.#folder,
+        HOME: this.folder,
         NODE_COMPILE_CACHE: COMPILE_CACHE,
-        ORCH_HOST: `unix://${this.#folder}/a/orch.sock`,
+        ORCH_HOST: `unix://${this.folder}/a/orch.sock`,
         ORCH_MIN_FREE_DISK: "0",
         ORCH_NO_OVERLAY: "true",
         ORCH_DOCKER_LINK: "none",
