@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
-import { copyFile, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
+import { copyFile, cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { finished, orch, ORCH } from "../test/fixtures/api.ts";
 import { parseAnswer } from "./boundary.ts";
@@ -19,12 +19,11 @@ afterEach(async () => {
 describe("bin/orch", () => {
   test("works through symbolic links, and keeps its pid when it becomes the node", async () => {
     const checkout = join(folder, "checkout");
-    for (const part of ["bin", "cli", "node", "links"])
+    for (const part of ["bin", "node", "links"])
       await mkdir(join(checkout, part), { recursive: true });
     await copyFile(ORCH, join(checkout, "bin/orch"));
-    for (const file of ["main.ts", "become-node.ts"]) {
-      await copyFile(new URL(file, import.meta.url), join(checkout, "cli", file));
-    }
+    for (const part of ["cli", "lib", "runtime"])
+      await cp(new URL(`../${part}`, import.meta.url), join(checkout, part), { recursive: true });
     await symlink(
       new URL("../node_modules", import.meta.url).pathname,
       join(checkout, "node_modules"),
@@ -52,12 +51,17 @@ describe("bin/orch", () => {
     expect(done.stdout).toContain("To stop the node");
   });
 
-  test("reports that npm ci has not been run", async () => {
-    await mkdir(join(folder, "bin"));
+  test.each([
+    ["cli/main.ts", "Hint: Run 'npm ci' in "],
+    ["dist/bundle/cli.mjs", "without --omit=optional"],
+    ["README.md", "--ignore-scripts=false"],
+  ])("says how to repair an installation that has only %s", async (file, hint) => {
+    for (const part of ["bin", dirname(file)]) await mkdir(join(folder, part), { recursive: true });
+    await writeFile(join(folder, file), "");
     await copyFile(ORCH, join(folder, "bin/orch"));
     const done = await finished(spawn(join(folder, "bin/orch"), ["ps"]));
     expect(done.code).toBe(70);
-    expect(done.stderr).toContain(`Hint: Run 'npm ci' in ${folder}`);
+    expect(done.stderr).toContain(hint);
   });
 
   test("prints the version of the package", async () => {

@@ -1,7 +1,7 @@
-import { readFileSync } from "node:fs";
-import { Command, CommanderError, Option } from "commander";
+import { Argument, Command, CommanderError, Option } from "commander";
 import { ERRORS, fault, faultOf, OrchError } from "../lib/errors.ts";
-import { parseAnswer } from "./boundary.ts";
+import { exampleFile, releaseNumber } from "../runtime/installation.ts";
+import type { Shell } from "./completion/scripts.ts";
 import type { DevFlags } from "./commands/dev.ts";
 import type { EventFlags } from "./commands/events.ts";
 import type { LogFlags } from "./commands/logs.ts";
@@ -51,7 +51,7 @@ export async function runCli(words: readonly string[]): Promise<void> {
   }
 }
 
-const AFTER_HELP = `
+const afterHelp = (): string => `
 Cluster:     the nodes in --host or ORCH_HOST, otherwise this machine's node, otherwise a running
              \`orch dev\`
 Exit codes:  0 done, 1 failed, 2 the plan has changes, 64 wrong usage, 69 no node can be reached,
@@ -60,13 +60,13 @@ Exit codes:  0 done, 1 failed, 2 the plan has changes, 64 wrong usage, 69 no nod
 Stop a node: \`orch node stop\`. Its tasks keep running. To move them away first, run
              \`orch node drain NODE\`. To remove the node, run \`orch node leave\`.
 
-Try it:      orch dev examples/hello/compose.yaml`;
+Try it:      orch dev ${exampleFile().replace(`${process.cwd()}/`, "")}`;
 
 export function buildProgram(): Command {
   const program = new Command("orch")
     .description("Runs containers on a cluster of machines.")
     .usage("<command> [options]")
-    .version(packageVersion(), "-V, --version", "print the version")
+    .version(releaseNumber(), "-V, --version", "print the version")
     .helpOption("-h, --help", "show help for orch or for a command")
     .helpCommand(false)
     .option(
@@ -84,7 +84,7 @@ export function buildProgram(): Command {
       "--timeout <duration>",
       "how long to wait for the cluster to answer (default 30s), or for a job to run or a node to leave (default 5m)",
     )
-    .addHelpText("after", AFTER_HELP)
+    .addHelpText("after", afterHelp)
     .configureHelp(helpStyle())
     .configureOutput({ outputError: () => undefined })
     .exitOverride()
@@ -113,6 +113,7 @@ export function buildProgram(): Command {
   program.commandsGroup("This machine:");
   addDev(program);
   addVersion(program);
+  addCompletion(program);
   removeHelpCommands(program);
   return program;
 }
@@ -134,11 +135,6 @@ function refuseEmpty(command: Command): void {
 /** Removes the command `help` from each group, because every command has the option `--help`. */
 function removeHelpCommands(command: Command): void {
   for (const child of command.commands) removeHelpCommands(child.helpCommand(false));
-}
-
-function packageVersion(): string {
-  const text = readFileSync(new URL("../package.json", import.meta.url), "utf8");
-  return parseAnswer<{ version: string }>(text).version;
 }
 
 function addStop(program: Command): void {
@@ -301,9 +297,23 @@ function addVersion(program: Command): void {
   program
     .command("version")
     .summary("print the version")
-    .description("Prints the versions of orch and of Node.js.")
+    .description("Prints the version and build of orch, and what it can read.")
     .action(async (_flags: unknown, command: Command) => {
       const { version } = await import("./commands/version.ts");
-      version(packageVersion(), flagsOf(command));
+      version(flagsOf(command));
+    });
+}
+
+function addCompletion(program: Command): void {
+  program
+    .command("completion")
+    .summary("print the script that lets a shell complete orch's commands")
+    .description("Prints the script that lets a shell complete orch's commands and options.")
+    .addArgument(new Argument("<shell>").choices(["bash", "zsh", "fish"]))
+    .addOption(new Option("--candidates", "used by the script").hideHelp())
+    .action(async (shell: Shell, flags: { candidates?: true }) => {
+      const { printCandidates, printScript } = await import("./commands/completion.ts");
+      if (flags.candidates) await printCandidates(program);
+      else printScript(shell);
     });
 }

@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../lib/assert.ts";
+import { KeptFile } from "./kept-file.ts";
 
 /** The programs that orch consists of, with their source files. */
 export const PROGRAMS = {
@@ -24,11 +25,42 @@ const SOURCE_FOLDERS = [
   "scheduler",
   "state",
 ];
-const ROOT = join(import.meta.dirname, "..");
+
+/** The folder of an installation that has one file for each program. */
+export const BUNDLE_FOLDER = "dist/bundle";
+
+/** What the bundler knows about a build. */
+export interface Build {
+  readonly release: string;
+  readonly id: string;
+  /** Null if the source was not in a git repository. */
+  readonly commit: string | null;
+}
+
+/** packaging/bundle.ts defines this. It does not exist in a checkout. */
+declare const ORCH_BUNDLE: { readonly build: Build; readonly program: Program } | undefined;
+
+const BUNDLE = typeof ORCH_BUNDLE === "undefined" ? null : ORCH_BUNDLE;
+const ROOT = join(import.meta.dirname, BUNDLE === null ? ".." : "../..");
+
+/**
+ * A node starts these programs at any time, also after an upgrade has replaced their files. It
+ * keeps the files open from its start, so that it can always run those of its own build.
+ */
+const HELPERS = new Map<Program, KeptFile>(
+  BUNDLE?.program === "node"
+    ? (["agent", "relay", "watchdog"] as const).map((name) => [name, new KeptFile(bundled(name))])
+    : [],
+);
+
+function bundled(program: Program): string {
+  return join(ROOT, BUNDLE_FOLDER, `${program}.mjs`);
+}
 
 /** The file that Node.js runs for a program of this installation. */
 export function programFile(program: Program): string {
-  return join(ROOT, PROGRAMS[program]);
+  if (BUNDLE === null) return join(ROOT, PROGRAMS[program]);
+  return HELPERS.get(program)?.path() ?? bundled(program);
 }
 
 /** The command `orch` of this installation, as an absolute path. */
@@ -36,8 +68,14 @@ export function launcherFile(): string {
   return join(ROOT, "bin/orch");
 }
 
+/** The Compose file that a new user tries first, as an absolute path. */
+export function exampleFile(): string {
+  return join(ROOT, "examples/hello/compose.yaml");
+}
+
 /** The number of the release, such as `0.2.0`. */
 export function releaseNumber(): string {
+  if (BUNDLE !== null) return BUNDLE.build.release;
   const { version }: { version?: unknown } = JSON.parse(
     readFileSync(join(ROOT, "package.json"), "utf8"),
   );
@@ -45,15 +83,20 @@ export function releaseNumber(): string {
   return version;
 }
 
-let checkoutId: string | undefined;
+/** The commit that was bundled. Null in a checkout. */
+export function buildCommit(): string | null {
+  return BUNDLE?.build.commit ?? null;
+}
+
+let id = BUNDLE?.build.id;
 
 /**
  * A short text that differs between builds of orch, and is the same for all programs of one. It
  * does not change while a process runs.
  */
 export function buildId(): string {
-  checkoutId ??= `src.${sourceDigest(ROOT)}`;
-  return checkoutId;
+  id ??= `src.${sourceDigest(ROOT)}`;
+  return id;
 }
 
 /** A short hash of the product's source in the checkout `root`, and of its list of libraries. */

@@ -1,9 +1,9 @@
 import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import { request } from "undici";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { NodeView, TaskView } from "../../node/core/views/types.ts";
+import { launcherFile } from "../../runtime/installation.ts";
 import { codeOf } from "../boundary.ts";
 import { Client } from "../client.ts";
 import type { GlobalFlags } from "../context.ts";
@@ -26,8 +26,6 @@ export interface DevFlags {
 /** A laptop cannot run more node processes than this. The simulator can run larger clusters. */
 const MAX_NODES = 20;
 const WAIT_MS = 120_000;
-/** The path of `orch`, which is usually not on the PATH of somebody who tries it. */
-const PROGRAM = fileURLToPath(new URL("../../bin/orch", import.meta.url));
 const MAX_FETCHED = 20;
 /**
  * How long to wait for the first answer on a published port. A server may need a moment after its
@@ -204,7 +202,8 @@ async function show(
     print("");
     print(`Ready after ${secondsSince(startedMs)} s. Ctrl-C ends the cluster and its tasks.`);
     print("In another terminal, this program finds the cluster by itself:");
-    print(`  ${PROGRAM} ps`);
+    // Somebody who only tries orch does not have it on the PATH.
+    print(`  ${launcherFile()} ps`);
     print("Other programs need these variables:");
     print(`  export ORCH_HOST=${cluster.hosts.join(",")}`);
     for (const { dataDir } of cluster.nodes.slice(0, 1))

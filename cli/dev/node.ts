@@ -3,12 +3,12 @@ import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { open, readFile } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import { Client } from "undici";
 import { assert } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
+import { launcherFile } from "../../runtime/installation.ts";
 
 export interface DevNodePlan {
   readonly name: string;
@@ -35,7 +35,8 @@ const HURRIED_END_MS = 3_000;
 const KILLED_MS = 5_000;
 const LOG_LINES = 20;
 
-const PROGRAM = fileURLToPath(new URL("../../bin/orch", import.meta.url));
+/** The example runs `node`. On a machine without Node.js, it finds orch's own at the end. */
+const PATH = `${process.env["PATH"] ?? "/usr/bin:/bin"}:${dirname(process.execPath)}`;
 
 /** A node of a cluster on this machine, as a child process. */
 export class DevNode {
@@ -98,9 +99,9 @@ export class DevNode {
       // The node gets its own process group, so that Ctrl-C reaches only `orch dev`, which then
       // ends its nodes in order. If this process dies, the pipe to the node's stdin closes, and the
       // node ends.
-      const child = spawn(PROGRAM, ["node", ...words, ...this.#flags()], {
+      const child = spawn(launcherFile(), ["node", ...words, ...this.#flags()], {
         stdio: ["pipe", log.fd, log.fd],
-        env: { ...process.env, ...secrets },
+        env: { ...process.env, PATH, ...secrets },
         detached: true,
       });
       this.#child = child;

@@ -1,0 +1,35 @@
+import { Command } from "commander";
+import { expect, test } from "vitest";
+import { buildProgram } from "../program.ts";
+import { candidates } from "./candidates.ts";
+
+const NODE_HELP = new Command()
+  .option("--label <K=V>", "a text that wraps, ".repeat(6))
+  .option("-y, --yes", "do not ask")
+  .helpInformation();
+
+function help(path: readonly string[]): string | null {
+  return path.join(" ") === "node init" ? NODE_HELP : null;
+}
+
+function after(line: string): readonly string[] {
+  return candidates(buildProgram(), line.split(" "), help).map(({ word }) => word);
+}
+
+test.each([
+  ["jo", ["job"]],
+  ["job sta", ["status"]],
+  ["--host job jo", ["job"]],
+  ["--host = job jo", ["job"]],
+  ["ps --j", ["--json"]],
+  ["dev --driver ", ["docker", "process"]],
+  ["completion ", ["bash", "zsh", "fish"]],
+  ["completion bash ", []],
+  ["completion bash --c", []],
+  ["node init --", ["--label", "--yes", "--help"]],
+  ["node init --label --", []],
+  ["run ", []],
+  ["exec web -- --j", []],
+])("completes `orch %s`", (line, words) => {
+  expect(after(line)).toEqual(words);
+});
