@@ -58,6 +58,11 @@ test("the reason for waiting is shown", () => {
   });
 });
 
+test("starts after reboots do not count as failures", () => {
+  expect(assess(jobView(), [taskView({ attempts: 3 })]).kind).toBe("running");
+  expect(assess(jobView(), [taskView({ attempts: 3, exitCode: 1 })]).kind).toBe("failed");
+});
+
 test("a job has failed if a task restarts too often or a slot fails three times", () => {
   const looping = taskView({ attempts: 3, state: "starting", message: "exit 1" });
   expect(assess(jobView({}, { running: 0 }), [looping])).toMatchObject({

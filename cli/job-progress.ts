@@ -55,8 +55,7 @@ function assessTasks(job: JobView, tasks: readonly TaskView[]): Assessment {
   if (job.status === "complete") return { kind: "running" };
   const live = tasks.filter((task) => !isOver(task));
   const looping = live.filter(
-    (task) =>
-      task.attempts >= MAX_FAILURES && task.version === job.version && !isBatchTask(job, task),
+    (task) => keepsEnding(task) && task.version === job.version && !isBatchTask(job, task),
   );
   if (looping.length > 0)
     return {
@@ -99,6 +98,12 @@ function summary(job: JobView, live: readonly TaskView[]): string {
     live.find((task) => task.state === "pending" && task.message !== "")?.message ??
     job.services.find((service) => service.message !== "")?.message;
   return reason === undefined ? counts : `${counts}: ${reason}`;
+}
+
+/** Reboots add to the attempts too, but they leave no exit code. */
+function keepsEnding({ state, attempts, exitCode, pause }: TaskView): boolean {
+  const wasOnlyInterrupted = state === "running" && exitCode === null && pause !== "restart";
+  return attempts >= MAX_FAILURES && !wasOnlyInterrupted;
 }
 
 /** Whether the task waits for a service that will not be ready by itself. */

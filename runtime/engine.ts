@@ -111,6 +111,11 @@ export interface ContainerStatus {
    * The result of the container's health checks. Null if it does not run, or has no health check.
    */
   readonly health: Health | null;
+  /**
+   * Set if the container did not exit by itself, but was stopped by its engine or machine. Its exit
+   * code then says nothing about its work. After a `stop` step, this may be set or not.
+   */
+  readonly isInterrupted?: true;
   /** Set if the container is known to have a writable volume, also one that its image declares. */
   readonly hasVolumes?: true;
   /** The engine's id of the container. Absent for a process. */

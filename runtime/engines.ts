@@ -243,7 +243,8 @@ export function describePresence(docker: EnginePresence): string {
 export async function dockerDriver(address: EngineAddress): Promise<(owner: Owner) => Driver> {
   // The Docker client is large, so it is loaded only if there may be an engine.
   const { DockerDriver } = await import("./docker/driver.ts");
-  return (owner) => new DockerDriver({ address, ...owner });
+  return (owner) =>
+    new DockerDriver({ address, recordFolder: runtimeFolder(owner.folder), ...owner });
 }
 
 async function findEngine(): Promise<EnginePresence> {

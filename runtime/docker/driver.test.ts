@@ -9,7 +9,7 @@ import { textOf } from "./client.ts";
 import { demultiplex } from "./logs.ts";
 import { createOptions, isTransient, refusal, statusFrom, TASK_LABEL } from "./spec.ts";
 import { LastStatuses } from "./last-statuses.ts";
-import { parseEvent } from "./watch.ts";
+import { parseEvent } from "./events.ts";
 
 const TASK = taskId("1-0");
 

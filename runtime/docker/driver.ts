@@ -24,6 +24,8 @@ import { channelFault, openChannel } from "./channels.ts";
 import { withTimeout, CALL_MS, connect, statusOf, textOf, unavailable } from "./client.ts";
 import { dockerLogs, type LogSource, outputOf } from "./logs.ts";
 import { Hooks } from "./hooks.ts";
+import { Interruptions } from "./interruptions.ts";
+import { Recorder } from "./recorder.ts";
 import { withContainerIds } from "./references.ts";
 import { Networks } from "./networks.ts";
 import { isNameTaken, PodmanChecks, requirePaths } from "./podman.ts";
@@ -66,6 +68,8 @@ interface Target {
 
 export interface DockerDriverOptions extends Owner {
   readonly address: EngineAddress;
+  /** Where the engine's events are recorded, also after this process has ended. */
+  readonly recordFolder?: string;
 }
 
 /**
@@ -81,6 +85,8 @@ export class DockerDriver implements Driver {
   readonly #networks: Networks;
   readonly #checks: PodmanChecks;
   readonly #survey: Survey;
+  readonly #recorder: Recorder | null;
+  readonly #interruptions: Interruptions;
   readonly #closing = new AbortController();
   readonly #hooks = new Hooks(this.#closing.signal);
   #listener: ((status: ContainerStatus) => void) | null = null;
@@ -97,9 +103,18 @@ export class DockerDriver implements Driver {
     this.images = new Images(this.#client, this.storage);
     this.#networks = new Networks(this.#client, options);
     this.#checks = new PodmanChecks(this.#client, this.#closing.signal);
+    const { address, recordFolder } = options;
+    const isLocal = address.kind === "socket";
+    const filters = { event: ["kill", "die"], label: ownLabels(options, null) };
+    const recorder =
+      isLocal && recordFolder ? new Recorder(recordFolder, address.path, filters) : null;
+    this.#recorder = recorder;
+    this.#interruptions = new Interruptions({ client: this.#client, isLocal, recorder });
     this.#survey = new Survey({
       client: this.#client,
       owner: options,
+      interruptions: this.#interruptions,
+      busy: () => void this.#record(),
       inspect: (containerId, task) => this.#inspect(containerId, task),
       tell: (status) => this.#listener?.(status),
     });
@@ -137,7 +152,7 @@ export class DockerDriver implements Driver {
     this.#watching = watchContainers(
       this.#client,
       this.#options,
-      this.#survey,
+      { survey: this.#survey, interruptions: this.#interruptions },
       this.#closing.signal,
     );
   }
@@ -217,6 +232,14 @@ export class DockerDriver implements Driver {
     this.#closing.abort();
     await this.#watching;
     await this.#networks.close();
+    const statuses = [...this.#survey.statuses.all().values()];
+    // If the containers were never listed, some may run.
+    const isIdle = this.#survey.isListed && statuses.every(({ state }) => state !== "running");
+    if (isIdle) this.#recorder?.end();
+  }
+
+  async #record(): Promise<void> {
+    if (!this.#closing.signal.aborted) await this.#recorder?.ensure();
   }
 
   async #run(step: EngineStep): Promise<void> {
@@ -285,6 +308,7 @@ export class DockerDriver implements Driver {
   }
 
   async #start(task: TaskId): Promise<void> {
+    await this.#record();
     const isThere = await this.#withContainer({ task }, async (container) => {
       const start = (abortSignal: AbortSignal): Promise<unknown> =>
         container.start({ abortSignal });
@@ -396,10 +420,11 @@ export class DockerDriver implements Driver {
         container.inspect({ abortSignal }),
       );
       this.#hooks.note(task, Config.Labels);
+      this.#interruptions.noteSignal(containerId, Reflect.get(Config, "StopSignal"));
       const status = { ...statusFrom(task, State), ...volumesFrom(Mounts) };
       if (status.health !== null)
         this.#checks.follow(containerId, () => this.#survey.refresh(containerId, task));
-      return this.#hooks.explained(status);
+      return this.#hooks.explained(await this.#interruptions.judge(containerId, status));
     } catch (error) {
       if (statusOf(error) === 404) return null;
       throw error;

@@ -79,7 +79,9 @@ export class Hooks {
   /** Adds the reason to the status of a container that was killed because a hook has failed. */
   explained(status: ContainerStatus): ContainerStatus {
     const message = this.#tasks.get(status.task)?.failure ?? null;
-    return message !== null && status.exitCode === KILLED ? { ...status, message } : status;
+    if (message === null || status.exitCode !== KILLED) return status;
+    const { isInterrupted: _dropped, ...failed } = status;
+    return { ...failed, message };
   }
 }
 

@@ -59,14 +59,14 @@ export function bareStatus(task: TaskId, state: ContainerStatus["state"]): Conta
   };
 }
 
-export function asGone(status: ContainerStatus): ContainerStatus {
+export function asGone({ isInterrupted: _dropped, ...status }: ContainerStatus): ContainerStatus {
   return { ...status, state: "gone", exitCode: null, message: "" };
 }
 
 /** Returns the start of a run, which may have ended since. */
 export function asStarted(status: ContainerStatus): ContainerStatus {
   if (status.state === "running") return status;
-  return { ...status, state: "running", exitCode: null, message: "", finishedAtMs: null };
+  return { ...asGone(status), state: "running", finishedAtMs: null };
 }
 
 /**

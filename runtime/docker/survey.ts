@@ -4,6 +4,7 @@ import { type TaskId, taskId } from "../../state/ids.ts";
 import type { ContainerStatus } from "../engine.ts";
 import type { OtherContainer, Owner } from "../owner.ts";
 import { textOf, withTimeout } from "./client.ts";
+import type { Interruptions } from "./interruptions.ts";
 import { doubtsOf, type Inspection, LastStatuses, SURVEY_MS } from "./last-statuses.ts";
 import { isOwn, otherContainer, statusFrom, TASK_LABEL } from "./spec.ts";
 import { containerIdSchema } from "../../state/schemas/task.ts";
@@ -22,6 +23,9 @@ interface SurveyParts {
   readonly owner: Owner;
   /** Returns null if the container does not exist. */
   readonly inspect: (containerId: string, task: TaskId) => Promise<ContainerStatus | null>;
+  readonly interruptions: Interruptions;
+  /** Called after each list in which a container of the node runs. */
+  readonly busy: () => void;
   /** Called at every start, end and removal of a container, and when its health changes. */
   readonly tell: (status: ContainerStatus) => void;
 }
@@ -45,6 +49,10 @@ export class Survey {
 
   constructor(parts: SurveyParts) {
     this.#parts = parts;
+  }
+
+  get isListed(): boolean {
+    return this.#firstList === "done";
   }
 
   /** Lists the containers of all nodes that use this engine. Throws the client's errors. */
@@ -131,10 +139,13 @@ export class Survey {
   async #compare(purpose: "list" | "look"): Promise<Docker.ContainerInfo[]> {
     const known = this.statuses.all();
     const { all, own } = await this.#ask();
-    const doubts = doubtsOf(
-      known,
-      [...own.values()].map((container) => listedStatus(container)),
-    );
+    const { interruptions, busy } = this.#parts;
+    const rows = [...own].map(([task, container]) => {
+      const sinceMs = known.get(task)?.startedAtMs ?? null;
+      return interruptions.judgeListed(container.Id, listedStatus(container), sinceMs);
+    });
+    if (rows.some(({ state }) => state === "running")) busy();
+    const doubts = doubtsOf(known, rows);
     // The worker must learn of older containers from its first list. It would count an end that
     // is reported earlier as a failure.
     const queue = doubts.filter(({ task, before }) =>

@@ -1,50 +1,20 @@
 import { setTimeout as delay } from "node:timers/promises";
-import { z } from "zod";
 import type Docker from "dockerode";
-import type { TaskId } from "../../state/ids.ts";
-import { taskId } from "../../state/ids.ts";
 import { exitMessage } from "../exit-message.ts";
 import { withTimeout, CALL_MS } from "./client.ts";
 import type { Owner } from "../owner.ts";
-import { exitCodeOf, ownLabels, TASK_LABEL } from "./spec.ts";
+import { isExit, parseEvent } from "./events.ts";
+import type { Interruptions } from "./interruptions.ts";
+import { ownLabels } from "./spec.ts";
 import { asGone, asStarted, bareStatus } from "./last-statuses.ts";
 import type { Survey } from "./survey.ts";
 
 /** The wait before reconnecting to the event stream. It doubles with each failure. */
 const RECONNECT_MS = { first: 100, most: 5_000 } as const;
 
-const eventSchema = z.object({
-  Action: z.string(),
-  time: z.unknown().optional(),
-  Actor: z.object({ ID: z.string(), Attributes: z.record(z.string(), z.unknown()) }),
-});
-
-/** An event of the engine that is about the container of a task. */
-interface ContainerEvent {
-  readonly action: string;
-  readonly containerId: string;
-  readonly task: TaskId;
-  /** Null if the event has no valid exit code. Most events have none. */
-  readonly exitCode: number | null;
-  /** Null if the event has no valid time. */
-  readonly timeMs: number | null;
-}
-
-/** Parses an event of the engine. Returns null if it is not about the container of a task. */
-export function parseEvent(line: string): ContainerEvent | null {
-  const parsed = eventSchema.safeParse(JSON.parse(line));
-  if (!parsed.success) return null;
-  const { Action: action, Actor: actor, time } = parsed.data;
-  const task = actor.Attributes[TASK_LABEL];
-  if (typeof task !== "string" || task === "") return null;
-  const timeMs = typeof time === "number" ? Math.round(time * 1000) : NaN;
-  return {
-    action,
-    containerId: actor.ID,
-    task: taskId(task),
-    exitCode: exitCodeOf(actor.Attributes["exitCode"]),
-    timeMs: Number.isSafeInteger(timeMs) ? timeMs : null,
-  };
+interface Listeners {
+  readonly survey: Survey;
+  readonly interruptions: Interruptions;
 }
 
 /**
@@ -54,7 +24,7 @@ export function parseEvent(line: string): ContainerEvent | null {
 export async function watchContainers(
   client: Docker,
   owner: Owner,
-  survey: Survey,
+  { survey, interruptions }: Listeners,
   signal: AbortSignal,
 ): Promise<void> {
   void survey.repeat(signal);
@@ -63,7 +33,7 @@ export async function watchContainers(
     try {
       for await (const line of eventLines(client, owner, signal, () => survey.look())) {
         waitMs = RECONNECT_MS.first;
-        await handleEvent(line, survey);
+        await handleEvent(line, { survey, interruptions });
       }
     } catch {
       // The engine does not answer. Try again without reporting it, because users already see it
@@ -102,9 +72,10 @@ async function* eventLines(
   }
 }
 
-async function handleEvent(line: string, survey: Survey): Promise<void> {
+async function handleEvent(line: string, { survey, interruptions }: Listeners): Promise<void> {
   const event = parseEvent(line);
   if (event === null) return;
+  interruptions.noteEvent(event);
   const { action, containerId, task, exitCode, timeMs } = event;
   // The event is late, and the task already has another container.
   if ((survey.ids.get(task) ?? containerId) !== containerId) return;
@@ -114,7 +85,7 @@ async function handleEvent(line: string, survey: Survey): Promise<void> {
     return;
   }
   if (action.startsWith("health_status")) return survey.refresh(containerId, task);
-  if (!["start", "die", "died"].includes(action)) return;
+  if (action !== "start" && !isExit(event)) return;
   const inspection = await survey.inspect(containerId, task);
   // The container was reported as gone in the meantime, and this event must not bring it back.
   if (last !== undefined && survey.statuses.get(task) === undefined) return;
@@ -126,14 +97,15 @@ async function handleEvent(line: string, survey: Survey): Promise<void> {
   } else if (status?.state === "exited") {
     survey.report(status);
   } else if (last !== undefined && status?.startedAtMs !== last.startedAtMs) {
-    // The container was restarted or removed after the last known run, so only the event itself
-    // describes this exit.
-    survey.report({
+    // The container was restarted or removed after the last known run, or the engine is stopping
+    // and takes no more calls. So only the event itself describes this exit.
+    const exited = {
       ...bareStatus(task, "exited"),
       exitCode,
       message: exitMessage(exitCode),
       startedAtMs: last.startedAtMs,
       finishedAtMs: timeMs,
-    });
+    };
+    survey.report(await interruptions.judge(containerId, exited));
   }
 }

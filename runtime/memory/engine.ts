@@ -180,6 +180,15 @@ export class MemoryEngine implements Engine {
     if (container !== undefined) this.#exit(container, container.run, exitCode);
   }
 
+  /**
+   * Ends a running container, as an engine or a machine does when it stops. Many programs exit with
+   * 0 then.
+   */
+  interrupt(task: TaskId, exitCode: number): void {
+    const container = this.#machine.containers.get(task);
+    if (container !== undefined) this.#exit(container, container.run, exitCode, true);
+  }
+
   #run(step: EngineStep, answer: (reason: Fault | null) => void): void {
     if (!this.#isFor(step)) return answer(null);
     switch (step.kind) {
@@ -323,7 +332,7 @@ export class MemoryEngine implements Engine {
     this.#tell({ ...container, status: gone });
   }
 
-  #exit(container: MemoryContainer, run: number, exitCode: number): void {
+  #exit(container: MemoryContainer, run: number, exitCode: number, isInterrupted = false): void {
     if (container.run !== run || container.status.state !== "running") return;
     container.status = {
       ...container.status,
@@ -332,6 +341,7 @@ export class MemoryEngine implements Engine {
       message: exitMessage(exitCode),
       health: null,
       finishedAtMs: this.#options.now(),
+      ...(isInterrupted && { isInterrupted }),
     };
     this.#tell(container);
     for (const waiter of container.waiters.splice(0)) waiter();

@@ -18,22 +18,13 @@ import type {
   StepOutcome,
   TaskUsage,
 } from "../engine.ts";
-import { exitMessage } from "../exit-message.ts";
 import type { Owner } from "../owner.ts";
 import { openChannel } from "./channels.ts";
-import { limitTask, ranOutOfMemory, releaseLimits } from "./cgroup.ts";
+import { limitTask, releaseLimits } from "./cgroup.ts";
+import { settleExit } from "./exit.ts";
 import type { StoredTask } from "./files.ts";
 import { refuseTakenPorts } from "./host-ports.ts";
-import {
-  storedTaskOf,
-  readExit,
-  readHealth,
-  readTask,
-  readTasks,
-  writeExit,
-  writeHealth,
-  writeTask,
-} from "./files.ts";
+import { storedTaskOf, readHealth, readTask, readTasks, writeHealth, writeTask } from "./files.ts";
 import { completeCheck } from "../health-check.ts";
 import { followHealth } from "./health.ts";
 import { describeOther, endOther, findOthers, type OtherTask } from "./others.ts";
@@ -78,7 +69,6 @@ const ADOPTED_MS = 200;
  * may never end.
  */
 const KILL_MS = 10_000;
-const KILLED = 137;
 
 interface ProcessTask {
   readonly folder: string;
@@ -371,20 +361,14 @@ export class ProcessDriver implements Driver {
   /** Called when a run has ended. Finds out its exit code, and reports the end once. */
   #settle(task: ProcessTask, run: number): void {
     if (this.#closed || task.run !== run || task.status.state !== "running") return;
-    const wasKilled = readExit(task.folder)?.run !== run;
-    if (wasKilled) {
-      // The shim, which leads the process group, was killed. Also kill the other processes of the
-      // group, because nothing watches them any longer.
-      if (task.leader !== null) signalGroup(task.leader, "SIGKILL");
-      tryWriteExit(task.folder, run);
-    }
     task.checks?.abort();
-    this.#tell(task, { ...exitOf(task.folder, run), health: null });
+    this.#tell(task, { ...settleExit(task, "watched"), health: null });
     for (const waiter of task.waiters) waiter();
   }
 
   #tell(task: ProcessTask, change: Partial<ContainerStatus>): void {
-    task.status = { ...task.status, ...change };
+    const { isInterrupted: _dropped, ...before } = task.status;
+    task.status = { ...before, ...change };
     if (!this.#closed) this.#listener(task.status);
   }
 
@@ -419,11 +403,7 @@ export class ProcessDriver implements Driver {
       this.#check(task);
       return task;
     }
-    if (readExit(folder)?.run !== record.run) {
-      signalGroup(record.leader, "SIGKILL");
-      tryWriteExit(folder, record.run);
-    }
-    task.status = { ...task.status, ...exitOf(folder, record.run) };
+    task.status = { ...task.status, ...settleExit(task, "found") };
     return task;
   }
 
@@ -439,27 +419,6 @@ export class ProcessDriver implements Driver {
 function newStatus(task: TaskId, state: ContainerStatus["state"]): ContainerStatus {
   const times = { startedAtMs: null, finishedAtMs: null };
   return { task, state, exitCode: null, message: "", health: null, ...times };
-}
-
-function exitOf(folder: string, run: number): Partial<ContainerStatus> {
-  const record = readExit(folder);
-  const exitCode = record?.run === run ? record.exitCode : KILLED;
-  const finishedAtMs = record?.run === run ? record.finishedAtMs : Date.now();
-  const message =
-    exitCode === KILLED && ranOutOfMemory(folder) ? "out of memory" : exitMessage(exitCode);
-  return { state: "exited", exitCode, message, finishedAtMs };
-}
-
-/**
- * Records that a run was killed. A failed write is harmless, because the node infers the kill again
- * after a restart.
- */
-function tryWriteExit(folder: string, run: number): void {
-  try {
-    writeExit(folder, run, KILLED);
-  } catch {
-    // Ignore this error, because the driver reports the end of the run anyway.
-  }
 }
 
 /** If this fails, a later process of the node checks the task as if it had just started. */

@@ -18,7 +18,7 @@ import { accountOf, accountSchema, copiesFolder } from "./user.ts";
  *
  *   spec.json        how to start the task, written when it is created
  *   run              number, pid, boot id and start time of the last run, written by the shim
- *   exit             number and exit code of the last run that ended, written by the shim
+ *   exit             number, exit code and cause of the last run that ended, written by the shim
  *   health           number of the last run and what its health checks have shown
  *   stdout, stderr   the newest output; older output is in files that end with .1 and .2
  *   work             the working directory if the spec has none
@@ -44,6 +44,11 @@ export interface StoredTask extends DataOf<typeof storedTask> {}
 export interface ExitRecord {
   readonly run: number;
   readonly exitCode: number;
+  /**
+   * `alone`, `signalled` if the whole group got a signal, or `shutdown` if it got one while the
+   * machine shut down. Empty if the shim was killed, or belongs to an older version.
+   */
+  readonly cause: string;
   readonly finishedAtMs: number;
 }
 
@@ -144,9 +149,10 @@ export function writeHealth(folder: string, run: number, health: Health): void {
 /** Returns the last recorded exit, or null if there is none. */
 export function readExit(folder: string): ExitRecord | null {
   const path = join(folder, "exit");
-  const match = /^(\d+) (\d+)\n/u.exec(readFileText(path) ?? "");
+  const match = /^(\d+) (\d+)\n(\w*)/u.exec(readFileText(path) ?? "");
   if (match === null) return null;
-  return { run: Number(match[1]), exitCode: Number(match[2]), finishedAtMs: changedAtMs(path) };
+  const [, run, exitCode, cause = ""] = match;
+  return { run: Number(run), exitCode: Number(exitCode), cause, finishedAtMs: changedAtMs(path) };
 }
 
 /** Records the exit of a run. Normally the shim does this, but it cannot if it was killed. */

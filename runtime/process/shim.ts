@@ -10,15 +10,17 @@ import type { OwnerId } from "../owner.ts";
 /**
  * The shim is a shell script that leads each task's process group. It keeps running if orch dies,
  * waits for the command and records its exit code. It closes file descriptor 3 to tell orch that it
- * has started. It ignores signals to the group, and at the end it kills all processes that the
- * command has left behind. A reader knows that the file `run` is complete by its last line, `end`,
- * and that the file `exit` is complete by its line end.
+ * has started. It survives signals to the group, and records that one came, and whether the machine
+ * was shutting down. At the end it kills all processes that the command has left behind. A reader
+ * knows that the file `run` is complete by its last line, `end`, and that the file `exit` is
+ * complete by its line end.
  */
 const SHIM = `
 orch_folder=$1 orch_run=$2 orch_procs=$3
 # The other two say whose task this is, and how long it may take to end.
 shift 5
-trap : HUP INT QUIT TERM
+orch_end=alone
+trap orch_end=signalled HUP INT QUIT TERM
 orch_stat=- orch_boot=-
 [ ! -r /proc/$$/stat ] || read -r orch_stat </proc/$$/stat
 [ ! -r /proc/sys/kernel/random/boot_id ] || read -r orch_boot </proc/sys/kernel/random/boot_id
@@ -31,7 +33,11 @@ printf '%s\\n' "$orch_run" "$$" "$orch_boot" "$orch_stat" end >"$orch_folder/run
 exec 3>&-
 "$@" >>"$orch_folder/stdout" 2>>"$orch_folder/stderr" </dev/null
 orch_code=$?
-printf '%s %s\\n' "$orch_run" "$orch_code" >"$orch_folder/exit"
+if [ "$orch_end" = signalled ] && [ -d /run/systemd/system ]; then
+  read -r orch_init </proc/1/comm
+  case $orch_init:$(systemctl is-system-running) in systemd-shutdow*|*:stopping) orch_end=shutdown ;; esac
+fi
+printf '%s %s\\n%s\\n' "$orch_run" "$orch_code" "$orch_end" >"$orch_folder/exit"
 kill -KILL 0
 `;
 

@@ -52,12 +52,15 @@ export const ORDER_WAIT_MS = 60_000;
 const LEASE_EXPIRED =
   "stopped because its node lost contact with the manager and its lease expired; it restarts when the node is connected again";
 
+const INTERRUPTED = "interrupted: its engine or its machine has stopped it";
+
 export interface EndedAttempt {
   readonly exitCode: number | null;
   /** Why the attempt ended, in words. */
   readonly reason: string;
   readonly ranMs: number;
   readonly isUnobserved: boolean;
+  readonly isInterrupted?: boolean;
   readonly isRefused: boolean;
   readonly finishedAtMs: Millis;
 }
@@ -83,7 +86,10 @@ export function endAttempt(task: WorkerTask, end: EndedAttempt, now: Millis): vo
 
 function settleEnd(task: WorkerTask, assignment: Assignment, end: EndedAttempt, now: Millis): void {
   const next = restartDecision(assignment.restart, { ...end, restarts: task.restarts });
-  const { exitCode } = end;
+  const isInterrupted = end.isInterrupted === true;
+  // The exit code of an interrupted run means nothing. A rollout would take it for a crash.
+  const { exitCode } = isInterrupted ? task.report : end;
+  const reason = isInterrupted ? INTERRUPTED : end.reason;
   if (next.kind === "complete") {
     updateReport(task, {
       state: "complete",
@@ -95,9 +101,7 @@ function settleEnd(task: WorkerTask, assignment: Assignment, end: EndedAttempt, 
     });
   } else if (next.kind === "failed") {
     const message =
-      next.attempts === 1
-        ? end.reason
-        : `${end.reason}; gave up after ${next.attempts} attempts in a row`;
+      next.attempts === 1 ? reason : `${reason}; gave up after ${next.attempts} attempts in a row`;
     updateReport(task, {
       state: "failed",
       healthy: null,
@@ -108,11 +112,16 @@ function settleEnd(task: WorkerTask, assignment: Assignment, end: EndedAttempt, 
     });
   } else if (assignment.desired === "running") {
     task.restarts = next.restarts;
-    if (end.isUnobserved && assignment.isOrdered) {
+    if ((end.isUnobserved || isInterrupted) && assignment.isOrdered) {
       // The whole cluster may have restarted. The manager ends this wait when the services that the
       // task depends on are ready.
       backOff(task, ORDER_WAIT_MS, now);
       updateReport(task, { healthy: false, pause: "order", exitCode, message: "" });
+      return;
+    }
+    if (isInterrupted) {
+      // The pause `restart` would tell the manager that the program has ended.
+      updateReport(task, { healthy: false, pause: "order", message: reason });
       return;
     }
     if (next.delayMs > 0) backOff(task, next.delayMs, now);
@@ -163,11 +172,9 @@ export function endUnassigned(task: WorkerTask, now: Millis): void {
     return;
   const exitCode = task.exitPending ? null : task.exitCode;
   const reason = exitCode === null ? "its container has ended" : `exited with code ${exitCode}`;
-  endAttempt(
-    task,
-    { exitCode, reason, ranMs: 0, isUnobserved: true, isRefused: false, finishedAtMs: now },
-    now,
-  );
+  const isInterrupted = !task.exitPending && task.wasInterrupted;
+  const cause = { isUnobserved: true, isInterrupted, isRefused: false };
+  endAttempt(task, { exitCode, reason, ranMs: 0, ...cause, finishedAtMs: now }, now);
 }
 
 /** Whether the task's container is known to have run. */

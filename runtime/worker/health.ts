@@ -80,7 +80,14 @@ export function withHealth(task: WorkerTask, end: EndedAttempt, now: Millis): En
   task.healthySinceMs = null;
   if (unhealthy !== null) {
     const { reason, workedMs } = unhealthy;
-    return { ...end, exitCode: null, reason, ranMs: workedMs, isUnobserved: false };
+    return {
+      ...end,
+      exitCode: null,
+      reason,
+      ranMs: workedMs,
+      isUnobserved: false,
+      isInterrupted: false,
+    };
   }
   if (report.healthy === null) return end;
   const healthyMs = healthySinceMs === null ? 0 : now - healthySinceMs;

@@ -100,6 +100,7 @@ function onExited(
     if (task.step === null && !mayRun(task)) task.container = "exited";
     return;
   }
+  task.wasInterrupted = status.isInterrupted === true;
   if (task.endedRuns.some((run) => wasStopped(run, status))) {
     // The engine has answered the stop before it reported this exit. The container may run again.
     rememberEnd(task, status);
@@ -165,7 +166,8 @@ function endOf(
   const finishedAtMs = Math.min(startedAtMs + ranMs, now);
   const note = message === "" ? "" : ` (${message})`;
   const reason = exitCode === null ? `exited${note}` : `exited with code ${exitCode}${note}`;
-  return { exitCode, reason, ranMs, isUnobserved, isRefused: false, finishedAtMs };
+  const isInterrupted = status.isInterrupted === true;
+  return { exitCode, reason, ranMs, isUnobserved, isInterrupted, isRefused: false, finishedAtMs };
 }
 
 /**

@@ -15,6 +15,8 @@ export interface AttemptEnd {
    * Such an end does not count as a failure.
    */
   readonly isUnobserved: boolean;
+  /** Whether the engine or the machine has stopped the container. This is never a success. */
+  readonly isInterrupted?: boolean;
   /**
    * Whether the engine refused to start the container. This says nothing about the program, so the
    * task never fails for good because of it.
@@ -47,14 +49,15 @@ export const MIN_WINDOW_MS = 1000;
 /**
  * Decides what happens to a task whose attempt has ended. If the attempt lasted at least `windowMs`
  * and MIN_WINDOW_MS, the number of restarts and the delay are reset. The task fails after
- * `maxAttempts` restarts in a row. After an unobserved end, the task restarts immediately and the
- * restart is not counted, provided that the policy's condition allows a restart at all.
+ * `maxAttempts` restarts in a row. After an unobserved end or an interruption, the task restarts
+ * immediately and the restart is not counted, provided that the policy allows a restart at all.
  */
 export function restartDecision(policy: RestartPolicy, end: AttemptEnd): RestartDecision {
-  const success = end.exitCode === 0;
+  const success = end.exitCode === 0 && end.isInterrupted !== true;
   if (success && policy.condition !== "any") return { kind: "complete" };
   if (policy.condition === "none") return { kind: "failed", attempts: 1 };
-  if (end.isUnobserved) return { kind: "restart", delayMs: 0, restarts: end.restarts };
+  if (end.isUnobserved || end.isInterrupted === true)
+    return { kind: "restart", delayMs: 0, restarts: end.restarts };
   const before = end.ranMs >= Math.max(policy.windowMs, MIN_WINDOW_MS) ? 0 : end.restarts;
   if (!end.isRefused && policy.maxAttempts !== null && before >= policy.maxAttempts) {
     return { kind: "failed", attempts: before + 1 };

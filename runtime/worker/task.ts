@@ -191,6 +191,8 @@ export interface WorkerTask {
   /** Whether the exit code of the current or last run is still unknown. */
   exitPending: boolean;
   exitCode: number | null;
+  /** Whether the engine or the machine ended the last run. */
+  wasInterrupted: boolean;
   /**
    * The last runs whose end was observed. Late events about them are ignored. Their times are never
    * compared with those of other runs, because the engine's clock may have been set back.
@@ -253,6 +255,7 @@ export function newTask(
     failingSinceMs: null,
     exitPending: running,
     exitCode: report.exitCode,
+    wasInterrupted: false,
     endedRuns: [],
   };
 }

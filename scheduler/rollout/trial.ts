@@ -57,7 +57,9 @@ export function failureOf(task: Task, terms: Terms, now: Millis): RolloutFailure
   if (state === "failed" || (state === "complete" && mustRun))
     return { slot, cause: "ended", detail };
   if (!isLive(task)) return null;
-  if (task.pause === "restart" || (trial !== undefined && task.attempts > 1))
+  // A run that the engine or the machine has interrupted leaves no exit code.
+  const hasExited = task.attempts > 1 && task.exitCode !== null;
+  if (task.pause === "restart" || (trial !== undefined && hasExited))
     return { slot, cause: state === "running" ? "ended" : "rejected", detail };
   const isLate = trial !== undefined && !isUp(task) && now >= deadlineOf(task, terms);
   return isLate ? { slot, cause: "deadline", detail } : null;
