@@ -45,4 +45,5 @@ export const CALM = {
   clockJumpEveryMs: null,
   engineFaultPerMille: 0,
   engineEveryMs: null,
+  shutdownEveryMs: null,
 } as const satisfies Partial<SimOptions>;

@@ -4,6 +4,7 @@ import type { MemoryContainer } from "../../runtime/memory/engine.ts";
 import { LIES } from "./engine.ts";
 import type { SimHost } from "./host.ts";
 import { checkSeen } from "./seen-check.ts";
+import { shutDownMachines } from "./shutdowns.ts";
 import { ONCE } from "./workload.ts";
 import type { SimWorld } from "./world.ts";
 
@@ -24,6 +25,7 @@ const LAST_FAULTS = ["lies", "lies", "hangs"] as const;
 /** Lets engines misbehave while faults are on, and checks what users are told. */
 export function troubleEngines(world: SimWorld): void {
   checkSeen(world);
+  shutDownMachines(world);
   const { engineEveryMs, seed } = world.options;
   if (engineEveryMs !== null)
     new EngineFaults(world, new Prng(seed ^ 0xe961)).repeat(engineEveryMs);

@@ -123,8 +123,12 @@ export class EngineLink {
 
   #compare(truth: readonly ContainerStatus[]): void {
     const shown = this.lies.includes("lists nothing") ? [] : truth;
-    const list = shown.map(({ task, state, exitCode, health }) =>
-      Object.assign(bareStatus(task, state), { exitCode, health }),
+    const list = shown.map(({ task, state, exitCode, health, isInterrupted }) =>
+      Object.assign(
+        bareStatus(task, state),
+        { exitCode, health },
+        isInterrupted && { isInterrupted },
+      ),
     );
     for (const doubt of doubtsOf(this.#statuses.all(), list))
       this.#tell(this.#statuses.resolve(doubt, this.#inspect(doubt.task), this.#host.now()));

@@ -108,4 +108,11 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     find: "if (next.delayMs > 0) backOff(task, next.delayMs, now);",
     replace: "if (end.exitCode !== null) backOff(task, next.delayMs, now);",
   },
+  {
+    rule: "decision 0064",
+    name: "a task that its engine has stopped is complete",
+    file: "runtime/worker/restart.ts",
+    find: "end.exitCode === 0 && end.isInterrupted !== true;",
+    replace: "end.exitCode === 0;",
+  },
 ];

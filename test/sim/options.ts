@@ -51,6 +51,8 @@ export interface SimOptions {
   readonly engineFaultPerMille: number;
   /** How often an engine stops, hangs, lies or loses its containers. */
   readonly engineEveryMs: number | null;
+  /** How often an engine or a machine stops its containers, and comes back. */
+  readonly shutdownEveryMs: number | null;
   readonly requestEveryMs: number;
   /**
    * The longest additional time for reading a fetched snapshot. If it is not 0, some nodes also
@@ -213,6 +215,7 @@ export function drawOptions(seed: number): SimOptions {
     clockJumpEveryMs: drawInterval(new Prng(seed ^ 0xc10c)),
     engineFaultPerMille: rate(300, 200),
     engineEveryMs: drawInterval(new Prng(seed ^ 0xe961)),
+    shutdownEveryMs: drawInterval(new Prng(seed ^ 0x5d06)),
     requestEveryMs: prng.pick([15, 60, 250, 1_000]),
     fetchMs: rate(150, 5_000),
     rareEveryMs: maybe(300, 1_000, 5_000),
@@ -275,6 +278,7 @@ export function faultsOf(options: SimOptions): string[] {
     ["clock drift", options.clockDriftPerMille > 0],
     ["clock jump", options.clockJumpEveryMs !== null],
     ["engine in trouble", options.engineEveryMs !== null],
+    ["shutdown", options.shutdownEveryMs !== null],
     ["engine fault", options.engineFaultPerMille > 0],
   ];
   return names.filter(([, on]) => on).map(([name]) => name);
