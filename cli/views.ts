@@ -8,6 +8,7 @@ import type {
 } from "../node/core/views/types.ts";
 import { stateWord } from "./boundary.ts";
 import { formatAge } from "./duration.ts";
+import { runningText } from "./ended.ts";
 import { printTable } from "./output.ts";
 
 /** The tables of nodes, jobs, configs and tasks, which several commands share. */
@@ -94,16 +95,12 @@ export function printJobs(jobs: readonly JobView[], nowMs: number): void {
       job.name,
       job.status,
       String(job.version),
-      `${total(job, "healthy")}/${total(job, "desired") - total(job, "complete")}`,
+      runningText(job.services),
       formatAge(nowMs - Date.parse(job.updatedAt)),
       job.services.map((service) => service.name).join(", "),
     ]),
     (row) => jobStyle(jobs[row]?.status),
   );
-}
-
-function total(job: JobView, count: "healthy" | "desired" | "complete"): number {
-  return job.services.reduce((sum, service) => sum + service[count], 0);
 }
 
 export function jobStyle(status: JobView["status"] | undefined): "red" | "yellow" | null {
@@ -123,9 +120,9 @@ export function printServices(job: JobView): void {
     ]),
     (row) => {
       const service = job.services[row];
-      return service !== undefined && service.healthy + service.complete < service.desired
-        ? "yellow"
-        : null;
+      if (service === undefined) return null;
+      const { healthy, complete, ended = 0, desired } = service;
+      return healthy + complete - ended < desired ? "yellow" : null;
     },
   );
 }

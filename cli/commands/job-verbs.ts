@@ -3,6 +3,7 @@ import type { VersionView } from "../../node/core/views/history-types.ts";
 import type { JobView, WriteView } from "../../node/core/views/types.ts";
 import { type Client, pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
+import { noteEnded } from "../ended.ts";
 import { note, paint, print, printJson } from "../output.ts";
 import { parseTarget } from "../target.ts";
 import { waitForJob } from "../wait-job.ts";
@@ -116,9 +117,11 @@ async function change(
   else if (isStopped) note(`The job stays stopped until you run \`orch start ${name}\`.`);
   else if (wait) {
     const counts = job.services.map(
-      (each) => `${each.name} ${each.healthy + each.complete}/${each.desired}`,
+      ({ name: service, healthy, complete, ended = 0, desired }) =>
+        `${service} ${healthy + complete - ended}/${desired}`,
     );
     note("Job ", paint("green", name), ` is ${job.status} (${counts.join(", ")}).`);
+    noteEnded(job);
   }
 }
 

@@ -6,6 +6,7 @@ import type {
 } from "../../node/core/views/overlay-types.ts";
 import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
+import { runningText } from "../ended.ts";
 import { note, paint, print, printJson, printTable } from "../output.ts";
 import { portText } from "../views.ts";
 import { managerOrLocal } from "./no-manager.ts";
@@ -19,18 +20,16 @@ export async function serviceLs(context: CommandContext): Promise<void> {
   if (context.quiet) return printNames(services);
   printTable(
     ["NAME", "ADDRESS", "HEALTHY", "PORTS", "NETWORKS"],
-    services.map(
-      ({ name, address, endpointMode, healthy, desired, ports, nodePorts, networks }) => [
-        name,
-        endpointMode === "dnsrr" ? "dnsrr" : (address ?? "-"),
-        `${healthy}/${desired}`,
-        [
-          ...ports.map((port) => portText("*", port)),
-          ...nodePorts.map((port) => portText("host", port)),
-        ].join(", ") || "-",
-        networks.join(", ") || "-",
-      ],
-    ),
+    services.map(({ name, address, endpointMode, ports, nodePorts, networks, ...counts }) => [
+      name,
+      endpointMode === "dnsrr" ? "dnsrr" : (address ?? "-"),
+      runningText([counts]),
+      [
+        ...ports.map((port) => portText("*", port)),
+        ...nodePorts.map((port) => portText("host", port)),
+      ].join(", ") || "-",
+      networks.join(", ") || "-",
+    ]),
   );
 }
 

@@ -2,6 +2,7 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import type { JobView } from "../../node/core/views/types.ts";
 import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
+import { noteEnded } from "../ended.ts";
 import { imageSubmission } from "../image-job.ts";
 import { note, paint, print, printJson } from "../output.ts";
 import { noteIdle } from "../batch.ts";
@@ -66,9 +67,11 @@ export async function run(
   const outcome =
     job.status === "complete"
       ? `is complete (version ${job.version}`
-      : `runs (version ${job.version}, ${count}`;
+      : `runs${job.status === "degraded" ? " only in part" : ""} (version ${job.version}, ${count}`;
   note("Job ", paint("green", name), ` ${outcome}, ${seconds} s).`);
   noteIdle(job);
+  // A new job that is over as a whole was a one-off command.
+  if (!written.changed || job.status !== "complete") noteEnded(job);
   for (const line of urlLines(tasks.toSorted(bySlot))) print(line);
 }
 

@@ -1,7 +1,8 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { WriteView } from "../../node/core/views/types.ts";
+import type { JobView, WriteView } from "../../node/core/views/types.ts";
 import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
+import { noteEnded } from "../ended.ts";
 import { note, print, printJson } from "../output.ts";
 import { parseTarget } from "../target.ts";
 
@@ -14,11 +15,13 @@ export async function start({ client, json, quiet }: CommandContext, text: strin
     throw new OrchError(fault("usage", message, `Use \`orch start ${service}\`.`));
   }
   const isService = target.kind === "service";
-  const path = pathOf("jobs", isService ? target.job : target.name, "/start");
+  const name = isService ? target.job : target.name;
+  const path = pathOf("jobs", name, "/start");
   const body = isService ? { service: target.service } : {};
   const written = await client.write<WriteView>("POST", path, body);
   if (json) return printJson(written);
   if (quiet) return print(text);
   const what = `${isService ? "Service" : "Job"} ${text}`;
   note(written.changed ? `${what} is starting.` : `${what} was not stopped.`);
+  noteEnded(await client.get<JobView>(pathOf("jobs", name)));
 }

@@ -38,12 +38,3 @@ it("a rejected task explains nothing when its slot has a new task", () => {
   expect(cluster.state.tasksOfJob("j")).toHaveLength(3);
   expect(explained(cluster)).toEqual([]);
 });
-
-it("a task that has completed leaves no gap if it need not run again", () => {
-  const cluster = placed();
-  const restart = { ...serviceSpec("s").restart, condition: "on-failure" } as const;
-  cluster.put("j", serviceSpec("s", { restart }));
-  cluster.settle();
-  cluster.report(cluster.task("j", "s", 1), "complete");
-  expect(explained(cluster)).toEqual([]);
-});

@@ -12,6 +12,7 @@ import { firstSlots, type SlotSet, wantedSlots } from "../../../scheduler/slots.
 import type { Task } from "../../../state/task.ts";
 import { isTerminal } from "../../../state/task.ts";
 import { dateOf } from "./date.ts";
+import { endedText, hasEndedService } from "./ended.ts";
 import { lossRules } from "./maintenance.ts";
 import { messageText } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
@@ -23,6 +24,8 @@ interface Tally {
   running: number;
   healthy: number;
   complete: number;
+  /** Those complete tasks that nobody has asked to complete. */
+  ended: Task[];
   /** Slots that still run an earlier version of the service. */
   outdated: number;
   /** Slots whose task has failed and is not replaced, or waits for a service that has failed. */
@@ -50,6 +53,7 @@ export function jobView(state: ClusterState, job: Job): JobView {
   const stopped = new Set(job.stopped);
   const total = { desired: 0, healthy: 0, complete: 0, failed: 0, starting: 0, troubled: 0 };
   const services: ServiceView[] = [];
+  let hasGap = false;
   for (const service of job.spec.services) {
     const wanted = stopped.has(service.name) ? firstSlots(0) : wantedSlots(state, job, service);
     const desired = wanted.size;
@@ -75,6 +79,8 @@ export function jobView(state: ClusterState, job: Job): JobView {
     total.failed += tally.failed;
     total.starting += tally.starting;
     total.troubled += tally.troubled;
+    // The condition `none` says that the service is meant to run only once.
+    hasGap ||= tally.ended.length > 0 && service.restart.condition !== "none";
   }
   return {
     name: job.name,
@@ -84,7 +90,7 @@ export function jobView(state: ClusterState, job: Job): JobView {
       ? "removing"
       : stopped.size === job.spec.services.length
         ? "stopped"
-        : statusOf(total),
+        : statusOf(total, hasGap),
     services,
     createdAt: dateOf(job.createdAtMs, state),
     updatedAt: dateOf(job.updatedAtMs, state),
@@ -93,16 +99,19 @@ export function jobView(state: ClusterState, job: Job): JobView {
 
 const NO_SLOTS: Slots = new Map();
 
-function statusOf(total: {
-  readonly desired: number;
-  readonly healthy: number;
-  readonly complete: number;
-  readonly failed: number;
-  readonly starting: number;
-  readonly troubled: number;
-}): JobView["status"] {
+function statusOf(
+  total: {
+    readonly desired: number;
+    readonly healthy: number;
+    readonly complete: number;
+    readonly failed: number;
+    readonly starting: number;
+    readonly troubled: number;
+  },
+  hasGap: boolean,
+): JobView["status"] {
   if (total.complete === total.desired && total.desired > 0) return "complete";
-  if (total.healthy + total.complete === total.desired) return "running";
+  if (total.healthy + total.complete === total.desired) return hasGap ? "degraded" : "running";
   if (total.failed + total.complete === total.desired) return "failed";
   if (total.healthy + total.complete + total.starting === total.desired) return "pending";
   return total.healthy + total.failed + total.troubled > 0 ? "degraded" : "pending";
@@ -122,6 +131,7 @@ function tallyOf(
     running: 0,
     healthy: 0,
     complete: 0,
+    ended: [],
     outdated: 0,
     failed: 0,
     starting: 0,
@@ -137,6 +147,7 @@ function tallyOf(
     const isSeen = task?.state === "running" && task.pause === null && !isLost;
     if (isSeen && task.version < version) tally.outdated += 1;
     if (isSeen) tally.running += 1;
+    if (task !== undefined && hasEndedService(state, task)) tally.ended.push(task);
     if (isSeen && task.healthy !== false) tally.healthy += 1;
     else if (task?.state === "complete" && service.restart.condition !== "any") tally.complete += 1;
     else {
@@ -203,6 +214,7 @@ function serviceView(
     running: tally.running,
     healthy: tally.healthy,
     complete: tally.complete,
+    ...(tally.ended.length > 0 && { ended: tally.ended.length }),
     ...(isBatch(service) ? { failed: tally.failed } : {}),
     outdated: tally.outdated,
     desired,
@@ -230,6 +242,9 @@ function messageOf(tally: Tally, desired: number, stopped: boolean): string {
   const old = tally.outdated;
   const update = old === 0 ? "" : `${old} of ${desired} not updated yet`;
   if (missing === 0) return [update, tally.trouble].filter((text) => text !== "").join("; ");
+  const [ended] = tally.ended;
+  if (missing === tally.complete && ended !== undefined)
+    return `${tally.ended.length} of ${desired} ${endedText(ended)}`;
   if (missing === tally.complete) return `${missing} of ${desired} complete`;
   const idle = desired - tally.running - tally.complete;
   if (idle > 0) return `${idle} of ${desired} not running; ${tally.trouble}`;

@@ -54,6 +54,9 @@ export interface ServiceAddressView {
   readonly endpointMode: "vip" | "dnsrr";
   readonly healthy: number;
   readonly desired: number;
+  /** As in `ServiceView`, but both are absent if they are 0. */
+  readonly complete?: number;
+  readonly ended?: number;
   /** The ports that every node answers. */
   readonly ports: readonly IngressPort[];
   /** The ports that only the nodes of its tasks answer. */

@@ -87,12 +87,19 @@ export function listServices(state: ClusterState): readonly ServiceAddressView[]
       endpointMode: service.endpointMode ?? "vip",
       healthy: services[i]?.healthy ?? 0,
       desired: services[i]?.desired ?? 0,
+      ...endsOf(services[i] ?? {}),
       ports: job.stopped.includes(service.name) ? [] : ingressPorts(service),
       nodePorts: portsOnNodes(state, job.name, service.name),
       networks: networkKeys(job.name, service),
     }));
   });
   return views.toSorted(byName);
+}
+
+type Ends = Pick<ServiceAddressView, "complete" | "ended">;
+
+function endsOf({ complete = 0, ended = 0 }: Ends): Ends {
+  return { ...(complete > 0 && { complete }), ...(ended > 0 && { ended }) };
 }
 
 function portsOnNodes(

@@ -345,8 +345,8 @@ describe("a job", () => {
     const cluster = placed();
     report(cluster, 1, "complete");
     report(cluster, 2, "running");
-    expect(jobOf(cluster, "j").status).toBe("running");
-    expect(serviceOf(cluster, "j")?.message).toBe("1 of 2 complete");
+    expect(jobOf(cluster, "j").status).toBe("degraded");
+    expect(serviceOf(cluster, "j")?.message).toMatch(/^1 of 2 ended with exit code 0/u);
     report(cluster, 2, "complete");
     expect(jobOf(cluster, "j").status).toBe("complete");
     const other = placed();

@@ -4,6 +4,7 @@ import type { TaskMessage } from "../../../state/reason.ts";
 import { claimOf } from "../../../state/priority.ts";
 import type { Task } from "../../../state/task.ts";
 import { isUp } from "../../../state/rollout.ts";
+import { endedText, hasEndedService } from "./ended.ts";
 
 /**
  * Returns why a task is in its state. The task's record has a message only if its worker or the
@@ -13,6 +14,7 @@ export function taskMessage(state: ClusterState, task: Task): TaskMessage {
   if (task.isOverdue === true && task.state !== "complete") return { code: "overdue" };
   if (task.preempted !== undefined && task.state !== "complete")
     return { code: "preempted", by: task.preempted.by };
+  if (hasEndedService(state, task)) return endedText(task);
   const claim = claimOf(task);
   if (claim !== undefined) {
     const nodeName = state.nodes.get(claim.node)?.name ?? claim.node;

@@ -124,6 +124,11 @@ export interface ServiceView {
   readonly healthy: number;
   /** How many tasks have done their work and need not run again. */
   readonly complete: number;
+  /**
+   * How many of these belong to a service that is no batch work, and that no other service waits
+   * for to complete. Absent if there are none.
+   */
+  readonly ended?: number;
   /** How many tasks run an earlier version of the service, and will be replaced. */
   readonly outdated: number;
   readonly rollout?: RolloutView;
@@ -188,8 +193,8 @@ export interface TaskView {
   readonly healthy: boolean | null;
   /**
    * Why the container does not run although the state is `running`. `restart`: it waits for its
-   * next attempt. `order`: its machine has restarted, and it waits for services that it depends on.
-   * `unseen`: its node has just started. Null if the container runs.
+   * next attempt. `order`: its engine or machine has stopped it, and it waits for the engine and
+   * for services that it depends on. `unseen`: its node has just started. Null if it runs.
    */
   readonly pause: "restart" | "order" | "unseen" | null;
   readonly attempts: number;

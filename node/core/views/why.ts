@@ -2,7 +2,9 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { slotName } from "../../../state/ids.ts";
 import type { Decision, Tie } from "../../../state/reason.ts";
 import type { Task } from "../../../state/task.ts";
+import { explainsEmptySlot } from "./empty-slot.ts";
 import { causeOf, messageText } from "./reason.ts";
+import { taskMessage } from "./task-message.ts";
 import type { ScoreView, WhyView } from "./why-types.ts";
 
 export const TIES: Readonly<Record<Tie, string>> = {
@@ -24,8 +26,17 @@ const ADVANTAGES: Readonly<Record<string, string>> = {
   tasks: "fewer tasks",
 };
 
-/** Explains where a task is, or why it is pending, from what was committed with the decision. */
+/** Explains where a task is or why it is pending, and how it has ended if its slot is empty now. */
 export function whyView(state: ClusterState, task: Task): WhyView {
+  const view = placementView(state, task);
+  if (task.node === null || !explainsEmptySlot(state, task)) return view;
+  const why = messageText(taskMessage(state, task), state);
+  const end = `It is ${task.state} now${why === "" ? "" : `: ${why.replace(/\.$/u, "")}`}`;
+  return { ...view, message: `${view.message}. ${end}` };
+}
+
+/** Explains the placement from what was committed with the decision. */
+function placementView(state: ClusterState, task: Task): WhyView {
   const { decision, message, node } = task;
   const nodeName = node === null ? null : (state.nodes.get(node)?.name ?? node);
   const slot = slotName(task.job, task.service, task.slot);

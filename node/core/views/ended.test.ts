@@ -1,0 +1,45 @@
+import { expect, test } from "vitest";
+import { present } from "../../../lib/assert.ts";
+import type { ServiceSpec } from "../../../state/spec.ts";
+import { serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
+import { explainsEmptySlot } from "./empty-slot.ts";
+import { jobView } from "./job.ts";
+import { listServices } from "./overlay.ts";
+import { whyView } from "./why.ts";
+
+const { restart } = serviceSpec("s");
+const AWAITS = { service: "s", condition: "completed", isRequired: true, restarts: false } as const;
+
+/** Returns what the views say when `s` has completed and `web` runs. */
+function views(own: Partial<ServiceSpec>, web: Partial<ServiceSpec> = {}): object {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  const s = { replicas: 1, restart: { ...restart, condition: "on-failure" }, ...own } as const;
+  cluster.put("j", serviceSpec("s", s), serviceSpec("web", { replicas: 1, ...web }));
+  cluster.pass();
+  cluster.report(cluster.task("j", "s", 1), "complete");
+  cluster.settle();
+  const { state } = cluster;
+  const task = cluster.task("j", "s", 1);
+  const { status, services } = jobView(state, present(state.jobs.get("j"), "the job exists"));
+  const texts = [services[0]?.message, whyView(state, task).message];
+  return {
+    status,
+    isListed: explainsEmptySlot(state, task),
+    ended: [services[0]?.ended, listServices(state)[0]?.ended],
+    hints: texts.filter((text) => text?.includes("`orch restart j.s`")).length,
+  };
+}
+
+test("a service that has ended is in every view", () => {
+  const shown = { isListed: true, ended: [1, 1], hints: 2 };
+  expect(views({})).toEqual({ status: "degraded", ...shown });
+  const once = { restart: { ...restart, condition: "none" } } as const;
+  expect(views(once)).toEqual({ status: "running", ...shown });
+});
+
+test("work that was meant to complete is no fault", () => {
+  const fine = { status: "running", isListed: false, ended: [undefined, undefined], hints: 0 };
+  expect(views({ type: "batch" })).toEqual(fine);
+  expect(views({}, { dependsOn: [AWAITS] })).toEqual(fine);
+});
