@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { Nat } from "../../test/fixtures/nat.ts";
-import { hasProgram, PROGRAM_PATH, run } from "./command.ts";
+import { need } from "../../test/needs/need.ts";
+import { PROGRAM_PATH, run } from "./command.ts";
 
 test("a program gets its whole input through a pipe, and its words as they are", async () => {
   const input = "line\n".repeat(200_000);
@@ -18,7 +18,8 @@ test.each([undefined, "unread\n".repeat(200_000)])("a failure says why (%#)", as
   await expect(run("orch-missing", [], input)).rejects.toThrow(/ENOENT|not found/);
 });
 
-test.skipIf(Nat.lacks() !== null || !hasProgram("nft"))("nft may refuse a socket", () => {
+test("nft may refuse a socket", () => {
+  need("namespaces", "nft");
   const folder = mkdtempSync(join(tmpdir(), "orch-nft-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const wrapper = `#!/bin/sh

@@ -244,6 +244,7 @@ export class Overlay {
   /** Ends the work. The kernel keeps its tables, so traffic goes on. */
   async close(): Promise<void> {
     this.#host = null;
+    this.#plane?.agent.stopStarting();
     for (const each of [this.#rounds, this.#linking, this.#saving]) each.stop();
     await Promise.all([this.#rounds.now(), this.#saving.now()]);
     await this.#save().catch(() => undefined);

@@ -1,8 +1,9 @@
 import { once } from "node:events";
 import { mkdirSync, rmSync, statSync } from "node:fs";
-import { connect, createServer, type Socket } from "node:net";
+import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { listen, serve } from "../../runtime/daemon/handover.ts";
 import { closeWhenGone } from "../api/socket.ts";
 import { SOCKET, TASKS } from "./paths.ts";
 
@@ -41,18 +42,27 @@ async function relay(client: Socket): Promise<void> {
   node.on("close", () => client.destroySoon());
 }
 
-const [, , folder = ""] = process.argv;
+/** Makes the node replace the running tasks, because they have mounted another socket. */
+function forgetTasks(): void {
+  rmSync(TASKS, { recursive: true, force: true });
+  mkdirSync(TASKS);
+}
+
+async function open(hasPredecessor: true | null): Promise<void> {
+  if (hasPredecessor === null) forgetTasks();
+  // `docker exec -i` closes its input, and then still reads the output.
+  const { server, isInherited } = await listen({ path: SOCKET }, (client) => void relay(client));
+  server.maxConnections = MAX_CONNECTIONS;
+  if (hasPredecessor !== null && !isInherited) forgetTasks();
+}
+
+const folder = process.argv.at(-1) ?? "";
 process.umask(0o077);
 process.chdir(folder);
-for (const name of [TASKS, SOCKET]) rmSync(name, { recursive: true, force: true });
-mkdirSync(TASKS);
-// `docker exec -i` closes its input, and then still reads the output.
-const server = createServer({ allowHalfOpen: true }, (client) => void relay(client));
-server.maxConnections = MAX_CONNECTIONS;
-await once(server.listen(SOCKET), "listening");
-// A connection that cannot be accepted must not end the others.
-server.on("error", () => {});
+await serve<true>({ open, state: () => true, retire: () => {} });
 
 const { ino } = statSync(SOCKET);
-while (statSync(join(folder, SOCKET), { throwIfNoEntry: false })?.ino === ino) await delay(LOOK_MS);
-process.exit(0);
+// Only sockets keep the process alive, so a retired relay ends with its last connection.
+setInterval(() => {
+  if (statSync(join(folder, SOCKET), { throwIfNoEntry: false })?.ino !== ino) process.exit(0);
+}, LOOK_MS).unref();

@@ -1,11 +1,11 @@
-import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { once } from "node:events";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { chmod, chown, mkdir, stat, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { startDaemon } from "../../runtime/daemon/launch.ts";
+import { Renewal } from "../../runtime/daemon/renewal.ts";
 import { engineAddresses } from "../../runtime/docker/address.ts";
 import type { ContainerSpec } from "../../runtime/engine.ts";
 import type { Engines } from "../../runtime/engines.ts";
@@ -14,10 +14,7 @@ import { withSocketAt } from "../../state/swarm/socket.ts";
 import { answers } from "../api/socket.ts";
 import type { NodeLoop } from "../event-loop.ts";
 import { FOLDER, SOCKET, TASKS } from "./paths.ts";
-import { programFile } from "../../runtime/installation.ts";
 
-const START_MS = 15_000;
-const LOOK_MS = 20;
 const CHECK_MS = 2_000;
 const REQUEST_MS = 10_000;
 
@@ -34,11 +31,19 @@ interface Followed {
 export class SocketRelay {
   readonly #folder: string;
   readonly #socket: string;
+  readonly #renewal: Renewal;
   #starting: Promise<void> | null = null;
 
   constructor(dataDir: string) {
     this.#folder = resolve(dataDir, FOLDER);
     this.#socket = join(this.#folder, SOCKET);
+    this.#renewal = new Renewal({
+      daemon: "relay",
+      folder: this.#folder,
+      words: [this.#folder],
+      // It only copies bytes, and to end it would restart its tasks.
+      displace: () => Promise.resolve("until no task uses it"),
+    });
   }
 
   /** Returns the container with the relay's socket among its mounts, if it should have it. */
@@ -87,6 +92,7 @@ export class SocketRelay {
     const wanted = users.flatMap(({ task, desired }) => (desired === "running" ? task : []));
     if (wanted.length === 0) return;
     await this.#run();
+    this.#renewal.tend(log);
     const isUnmarked = (task: TaskId): boolean => !existsSync(this.#markOf(task));
     if (!wanted.some(isUnmarked)) return;
     // Only running containers are measured. The others get the new socket when they start.
@@ -130,20 +136,6 @@ export class SocketRelay {
   async #start(): Promise<void> {
     if (await answers(this.#socket)) return;
     await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-    const program = programFile("relay");
-    const words = ["--max-semi-space-size=1", program, this.#folder];
-    const child = spawn(process.execPath, words, { detached: true, stdio: "ignore" });
-    child.unref();
-    await once(child, "spawn");
-    const untilMs = performance.now() + START_MS;
-    while (!(await answers(this.#socket))) {
-      const end = child.exitCode ?? child.signalCode;
-      if (end !== null) throw new Error(`the relay ended at once (${end})`);
-      if (performance.now() > untilMs) {
-        child.kill("SIGKILL");
-        throw new Error(`the relay did not start within ${START_MS / 1_000} s`);
-      }
-      await delay(LOOK_MS);
-    }
+    await startDaemon("relay", [this.#folder], async () => (await answers(this.#socket)) || null);
   }
 }

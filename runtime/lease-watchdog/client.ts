@@ -1,25 +1,14 @@
-import { spawn } from "node:child_process";
 import { mkdirSync } from "node:fs";
-import { setTimeout as delay } from "node:timers/promises";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { LEASE_START_MS } from "../../state/lease.ts";
 import { machineUptimeMs } from "../clock.ts";
+import { startDaemon } from "../daemon/launch.ts";
+import { buildId } from "../installation.ts";
 import { signalGroup } from "../process/shim.ts";
 import type { LeaseGuard } from "../worker/lease.ts";
 import { type LeaseRecord, readWatchdog, readLease, writeLease } from "./file.ts";
-import { programFile } from "../installation.ts";
-
-/**
- * How long a watchdog may take to start. A busy machine needs one or two seconds. After a timeout,
- * the step that needs the watchdog is repeated.
- */
-const START_MS = 5_000;
-const LOOK_MS = 20;
-
-/** These flags keep V8's memory small, because a watchdog waits most of the time. */
-const WATCHDOG_FLAGS: readonly string[] = ["--max-semi-space-size=1"];
 
 export interface WatchdogOptions {
   /** The part of the node's data folder in which the drivers keep their files. */
@@ -35,7 +24,7 @@ export interface WatchdogOptions {
  * Starts the node's watchdog if leased tasks run. A file tells the watchdog which tasks these are
  * and when the lease expires. The watchdog is a separate process (main.ts), so that it can end the
  * tasks even if the node's own process is killed or suspended. A running watchdog from an earlier
- * process is reused.
+ * process is reused if it is of the same build. Otherwise it works until the new one ends it.
  */
 export class WatchdogClient {
   readonly #options: WatchdogOptions;
@@ -130,25 +119,13 @@ export class WatchdogClient {
   }
 
   async #start(): Promise<void> {
-    if (readWatchdog(this.#options.folder) !== null) return;
-    const program = programFile("watchdog");
-    const child = spawn(process.execPath, [...WATCHDOG_FLAGS, program, this.#options.folder], {
-      detached: true,
-      stdio: "ignore",
-      cwd: "/",
-    });
-    child.unref();
-    let failure: unknown = null;
-    child.on("error", (error) => (failure = error));
-    const untilMs = performance.now() + START_MS;
-    while (readWatchdog(this.#options.folder) === null) {
-      if (failure !== null) throw failure;
-      if (child.exitCode !== null)
-        throw new Error(`the watchdog ended with code ${child.exitCode}`);
-      if (performance.now() > untilMs)
-        throw new Error(`the watchdog did not start within ${START_MS / 1_000} s`);
-      await delay(LOOK_MS);
-    }
+    const { folder } = this.#options;
+    if (readWatchdog(folder)?.build === buildId()) return;
+    await startDaemon(
+      "watchdog",
+      [folder],
+      () => readWatchdog(folder)?.build === buildId() || null,
+    );
   }
 }
 

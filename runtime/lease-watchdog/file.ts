@@ -1,6 +1,7 @@
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { ownBuild } from "../daemon/launch.ts";
 import type { EngineAddress } from "../docker/address.ts";
 import { bootId, isAlive, type GroupLeader, ownGroupLeader } from "../process/shim.ts";
 import type { Owner } from "../owner.ts";
@@ -9,6 +10,10 @@ import type { LeaseGuard } from "../worker/lease.ts";
 /**
  * A node and its watchdog communicate through these files in the data folder. They need not be
  * synced to disk, because no container survives a power failure.
+ *
+ * A watchdog of any other build may read the lease, and it checks no version. So the name of the file
+ * is its version: lease.json may only gain fields that a watchdog can safely ignore. Any other change
+ * needs a new name, and lease.json must still be written until the old watchdog has ended.
  */
 
 /** The tasks that must end when the node's lease expires, and the engine that may run them. */
@@ -64,13 +69,19 @@ function isWritten(value: unknown): value is Written {
   return Number.isFinite(until) && Array.isArray(tasks) && "docker" in value && "boot" in value;
 }
 
+interface WatchdogProcess extends GroupLeader {
+  /** The watchdog of the release 42d1f2c does not name its build. */
+  readonly build?: string;
+}
+
 function pidPath(folder: string): string {
   return join(folder, "watchdog.pid");
 }
 
 /** Writes the file that identifies this process as the watchdog. */
 export function writePid(folder: string): void {
-  writeFileSync(`${pidPath(folder)}.new`, JSON.stringify(ownGroupLeader()), { mode: 0o600 });
+  const own: WatchdogProcess = { ...ownGroupLeader(), build: ownBuild() };
+  writeFileSync(`${pidPath(folder)}.new`, JSON.stringify(own), { mode: 0o600 });
   renameSync(`${pidPath(folder)}.new`, pidPath(folder));
 }
 
@@ -83,9 +94,18 @@ export function removePid(folder: string): void {
 }
 
 /** Returns the process of the running watchdog, or null if none runs. */
-export function readWatchdog(folder: string): GroupLeader | null {
+export function readWatchdog(folder: string): WatchdogProcess | null {
+  return readProcess(pidPath(folder));
+}
+
+/** The running watchdogs of all builds. That of the release 2bb5158 has a file of its own. */
+export function readWatchdogs(folder: string): readonly GroupLeader[] {
+  return [pidPath(folder), join(folder, "keeper.pid")].flatMap((path) => readProcess(path) ?? []);
+}
+
+function readProcess(path: string): WatchdogProcess | null {
   try {
-    const said: unknown = JSON.parse(readFileSync(pidPath(folder), "utf8"));
+    const said: unknown = JSON.parse(readFileSync(path, "utf8"));
     return isLeader(said) && isAlive(said) ? said : null;
   } catch {
     return null;

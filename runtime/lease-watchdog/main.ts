@@ -4,11 +4,11 @@ import { runWatchdog } from "./watchdog.ts";
 
 /**
  * This is the program of the watchdog process. The node starts it with the folder of its drivers as
- * the argument. The watchdog ignores the signals that end the node, because it must outlive the
- * node.
+ * the last argument. The watchdog ignores the signals that end the node, because it must outlive
+ * the node.
  */
 
-const [, , folder = ""] = process.argv;
+const folder = process.argv.at(-1) ?? "";
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => undefined);
 await runWatchdog(folder, (line) => {
   try {

@@ -1,7 +1,8 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
+import { present } from "../../lib/assert.ts";
 import { taskId } from "../../state/ids.ts";
 import { EngineBench, specOf } from "../../test/compliance/engine.ts";
 import { type DockerEngine, startDockerEngine } from "../../test/fixtures/docker-engine.ts";
@@ -9,16 +10,19 @@ import { until } from "../../test/fixtures/node-process.ts";
 import { epochMs, machineUptimeMs } from "../clock.ts";
 import { DockerDriver } from "../docker/driver.ts";
 import type { Driver } from "../engine.ts";
+import { buildId } from "../installation.ts";
 import { PROCESS_LOG_BOUND, ProcessDriver } from "../process/driver.ts";
-import { bootId } from "../process/shim.ts";
+import { bootId, isAlive } from "../process/shim.ts";
 import { WatchdogClient } from "./client.ts";
-import { type LeaseRecord, writeLease } from "./file.ts";
+import { type LeaseRecord, readWatchdog, writeLease } from "./file.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
 
 /**
  * These tests run a watchdog as a real process with real tasks. It must end the tasks when the
  * lease is not renewed.
  */
+
+vi.mock("../installation.ts", { spy: true });
 
 const IMAGE = "orch-test/busybox:1";
 /** No other test uses this owner, because tests may share an engine. */
@@ -130,6 +134,47 @@ test("the next process of the node uses the same watchdog and lease", async () =
   second.update(guard(20_000));
   await second.whenReady();
   expect(readFileSync(join(folder, "watchdog.pid"), "utf8")).toBe(pid);
+});
+
+test("the watchdog of another build works until its successor does", async () => {
+  const bench = await running(
+    new ProcessDriver({ dataDir: folder, logBound: PROCESS_LOG_BOUND, owner: OWNER }),
+    null,
+  );
+  const first = watchdog();
+  first.update(guard(600_000));
+  await first.whenReady();
+  const old = present(readWatchdog(folder), "it is ready");
+  vi.mocked(buildId).mockReturnValue("next");
+  const second = watchdog();
+  second.update(guard(600_000));
+  const look = (): boolean => {
+    const isOldAlive = isAlive(old);
+    expect(isOldAlive || readWatchdog(folder)?.build === "next").toBe(true);
+    return isOldAlive;
+  };
+  await until(
+    () => "the old watchdog still runs",
+    async () => (look() ? null : true),
+    SOON_MS,
+    1,
+  );
+  second.update(guard(1));
+  await ended(bench);
+});
+
+test("lease.json has what the watchdogs of all releases read", async () => {
+  const kept = watchdog();
+  kept.update(guard(20_000));
+  await kept.whenReady();
+  const record = JSON.parse(readFileSync(join(folder, "lease.json"), "utf8"));
+  const inUptime = expect.closeTo(machineUptimeMs() + 20_000, -5);
+  expect(record).toEqual({
+    boot: bootId(),
+    untilUptimeMs: inUptime,
+    tasks: [{ task: TASK, graceMs: GRACE_MS, untilMs: inUptime }],
+    docker: null,
+  });
 });
 
 test("nothing starts if the lease has expired", async () => {

@@ -2,11 +2,12 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { TaskId } from "../../state/ids.ts";
 import { machineUptimeMs } from "../clock.ts";
-import type { DockerDriver } from "../docker/driver.ts";
+// This is loaded at once, because an upgrade may delete the file before it is needed.
+import { DockerDriver } from "../docker/driver.ts";
 import { readRun } from "../process/run.ts";
 import { isAlive, type GroupLeader, signalGroup } from "../process/shim.ts";
 import type { LeasedTask } from "../worker/lease.ts";
-import { type LeaseRecord, readLease, removePid, writePid } from "./file.ts";
+import { type LeaseRecord, readLease, readWatchdogs, removePid, writePid } from "./file.ts";
 
 const LOOK_MS = 200;
 const RETRY_MS = 1_000;
@@ -25,9 +26,15 @@ const IDLE_MS = 60_000;
  */
 export async function runWatchdog(folder: string, log: (line: string) => void): Promise<void> {
   const watchdog = new Watchdog(folder, log);
+  const predecessors = [...readWatchdogs(folder)];
   writePid(folder);
   for (;;) {
-    while (watchdog.check()) await delay(LOOK_MS);
+    while (watchdog.check()) {
+      // A predecessor that is stopping a task must finish, or the task would get its grace twice.
+      if (predecessors.length > 0 && watchdog.isCalm)
+        for (const predecessor of predecessors.splice(0)) signalGroup(predecessor, "SIGKILL");
+      await delay(LOOK_MS);
+    }
     // The node may write a new task to the file at this moment. Then either the node sees no
     // watchdog and starts one, or this watchdog sees the task in its last check.
     removePid(folder);
@@ -50,6 +57,14 @@ class Watchdog {
     this.#log = log;
   }
 
+  /** Whether the lease could be read, and no task in it can be in its grace period. */
+  get isCalm(): boolean {
+    const now = machineUptimeMs();
+    const isEnding = ({ untilMs, graceMs }: LeasedTask): boolean =>
+      untilMs <= now && now < untilMs + LAG_MS + graceMs + RETRY_MS;
+    return readLease(this.#folder)?.tasks.some(isEnding) === false;
+  }
+
   /**
    * Reads the lease and ends the tasks whose lease has expired. Returns false if there was nothing
    * to do for IDLE_MS.
@@ -62,8 +77,6 @@ class Watchdog {
     for (const leased of tasks) {
       const leader = readRun(join(this.#folder, "tasks", leased.task))?.leader;
       if (leader !== undefined) this.#leaders.set(leased.task, leader);
-      // Load the Docker client early, because the disk may have failed by the time it is needed.
-      else if (this.#note.docker !== null) void loadDocker().catch(this.#failed);
       if (now < leased.untilMs + LAG_MS) this.#busyAtMs = now;
       else this.#end(leased);
     }
@@ -107,15 +120,6 @@ async function endTask(
   }
 }
 
-/**
- * Imports the Docker driver only here, because it is large and a node without Docker never needs
- * it.
- */
-async function loadDocker(): Promise<typeof DockerDriver> {
-  const module = await import("../docker/driver.ts");
-  return module.DockerDriver;
-}
-
 async function stopProcess(
   leader: GroupLeader,
   leased: LeasedTask,
@@ -134,8 +138,7 @@ async function stopContainer(
   { task, graceMs }: LeasedTask,
   say: (line: string) => void,
 ): Promise<void> {
-  const Docker = await loadDocker();
-  const driver = new Docker(docker);
+  const driver = new DockerDriver(docker);
   const isRunning = await new Promise<boolean>((resolve) => {
     driver.list((outcome) => {
       // If the engine cannot list containers, try to stop the task anyway.

@@ -1,13 +1,16 @@
 import { randomBytes } from "node:crypto";
+import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { buffer } from "node:stream/consumers";
+import { buffer, text } from "node:stream/consumers";
 import dns, { type RecordType } from "dns-packet";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { assert } from "../../../lib/assert.ts";
+import { buildId } from "../../../runtime/installation.ts";
+import { leaderOf } from "../../../runtime/process/shim.ts";
 import { nodeId } from "../../../state/ids.ts";
 import { Directory } from "../../../state/overlay/directory.ts";
 import { ownHost } from "../../../test/fixtures/loopback.ts";
@@ -18,6 +21,8 @@ import { CODES, framed, readQuery, writeAnswer } from "./dns-message.ts";
 import { findAgents } from "./process.ts";
 import { bindUdp, listenTcp } from "./sockets.ts";
 import { isOutside, Upstream } from "./upstream.ts";
+
+vi.mock("../../../runtime/installation.ts", { spy: true });
 
 // Loopback addresses stand for the node and its containers.
 const block = ownHost().replace(/\d+$/, "");
@@ -179,6 +184,35 @@ test("the process goes on without its node, and the next node adopts it", async 
   await agent.sync(null, new Set());
   expect([...agent.heldPorts]).toEqual(["7380/udp"]);
   expect(await pids()).toEqual(before);
+});
+
+test("the process of another build hands over its ports, and finishes its connections", async () => {
+  const ports = [{ host: 7_380, container: 7_381, protocol: "tcp" as const }];
+  closing(await listenTcp(at(21), 7_381, (socket) => socket.pipe(socket)));
+  await put(service("a.b", "10.192.0.3", { ports }), task("a.b", at(21)));
+  const [old = 0] = await pids();
+  const lasting = connect(7_380, at(1));
+  await once(lasting, "connect");
+  vi.mocked(buildId).mockReturnValue("next");
+  agent.close();
+  const lines: string[] = [];
+  agent = new Agent({ ...parts, log: (line) => lines.push(line) });
+  await agent.sync(null, new Set());
+  await agent.repair();
+  const request = () => text(connect(7_380, at(1)).end("new"));
+  while (lines.length === 0) expect(await request()).toBe("new");
+  expect(lines).toEqual(["The agent of another build has handed over to one of next"]);
+  expect(await agent.repair()).toBeNull();
+  expect([await request(), ...agent.heldPorts]).toEqual(["new", "7380/tcp"]);
+  const commands = (await pids()).map((pid) => readFileSync(`/proc/${pid}/cmdline`, "utf8"));
+  expect(commands).toEqual([expect.stringContaining("--build=next")]);
+  expect(await text(lasting.end("old"))).toBe("old");
+  await expect.poll(() => leaderOf(old)).toBeNull();
+  expect(await ask(BLOG, "db")).toMatchObject(gives("10.192.0.2"));
+  const other = closing(createSocket({ type: "udp4", reuseAddr: true }));
+  await expect(once(other.bind(NAME_SERVER_PORT, at(2)), "listening")).rejects.toThrow(
+    "EADDRINUSE",
+  );
 });
 
 test("a killed process is noticed at once, and the next one gets all rows", async () => {

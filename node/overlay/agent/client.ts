@@ -1,13 +1,16 @@
 import { rm } from "node:fs/promises";
-import type { Socket } from "node:net";
 import { join } from "node:path";
+import { handOver } from "../../../runtime/daemon/handover.ts";
+import type { Command } from "../../../runtime/daemon/launch.ts";
+import { Renewal } from "../../../runtime/daemon/renewal.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Changed, Directory, Replaced } from "../../../state/overlay/directory.ts";
 import type { Site } from "../site.ts";
+import { hasLastingConnection } from "./displace.ts";
 import { Link } from "./link.ts";
-import { adoptAgent, killAgents, startAgent } from "./process.ts";
-import { type PortReport, SOCKET_NAME } from "./protocol.ts";
+import { adoptAgent, type Connection, killAgents, startAgent, wordsOf } from "./process.ts";
+import { type Inheritance, type PortReport, type Rows, SOCKET_NAME } from "./protocol.ts";
 
 interface AgentParts {
   readonly site: Site;
@@ -21,10 +24,15 @@ const RESTARTED = "the agent had ended or did not answer, and was started again"
 
 /**
  * Keeps the agent's process (main.ts) running, and gives it the rows. It adopts the process of an
- * earlier node. Calls must not overlap, except for `lookup`.
+ * earlier node, and has it replaced if it is of another build.
+ * Calls must not overlap, except for `lookup`.
  */
 export class Agent {
   readonly #parts: AgentParts;
+  readonly #renewal: Renewal;
+  readonly #stopping: AbortController = new AbortController();
+  /** While one agent displaces another, neither can take rows. */
+  #displacing: Promise<unknown> = Promise.resolve();
   #link: Link | null = null;
   #silent: readonly NodeId[] = [];
   #held: ReadonlySet<string> = new Set();
@@ -33,6 +41,12 @@ export class Agent {
 
   constructor(parts: AgentParts) {
     this.#parts = parts;
+    this.#renewal = new Renewal({
+      daemon: "agent",
+      folder: parts.site.folder,
+      words: wordsOf(parts.site),
+      displace: (command) => this.#displace(command),
+    });
   }
 
   /** By `portName`. It stays as it is while the process restarts, so that traffic goes on. */
@@ -54,21 +68,20 @@ export class Agent {
     this.#silent = [...silent].toSorted();
     const hasNoRows = changed?.services.length === 0 && changed.endpoints.length === 0;
     if (hasNoRows && same(before, this.#silent) && this.#link?.isOpen === true) return;
+    await this.#displacing;
     if (await this.#sendRows(changed)) return;
-    if (this.#link === null) {
-      const socket = await adoptAgent(this.#parts.site);
-      if (socket === null || !(await this.#use(socket))) await this.#start();
-      return;
-    }
-    await this.#start();
-    this.#parts.log(`Overlay repaired: ${RESTARTED}`);
+    const isFirst = this.#link === null;
+    if ((await this.#connect()) === "started" && !isFirst)
+      this.#parts.log(`Overlay repaired: ${RESTARTED}`);
   }
 
   /** Replaces a process that has ended or hangs, and then says so. Throws like `sync`. */
   async repair(): Promise<string | null> {
-    if (this.#link === null || (await this.#link.ask({ kind: "ping" })) !== null) return null;
-    await this.#start();
-    return RESTARTED;
+    if (this.#link === null) return null;
+    if ((await this.#link.ask({ kind: "ping" })) === null)
+      return (await this.#connect()) === "started" ? RESTARTED : null;
+    this.#renewal.tend(this.#parts.log);
+    return null;
   }
 
   /** What the process answers to the task with the address `caller`. Null: it has no such name. */
@@ -76,25 +89,51 @@ export class Agent {
     return (await this.#link?.ask({ kind: "lookup", caller, name }))?.addresses ?? null;
   }
 
+  /** Ends the wait for a process that is starting, which can take minutes. It may overlap calls. */
+  stopStarting(): void {
+    this.#stopping.abort(new Error("the node is stopping"));
+  }
+
   /** Leaves the process running. */
   close(): void {
     this.#isClosed = true;
+    this.stopStarting();
     this.#link?.close();
   }
 
-  async #start(): Promise<void> {
-    if (this.#isClosed) throw new Error("the node is stopping");
-    if (await this.#use(await startAgent(this.#parts.site))) return;
-    throw new Error(`the new agent does not answer. See ${this.#parts.site.folder}/agent.log`);
+  async #connect(): Promise<"adopted" | "started"> {
+    const { site } = this.#parts;
+    await this.#displacing;
+    // The agent that is adopted first may retire at that moment.
+    for (let tries = 0; tries < 2 && this.#link?.hasHung !== true; tries += 1) {
+      const running = await adoptAgent(site);
+      if (running !== null && (await this.#use(running))) return "adopted";
+    }
+    if (await this.#use(await startAgent(site, this.#stopping.signal))) return "started";
+    throw new Error(`the new agent does not answer. See ${site.folder}/agent.log`);
   }
 
-  async #use(socket: Socket): Promise<boolean> {
+  async #displace(command: Command): Promise<string | null> {
+    const link = this.#link;
+    if (link === null || (await hasLastingConnection(link.pid)))
+      return "until its open connections have ended";
+    const done: Promise<void> = handOver(command, (): Inheritance | null => {
+      this.#displacing = done.catch(() => undefined);
+      // Without an inheritance the successor ends, which is right if the agent or the node has.
+      if (!link.isOpen) return null;
+      return { rows: this.#rows(null), displaced: { pid: link.pid, ports: [...this.#held] } };
+    });
+    await done;
+    return null;
+  }
+
+  async #use(connection: Connection): Promise<boolean> {
     let hasAnswered = false;
     // An agent that cannot start must not be started again without a pause.
     const onClose = (): void => {
       if (hasAnswered && !this.#isClosed) this.#parts.onChange();
     };
-    this.#link = new Link(socket, (report) => this.#takePorts(report), onClose);
+    this.#link = new Link(connection, (report) => this.#takePorts(report), onClose);
     if (this.#isClosed) this.#link.close();
     hasAnswered = await this.#sendRows(null);
     return hasAnswered;
@@ -103,6 +142,12 @@ export class Agent {
   /** Returns whether the process has answered. */
   async #sendRows(changed: Changed | null): Promise<boolean> {
     if (this.#link === null) return false;
+    const reply = await this.#link.ask(this.#rows(changed));
+    if (reply?.error !== undefined) throw new Error(reply.error);
+    return reply !== null;
+  }
+
+  #rows(changed: Changed | null): Rows {
     const { site, directory } = this.#parts;
     const change = {
       range: site.range,
@@ -110,10 +155,7 @@ export class Agent {
       services: changeOf(directory.services, changed?.services, ({ key }) => key),
       endpoints: changeOf(directory.endpoints, changed?.endpoints, ({ task }) => task),
     };
-    const full = changed === null;
-    const reply = await this.#link.ask({ kind: "rows", change, full, silent: this.#silent });
-    if (reply?.error !== undefined) throw new Error(reply.error);
-    return reply !== null;
+    return { kind: "rows", change, full: changed === null, silent: this.#silent };
   }
 
   #takePorts({ held, refused }: PortReport): void {
@@ -142,5 +184,6 @@ function changeOf<Key, Row>(
 /** Ends the agent of a folder, even if the folder is gone. Its ports are free afterwards. */
 export async function endAgent(folder: string): Promise<void> {
   await killAgents(folder);
+  // This also ends the agents that have retired.
   await rm(join(folder, SOCKET_NAME), { force: true });
 }

@@ -9,6 +9,10 @@ export const MAX_WAITING = 1_000;
 export class FairQueue {
   readonly #waiting: Map<object, (() => void)[]> = new Map();
 
+  get isIdle(): boolean {
+    return this.#waiting.size === 0;
+  }
+
   /** `work` must neither throw nor add work. */
   add(caller: object, work: () => void): void {
     if (this.#waiting.size === 0) setImmediate(() => this.#turn());

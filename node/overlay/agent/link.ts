@@ -1,19 +1,24 @@
 import type { Socket } from "node:net";
+import { watchProgress } from "../../../runtime/daemon/progress.ts";
+import type { Connection } from "./process.ts";
 import { type PortReport, receive, type Reply, type Request, send } from "./protocol.ts";
 
-/**
- * An agent hangs if it does not reply within 5 s. The time is counted in ticks, because a stall of
- * the node's own process must not count.
- */
-const TICK_MS = 250;
-const MAX_TICKS = 20;
+/** An agent hangs if it does nothing for this long although it owes a reply. */
+const STALL_MS = 5_000;
 
 /** One connection of a node to its agent. It closes by itself if the agent hangs. */
 export class Link {
+  readonly pid: number;
+  hasHung = false;
   readonly #socket: Socket;
   readonly #waiting: ((reply: Reply | null) => void)[] = [];
 
-  constructor(socket: Socket, onPorts: (report: PortReport) => void, onClose: () => void) {
+  constructor(
+    { socket, pid }: Connection,
+    onPorts: (report: PortReport) => void,
+    onClose: () => void,
+  ) {
+    this.pid = pid;
     this.#socket = socket;
     receive(socket, (line) => {
       const message: Reply | PortReport = JSON.parse(line);
@@ -33,14 +38,13 @@ export class Link {
   /** Returns null if the agent has ended or hangs. */
   async ask(request: Request): Promise<Reply | null> {
     if (!this.isOpen) return null;
-    let ticks = 0;
-    const timer = setInterval(() => {
-      ticks += 1;
-      if (ticks > MAX_TICKS) this.close();
-    }, TICK_MS);
+    const unwatch = watchProgress(this.pid, STALL_MS, () => {
+      this.hasHung = true;
+      this.close();
+    });
     send(this.#socket, request);
     const reply = await new Promise<Reply | null>((resolve) => this.#waiting.push(resolve));
-    clearInterval(timer);
+    unwatch();
     return reply;
   }
 

@@ -1,15 +1,24 @@
-import { once } from "node:events";
-import { rmSync, statSync, writeFileSync } from "node:fs";
-import { createServer, type Socket } from "node:net";
+import { statSync, writeFileSync } from "node:fs";
+import type { Socket } from "node:net";
 import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 import { messageOf } from "../../../lib/errors.ts";
+import { listen, serve } from "../../../runtime/daemon/handover.ts";
+import type { NodeId } from "../../../state/ids.ts";
 import { nodeAddress } from "../../../state/overlay/addresses.ts";
-import { Directory } from "../../../state/overlay/directory.ts";
+import { type Changed, Directory } from "../../../state/overlay/directory.ts";
 import { Names } from "../../../state/overlay/names.ts";
 import type { Site } from "../site.ts";
+import { displace } from "./displace.ts";
 import { NameServer } from "./name-server.ts";
-import { receive, type Reply, type Request, send, SOCKET_NAME } from "./protocol.ts";
+import {
+  type Inheritance,
+  receive,
+  type Reply,
+  type Request,
+  type Rows,
+  send,
+  SOCKET_NAME,
+} from "./protocol.ts";
 import { PublishedPorts } from "./published-ports.ts";
 import { bindUdp, hasCode } from "./sockets.ts";
 
@@ -29,9 +38,11 @@ const nameServer = new NameServer(site, names);
 const ports = new PublishedPorts(site, directory);
 const nodes = new Set<Socket>();
 let queue = Promise.resolve();
+let silent: ReadonlySet<NodeId> = new Set();
+let isRetired = false;
 
 function inTurn(work: () => Promise<void>): Promise<void> {
-  queue = queue.then(work);
+  queue = queue.then(() => (isRetired ? undefined : work()));
   return queue;
 }
 
@@ -46,19 +57,28 @@ async function handle(request: Request): Promise<Reply> {
     const addresses = caller === undefined ? null : names.resolve(caller, request.name);
     return { kind: "reply", addresses };
   }
-  const changed = directory.apply(request.change, request.full);
-  const silent = new Set(request.silent);
+  return follow(learn(request), request.full);
+}
+
+function learn(rows: Rows): Changed {
+  const changed = directory.apply(rows.change, rows.full);
+  silent = new Set(rows.silent);
   names.follow(changed, silent);
+  return changed;
+}
+
+async function follow(changed: Changed, isFull: boolean): Promise<Reply> {
   // The name server opens only now, because without rows it would refuse every caller.
   const failure = await nameServer.open().then(
     () => ({}),
     (error: unknown) => ({ error: `the name server cannot start: ${messageOf(error)}` }),
   );
-  if ((await ports.follow(changed, silent)) || request.full) reportPorts();
+  if ((await ports.follow(changed, silent)) || isFull) reportPorts();
   return { kind: "reply", ...failure };
 }
 
 function accept(node: Socket): void {
+  node.allowHalfOpen = false;
   nodes.add(node.on("close", () => nodes.delete(node)));
   receive(node, (line) => void inTurn(async () => send(node, await handle(JSON.parse(line)))));
 }
@@ -76,19 +96,50 @@ function socketInode(): number | undefined {
   return statSync(join(site.folder, SOCKET_NAME), { throwIfNoEntry: false })?.ino;
 }
 
+async function open(inheritance: Inheritance | null): Promise<void> {
+  const { rows = null, displaced } = inheritance ?? {};
+  const changed = rows === null ? null : learn(rows);
+  const takeSockets = async (): Promise<void> => {
+    const { error } = changed === null ? {} : await follow(changed, true);
+    if (error !== undefined) throw new Error(error);
+    await listen({ path: SOCKET_NAME }, accept);
+  };
+  await (displaced === undefined
+    ? takeSockets()
+    : displace(site, displaced, nameServer, takeSockets));
+}
+
+function state(): Inheritance {
+  const change = directory.whole();
+  return {
+    rows: change === null ? null : { kind: "rows", change, full: true, silent: [...silent] },
+  };
+}
+
+function retire(): void {
+  isRetired = true;
+  // This replaces the arguments by which nodes recognize an agent.
+  process.title = "orch-agent (retired)";
+  for (const node of nodes) node.destroy();
+  void nameServer.retire();
+  void queue.then(() => ports.retire());
+}
+
 process.umask(0o077);
 process.on("uncaughtExceptionMonitor", ({ stack }) => {
   writeFileSync(join(site.folder, "agent.log"), `${new Date().toISOString()} ${stack}\n`);
 });
 // The path of a socket has at most 107 bytes, so a relative one is used.
 process.chdir(site.folder);
-rmSync(SOCKET_NAME, { force: true });
-await once(createServer(accept).listen(SOCKET_NAME), "listening");
+await serve({ open, state, retire });
 
 const ownInode = statSync(SOCKET_NAME).ino;
-for (let misses = 0; misses < MAX_MISSES && socketInode() === ownInode;) {
-  await inTurn(async () => ((await ports.retry()) ? reportPorts() : undefined));
-  misses = nodes.size > 0 || (await hasAddress()) ? 0 : misses + 1;
-  await delay(LOOK_MS);
-}
-process.exit(0);
+let misses = 0;
+// Only sockets keep the process alive, so a retired agent ends with its last connection.
+setInterval(() => {
+  if (misses >= MAX_MISSES || socketInode() !== ownInode) process.exit(0);
+  void inTurn(async () => {
+    if (await ports.retry()) reportPorts();
+    misses = nodes.size > 0 || (await hasAddress()) ? 0 : misses + 1;
+  });
+}, LOOK_MS).unref();

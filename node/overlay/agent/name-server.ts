@@ -1,3 +1,4 @@
+import type { Socket as UdpSocket } from "node:dgram";
 import type { Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Answer } from "dns-packet";
@@ -8,7 +9,7 @@ import type { EndpointRow } from "../../../state/overlay/rows.ts";
 import { NAME_SERVER_PORT, type Site } from "../site.ts";
 import { CODES, framed, framesOf, type Query, readQuery, writeAnswer } from "./dns-message.ts";
 import { FairQueue } from "./fair-queue.ts";
-import { bindUdp, listenTcp, rotated } from "./sockets.ts";
+import { listenTcp, listenUdp, rotated, untilQuiet } from "./sockets.ts";
 import {
   type MachineResolvers,
   isOutside,
@@ -19,7 +20,7 @@ import {
 
 const TTL_SECONDS = 1;
 /** The resolver of the C library gives up after 5 s. */
-const FORWARD_MS = 4_000;
+export const FORWARD_MS = 4_000;
 /** A name without a dot is most likely a service that does not exist. */
 const SHORT_NAME_MS = 500;
 const IDLE_MS = 10_000;
@@ -48,35 +49,53 @@ export class NameServer {
   /** By address. All addresses outside the node's subnet share one account. */
   readonly #accounts: Map<string, Account> = new Map();
   #machine: MachineResolvers = machineResolvers();
-  #isOpen = false;
+  #udp: UdpSocket | null = null;
+  #unanswered = 0;
 
   constructor(site: Site, names: Names) {
     this.#site = site;
     this.#names = names;
+    setInterval(() => this.#beginSecond(), 1_000).unref();
   }
 
   /** Begins to listen, unless it already does. Throws if that is not possible. */
   async open(): Promise<void> {
-    if (this.#isOpen) return;
+    if (this.#udp !== null) return;
     const own = nodeAddress(this.#site.subnet);
-    const udp = await bindUdp(own, NAME_SERVER_PORT);
-    udp.on("message", (bytes, { address, port }) => {
-      this.#queue.add(this.#accountOf(address), () => {
-        this.#answer(address, bytes, false)
-          .then((answer) => (answer === null ? undefined : udp.send(answer, port, address)))
-          // A forged packet can have port 0, to which nothing can be sent.
-          .catch(() => undefined);
-      });
-    });
+    const udp = await listenUdp(own, NAME_SERVER_PORT);
     try {
-      udp.setRecvBufferSize(RECEIVE_BUFFER_BYTES);
+      this.answerOn(udp);
       await listenTcp(own, NAME_SERVER_PORT, (socket) => void this.#serve(socket));
     } catch (error) {
       udp.close();
       throw error;
     }
-    this.#isOpen = true;
-    setInterval(() => this.#beginSecond(), 1_000);
+    this.#udp = udp;
+  }
+
+  answerOn(udp: UdpSocket): void {
+    udp.setRecvBufferSize(RECEIVE_BUFFER_BYTES);
+    udp.on("message", (bytes, { address, port }) => {
+      this.#queue.add(this.#accountOf(address), () => {
+        this.#unanswered += 1;
+        this.#answer(address, bytes, false)
+          .then((answer) => (answer === null ? undefined : udp.send(answer, port, address)))
+          // A forged packet can have port 0, to which nothing can be sent.
+          .catch(() => undefined)
+          .finally(() => (this.#unanswered -= 1));
+      });
+    });
+  }
+
+  /** Waits for a moment at which all lookups over UDP are answered. */
+  quiet(): Promise<void> {
+    return untilQuiet(() => this.#unanswered === 0 && this.#queue.isIdle, FORWARD_MS);
+  }
+
+  /** Leaves the lookups over UDP to the agent's successor. */
+  async retire(): Promise<void> {
+    await this.quiet();
+    this.#udp?.close();
   }
 
   #beginSecond(): void {

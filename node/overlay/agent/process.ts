@@ -1,29 +1,33 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { open, readdir, readFile } from "node:fs/promises";
-import { connect, type Socket } from "node:net";
+import { readdir, readFile } from "node:fs/promises";
+import type { Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
+import { messageOf } from "../../../lib/errors.ts";
+import { startDaemon } from "../../../runtime/daemon/launch.ts";
+import { dial } from "../../../runtime/daemon/renewal.ts";
 import type { Site } from "../site.ts";
-import { SOCKET_NAME } from "./protocol.ts";
-import { buildId, programFile } from "../../../runtime/installation.ts";
+import { PROTOCOL, SOCKET_NAME } from "./protocol.ts";
 
 /*
- * An agent is recognized by its last arguments: a mark, its folder, its version and its site. A pid
+ * An agent is recognized by its last arguments: a mark, its folder, its protocol and its site. A pid
  * file could be stale, and could not be written to a full disk.
  */
 
 const MARK = "orch-agent";
-const START_MS = 15_000;
-const END_MS = 5_000;
+const END_MS = 30_000;
 const LOOK_MS = 10;
 
 interface Running {
   readonly pid: number;
-  /** Its version and its site. */
+  /** Its protocol and its site. */
   readonly identity: readonly string[];
 }
 
-/** The agents that run for a folder. */
+export interface Connection {
+  readonly socket: Socket;
+  readonly pid: number;
+}
+
+/** The agents that run for a folder, except those that have retired. */
 export async function findAgents(folder: string): Promise<readonly Running[]> {
   const found: Running[] = [];
   const pids = (await readdir("/proc").catch(() => [])).filter((name) => /^\d+$/.test(name));
@@ -41,61 +45,52 @@ function readProc(pid: number | string, file: string): Promise<string> {
 
 /** Ends the agents of a folder, and waits until their ports are free. */
 export async function killAgents(folder: string): Promise<void> {
+  for (const { pid } of await findAgents(folder)) await killAgent(pid);
+}
+
+export async function killAgent(pid: number): Promise<void> {
   const untilMs = performance.now() + END_MS;
-  for (const { pid } of await findAgents(folder)) {
-    try {
-      process.kill(pid, "SIGKILL");
-    } catch {
-      continue;
-    }
-    // A zombie with one thread counts as ended, because its sockets are closed by then.
-    while (!/^$|State:\tZ.*Threads:\t1\n/s.test(await readProc(pid, "status"))) {
-      if (performance.now() > untilMs) throw new Error(`the agent with pid ${pid} does not end`);
-      await delay(LOOK_MS);
-    }
+  try {
+    process.kill(pid, "SIGKILL");
+  } catch {
+    return;
+  }
+  // A zombie with one thread counts as ended, because its sockets are closed by then.
+  while (!/^$|State:\tZ.*Threads:\t1\n/s.test(await readProc(pid, "status"))) {
+    if (performance.now() > untilMs) throw new Error(`the agent with pid ${pid} does not end`);
+    await delay(LOOK_MS);
   }
 }
 
-function identityOf(site: Site): readonly string[] {
-  return [buildId(), JSON.stringify(site, Object.keys(site).toSorted())];
+/** The last arguments of a site's agent. */
+export function wordsOf(site: Site): readonly string[] {
+  return [MARK, site.folder, PROTOCOL, JSON.stringify(site, Object.keys(site).toSorted())];
 }
 
-/** Connects to the running agent. Null if none runs with this version and site. */
-export async function adoptAgent(site: Site): Promise<Socket | null> {
-  const socket = await dial(site.folder);
+/** Connects to the running agent, of whichever build. Null if none has this protocol and site. */
+export async function adoptAgent(site: Site): Promise<Connection | null> {
+  const socket = await dial(site.folder, SOCKET_NAME);
   if (socket === null) return null;
-  const [wanted, running] = [identityOf(site), await findAgents(site.folder)];
-  const isFit = running.length === 1 && running[0]?.identity.join() === wanted.join();
-  if (isFit && !socket.destroyed) return socket;
+  // During a handover there are two.
+  const [wanted, running] = [wordsOf(site).slice(2).join(), await findAgents(site.folder)];
+  const [first] = running;
+  const isFit = running.every(({ identity }) => identity.join() === wanted);
+  if (first !== undefined && isFit) return { socket, pid: first.pid };
   socket.destroy();
   return null;
 }
 
 /** Starts an agent in place of any other, and connects to it. Throws an Error with the reason. */
-export async function startAgent(site: Site): Promise<Socket> {
+export async function startAgent(site: Site, signal: AbortSignal): Promise<Connection> {
   const { folder } = site;
-  const program = programFile("agent");
-  const words = ["--max-semi-space-size=2", program, MARK, folder, ...identityOf(site)];
+  signal.throwIfAborted();
   await killAgents(folder);
-  const child = spawn(process.execPath, words, { detached: true, stdio: "ignore" });
-  child.unref();
-  await once(child, "spawn");
-  const untilMs = performance.now() + START_MS;
-  while (performance.now() < untilMs) {
-    const socket = await dial(folder);
-    if (socket !== null) return socket;
-    const end = child.exitCode ?? child.signalCode;
-    if (end !== null) throw new Error(`the agent ended at once (${end}). See ${folder}/agent.log`);
-    await delay(LOOK_MS);
-  }
-  throw new Error(`the agent did not start within ${START_MS / 1_000} s`);
-}
-
-async function dial(folder: string): Promise<Socket | null> {
-  // The path of a socket has at most 107 bytes, so the folder is named by a file descriptor.
-  const handle = await open(folder);
-  const socket = connect(`/proc/self/fd/${handle.fd}/${SOCKET_NAME}`).on("error", () => {});
-  await once(socket, "connect").catch(() => socket.destroy());
-  await handle.close();
-  return socket.destroyed ? null : socket;
+  return startDaemon("agent", wordsOf(site), async (pid) => {
+    signal.throwIfAborted();
+    const socket = await dial(folder, SOCKET_NAME);
+    return socket === null ? null : { socket, pid };
+  }).catch((error: unknown) => {
+    signal.throwIfAborted();
+    throw new Error(`${messageOf(error)}. See ${folder}/agent.log`, { cause: error });
+  });
 }

@@ -5,18 +5,38 @@ import type { OverlayChange } from "../../../state/overlay/rows.ts";
 
 /*
  * A node and its agent exchange lines of JSON over a Unix socket. The lines are not checked,
- * because both sides run the same code, and no other user can open the socket.
+ * because no other user can open the socket. The two sides may be of different builds, so a change
+ * that is more than an optional field needs a new PROTOCOL.
  */
 
+/**
+ * A node kills an agent with another protocol. The release 42d1f2c expects this hash of its own
+ * agent's code, so it adopts the agents of later builds too.
+ */
+export const PROTOCOL = "26407f9a067a";
 export const SOCKET_NAME = "agent.sock";
 
+export interface Rows {
+  readonly kind: "rows";
+  readonly change: OverlayChange;
+  readonly full: boolean;
+  readonly silent: readonly NodeId[];
+}
+
+/** A running agent that knows no handover, and the ports that it holds. */
+export interface Displaced {
+  readonly pid: number;
+  readonly ports: readonly string[];
+}
+
+/** What an agent gets when it takes over from another. */
+export interface Inheritance {
+  readonly rows: Rows | null;
+  readonly displaced?: Displaced;
+}
+
 export type Request =
-  | {
-      readonly kind: "rows";
-      readonly change: OverlayChange;
-      readonly full: boolean;
-      readonly silent: readonly NodeId[];
-    }
+  | Rows
   | { readonly kind: "lookup"; readonly caller: string; readonly name: string }
   | { readonly kind: "ping" };
 

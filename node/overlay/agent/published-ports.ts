@@ -41,6 +41,12 @@ export class PublishedPorts {
     return this.#settle([...this.#refused.values()].map(({ port }) => port));
   }
 
+  /** Leaves the ports to the agent's successor. No other call may follow. */
+  retire(): void {
+    for (const relay of [...this.#held.values()].flat())
+      void Promise.resolve(relay.quiet?.()).then(() => relay.close());
+  }
+
   async #settle(ports: readonly IngressPort[]): Promise<boolean> {
     let hasChanged = false;
     for (const port of ports) {

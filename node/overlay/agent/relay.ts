@@ -1,7 +1,7 @@
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from "node:dgram";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { bindUdp, listenTcp } from "./sockets.ts";
+import { listenTcp, listenUdp, untilQuiet } from "./sockets.ts";
 
 /*
  * The kernel cannot translate what arrives over loopback or IPv6, so the agent passes it on.
@@ -13,6 +13,7 @@ const LAST_CONNECT_MS = 10_000;
 const MAX_ATTEMPTS = 4;
 const KEEPALIVE_MS = 60_000;
 const FLOW_IDLE_MS = 90_000;
+const LAST_ANSWER_MS = 1_000;
 
 /** The limits for one listener. */
 const MAX_CONNECTIONS = 8_192;
@@ -30,6 +31,8 @@ type Targets = () => readonly Target[];
 export interface Relay {
   /** Frees the port. Open TCP connections go on. */
   close(): void;
+  /** Resolves when `close` would lose no answer. */
+  quiet?(): Promise<void>;
 }
 
 /** Throws if the address cannot be bound. */
@@ -67,13 +70,15 @@ function reset(socket: Socket): void {
 /** The packets between one client and its task. */
 interface Flow {
   readonly target: Target;
+  /** Whether the last packet came from the task. */
+  isAnswered(): boolean;
   send(bytes: Buffer): void;
   close(): void;
 }
 
 /** A client keeps its task while that is a target. Throws if the address cannot be bound. */
 export async function relayUdp(address: string, port: number, targets: Targets): Promise<Relay> {
-  const listener = await bindUdp(address, port);
+  const listener = await listenUdp(address, port);
   /** The flow that was used longest ago comes first. */
   const flows = new Map<string, Flow>();
   listener.on("message", (bytes, client) => {
@@ -89,6 +94,8 @@ export async function relayUdp(address: string, port: number, targets: Targets):
     if (flows.size > MAX_FLOWS) flows.values().next().value?.close();
   });
   return {
+    quiet: () =>
+      untilQuiet(() => [...flows.values()].every((flow) => flow.isAnswered()), LAST_ANSWER_MS),
     close: () => {
       for (const flow of flows.values()) flow.close();
       listener.close();
@@ -104,6 +111,7 @@ function openFlow(
 ): Flow {
   const socket = createSocket("udp4");
   let isOpen = true;
+  let isAnswered = false;
   const close = (): void => {
     if (!isOpen) return;
     isOpen = false;
@@ -114,11 +122,13 @@ function openFlow(
   const idle = setTimeout(close, FLOW_IDLE_MS);
   const pass = (over: UdpSocket, bytes: Buffer, port: number, address: string): void => {
     idle.refresh();
+    isAnswered = over === listener;
     if (over.getSendQueueCount() < MAX_QUEUED_PACKETS) over.send(bytes, port, address);
   };
   socket.on("error", close).on("message", (bytes, { address, port }) => {
     if (address === target.host && port === target.port)
       pass(listener, bytes, client.port, client.address);
   });
-  return { target, close, send: (bytes) => pass(socket, bytes, target.port, target.host) };
+  const send = (bytes: Buffer): void => pass(socket, bytes, target.port, target.host);
+  return { target, close, send, isAnswered: () => isAnswered };
 }

@@ -1,11 +1,17 @@
 import { createSocket, type Socket as UdpSocket } from "node:dgram";
 import { once } from "node:events";
-import { createServer, isIPv6, type Server, type Socket } from "node:net";
+import { isIPv6, type Server, type Socket } from "node:net";
+import { setImmediate as nextTurn, setTimeout as delay } from "node:timers/promises";
+import { announce, isAnnounced, listen } from "../../../runtime/daemon/handover.ts";
 
 /** Throws if the address cannot be bound. Later errors concern one packet, and are ignored. */
-export async function bindUdp(address: string, port: number): Promise<UdpSocket> {
+export async function bindUdp(
+  address: string,
+  port: number,
+  reusePort = false,
+): Promise<UdpSocket> {
   const socket = createSocket(
-    isIPv6(address) ? { type: "udp6", ipv6Only: true } : { type: "udp4" },
+    isIPv6(address) ? { type: "udp6", ipv6Only: true, reusePort } : { type: "udp4", reusePort },
   );
   socket.on("error", () => {});
   try {
@@ -17,19 +23,35 @@ export async function bindUdp(address: string, port: number): Promise<UdpSocket>
   }
 }
 
+/**
+ * Like `bindUdp`, but the agent's successor can bind the port too. It is not given the socket itself,
+ * because Node.js would then allow every user of the machine to bind the port.
+ */
+export async function listenUdp(address: string, port: number): Promise<UdpSocket> {
+  const name = `udp ${address} ${port}`;
+  // Another program of root may share its ports in the same way.
+  if (!(await isAnnounced(name))) await once((await bindUdp(address, port)).close(), "close");
+  const socket = await bindUdp(address, port, true);
+  return socket.once("close", announce(name));
+}
+
+/** Waits for a moment at which a UDP socket can be closed without the loss of an answer. */
+export async function untilQuiet(isQuiet: () => boolean, limitMs: number): Promise<void> {
+  const untilMs = performance.now() + limitMs;
+  do {
+    await delay(1);
+    // This continues right after the waiting packets were read.
+    await nextTurn();
+  } while (!isQuiet() && performance.now() < untilMs);
+}
+
 /** Throws if the address cannot be bound. A connection stays open when the client ends its half. */
 export async function listenTcp(
   host: string,
   port: number,
   accept: (socket: Socket) => void,
 ): Promise<Server> {
-  const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
-    socket.on("error", () => {});
-    accept(socket);
-  });
-  server.on("error", () => {});
-  await once(server.listen({ host, port, ipv6Only: isIPv6(host) }), "listening");
-  return server;
+  return (await listen({ host, port, ipv6Only: isIPv6(host) }, accept)).server;
 }
 
 export function hasCode(error: unknown, ...codes: readonly string[]): boolean {

@@ -88,7 +88,7 @@ export class Upstream {
   #suspect(server: string): void {
     if (this.#suspects.has(server)) return;
     this.#suspects.add(server);
-    setTimeout(() => this.#suspects.delete(server), SUSPECT_MS);
+    setTimeout(() => this.#suspects.delete(server), SUSPECT_MS).unref();
   }
 }
 

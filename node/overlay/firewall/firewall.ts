@@ -10,6 +10,7 @@ import { kernelNames, type Site } from "../site.ts";
 import { Detours, removeDetours } from "./detours.ts";
 import { type Element, elementCommands } from "./element-store.ts";
 import { Elements, type Local } from "./elements.ts";
+import { removeGate } from "./gate.ts";
 import { dropForwarded, passIptables, removeFromIptables } from "./iptables.ts";
 import { createTables, deleteTables, renewTables } from "./rules.ts";
 import { StaleFlows } from "./stale-flows.ts";
@@ -185,6 +186,7 @@ async function enableForwarding(): Promise<boolean> {
 export async function removeFirewall(tag: string): Promise<void> {
   await removeDetours(tag);
   await removeFromIptables(tag);
+  await removeGate(tag);
   await nft([], deleteTables(tag));
 }
 

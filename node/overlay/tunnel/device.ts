@@ -1,11 +1,11 @@
-import { spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import { messageOf } from "../../../lib/errors.ts";
-import { PROGRAM_PATH, run } from "../command.ts";
+import { launch } from "../../../runtime/daemon/launch.ts";
+import { hasProgram, PROGRAM_PATH, run } from "../command.ts";
 import { kernelNames } from "../site.ts";
 import { keyPath, loadTunnelKey } from "./keys.ts";
 import {
@@ -16,7 +16,6 @@ import {
   TUNNEL_MTU,
 } from "./settings.ts";
 
-const START_LIMIT_MS = 10_000;
 const END_LIMIT_MS = 1_000;
 const POLL_MS = 20;
 /** The length of a command line is limited. */
@@ -92,17 +91,11 @@ async function create(device: string): Promise<void> {
   }
   const lack = "its kernel has no WireGuard, and";
   if (!existsSync("/dev/net/tun")) throw new Error(`${lack} /dev/net/tun is missing`);
+  if (!hasProgram("wireguard-go")) throw new Error(`${lack} \`wireguard-go\` is not installed`);
   // The program ends once its daemon runs. In a session of its own, the daemon outlives the node.
-  const child = spawn("wireguard-go", [device], {
-    cwd: "/",
-    detached: true,
-    env: { PATH: PROGRAM_PATH },
-    stdio: "ignore",
-    signal: AbortSignal.timeout(START_LIMIT_MS),
-  });
-  await succeeds(once(child, "exit"));
-  if (child.pid === undefined) throw new Error(`${lack} \`wireguard-go\` is not installed`);
-  if (child.exitCode !== 0) throw new Error(`${lack} \`wireguard-go ${device}\` fails`);
+  const env = { PATH: PROGRAM_PATH };
+  const [code] = await launch(["wireguard-go", device], { env }, (child) => once(child, "exit"));
+  if (code !== 0) throw new Error(`${lack} \`wireguard-go ${device}\` fails`);
 }
 
 /** With a port that is taken, wireguard-go would report no error and carry nothing. */
