@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -8,6 +9,7 @@ import { startPrivateEngine } from "../fixtures/docker-engine.ts";
 import { killTasks, taskProcesses } from "../fixtures/orch-process.ts";
 import { patient, type RealNode } from "../fixtures/real-cluster.ts";
 import { releaseFolder } from "../fixtures/releases.ts";
+import { releasePath } from "../releases/recorded.ts";
 import { ReleasedCluster } from "../releases/released-cluster.ts";
 
 const LONG = { timeout: 400_000 };
@@ -112,6 +114,12 @@ test("three voters and a worker of format 1 continue with their tasks", LONG, as
   await vi.waitFor(async () => {
     expect(await tasksOf(first)).toContain(`${task} shop.web.1 running 2`);
   }, patient);
+
+  // The folder has feature level 1, so the second release can apply its whole log.
+  await first.end("SIGTERM");
+  const second = join(await releaseFolder("42d1f2c"), "bin/orch");
+  const recover = ["cluster", "recover", "--yes", "--data-dir", first.dataDir];
+  expect(execFileSync(second, recover).toString()).toContain("1 jobs");
 });
 
 test("a voter that still runs the old build is left out until it is upgraded", LONG, async () => {
@@ -133,6 +141,11 @@ test("a voter that still runs the old build is left out until it is upgraded", L
     expect(new Set(views.map(({ stateHash }) => stateHash)).size).toBe(1);
   }, patient);
   expect((await late.orch("config", "ls", "--quiet")).stdout).toBe("after\nbefore\n");
+
+  const backup = releasePath("2bb5158", "backup.jsonl");
+  expect(await late.orch("cluster", "restore", backup)).toMatchObject({ code: 0 });
+  expect(await late.get("/v1/jobs/shop")).toMatchObject({ version: 2 });
+  expect((await late.orch("config", "get", "motd")).stdout).toBe("hello again");
 });
 
 test("one node of format 1 keeps its container and knows its volume", LONG, async () => {

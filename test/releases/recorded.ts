@@ -1,0 +1,76 @@
+import { execFileSync } from "node:child_process";
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { gunzipSync } from "node:zlib";
+import type { Identity } from "../../node/core/ports/disk.ts";
+import type { WorkerCheckpoint } from "../../runtime/worker/checkpoint.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+
+/** The fixtures that released builds have written, in one folder for each release. */
+
+export const PASSPHRASE = "the passphrase of the backup";
+export const SECRET = "the content of the secret";
+
+/** A log, and what the release made of it. */
+export interface History {
+  readonly entries: readonly (readonly [index: number, text: string])[];
+  /** The states at several points. The last one is the state after all entries. */
+  readonly snapshots: readonly {
+    readonly index: number;
+    readonly hash: string;
+    readonly chunks: readonly string[];
+  }[];
+}
+
+/** What a data folder holds if its whole log is applied, as the release has read it. */
+export interface Content {
+  readonly identity: Identity | null;
+  readonly worker: WorkerCheckpoint | null;
+  readonly hash: string;
+  readonly records: ReturnType<typeof recordsOf>;
+}
+
+export interface Recorded {
+  /** The release's data format. */
+  readonly format: number;
+  /** The names of all tables that the release has. */
+  readonly tables: readonly string[];
+  /** By the path of the data folder in the archive. */
+  readonly folders: Readonly<Record<string, Content>>;
+  readonly histories: readonly History[];
+  /** Frames in base64, by the kind of their message. Empty for format 1. */
+  readonly messages: Readonly<Record<string, readonly string[]>>;
+}
+
+/** The parts of a state that every release has. */
+export function recordsOf(state: ClusterState): Readonly<Record<string, unknown>> {
+  const { clusterId, joinSecret, featureLevel } = state;
+  const [nodes, jobs, configs, tasks] = [state.nodes, state.jobs, state.configs, state.tasks].map(
+    (table) => [...table.values()],
+  );
+  // Format 1 has another name for one field.
+  const text = JSON.stringify({ clusterId, joinSecret, featureLevel, nodes, jobs, configs, tasks });
+  return JSON.parse(text.replaceAll('"returnedIndex":', '"reinstatedIndex":'));
+}
+
+export function releasePath(commit: string, file: string): string {
+  return join(import.meta.dirname, commit, file);
+}
+
+/** The commits of all releases. */
+export function releases(): string[] {
+  const found = readdirSync(import.meta.dirname, { withFileTypes: true });
+  return found
+    .filter((each) => each.isDirectory() && /^[0-9a-f]{7}$/.test(each.name))
+    .map(({ name }) => name);
+}
+
+export function recorded(commit: string): Recorded {
+  return JSON.parse(gunzipSync(readFileSync(releasePath(commit, "data.json.gz"))).toString());
+}
+
+/** Unpacks the data folders of a release into an existing folder. */
+export function unpackFolders(commit: string, into: string): void {
+  const archive = releasePath(commit, "folders.tar.gz");
+  execFileSync("tar", ["--extract", "--no-same-owner", "--file", archive, "--directory", into]);
+}

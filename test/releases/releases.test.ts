@@ -1,0 +1,99 @@
+import { readFileSync } from "node:fs";
+import { Readable } from "node:stream";
+import { describe, expect, test } from "vitest";
+import { readBackup } from "../../cli/backup-file.ts";
+import { keyFrom } from "../../cli/passphrase.ts";
+import { present } from "../../lib/assert.ts";
+import { decodeMessage, encodeMessage } from "../../node/network/wire.ts";
+import { open } from "../../node/secrets/sealing.ts";
+import { ClusterState, decodeEnvelope } from "../../state/cluster.ts";
+import { SnapshotDecoder, snapshotChunks } from "../../state/snapshot/snapshot.ts";
+import {
+  type History,
+  PASSPHRASE,
+  recorded,
+  recordsOf,
+  releasePath,
+  releases,
+  SECRET,
+} from "./recorded.ts";
+
+const ALL = releases().map((commit) => ({ commit, ...recorded(commit) }));
+
+function chunksOf(state: ClusterState): string[] {
+  return [...snapshotChunks(state.freeze())].map((chunk) => Buffer.from(chunk).toString());
+}
+
+function decoded({ chunks }: History["snapshots"][number]): ClusterState {
+  const decoder = new SnapshotDecoder();
+  for (const chunk of chunks) decoder.add(Buffer.from(chunk));
+  return decoder.finish();
+}
+
+function backupOf(commit: string, edit = (text: string) => text): ReturnType<typeof readBackup> {
+  const lines = edit(readFileSync(releasePath(commit, "backup.jsonl"), "utf8")).trimEnd();
+  return readBackup(Readable.from(lines.split("\n")), commit, () => Promise.resolve());
+}
+
+test("the first two releases have fixtures", () => {
+  expect(releases()).toEqual(expect.arrayContaining(["2bb5158", "42d1f2c"]));
+});
+
+describe.each(ALL)("release $commit", ({ commit, tables, histories, folders }) => {
+  test("has rows of every table in its snapshots", () => {
+    const chunks = histories.flatMap(({ snapshots }) => snapshots.flatMap((each) => each.chunks));
+    const isEmpty = (name: string): boolean =>
+      !chunks.some((chunk) => chunk.startsWith(`{"section":"${name}"`));
+    expect(tables).toContain("tasks");
+    expect(tables.filter(isEmpty)).toEqual([]);
+  });
+
+  test("made a backup that opens with all its jobs and configs", async () => {
+    const { state } = await backupOf(commit);
+    const { records } = present(folders["one/n1"], "the backup is from the single node");
+    expect(recordsOf(state)).toMatchObject({ jobs: records["jobs"], configs: records["configs"] });
+    expect(state.jobs.get("shop")).toMatchObject({ version: 2, stopped: ["idle"] });
+  });
+
+  test("made a backup that is refused if it was changed", async () => {
+    const changed = backupOf(commit, (text) => text.replace('"version":2', '"version":3'));
+    await expect(changed).rejects.toMatchObject({ fault: { code: "data-damaged" } });
+  });
+});
+
+// The tests in node/storage/format-1/ read the logs and snapshots of format 1.
+describe.each(ALL.filter(({ format }) => format > 1))("like $commit, today's build", (release) => {
+  const { commit, histories, messages } = release;
+
+  test("gets the same hashes and snapshots from a log, from each of its snapshots on", () => {
+    for (const { entries, snapshots } of histories) {
+      for (const state of [new ClusterState(), ...snapshots.map(decoded)]) {
+        for (const { index, hash, chunks } of snapshots) {
+          if (index < state.lastIndex) continue;
+          for (const [at, text] of entries)
+            if (at > state.lastIndex && at <= index)
+              state.apply(at, decodeEnvelope(Buffer.from(text)));
+          expect(chunksOf(state)).toEqual(chunks);
+          expect(state.hash()).toBe(hash);
+        }
+      }
+    }
+  });
+
+  test.each(Object.entries(messages))("reads and writes the message %s", (_, frames) => {
+    for (const frame of frames) {
+      const message = decodeMessage(new Uint8Array(Buffer.from(frame, "base64")));
+      expect(message && Buffer.from(encodeMessage(message)).toString("base64")).toBe(frame);
+    }
+  });
+
+  test("opens the secrets and logins of a backup with its passphrase", async () => {
+    const { head, state } = await backupOf(commit);
+    const key = Buffer.from(keyFrom(PASSPHRASE, head.secretsSalt ?? ""), "base64url");
+    const contents = [...state.secrets].map(([name, { data }]) => open(key, name, data));
+    expect(contents.map((content) => Buffer.from(content).toString())).toEqual([
+      SECRET,
+      expect.stringContaining(SECRET),
+    ]);
+  });
+});
