@@ -171,6 +171,7 @@ test("one node of format 1 keeps its container and knows its volume", LONG, asyn
   expect((await node.orch("volume", "ls")).stdout).toContain("store_data");
   expect(await tasksOf(node)).toEqual(tasks);
   expect(await containers()).toEqual(before);
+  expect(await node.orch("stop", "store")).toMatchObject({ code: 0 });
   expect(await node.orch("job", "rm", "store")).toMatchObject({ code: 0 });
   await vi.waitFor(async () => expect(await containers()).toEqual([]), patient);
 });

@@ -8,6 +8,7 @@ import { recordFolders } from "./record-folders.ts";
 import { type Content, type History, type Recorded, releasePath } from "./recorded.ts";
 import { ReleasedCode } from "./released-code.ts";
 import { recordShapes } from "./shapes.ts";
+import { recordSurface } from "./surface.ts";
 
 /** `npm run release:record -- COMMIT` lets a released build write the fixtures of its release. */
 
@@ -45,4 +46,5 @@ try {
 } finally {
   rmSync(draft, { recursive: true, force: true });
 }
+await recordSurface(build, releasePath(commit, ""));
 process.stdout.write(`Recorded ${releasePath(commit, "")}\n`);
