@@ -52,6 +52,8 @@ const serviceAddressSchema: z.ZodType<ServiceAddressView> = z.object({
   endpointMode: z.enum(["vip", "dnsrr"]),
   healthy: z.int(),
   desired: z.int(),
+  complete: z.int().exactOptional().describe("As for a service of a job, but absent if it is 0"),
+  ended: z.int().exactOptional().describe("As for a service of a job"),
   ports: z.array(ingressPortSchema).describe("The ports that every node answers"),
   nodePorts: z
     .array(ingressPortSchema)

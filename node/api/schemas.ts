@@ -162,6 +162,9 @@ export const serviceSchema: z.ZodType<ServiceView> = z.object({
   running: count.describe("How many tasks run, without those that wait for their next attempt"),
   healthy: count.describe("How many of these have passed their last health check, or have none"),
   complete: count.describe("How many tasks have done their work and need not run again"),
+  ended: count
+    .exactOptional()
+    .describe("How many of these are no batch work, and no other service waits for them"),
   rollout: rolloutViewSchema.exactOptional(),
   outdated: count.describe("How many tasks run an earlier version and will be replaced"),
   desired: count.describe("How many tasks should run now; 0 if the service is stopped"),

@@ -7,6 +7,7 @@ import type { EngineAddress } from "../../runtime/docker/address.ts";
 import { Bridges } from "../../runtime/docker/bridges.ts";
 import { CALL_MS, connect, statusOf, withTimeout } from "../../runtime/docker/client.ts";
 import { Hooks } from "../../runtime/docker/hooks.ts";
+import { endRecorder } from "../../runtime/docker/recorder.ts";
 import { CLUSTER_LABEL, NODE_LABEL, otherContainer } from "../../runtime/docker/spec.ts";
 import { runtimeFolder } from "../../runtime/engines.ts";
 import { secretFolder } from "../../runtime/file-store.ts";
@@ -136,6 +137,7 @@ export async function removeHelpers({ dataDir }: Footprint, link: string | null)
     const at = words.findIndex((word) => HELPERS.some((helper) => isProgram(word, helper)));
     if (at > 0 && words.slice(at + 1).some((word) => folders.has(word))) await kill(Number(pid));
   }
+  endRecorder(runtimeFolder(dataDir));
   const secrets = secretFolder(runtimeFolder(dataDir));
   if (secrets !== null) rmSync(secrets, { recursive: true, force: true });
   if (link !== null && leadsInto(link, dataDir)) rmSync(link);
