@@ -36,7 +36,7 @@ const desiredSchema = z.enum(["running", "stopped"]);
  * runs.
  *
  * - `restart`: the task waits for its next attempt.
- * - `order`: its machine has restarted, and the task waits for the services that it depends on.
+ * - `order`: its machine or engine has stopped it, and it waits for the engine or its dependencies.
  * - `unseen`: its node has just started, and does not know yet whether the container runs.
  */
 const pauseSchema = z.enum(["restart", "order", "unseen"]).nullable();
