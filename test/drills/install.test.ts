@@ -159,8 +159,7 @@ describe("the Debian package", () => {
     await expect.poll(() => inside("orch node ls").catch(String), PATIENCE).toContain("ready");
     const web = server(null, {
       ports: ["8080:80"],
-      volumes: ["/var/run/docker.sock:/run/docker.sock"],
-      "x-orch": { partition: "at-most-one" },
+      "x-orch": { partition: "at-most-one", docker_api: "swarm" },
     });
     await inside("orch run --timeout 90s --name shop -", JSON.stringify({ services: { web } }));
     const page = (): Promise<string> => machines.client.fetch(`${machine.host}:8080`).catch(String);
