@@ -50,7 +50,7 @@ export class Manager {
     const transfers = new LeadershipTransfers(context);
     const reads = new Reads(replica.raft);
     const liveness = new NodeLiveness(context, proposals, sessions);
-    const upgrades = new Upgrades(replica, proposals, sessions);
+    const upgrades = new Upgrades(context, proposals, sessions);
     const noteMassFailure = massFailureNotes(note);
     this.#reads = reads;
     this.#scheduling = new Scheduling(context, proposals, {

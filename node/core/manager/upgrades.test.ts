@@ -57,15 +57,20 @@ it("finalize names a node that has gone back, and that node keeps running", () =
   expect(c.others.filter(({ kind }) => kind === "stop")).toEqual([]);
 });
 
-it("finalize waits for a node that has just stopped, because it may go back, and then names it", () => {
-  const [a, b, c] = cluster().machines;
-  install(2, a, b, c);
-  c.isUp = false;
-  for (const machine of [a, b]) machine.deliver({ kind: "peer-lost", peer: c.id });
-  expect(ask(b, FINALIZE)).toMatchObject({
-    fault: { code: "too-old", hint: "Start or remove c. Then run `orch cluster finalize`." },
-  });
-});
+it.for([false, true])(
+  "finalize names a node that has just stopped (to restart: %s)",
+  (isRestart) => {
+    const [a, b, c] = cluster().machines;
+    install(2, a, b, c);
+    if (isRestart) c.deliver({ kind: "restarting" });
+    c.world.settle();
+    c.isUp = false;
+    for (const machine of [a, b]) machine.deliver({ kind: "peer-lost", peer: c.id });
+    expect(ask(b, FINALIZE)).toMatchObject({
+      fault: { code: "too-old", hint: "Start or remove c. Then run `orch cluster finalize`." },
+    });
+  },
+);
 
 it("two requests at once raise the level once, and facts that change meanwhile are recorded", () => {
   const { world, machines } = cluster();

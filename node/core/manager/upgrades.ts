@@ -16,6 +16,7 @@ import type { SessionTable } from "./worker-sessions.ts";
  */
 export class Upgrades {
   readonly #replica: ManagerContext["replica"];
+  readonly #detector: ManagerContext["detector"];
   readonly #proposals: Proposals;
   readonly #sessions: SessionTable;
   /** The facts with which nodes opened their sessions, if they exceed the cluster's level. */
@@ -23,8 +24,9 @@ export class Upgrades {
   /** The level that is proposed but not applied yet, or 0. */
   #proposedLevel = 0;
 
-  constructor(replica: ManagerContext["replica"], proposals: Proposals, sessions: SessionTable) {
+  constructor({ replica, detector }: ManagerContext, proposals: Proposals, sessions: SessionTable) {
     this.#replica = replica;
+    this.#detector = detector;
     this.#proposals = proposals;
     this.#sessions = sessions;
   }
@@ -59,7 +61,9 @@ export class Upgrades {
     const { nodes, featureLevel } = this.#replica.state;
     // Such a node will soon open its session with a new manager, or be declared down.
     const isAwaited = (node: NodeRecord): boolean =>
-      node.liveness === "ready" && !this.#isHeard(node);
+      node.liveness === "ready" &&
+      !this.#isHeard(node) &&
+      !this.#detector.isRestarting(node.id, now);
     if (this.#proposedLevel > 0 || [...nodes.values()].some(isAwaited)) return settled(null);
     const upgrade = this.pending;
     if (upgrade === null) return settled({ kind: "done", changed: false, version: null });
