@@ -5,6 +5,7 @@ import * as fc from "fast-check";
 import { Client, Pool } from "undici";
 import { z } from "zod";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { withOldFields } from "../../lib/old-names.ts";
 import { type ErrorCode, ERRORS, type Fault, OrchError } from "../../lib/errors.ts";
 import type { ResultShape } from "./call.ts";
 import { jobSpec, serviceSpec } from "../../test/fixtures/cluster.ts";
@@ -149,12 +150,11 @@ test("every answer matches its schema in the document", async () => {
 
 /** Returns the answer without the fields that its schema does not declare. */
 function declared(answer: ResultShape, reply: Reply): unknown {
-  if (answer.kind === "one") return SHAPES[answer.shape]?.parse(reply.body);
-  if (answer.kind === "list") return z.array(SHAPES[answer.shape] ?? z.never()).parse(reply.body);
-  if (answer.kind === "lines") {
-    return z.array(SHAPES[answer.shape] ?? z.never()).parse(said(answer, reply));
-  }
-  return said(answer, reply);
+  if (answer.kind !== "one" && answer.kind !== "list" && answer.kind !== "lines")
+    return said(answer, reply);
+  const shape = SHAPES[answer.shape] ?? z.never();
+  const schema = answer.kind === "one" ? shape : z.array(shape);
+  return withOldFields(answer.shape, schema.parse(said(answer, reply)));
 }
 
 function said(answer: ResultShape, reply: Reply): unknown {

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { releaseFolder } from "../fixtures/releases.ts";
-import { recordedReleases, recordedSurface } from "../releases/surface-list.ts";
+import { releases } from "../releases/recorded.ts";
+import { recordedSurface } from "../releases/surface-list.ts";
 import { CHECKOUT, tour } from "../releases/surface-tour.ts";
 
 /** The commands of the released builds and of this one, against each other's nodes. */
@@ -8,35 +9,35 @@ import { CHECKOUT, tour } from "../releases/surface-tour.ts";
 const TOUR_MS = 600_000;
 /** The nodes of this release share a cluster with no later ones, so no later CLI meets them. */
 const FIRST = "2bb5158";
-const BACKUPS = new Set(["orch cluster backup", "orch cluster restore"]);
-
-const releases = recordedReleases();
 
 function commandsOf(commit: string): readonly string[] {
   return recordedSurface(commit).subjects("command");
 }
 
 test("--json prints the fields of all releases", { timeout: TOUR_MS }, async () => {
-  const commands = releases.flatMap(commandsOf);
+  const commands = releases().flatMap(commandsOf);
   const seen = await tour({ cliBuild: CHECKOUT, nodeBuild: CHECKOUT, commands, json: true });
   expect(seen.failures).toEqual({});
-  const lost = releases.flatMap((each) => recordedSurface(each).lostIn(seen.fields, ["json"]));
+  const lost = releases().flatMap((each) => recordedSurface(each).lostIn(seen.fields, ["json"]));
   expect(lost).toEqual([]);
 });
 
-test.each(releases)(
+test.each(releases())(
   "the commands of %s work with this build's nodes",
   { timeout: TOUR_MS },
   async (commit) => {
     const builds = { cliBuild: await releaseFolder(commit), nodeBuild: CHECKOUT };
-    // The first CLI checks a backup against its own tables, which cannot hold a later cluster.
-    const commands = commandsOf(commit).filter((each) => commit !== FIRST || !BACKUPS.has(each));
-    const { failures } = await tour({ ...builds, commands, json: false });
-    expect(failures).toEqual({});
+    const commands = commandsOf(commit).filter((each) => each !== "orch cluster restore");
+    const { failures, backup } = await tour({ ...builds, commands, json: false });
+    const { "cluster backup": refusal, ...others } = failures;
+    expect(others).toEqual({});
+    // A CLI reads every backup that it writes. So it must refuse one of a later feature level.
+    const later = commit === FIRST ? /has no field/ : /a newer version of orch wrote it/;
+    expect(refusal === undefined ? backup !== "" : later.test(refusal) && backup === "").toBe(true);
   },
 );
 
-test.each(releases)(
+test.each(releases())(
   "the CLI of %s restores a backup of its own nodes to this build's nodes",
   { timeout: TOUR_MS },
   async (commit) => {
@@ -51,7 +52,7 @@ test.each(releases)(
   },
 );
 
-test.each(releases.filter((commit) => commit !== FIRST))(
+test.each(releases().filter((commit) => commit !== FIRST))(
   "this build's commands work with the nodes of %s",
   { timeout: TOUR_MS },
   async (commit) => {

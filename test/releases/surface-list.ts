@@ -1,5 +1,5 @@
-import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync } from "node:fs";
+import { releasePath } from "./recorded.ts";
 
 /**
  * The list of what a build offers to programs. Each line has a subject, such as a command or a
@@ -59,12 +59,6 @@ function isDemand(promise: string): boolean {
   return promise.startsWith("needs ");
 }
 
-/** The commits of all releases. Each has a folder beside this file. */
-export function recordedReleases(): readonly string[] {
-  const entries = readdirSync(import.meta.dirname, { withFileTypes: true });
-  return entries.flatMap((entry) => (/^[0-9a-f]{7,40}$/.test(entry.name) ? entry.name : []));
-}
-
 export function recordedSurface(commit: string): Surface {
-  return Surface.parse(readFileSync(join(import.meta.dirname, commit, SURFACE_FILE), "utf8"));
+  return Surface.parse(readFileSync(releasePath(commit, SURFACE_FILE), "utf8"));
 }
