@@ -29,6 +29,7 @@ import {
   applyRebalance,
 } from "./apply/maintenance.ts";
 import { applyNetworkCreate, applyNetworkRemove } from "./apply/networks.ts";
+import { CHANGED } from "./apply/outcomes.ts";
 import { dropUnused } from "./apply/pins.ts";
 import { applyPlan } from "./apply/plan.ts";
 import { applyReports } from "./apply/reports.ts";
@@ -47,6 +48,7 @@ import type { NetworkRecord } from "./network-record.ts";
 import type { ServiceRecord } from "./service-record.ts";
 import type { NodeRecord } from "./node-record.ts";
 import type { Outcome, StateEvent } from "./outcome.ts";
+import { isPatch, patched } from "./snapshot/patch.ts";
 import type { Change, FrozenState } from "./tables.ts";
 import { Tables } from "./tables.ts";
 import type { Task, TaskState } from "./task.ts";
@@ -75,7 +77,7 @@ export interface Applied {
  * do. Callers must only read them.
  */
 export class ClusterState {
-  readonly #tables: Tables;
+  #tables: Tables;
   /**
    * The keys of the cached outcomes. This is a ring buffer, so that the oldest key is found
    * quickly.
@@ -312,6 +314,10 @@ export class ClusterState {
       Number.isSafeInteger(index) && index > cluster.lastIndex,
       "entries are applied once and in order",
     );
+    if (envelope.patch !== undefined) {
+      this.#tables = patched(this.freeze(), envelope.patch);
+      return { outcome: CHANGED, events: [], forgottenOn: [] };
+    }
     cluster.lastIndex = index;
     cluster.timeMs = Math.max(cluster.timeMs, envelope.timeMs);
     cluster.dateOffsetMs = envelope.dateOffsetMs ?? cluster.dateOffsetMs;
@@ -452,6 +458,8 @@ export function encodeEnvelope(envelope: Envelope): Uint8Array {
  */
 export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const value: unknown = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes));
+  if (isPatch(value))
+    return { command: { kind: "hold-release" }, timeMs: 0, key: null, since: null, patch: value };
   assertEnvelope(value);
   return value;
 }

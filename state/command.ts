@@ -1,4 +1,5 @@
 import type { Millis } from "../lib/millis.ts";
+import type { Patch } from "./snapshot/patch.ts";
 import type { Index } from "./ids.ts";
 import type { commandSchema, planActionSchema } from "./schemas/command.ts";
 import type { DataOf } from "./schemas/data.ts";
@@ -40,4 +41,6 @@ export interface Envelope {
   readonly joinSecret?: string;
   /** The new difference between the date and the cluster clock. Missing if it has not changed. */
   readonly dateOffsetMs?: number;
+  /** Set if the entry is a patch. The other fields then have no meaning. */
+  readonly patch?: Patch;
 }

@@ -262,6 +262,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   "cli/": {
     imports: [
       "cli/import/swarm.ts",
+      "node/storage/format-1/convert.ts",
       INSTALLATION,
       "lib/",
       "state/",

@@ -491,7 +491,9 @@ export class Replica {
       this.raft.applied(entry);
       return { index, term, outcome: null, events: [], forgottenOn: [] };
     }
-    const applied = this.#state.apply(index, decodeEnvelope(entry.data));
+    const envelope = decodeEnvelope(entry.data);
+    if (envelope.patch) this.#bytesSince = SNAPSHOT_BYTES; // A snapshot is due: see decision 0061.
+    const applied = this.#state.apply(index, envelope);
     this.raft.applied(entry);
     return { index, term, ...applied };
   }
