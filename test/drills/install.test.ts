@@ -62,7 +62,7 @@ function unitChanges(): Promise<string> {
 /** Lists the services through the socket that the relay holds in the container. */
 function askDockerApi(): Promise<string> {
   return inside(`pid=$(docker inspect -f '{{.State.Pid}}' $(docker ps -q -f label=orch.job=shop))
-    curl -sS -m 5 --unix-socket /proc/$pid/root/run/docker.sock http://docker/services`);
+    curl -sS -m 5 --unix-socket /proc/$pid/root/var/run/docker.sock http://docker/services`);
 }
 
 beforeAll(async () => {
