@@ -63,13 +63,9 @@ function withSettings(command: Command): Command {
   return command
     .option("--config <FILE>", "YAML file with settings of the same names (also ORCH_CONFIG)")
     .option("--detach", "run in the background, and return when the node is ready")
-    .addOption(
-      new Option(
-        "--service",
-        "run as a systemd service that starts at every boot, and return when the node is ready",
-      ).conflicts("detach"),
-    )
+    .option("--service", "run as a systemd service that starts at every boot")
     .option("--no-service", "run without systemd, although this machine has the service")
+    .hook("preAction", refuseUnfitService)
     .addHelpText(
       "after",
       "\nTo stop the node, press Ctrl-C or run `orch node stop`. Its tasks keep running.",
@@ -102,9 +98,14 @@ async function hasLeft(command: Command): Promise<boolean> {
   return wasRemoved(settingsOf(command, false).dataDir);
 }
 
-/** Call this before asking for a token, so that nobody types it in vain. */
+/** Runs before anything is created, and before anybody is asked for a token in vain. */
 async function refuseUnfitService(command: Command): Promise<void> {
-  if (command.opts<StartFlags>().service !== true) return;
+  const { service, detach } = command.opts<StartFlags>();
+  if (service !== true) return;
+  if (detach === true) {
+    const hint = "Leave out --detach. A service always runs in the background.";
+    throw new OrchError(fault("usage", "--service and --detach cannot be combined", hint));
+  }
   const { refuseUnfit } = await import("./service/install.ts");
   await refuseUnfit(settingsOf(command, false));
 }
@@ -136,7 +137,7 @@ async function run(asked: Entrance, command: Command): Promise<void> {
   // A node that is a service stays one, whichever command a hint has told the person to run.
   if (service === true || (mayChoose && isRestart(asked) && (await isService(settings.dataDir)))) {
     const { refuseUnfit, startService } = await import("./service/install.ts");
-    await refuseUnfit(settings);
+    if (service !== true) await refuseUnfit(settings);
     return startService(settings, asked);
   }
   // Scripts that run nodes in folders of their own, such as `orch dev`, need no hint.
@@ -260,7 +261,6 @@ function program(): Command {
       )
       .option("--token-file <FILE>", "file with the token"),
   ).action(async (peer: string, _options: unknown, command: Command) => {
-    await refuseUnfitService(command);
     const token = await joinToken(command.opts<{ token?: string }>().token);
     await run({ kind: (await hasLeft(command)) ? "rejoin" : "join", peer, token }, command);
   });
@@ -280,7 +280,6 @@ function program(): Command {
       )
       .option("--token-file <FILE>", "file with the token"),
   ).action(async (peer: string | undefined, _options: unknown, command: Command) => {
-    await refuseUnfitService(command);
     const told = command.opts<{ token?: string }>().token ?? process.env["ORCH_JOIN_TOKEN"] ?? "";
     // The token in the folder of a node that has left was replaced.
     const token = (await hasLeft(command)) ? await joinToken(told) : told;

@@ -5,6 +5,7 @@ import { type ErrorCode, type Fault, fault, OrchError } from "../../lib/errors.t
 import { plain } from "../../lib/plain.ts";
 import { engineAddresses } from "../../runtime/docker/address.ts";
 import { launcherFile } from "../../runtime/installation.ts";
+import { answers } from "../api/socket.ts";
 import type { Entrance } from "../entrance.ts";
 import { NOT_READY, untilReady } from "../machine/readiness.ts";
 import { parseToken } from "../network/libp2p/token.ts";
@@ -83,7 +84,8 @@ export async function startService(settings: NodeSettings, asked: Entrance): Pro
   const before = await unitState();
   const isSame = [...wanted].every(([path, text]) => found.get(path) === text);
   const isRunning = before.pid !== null && before.pid === runningPid(dataDir);
-  if (entrance.kind === "start" && isSame && isRunning && isStored(flags)) {
+  const isAsAsked = entrance.kind === "start" && isSame && isRunning && isStored(flags);
+  if (isAsAsked && (await answers(join(dataDir, "orch.sock")))) {
     await systemctl("enable");
     return report(await follow(dataDir, { isServing: true, fault: null }));
   }

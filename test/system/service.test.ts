@@ -83,6 +83,19 @@ test("--service refuses what cannot work, before it creates anything", async () 
   await one.sh(`rm ${LOCAL_UNIT}`);
 });
 
+test("a machine with systemd gets a hint, unless systemd itself runs the node", async () => {
+  const script = "mount -t tmpfs tmpfs /var/lib; orch node join m1 --data-dir /var/lib/orch";
+  const hintWith = async (variables: string): Promise<boolean> => {
+    const ended = await attempt(
+      two,
+      `ORCH_JOIN_TOKEN=wrong ORCH_NO_OVERLAY=true ${variables} unshare -m sh -ec '${script}'`,
+    );
+    expect(ended.code).toBe(77);
+    return ended.stderr.includes("--service");
+  };
+  expect(await Promise.all(["", "ORCH_UNDER_SYSTEMD=true"].map(hintWith))).toEqual([true, false]);
+});
+
 test("init --service founds a cluster with the given settings, and can be repeated", async () => {
   await one.sh("ln -s docker.sock '/run/my 100%.sock'");
   const init =
@@ -127,7 +140,7 @@ test("start --service takes over from --detach and a handwritten unit, and touch
     one,
     `systemctl disable; printf '[Service]\\nExecStart=/bin/orch node start --data-dir=%s\\n' "$HOME/orch" >${LOCAL_UNIT}`,
   );
-  await sh(one, "orch node start --detach");
+  await sh(one, "orch node start --no-service --detach");
   const output = await sh(one, "orch node start --service");
   expect(output).toContain("which ran the node without systemd");
   await one.sh(`grep /bin/orch ${LOCAL_UNIT}.old; rm ${LOCAL_UNIT}.old`);
