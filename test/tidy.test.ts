@@ -12,7 +12,16 @@ import { CORE, PORTS, ROOMS, SCHEMAS } from "./rooms.ts";
  */
 
 /** Folders without product code. `test` and `bench` may import anything. */
-const NOT_PRODUCT = ["bench", "bin", "dist", "docs", "examples", "node_modules", "test"];
+const NOT_PRODUCT = [
+  "bench",
+  "bin",
+  "dist",
+  "docs",
+  "examples",
+  "node_modules",
+  "packaging",
+  "test",
+];
 
 const CLOCK =
   /\b(Date|performance|set(Timeout|Interval|Immediate)|queueMicrotask|Temporal|process(?=\s*[.[?]))/;
