@@ -11,8 +11,8 @@ const LIMIT_MS = 30_000;
 export const PROGRAM_PATH = `${process.env["PATH"] ?? "/usr/bin:/bin"}:/usr/sbin:/sbin`;
 
 /**
- * Node.js gives a child a socket as its input. nft 1.0.9 refuses that, and no program can open it as
- * /dev/stdin. So a shell puts a true pipe in between. A file would fail on a full disk.
+ * Node.js gives a child a socket as its input. nft 1.0.9 refuses that, and no program can open it
+ * as /dev/stdin. So a shell puts a true pipe in between. A file would fail on a full disk.
  */
 const THROUGH_PIPE = ["-c", 'cat | "$@"', "sh"];
 

@@ -139,7 +139,7 @@ export async function isAnnounced(name: string): Promise<boolean> {
   return (await ask<boolean>({ kind: "socket", name }))[0] === true;
 }
 
-/** Lets a successor know of a socket that it does not get, until the returned function is called. */
+/** Tells successors of a socket that they do not get, until the returned function is called. */
 export function announce(name: string): () => void {
   offered.set(name, null);
   return () => void offered.delete(name);

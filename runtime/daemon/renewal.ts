@@ -56,7 +56,7 @@ export class Renewal {
       return answer.kind === "replaced" ? replaced : null;
     } catch (error) {
       this.#dueAtMs = performance.now() + RETRY_MS;
-      return `of another build goes on, and the node tries again to replace it: ${messageOf(error)}`;
+      return `may be of another build. The node will try again to renew it: ${messageOf(error)}`;
     }
   }
 }

@@ -11,9 +11,9 @@ import type { LeaseGuard } from "../worker/lease.ts";
  * A node and its watchdog communicate through these files in the data folder. They need not be
  * synced to disk, because no container survives a power failure.
  *
- * A watchdog of any other build may read the lease, and it checks no version. So the name of the file
- * is its version: lease.json may only gain fields that a watchdog can safely ignore. Any other change
- * needs a new name, and lease.json must still be written until the old watchdog has ended.
+ * A watchdog of any other build may read the lease, and it checks no version. So the name of the
+ * file is its version: lease.json may only gain fields that a watchdog can safely ignore. Any other
+ * change needs a new name, and lease.json must still be written until the old watchdog has ended.
  */
 
 /** The tasks that must end when the node's lease expires, and the engine that may run them. */

@@ -187,7 +187,10 @@ test("the process goes on without its node, and the next node adopts it", async 
 });
 
 test("the process of another build hands over its ports, and finishes its connections", async () => {
-  const ports = [{ host: 7_380, container: 7_381, protocol: "tcp" as const }];
+  const protocols = ["tcp", "udp"] as const;
+  const ports = protocols.map((protocol) => ({ host: 7_380, container: 7_381, protocol }));
+  const echo = closing(await bindUdp(at(21), 7_381));
+  echo.on("message", (bytes, { port, address }) => echo.send(bytes, port, address));
   closing(await listenTcp(at(21), 7_381, (socket) => socket.pipe(socket)));
   await put(service("a.b", "10.192.0.3", { ports }), task("a.b", at(21)));
   const [old = 0] = await pids();
@@ -203,12 +206,15 @@ test("the process of another build hands over its ports, and finishes its connec
   while (lines.length === 0) expect(await request()).toBe("new");
   expect(lines).toEqual(["The agent of another build has handed over to one of next"]);
   expect(await agent.repair()).toBeNull();
-  expect([await request(), ...agent.heldPorts]).toEqual(["new", "7380/tcp"]);
+  expect([await request(), ...agent.heldPorts]).toEqual(["new", "7380/tcp", "7380/udp"]);
   const commands = (await pids()).map((pid) => readFileSync(`/proc/${pid}/cmdline`, "utf8"));
   expect(commands).toEqual([expect.stringContaining("--build=next")]);
   expect(await text(lasting.end("old"))).toBe("old");
   await expect.poll(() => leaderOf(old)).toBeNull();
   expect(await ask(BLOG, "db")).toMatchObject(gives("10.192.0.2"));
+  const client = closing(await bindUdp(at(30), 0));
+  client.send("new", 7_380, at(1));
+  expect(String((await once(client, "message"))[0])).toBe("new");
   const other = closing(createSocket({ type: "udp4", reuseAddr: true }));
   await expect(once(other.bind(NAME_SERVER_PORT, at(2)), "listening")).rejects.toThrow(
     "EADDRINUSE",

@@ -8,8 +8,8 @@ import type { Site } from "../site.ts";
 import { PROTOCOL, SOCKET_NAME } from "./protocol.ts";
 
 /*
- * An agent is recognized by its last arguments: a mark, its folder, its protocol and its site. A pid
- * file could be stale, and could not be written to a full disk.
+ * An agent is recognized by its last arguments: a mark, its folder, its protocol and its site. A
+ * pid file could be stale, and could not be written to a full disk.
  */
 
 const MARK = "orch-agent";

@@ -24,8 +24,8 @@ export async function bindUdp(
 }
 
 /**
- * Like `bindUdp`, but the agent's successor can bind the port too. It is not given the socket itself,
- * because Node.js would then allow every user of the machine to bind the port.
+ * Like `bindUdp`, but the agent's successor can bind the port too. It is not given the socket
+ * itself, because Node.js would then allow every user of the machine to bind the port.
  */
 export async function listenUdp(address: string, port: number): Promise<UdpSocket> {
   const name = `udp ${address} ${port}`;
