@@ -41,8 +41,8 @@ export class Renewal {
   async #renew(): Promise<string | null> {
     const { daemon, folder, words, displace } = this.#parts;
     const replaced = `of another build has handed over to one of ${buildId()}`;
-    const wish: Wish = { build: buildId(), command: commandOf(daemon, words) };
     try {
+      const wish: Wish = { build: buildId(), command: commandOf(daemon, words) };
       const socket = await dial(folder, HANDOVER_SOCKET);
       if (socket === null) {
         const reason = await displace(wish.command);
