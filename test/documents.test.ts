@@ -108,7 +108,7 @@ describe("commands", () => {
   const known = new Set(
     [
       ...program.matchAll(
-        /\.command\("([a-z-]+)"|\["(init|join|start|rejoin|undrain|cordon|uncordon)"/g,
+        /\.command\("([a-z-]+)"|\["(init|join|start|rejoin|uninstall|undrain|cordon|uncordon)"/g,
       ),
     ].map(([, name, node]) => name ?? node),
   );

@@ -232,6 +232,8 @@ export const ROOMS: Readonly<Record<string, Room>> = {
     imports: [
       "lib/",
       "state/",
+      "node/entrance.ts",
+      "node/service/",
       "node/start.ts",
       "node/stop.ts",
       "node/rejoin.ts",
@@ -242,6 +244,8 @@ export const ROOMS: Readonly<Record<string, Room>> = {
       "node/storage/data-dir.ts",
     ],
   },
+  "node/entrance.ts": { imports: [], types: ["node/"] },
+  "node/service/": { imports: ["lib/", "runtime/", "node/"] },
   "node/stop.ts": { imports: ["lib/", "node/storage/data-dir.ts"] },
   "node/rejoin.ts": { imports: ["lib/", "runtime/", "node/"] },
   "node/start.ts": {

@@ -10,6 +10,13 @@ import type { JoinToken } from "./libp2p/token.ts";
 /** How long one member may take to admit a node. */
 const JOIN_MS = 60_000;
 
+/**
+ * An attempt that fails after this long has run out of time, and was not refused. A slow machine
+ * then often succeeds with a later one, because it has compiled the code in the meantime.
+ */
+const SLOW_MS = 1_500;
+const ROUNDS = 6;
+
 /** A node that wants to join a cluster. */
 export interface Newcomer {
   readonly key: PrivateKey;
@@ -18,7 +25,7 @@ export interface Newcomer {
 
 /**
  * Asks the first reachable member in `addresses` to admit a node. Returns the node's new identity.
- * Throws OrchError.
+ * Asks a member again if it was too slow. Throws OrchError.
  */
 export async function joinCluster(
   addresses: readonly string[],
@@ -26,7 +33,9 @@ export async function joinCluster(
   { key, facts }: Newcomer,
 ): Promise<Identity> {
   let failure: unknown;
-  for (const peer of addresses) {
+  const attempts = addresses.map((peer) => ({ peer, round: 1 }));
+  for (const { peer, round } of attempts) {
+    const beganMs = performance.now();
     try {
       const signal = AbortSignal.timeout(JOIN_MS);
       const hello = encodeHello(facts);
@@ -36,6 +45,8 @@ export async function joinCluster(
       // Try the next address only if no node was reached at this one.
       if (!(error instanceof OrchError) || error.fault.code !== "unreachable") throw error;
       failure = error;
+      if (performance.now() - beganMs >= SLOW_MS && round < ROUNDS)
+        attempts.push({ peer, round: round + 1 });
     }
   }
   throw failure;

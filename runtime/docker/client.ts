@@ -42,7 +42,8 @@ export async function askEngine(
   if (known !== undefined) return known;
   // Podman invents a new id for each answer, and starts several programs to describe itself.
   if (await isPodman(client, limitMs)) return { address, id: null };
-  const info: unknown = await withTimeout(limitMs, () => client.info());
+  // The engine has shown that it works. On a slow machine this answer takes far longer than those.
+  const info: unknown = await withTimeout(Math.max(limitMs, 2 * CALL_MS), () => client.info());
   const version = lineIn(info, "ServerVersion");
   return { address, id: lineIn(info, "ID"), ...(version === null ? {} : { version }) };
 }

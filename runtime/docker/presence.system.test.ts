@@ -3,7 +3,7 @@ import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { type EnginePresence, followEngine } from "./presence.ts";
+import { askEngines, type EnginePresence, followEngine } from "./presence.ts";
 
 test("a known engine counts as there as long as it lists its containers", async () => {
   const path = join(tmpdir(), `orch-presence-${process.pid}.sock`);
@@ -24,4 +24,15 @@ test("a known engine counts as there as long as it lists its containers", async 
     over.signal,
   );
   expect(told).toEqual([]);
+});
+
+test("an engine that is slow to describe itself is found", async () => {
+  const path = join(tmpdir(), `orch-slow-${process.pid}.sock`);
+  await using server = createServer(({ url = "" }, response) => {
+    if (url.endsWith("/info")) response.setTimeout(1_500, () => response.end('{"ID":"a"}'));
+    else response.end("[]");
+  });
+  await once(server.listen(path), "listening");
+  const found = await askEngines([{ kind: "socket", path }], 1_000);
+  expect(found).toMatchObject({ kind: "there", id: "a" });
 });

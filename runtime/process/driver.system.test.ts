@@ -232,7 +232,7 @@ describe("after the death of orch", () => {
     },
   );
 
-  test("an interrupted create leaves nothing, and a task with a damaged spec can be removed", async () => {
+  test("an interrupted create leaves nothing, and a task with a damaged spec is made anew", async () => {
     await bench.does({ kind: "create", spec: spec("true") });
     await bench.does({ kind: "create", spec: spec("true", {}, taskId("3-0")) });
     await bench.driver.close();
@@ -244,6 +244,8 @@ describe("after the death of orch", () => {
     expect(await bench.step({ kind: "start", task: taskId("3-0") })).toMatchObject({
       fault: { code: "engine-refused" },
     });
+    await bench.does({ kind: "create", spec: spec("true", {}, taskId("3-0")) });
+    await bench.does({ kind: "start", task: taskId("3-0") });
   });
 });
 

@@ -243,6 +243,8 @@ export class ProcessDriver implements Driver {
 
   async #start(id: TaskId): Promise<void> {
     const task = this.#tasks.get(id);
+    // A loss of power may have cut the spec short. Once the task is gone, it is created anew.
+    if (task?.spec === null) await this.#remove(id);
     if (task === undefined || task.spec === null) throw new OrchError(notCreated(id));
     this.#settleIfDead(task);
     if (task.status.state === "running") return;

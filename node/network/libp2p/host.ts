@@ -142,9 +142,12 @@ function common(
   protector: ConnectionProtector,
   gater: ConnectionGater,
 ) {
+  // An address that does not answer gets a third of the time for the dial, so that an outdated
+  // address leaves time for the right one. libp2p passes these options to `net.connect`.
+  const dialOpts = { noDelay: true, timeout: Math.ceil(limits.dialMs / 3) };
   return {
     privateKey: key,
-    transports: [tcp()],
+    transports: [tcp({ dialOpts })],
     connectionProtector: () => protector,
     connectionEncrypters: [coalesceWrites(noise({ crypto: NOISE_CRYPTO }))],
     // Limits the window to 1 MiB. With the default (16 MiB), a paused stream could receive more
@@ -171,9 +174,8 @@ function common(
       // Keeps the order that the caller chose. The caller changes it with each dial, because one
       // dial has no time for all addresses.
       addressSorter: (): 0 => 0,
-      // Each address gets a third of the time for the dial, so that an outdated address leaves time
-      // for the right one.
-      addressDialTimeout: Math.ceil(limits.dialMs / 3),
+      // This limit includes the handshakes, for which two slow machines need seconds.
+      addressDialTimeout: limits.dialMs,
       inboundUpgradeTimeout: limits.upgradeMs,
       outboundStreamProtocolNegotiationTimeout: limits.helloMs,
       inboundStreamProtocolNegotiationTimeout: limits.helloMs,
