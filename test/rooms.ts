@@ -64,12 +64,14 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   "scheduler/": { imports: ["lib/", "state/"] },
   "runtime/": { imports: ["lib/", "state/", "runtime/"] },
   "runtime/channel/": { imports: ["lib/"] },
+  "runtime/daemon/": { imports: ["lib/", INSTALLATION] },
   "runtime/docker/": { imports: ["lib/", "state/", "runtime/channel/", ...ENGINE] },
   "runtime/lease-watchdog/": {
     imports: [
       "lib/",
       "state/",
       "runtime/clock.ts",
+      "runtime/daemon/",
       "runtime/docker/",
       "runtime/process/",
       INSTALLATION,
@@ -147,8 +149,8 @@ export const ROOMS: Readonly<Record<string, Room>> = {
       "state/",
       "node/storage/files.ts",
       "node/repeated.ts",
+      "runtime/daemon/",
       "runtime/docker/bridges.ts",
-      INSTALLATION,
     ],
     types: ["node/core/", "runtime/", "node/settings.ts"],
   },
@@ -161,7 +163,13 @@ export const ROOMS: Readonly<Record<string, Room>> = {
     types: ["node/core/", "node/event-loop.ts", "node/streams/"],
   },
   "node/socket-relay/": {
-    imports: ["lib/", "state/", "node/api/socket.ts", "runtime/docker/address.ts", INSTALLATION],
+    imports: [
+      "lib/",
+      "state/",
+      "node/api/socket.ts",
+      "runtime/docker/address.ts",
+      "runtime/daemon/",
+    ],
     types: ["node/event-loop.ts", "runtime/"],
   },
   "node/images/": {
