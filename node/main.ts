@@ -138,7 +138,7 @@ async function run(asked: Entrance, command: Command): Promise<void> {
   if (service === true || (mayChoose && isRestart(asked) && (await isService(settings.dataDir)))) {
     const { refuseUnfit, startService } = await import("./service/install.ts");
     if (service !== true) await refuseUnfit(settings);
-    return startService(settings, asked);
+    return startService(settings, asked, service === true);
   }
   // Scripts that run nodes in folders of their own, such as `orch dev`, need no hint.
   if (mayChoose && hasSystemd() && (isatty(2) || settings.dataDir === ROOT_DATA_DIR))

@@ -28,7 +28,7 @@ import {
   type UnitState,
   unitState,
 } from "./systemd.ts";
-import { environmentText, isOwnUnit, pathsOf, unitText } from "./unit.ts";
+import { environmentText, isOwnUnit, pathsOf, unitText, variablesOf } from "./unit.ts";
 
 /** The content of files by their path. Null means that the file does not exist. */
 type Files = ReadonlyMap<string, string | null>;
@@ -73,15 +73,20 @@ function hasOwnSettings(unit: string): boolean {
 /**
  * Installs, enables and starts the unit, and waits until its node is ready. A node that already
  * runs as asked is left alone. If the node ends instead, the unit is put back as it was. Call
- * `refuseUnfit` first. Throws OrchError.
+ * `refuseUnfit` first. Without `mayInstall`, the unit's files stay as they are. Throws OrchError.
  */
-export async function startService(settings: NodeSettings, asked: Entrance): Promise<void> {
+export async function startService(
+  settings: NodeSettings,
+  asked: Entrance,
+  mayInstall: boolean,
+): Promise<void> {
   const dataDir = resolve(settings.dataDir);
   const entrance = await entranceNow(asked, dataDir);
   const flags = { ...absoluteFlags(settings), "data-dir": [dataDir] };
-  const wanted = wantedFiles(settings, dataDir);
+  const wanted: Files = mayInstall ? wantedFiles(settings, dataDir) : new Map();
   const found: Files = new Map([...wanted.keys()].map((path) => [path, textOf(path)]));
   const before = await unitState();
+  const isOwn = isOwnUnit(currentUnit() ?? "");
   const isSame = [...wanted].every(([path, text]) => found.get(path) === text);
   const isRunning = before.pid !== null && before.pid === runningPid(dataDir);
   const isAsAsked = entrance.kind === "start" && isSame && isRunning && isStored(flags);
@@ -94,6 +99,9 @@ export async function startService(settings: NodeSettings, asked: Entrance): Pro
     await writeFiles(wanted);
     // The links of a unit that was enabled may lead to the file that has just been replaced.
     await systemctl("reenable");
+    // Announce the restart, so that the cluster replaces no task.
+    if (isRunning && isOwn && entrance.kind === "start")
+      await systemctl("kill", "--signal=SIGUSR2", "--kill-who=main").catch(() => undefined);
     await systemctl("stop");
     const pid = entrance.kind === "start" ? await stopNode(dataDir) : null;
     if (pid !== null) say(`Stopped process ${pid}, which ran the node without systemd`);
@@ -148,12 +156,12 @@ function wantedFiles(settings: NodeSettings, dataDir: string): Files {
     packaged !== null &&
     isSamePath(packaged.launcher, launcher) &&
     isSamePath(packaged.dataDir, dataDir);
-  const variables = engineVariables(settings);
+  // Like all settings, these stay until others are given.
+  const variables = { ...variablesOf(textOf(ENGINE_DROP_IN) ?? ""), ...engineVariables(settings) };
   const isGiven = Object.keys(variables).length > 0;
   return new Map([
     [LOCAL_UNIT, fits ? null : unitText({ launcher, dataDir })],
-    // Like all settings, these stay until others are given.
-    [ENGINE_DROP_IN, isGiven ? environmentText(variables) : textOf(ENGINE_DROP_IN)],
+    [ENGINE_DROP_IN, isGiven ? environmentText(variables) : null],
   ]);
 }
 

@@ -9,7 +9,7 @@ import { isOwnUnit, pathsOf, UNIT_NAME, UNIT_VARIABLE } from "./unit.ts";
 export const LOCAL_UNIT: string = `/etc/systemd/system/${UNIT_NAME}`;
 export const PACKAGED_UNIT: string = `/usr/lib/systemd/system/${UNIT_NAME}`;
 /** The drop-in that tells the node where its Docker engine is. */
-export const ENGINE_DROP_IN: string = `${LOCAL_UNIT}.d/docker.conf`;
+export const ENGINE_DROP_IN: string = `${LOCAL_UNIT}.d/orch-engine.conf`;
 
 /** Whether systemd is the init system of this machine. `sd_booted` makes the same test. */
 export function hasSystemd(): boolean {

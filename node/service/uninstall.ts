@@ -51,6 +51,7 @@ export interface UninstallFlags {
 export async function uninstall(settings: NodeSettings, flags: UninstallFlags): Promise<void> {
   const dataDir = resolve(settings.dataDir);
   refuseWrongFolder(dataDir);
+  const hasData = namesIn(dataDir).length > 0;
   const hasUnit = (await unitOf(dataDir)) !== null;
   const { engine, silence } = await findEngine(dataDir, hasUnit);
   const footprint = { dataDir, engine, identity: lastIdentity(dataDir) };
@@ -74,10 +75,12 @@ export async function uninstall(settings: NodeSettings, flags: UninstallFlags): 
   }
   if (hasUnit) await removeUnit();
   say(
-    "The node's rules, interfaces and helper processes are gone. Docker's volumes and images stay.",
+    hasData
+      ? "The node's rules, interfaces and helper processes are gone. Docker's volumes and images stay."
+      : `No node was found in ${dataDir}. If this machine has one elsewhere, name its folder with --data-dir.`,
   );
-  if (flags.deleteData) deleteData(dataDir);
-  else if (existsSync(dataDir))
+  if (flags.deleteData && hasData) deleteData(dataDir);
+  else if (hasData)
     say(`The data in ${dataDir} stays. To delete it, run this command again with --delete-data.`);
   unlock?.();
   if (silence !== null)

@@ -107,7 +107,9 @@ test("init --service founds a cluster with the given settings, and can be repeat
   expect(state).toMatch(/=enabled\n.*=active\n/);
   expect(await sh(one, init)).toContain(READY);
   expect(await unitState(one)).toBe(state);
-  await sh(one, "systemctl stop; orch node start");
+  await sh(one, "DOCKER_CONFIG=/run/logins orch node start --service");
+  expect(await one.sh("cat /run/systemd/orch.journal")).toContain("Stopping: SIGUSR2");
+  await sh(one, "systemctl stop; DOCKER_HOST=unix:///run/other.sock orch node start");
   const environment = await one.sh("tr '\\0' '\\n' </proc/$(cat /run/systemd/orch.pid)/environ");
   expect(environment).toContain("DOCKER_HOST=unix:///run/my 100%.sock");
   expect(await one.get("/v1/nodes/m1")).toMatchObject({ datacenter: "cellar", labels: { a: "b" } });
@@ -173,10 +175,12 @@ test("uninstall ends tasks only with --force, also with a damaged folder, and ke
   await sh(one, "orch node uninstall --force");
   expect(await one.sh(SURVEY)).toBe(fresh.get(one));
   expect(await one.sh("docker volume ls -q")).toBe(volumes);
-  await sh(
+  await sh(one, "orch node uninstall --delete-data; test ! -e orch -a ! -e orch.log");
+  const again = await sh(
     one,
-    "orch node uninstall --delete-data; orch node uninstall --delete-data; test ! -e orch -a ! -e orch.log",
+    "touch orch.log; orch node uninstall --delete-data; test -e orch.log",
   );
+  expect(again).toContain("No node was found in");
   const foreign = await attempt(one, "orch node uninstall --delete-data --force --data-dir docker");
   expect(foreign).toMatchObject({
     code: 1,
