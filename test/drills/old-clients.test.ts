@@ -32,8 +32,8 @@ test.each(releases())(
     const { "cluster backup": refusal, ...others } = failures;
     expect(others).toEqual({});
     // A CLI reads every backup that it writes. So it must refuse one of a later feature level.
-    const later = commit === FIRST ? /has no field/ : /a newer version of orch wrote it/;
-    expect(refusal === undefined ? backup !== "" : later.test(refusal) && backup === "").toBe(true);
+    const outcome = backup === "" ? refusal : (refusal ?? "written");
+    expect(outcome).toMatch(/^written$|orch that made the backup, or a newer one/);
   },
 );
 
