@@ -3,6 +3,7 @@ import { flushCompileCache } from "node:module";
 import { isatty } from "node:tty";
 import { Command, CommanderError, Option } from "commander";
 import { ERRORS, type Fault, fault, faultOf, OrchError } from "../lib/errors.ts";
+import { OLD_SETTINGS } from "../lib/old-names.ts";
 import { plain, plainLines } from "../lib/plain.ts";
 import { suggest } from "../lib/suggest.ts";
 import { type Entrance, isRestart } from "./entrance.ts";
@@ -59,6 +60,11 @@ function withSettings(command: Command): Command {
     if (many)
       option.argParser((word: string, before: string[] | undefined) => [...(before ?? []), word]);
     command.addOption(option);
+  }
+  for (const [flag, old] of Object.entries(OLD_SETTINGS)) {
+    const key = new Option(`--${flag}`).attributeName();
+    command.addOption(new Option(`--${old} <VALUE>`).hideHelp());
+    command.on(`option:${old}`, (word) => command.setOptionValueWithSource(key, word, "cli"));
   }
   return command
     .option("--config <FILE>", "YAML file with settings of the same names (also ORCH_CONFIG)")

@@ -1,4 +1,5 @@
 import { OrchError } from "../../lib/errors.ts";
+import { withOldFields } from "../../lib/old-names.ts";
 import type {
   MassFailureHoldView,
   ClusterView,
@@ -129,7 +130,7 @@ function followerText({ match, state, active }: FollowerView): string {
 export async function clusterRelease({ client, json, quiet }: CommandContext): Promise<void> {
   const { massFailureHold } = await client.get<ClusterView>("/v1/cluster");
   const { changed } = await client.write<WriteView>("POST", "/v1/cluster/release", {});
-  if (json) return printJson({ changed, massFailureHold });
+  if (json) return printJson(withOldFields("Cluster", { changed, massFailureHold }));
   if (quiet) return print(String(massFailureHold?.held ?? 0));
   if (massFailureHold === null) return note("There was no mass-failure hold.");
   note(
