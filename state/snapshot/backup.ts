@@ -58,7 +58,8 @@ export function* backupLines(
         : section,
     );
   const state = { ...frozen, cluster: { ...cluster, joinSecret: "" }, sections };
-  for (const chunk of snapshotChunks(state)) yield decoder.decode(chunk);
+  // An older CLI checks the backup that it stores, and can read it unless it has a newer field.
+  for (const chunk of snapshotChunks(state, 1)) yield decoder.decode(chunk);
 }
 
 /** Reads the snapshot in a backup of data format 1. Throws SnapshotError. */

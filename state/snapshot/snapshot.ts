@@ -38,13 +38,17 @@ const PARTS_MISSING = "the last parts of a row are missing before it";
 /**
  * Writes a state in chunks of about 128 KiB. Each chunk is created only when the caller asks for
  * it, so that the caller can do other work in between. Equal states give equal bytes, even if one
- * of them was read from a snapshot.
+ * of them was read from a snapshot. `format` is usually the feature level, so that an older version
+ * does not take new fields for damage.
  */
-export function* snapshotChunks(frozen: FrozenState): Generator<Uint8Array> {
+export function* snapshotChunks(
+  frozen: FrozenState,
+  format: number = Math.min(Math.max(frozen.cluster.featureLevel, 1), FEATURE_LEVEL),
+): Generator<Uint8Array> {
   const encoder = new TextEncoder();
   const sum = new RollingHash();
   let chunks = 0;
-  for (const text of chunkTexts(frozen)) {
+  for (const text of chunkTexts(frozen, format)) {
     sum.add(text);
     chunks += 1;
     yield encoder.encode(text);
@@ -52,9 +56,7 @@ export function* snapshotChunks(frozen: FrozenState): Generator<Uint8Array> {
   yield encoder.encode(JSON.stringify({ chunks, hash: sum.digest() }));
 }
 
-function* chunkTexts({ cluster, hash, sections }: FrozenState): Iterable<string> {
-  // The format is the feature level, so that an older version does not take new fields for damage.
-  const format = Math.min(Math.max(cluster.featureLevel, 1), FEATURE_LEVEL);
+function* chunkTexts({ cluster, hash, sections }: FrozenState, format: number): Iterable<string> {
   yield JSON.stringify({ orchSnapshot: format, ...cluster, hash });
   const services = new ServiceNumbers();
   for (const section of sections) yield* sectionTexts(section, services);

@@ -31,9 +31,9 @@ test.each(releases())(
     const { failures, backup } = await tour({ ...builds, commands, json: false });
     const { "cluster backup": refusal, ...others } = failures;
     expect(others).toEqual({});
-    // A CLI reads every backup that it writes. So it must refuse one of a later feature level.
-    const outcome = backup === "" ? refusal : (refusal ?? "written");
-    expect(outcome).toMatch(/^written$|orch that made the backup, or a newer one/);
+    // A CLI reads every backup that it writes. That of data format 1 refuses, and writes no file.
+    expect(refusal ?? "none").toMatch(commit === FIRST ? /orch that made the backup, or a newer one/ : /^none$/);
+    expect(backup === "").toBe(commit === FIRST);
   },
 );
 
