@@ -32,7 +32,9 @@ test.each(releases())(
     const { "cluster backup": refusal, ...others } = failures;
     expect(others).toEqual({});
     // A CLI reads every backup that it writes. That of data format 1 refuses, and writes no file.
-    expect(refusal ?? "none").toMatch(commit === FIRST ? /orch that made the backup, or a newer one/ : /^none$/);
+    expect(refusal ?? "none").toMatch(
+      commit === FIRST ? /orch that made the backup, or a newer one/ : /^none$/,
+    );
     expect(backup === "").toBe(commit === FIRST);
   },
 );
