@@ -11,6 +11,8 @@ export interface Backup {
   readonly state: ClusterState;
   /** The hash of all lines except the last, in hexadecimal. It identifies the backup. */
   readonly sha256: string;
+  /** Whether the backup is one of data format 1. */
+  readonly isOld: boolean;
 }
 
 /**
@@ -40,7 +42,7 @@ export async function readBackup(
       await each(line);
     }
     const old = reader.isOld ? await import("../node/storage/format-1/convert.ts") : null;
-    return { ...reader.finish(old?.convertBackup), sha256 };
+    return { ...reader.finish(old?.convertBackup), sha256, isOld: reader.isOld };
   } catch (error) {
     if (!(error instanceof SnapshotError)) throw error;
     const code = error.code === "data-newer" ? "data-newer" : "data-damaged";

@@ -1,12 +1,13 @@
 import { createReadStream } from "node:fs";
 import { fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
-import type { ConfigView, JobView, WriteView } from "../../node/core/views/types.ts";
+import type { ConfigView, JobView, NodeView, WriteView } from "../../node/core/views/types.ts";
 import type { NetworkView } from "../../node/core/views/overlay-types.ts";
 import { presentData } from "../../state/apply/pins.ts";
 import type { Config } from "../../state/config.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";
 import { dataNames, type VolumeRecord } from "../../state/volume.ts";
 import { type Backup, readBackup } from "../backup-file.ts";
+import { restorableData } from "../backup-data.ts";
 import { codeOf } from "../boundary.ts";
 import { pathOf } from "../client.ts";
 import type { Client } from "../client.ts";
@@ -62,7 +63,11 @@ export async function clusterRestore(
     note("Its secrets are not restored. To restore them, use --passphrase-file FILE.");
   if (passphraseFile !== undefined && secretsSalt === null)
     note("The backup has no secrets, because it was made without a passphrase.");
-  const missing = await missingOf(client, itemsOf(backup, key), outcomes);
+  const nodes = backup.isOld ? await client.get<readonly NodeView[]>("/v1/nodes") : null;
+  const data = restorableData(backup.state, nodes && new Set(nodes.map(({ id }) => id)));
+  const missing = await missingOf(client, itemsOf(backup, key, data.records), outcomes);
+  for (const { job, warning } of data.unplaced)
+    if (missing.some(({ kind, name }) => kind === "job" && name === job)) note(warning);
   for (const item of missing) {
     outcomes.push(dryRun ? would(item) : await restore(client, item, backup.sha256));
   }
@@ -93,7 +98,7 @@ function versions(all: readonly ConfigView[]): ReadonlyMap<string, number> {
 }
 
 /** `key`: opens the secrets. Null: no secret is restored. */
-function itemsOf({ state }: Backup, key: string | null): Item[] {
+function itemsOf({ state }: Backup, key: string | null, records: readonly VolumeRecord[]): Item[] {
   const configs = [...state.configs.values()]
     .filter(isShared)
     .map(({ name, version, data, labels }): Item => ({
@@ -136,7 +141,7 @@ function itemsOf({ state }: Backup, key: string | null): Item[] {
       origin,
       contents: contentsOf(spec),
       key,
-      ...dataOf(state, spec),
+      ...dataOf(records, spec),
     },
     runs: stopped.length < spec.services.length,
   }));
@@ -145,14 +150,12 @@ function itemsOf({ state }: Backup, key: string | null): Item[] {
 }
 
 /** Returns the job's volume records, so that its services do not start without their data. */
-function dataOf(state: Backup["state"], spec: JobSpec): { volumes?: readonly VolumeRecord[] } {
+function dataOf(
+  records: readonly VolumeRecord[],
+  spec: JobSpec,
+): { volumes?: readonly VolumeRecord[] } {
   const names = dataNames(spec);
-  const volumes = [...state.volumes.values()]
-    .filter(({ name }) => names.has(name))
-    .map((record) => ({
-      ...record,
-      engineId: state.nodes.get(record.node)?.engineId ?? record.engineId,
-    }));
+  const volumes = records.filter(({ name }) => names.has(name));
   return volumes.length === 0 ? {} : { volumes };
 }
 

@@ -15,6 +15,7 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { DatabaseSync } from "node:sqlite";
+import { DATA_FORMAT } from "../../lib/data-format.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { ErrorCode } from "../../lib/errors.ts";
 import { FIRST_RECORD } from "./log.ts";
@@ -67,7 +68,6 @@ export const LOG_FOLDER = "log";
 /** The folder with the snapshots. */
 export const SNAPSHOT_FOLDER = "snapshots";
 
-const FORMAT = 2;
 const FORMAT_FILE = "format.json";
 export const LOCK_FILE = "lock";
 export const LOG_ID_FILE = "log.id";
@@ -122,11 +122,11 @@ export async function openDataDir(
   try {
     const names = trying(path, "cannot read the folder", () => readdirSync(path));
     if (!names.includes(FORMAT_FILE)) create(path, names, version);
-    else if (readFormat(path) === 1) await beginMigration(path, version);
+    else if (readFormat(path) === 1) await beginMigration(path, version, log);
     if (existsSync(join(path, DRAFT_FOLDER))) {
       trying(path, "cannot migrate it", () => finishMigration(path));
       const aside = join(path, FORMAT_1_FOLDER);
-      log?.(`Migrated the data folder to format ${FORMAT}. The old files are in ${aside}`);
+      log?.(`Migrated the data folder to format ${DATA_FORMAT}. The old files are in ${aside}`);
     }
     const logId = checkWhole(path);
     held.add(lock);
@@ -147,7 +147,11 @@ export async function openDataDir(
  * Writes the converted log into a subfolder, and then replaces format.json. Before that last step
  * the folder still belongs to the older orch, so every attempt starts again from the old log.
  */
-async function beginMigration(path: string, version: string): Promise<void> {
+async function beginMigration(
+  path: string,
+  version: string,
+  log?: (line: string) => void,
+): Promise<void> {
   const { convertFolder } = await import("./format-1/folder.ts");
   const draft = join(path, DRAFT_FOLDER);
   const aside = join(path, FORMAT_1_FOLDER);
@@ -155,13 +159,14 @@ async function beginMigration(path: string, version: string): Promise<void> {
     rmSync(draft, { recursive: true, force: true });
     mkdirSync(draft, { mode: 0o700 });
     create(draft, [], version);
-    await convertFolder(unlocked(path), unlocked(draft));
+    const changes = await convertFolder(unlocked(path), unlocked(draft));
     // The files of an earlier migration are out of date if the user went back in the meantime.
     rmSync(aside, { recursive: true, force: true });
     mkdirSync(aside, { mode: 0o700 });
     writeDurably(aside, FORMAT_FILE, readFileSync(join(path, FORMAT_FILE), "utf8"));
     syncFolder(path);
     renameSync(join(draft, FORMAT_FILE), join(path, FORMAT_FILE));
+    for (const line of changes) log?.(line);
   } catch (error) {
     throw error instanceof OrchError ? error : unwritable(path, "cannot migrate it", error);
   }
@@ -348,13 +353,13 @@ function readFormat(path: string): number {
   if (typeof format !== "number" || !Number.isInteger(format) || format < 1) {
     throw damaged(path, `${FORMAT_FILE} does not contain the number of a format`);
   }
-  if (format > FORMAT) {
+  if (format > DATA_FORMAT) {
     throw new OrchError(
       fault(
         "data-newer",
-        `The data folder ${path} has format ${format}, made by ${String(createdBy)}, but this orch reads only formats up to ${FORMAT}`,
+        `The data folder ${path} has format ${format}, made by ${String(createdBy)}, but this orch reads only formats up to ${DATA_FORMAT}`,
         USE_NEWER,
-        { dir: path, format, supported: FORMAT },
+        { dir: path, format, supported: DATA_FORMAT },
       ),
     );
   }
@@ -389,7 +394,7 @@ function create(path: string, names: readonly string[], version: string): void {
     writeDurably(
       path,
       FORMAT_FILE,
-      `${JSON.stringify({ format: FORMAT, createdBy: `orch ${version}` })}\n`,
+      `${JSON.stringify({ format: DATA_FORMAT, createdBy: `orch ${version}` })}\n`,
     );
   } catch (error) {
     throw unwritable(path, "cannot create the log", error);

@@ -7,6 +7,7 @@ import { SnapshotDecoder, snapshotChunks } from "../../../state/snapshot/snapsho
 import { type History, recorded, recordsOf } from "../../../test/releases/recorded.ts";
 import { EMPTY_DISK } from "../../core/ports/disk.ts";
 import { type Converted, convertBackup, convertLog } from "./convert.ts";
+import { entryShape } from "./shapes.ts";
 
 const { histories, folders } = recorded("2bb5158");
 /** The log that real nodes wrote. */
@@ -100,8 +101,76 @@ test("the conversion never changes, because other nodes may have used an earlier
   ).toMatchInlineSnapshot(`"5d9ec017ccab58a6"`);
 });
 
-test("a restored service does not wait for a node of the old cluster", () => {
-  expect(convertBackup(REAL.snapshots.at(-1)?.chunks ?? []).volumes.size).toBe(0);
+test("a backup says where the volumes were", () => {
+  const { volumes } = convertBackup(REAL.snapshots.at(-1)?.chunks ?? []);
+  expect([...volumes.values()]).toMatchObject([{ name: "shop_data" }]);
+});
+
+/** The real log, in which `shop.web` has these fields in the first `versions` of the job. */
+function withWeb(fields: object, versions: number): Pick<History, "entries"> {
+  let seen = 0;
+  const entries = REAL.entries.map(([index, text]) => {
+    const envelope = text === "" ? null : entryShape.parse(JSON.parse(text));
+    const spec = envelope?.command.kind === "job-put" ? envelope.command.spec : null;
+    if (spec?.name !== "shop" || seen++ >= versions) return [index, text] as const;
+    Object.assign(
+      present(
+        spec.services.find(({ name }) => name === "web"),
+        "it has web",
+      ),
+      fields,
+    );
+    return [index, JSON.stringify(envelope)] as const;
+  });
+  return { entries };
+}
+
+function oldWeb(history: Pick<History, "entries">): object {
+  const tasks = [...convert(history, null, Infinity, Infinity).state.tasks.values()];
+  const task = tasks.find(({ service, version }) => service === "web" && version === 1);
+  return present(task, "a task of the first version is left").spec;
+}
+
+const ZONE = { attribute: "node.labels.zone", operator: "!=", value: "" };
+const ROOT = { kind: "tmpfs", target: "/", sizeMib: null };
+
+test.each([
+  [{ image: "MyApp:1", driver: null }, { image: "unknown" }],
+  [{ workingDir: "a" }, { workingDir: null }],
+  [{ volumes: [ROOT] }, { volumes: [] }],
+  [{ constraints: [{ ...ZONE, attribute: "node.labels.a:b" }] }, { constraints: [] }],
+])("the tasks of a corrected job lose only the field %j", (fields, wanted) => {
+  expect(oldWeb(withWeb(fields, 1))).toEqual({ ...oldWeb(REAL), ...fields, ...wanted });
+});
+
+test.each([
+  [{ stopGraceMs: 172_800_000 }, { stopGraceMs: 86_400_000 }],
+  [
+    {
+      limits: { cpuMilli: 100, memoryMib: 4 },
+      reservations: { cpuMilli: 200, memoryMib: 0, diskMib: 0 },
+    },
+    { limits: { cpuMilli: 100, memoryMib: 6 }, reservations: { cpuMilli: 100 } },
+  ],
+  [{ constraints: [ZONE] }, { constraints: [{ operator: "not in", value: "," }] }],
+])("a present service with %j gets the nearest allowed value", (fields, wanted) => {
+  const history = withWeb(fields, Infinity);
+  const { state, changes } = convert(history, null, Infinity, Infinity);
+  const services = state.jobs.get("shop")?.spec.services;
+  expect(services?.find(({ name }) => name === "web")).toMatchObject(wanted);
+  expect(changes).toEqual(
+    Object.keys(wanted).map((field) => expect.stringContaining(`shop.web: changed ${field}`)),
+  );
+  const patches = convert(history, null, 0, Infinity);
+  expect(textOf(follow(patches, patches))).toBe(textOf(state));
+});
+
+test("a node may have described itself with any text", () => {
+  const entries = REAL.entries.map(
+    ([index, text]) => [index, text.replaceAll('"north"', String.raw`"a\tb"`)] as const,
+  );
+  const [node] = convert({ entries }, null, Infinity, Infinity).state.nodes.values();
+  expect(node?.datacenter).toBe("a b");
 });
 
 test("a service with a value that is no longer allowed is named", () => {

@@ -1,17 +1,17 @@
 import { createHmac } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
 import { applyChange, decodeChange, EMPTY_MEMBERSHIP } from "../../../consensus/membership.ts";
 import type { Entry } from "../../../consensus/message.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { ClusterState } from "../../../state/cluster.ts";
 import { nodeId } from "../../../state/ids.ts";
-import { problemOf } from "../../../state/schemas/data.ts";
-import { serviceSchema } from "../../../state/schemas/service.ts";
 import { SnapshotError } from "../../../state/snapshot/error.ts";
 import { type Patch, patched } from "../../../state/snapshot/patch.ts";
 import { type DiskImage, type DiskWrite, type Identity, NO_WRITE } from "../../core/ports/disk.ts";
 import { isWorkerCheckpoint } from "../records.ts";
+import { nearest, problemIn } from "./allowed.ts";
 import { Patches } from "./patches.ts";
-import { checkpointOf, serviceRow } from "./rows.ts";
+import { checkpointOf } from "./rows.ts";
 import { applyEntry } from "./rules.ts";
 import { checkpointShape, entryShape, identityShape } from "./shapes.ts";
 import { OldState, readSnapshot } from "./state.ts";
@@ -24,6 +24,8 @@ export interface Converted {
   readonly write: DiskWrite;
   /** The content of the snapshot that the write names, if it names one. */
   readonly state: ClusterState;
+  /** One line for each value of a present service that was changed. */
+  readonly changes: readonly string[];
 }
 
 /**
@@ -67,7 +69,7 @@ export function convertLog(image: DiskImage, chunks: readonly string[]): Convert
     entries: tail,
     worker: isWorkerCheckpoint(worker) ? worker : null,
   };
-  return { write, state };
+  return { write, state, changes: changesOf(old) };
 }
 
 /**
@@ -80,10 +82,6 @@ export function convertBackup(chunks: readonly string[]): ClusterState {
   } catch (error) {
     throw new SnapshotError(`its content is not valid: ${messageOf(error)}`);
   }
-  // Format 1 did not know the ids of engines. A restored service would wait for ever for the node
-  // that had its data, so the tasks, which say where that was, are left out.
-  old.tasks.clear();
-  old.slots.clear();
   return after(new ClusterState(), new Patches().next(old), old);
 }
 
@@ -107,15 +105,27 @@ function after(before: ClusterState, patch: Patch, old: OldState): ClusterState 
   }
 }
 
-function wrongService({ jobs, tasks }: OldState): string | null {
-  const present = [...jobs.values()].flatMap(({ name, services }) =>
-    services.map((spec) => ({ job: name, spec })),
-  );
-  for (const { job, spec } of [...present, ...tasks.values()]) {
-    const problem = problemOf(serviceSchema, serviceRow(spec));
-    if (problem !== null) return `Service ${job}.${spec.name}: ${problem}`;
+function wrongService({ jobs }: OldState): string | null {
+  for (const { name, services } of jobs.values()) {
+    for (const service of services) {
+      const problem = problemIn(nearest(service));
+      if (problem !== null) return `Service ${name}.${service.name}: ${problem}`;
+    }
   }
   return null;
+}
+
+function changesOf({ jobs }: OldState): readonly string[] {
+  return [...jobs.values()].flatMap(({ name, services }) =>
+    services.flatMap((service) =>
+      Object.entries(nearest(service))
+        .filter(([field, value]) => !isDeepStrictEqual(value, Reflect.get(service, field)))
+        .map(
+          ([field, value]) =>
+            `Service ${name}.${service.name}: changed ${field} to ${JSON.stringify(value)}, because the old value is no longer allowed`,
+        ),
+    ),
+  );
 }
 
 function tooLarge(index: number): OrchError {

@@ -9,12 +9,12 @@ import { convertLog } from "./convert.ts";
 
 /**
  * Fills the new log of `draft` with the content of the folder `old`, which the older orch can still
- * use afterwards. Format 1 has the same segments and snapshot files, with other content. Throws
- * OrchError, and the system's errors.
+ * use afterwards. Format 1 has the same segments and snapshot files, with other content. Returns
+ * lines about the values that it has changed. Throws OrchError, and the system's errors.
  */
-export async function convertFolder(old: DataDir, draft: DataDir): Promise<void> {
+export async function convertFolder(old: DataDir, draft: DataDir): Promise<readonly string[]> {
   const { image, chunks } = await read(old);
-  const { write, state } = convertLog(image, chunks);
+  const { write, state, changes } = convertLog(image, chunks);
   const { disk } = await openDisk(draft);
   try {
     if (write.compaction !== null)
@@ -28,6 +28,7 @@ export async function convertFolder(old: DataDir, draft: DataDir): Promise<void>
     const file = join(old.path, "runtime", "tasks", task, "spec.json");
     await addFields(file, { ports, stopGraceMs, health: null, account: null });
   }
+  return changes;
 }
 
 async function read(old: DataDir): Promise<{ image: DiskImage; chunks: string[] }> {

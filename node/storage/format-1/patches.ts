@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import type { Patch } from "../../../state/snapshot/patch.ts";
-import { clusterRecord, type Row, sectionsOf, serviceRow, sorted } from "./rows.ts";
+import { serviceRow } from "./allowed.ts";
+import { clusterRecord, type Row, sectionsOf, sorted } from "./rows.ts";
 import type { Service } from "./shapes.ts";
 import type { OldState } from "./state.ts";
 

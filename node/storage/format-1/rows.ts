@@ -1,4 +1,5 @@
 import { posix } from "node:path";
+import { nearest, ofTask, volumeOf, withinBounds } from "./allowed.ts";
 import type { Checkpoint, Job, Node, Service, Task, Volume } from "./shapes.ts";
 import { isLive, type OldState } from "./state.ts";
 
@@ -14,6 +15,7 @@ export type Sections = Readonly<Record<string, readonly Row[]>>;
 
 const NODE_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
 const LABEL_KEY = /^[A-Za-z0-9][A-Za-z0-9._/-]{0,127}$/;
+const CONTROLS = /[\p{Cc}\u061C\u200E\u200F\u2028-\u202E\u2066-\u2069]+/gu;
 const PATHS_WITHOUT_DATA =
   /^\/(?:(?:dev|proc|sys|run(?!\/media|\/desktop\/mnt)|var\/run|lib\/modules|usr\/share\/zoneinfo|tmp\/\.X11-unix)(?:\/|$)|etc\/(?:localtime|timezone|hostname|hosts|resolv\.conf|machine-id|passwd|group)$)/;
 
@@ -62,10 +64,13 @@ export function sorted(row: unknown): unknown {
 
 /** Format 1 allowed any name and label. Each node describes itself again when it starts. */
 function nodeRow(node: Node): object {
+  const labels = Object.entries(node.labels).filter(([key]) => LABEL_KEY.test(key));
   return {
     ...node,
     name: nameOf(node),
-    labels: Object.fromEntries(Object.entries(node.labels).filter(([key]) => LABEL_KEY.test(key))),
+    labels: Object.fromEntries(labels.map(([key, value]) => [key, lineOf(value)])),
+    datacenter: lineOf(node.datacenter),
+    publishAddress: lineOf(node.publishAddress),
     engineId: null,
     diskPressure: null,
     removing: false,
@@ -74,24 +79,18 @@ function nodeRow(node: Node): object {
   };
 }
 
+function lineOf(text: string): string {
+  return text.replaceAll(CONTROLS, " ").slice(0, 1000);
+}
+
 function nameOf({ name, id }: Node): string {
   return NODE_NAME.test(name) ? name : id;
-}
-
-export function serviceRow(service: Service): object {
-  const volumes = service.volumes.map(volumeOf);
-  return { ...service, volumes, files: [], options: {}, health: null, dependsOn: [] };
-}
-
-function volumeOf(volume: Volume): object {
-  if (volume.kind === "tmpfs") return volume;
-  return { ...volume, ...(volume.kind === "named" && { driver: null }), shared: false };
 }
 
 function jobRow({ services, ...job }: Job): Row {
   return (refer) => ({
     ...job,
-    spec: { name: job.name, services: services.map(refer) },
+    spec: { name: job.name, services: services.map(nearest).map(refer) },
     origin: null,
     removing: false,
   });
@@ -102,7 +101,7 @@ function historyRow({ name, version, services, updatedAtMs }: Job): Row {
   const known = { cause: "was submitted", hasFailed: false, ownBytes: 0, createdAtMs: updatedAtMs };
   return (refer) => ({
     job: name,
-    versions: [{ version, services: services.map(refer), ...known }],
+    versions: [{ version, services: services.map(nearest).map(refer), ...known }],
   });
 }
 
@@ -123,7 +122,7 @@ function taskRow(task: Task): Row {
     [null, null, null, null, null, null, null, null, previous, returnedIndex, rejections],
     [null, null, null, task.createdAtMs, task.startedAtMs, task.finishedAtMs, task.modifiedIndex],
   ];
-  return (refer) => [refer(task.spec), ...cells.flat()];
+  return (refer) => [refer(ofTask(task.spec)), ...cells.flat()];
 }
 
 /**
@@ -161,7 +160,12 @@ export function checkpointOf({ assignments, reports, ending }: Checkpoint): obje
   return {
     assignments: assignments.map(({ container, stopGraceMs, ...assignment }) => ({
       ...assignment,
-      container: { ...container, volumes: container.volumes.map(volumeOf), stopGraceMs, ...added },
+      container: {
+        ...container,
+        volumes: container.volumes.map(volumeOf),
+        ...withinBounds({ ...container, stopGraceMs }),
+        ...added,
+      },
       isOrdered: false,
       released: null,
     })),
