@@ -1,12 +1,12 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { NodeWorld } from "../../test/fixtures/node-world.ts";
 import { SealingKey } from "./sealing-key.ts";
-import { Vault } from "./vault.ts";
+import { Vault, VaultRequest } from "./vault.ts";
 
 function bulk(): never {
   throw new Error("The manager asks nobody");
@@ -66,4 +66,33 @@ test("a node without the log gets a login only while it has a task from that reg
   expect(ask("docker.io/library/app")).toBe("registry:docker.io/library/app");
   expect(ask("docker.io/library/public")).toBe("");
   expect(() => ask("docker.io/team/db")).toThrow("has no task");
+});
+
+test("two nodes that both take themselves for the manager end with the same first key", async () => {
+  const { world, a } = NodeWorld.founded();
+  const b = world.join("b", a);
+  world.pass(30_000);
+  const sides = [a, b].map(({ id, node }) => {
+    const folder = mkdtempSync(join(tmpdir(), "orch-vault-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const key = new SealingKey(folder);
+    return { id, node, key, vault: new Vault(key, () => undefined) };
+  });
+  for (const { id, node, vault } of sides) {
+    vi.spyOn(node.replica, "isManager", "get").mockReturnValue(true);
+    const other = present(
+      sides.find((each) => each.id !== id),
+      "there are two",
+    );
+    async function* ask(_: unknown, bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+      const request = VaultRequest.parse(JSON.parse(Buffer.from(bytes).toString()));
+      yield await Promise.resolve(other.vault.answer(id, request));
+    }
+    vault.begin({ node, network: { self: id, bulk: ask } });
+  }
+  for (const { vault } of sides) onTestFinished(vault.awaitFirstKey());
+  await vi.waitFor(() => expect(sides.map(({ key }) => key.bytes)).not.toContain(null), 10_000);
+  expect(new Set(sides.map(({ key }) => Buffer.from(key.bytes ?? []).toString("hex"))).size).toBe(
+    1,
+  );
 });

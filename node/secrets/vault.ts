@@ -20,6 +20,8 @@ import { loginSchema } from "../../state/schemas/image.ts";
 const ASK_MS = 5_000;
 /** How often a node without the sealing key asks for it. */
 const KEY_RETRY_MS = 250;
+/** The pause between attempts to create the key. In it, new log holders learn that there is none. */
+const CREATE_PAUSE_MS = 1_000;
 
 /** The requests between the vaults of two nodes. The answer is always plain bytes. */
 export const VaultRequest = z.discriminatedUnion("kind", [
@@ -50,6 +52,7 @@ export class Vault {
   #asksForKey = false;
   /** Whether other log holders have said that they do not have the key either. */
   #isKeyLost = false;
+  #isCreatingKey = false;
 
   constructor(key: SealingKey, log: (line: string) => void) {
     this.#key = key;
@@ -98,9 +101,13 @@ export class Vault {
       if (this.#key.bytes !== null) clearInterval(timer);
       if (isBusy || !this.#mayCreateKey) return;
       isBusy = true;
+      this.#isCreatingKey = true;
       void this.#createKey()
         .catch((error: unknown) => this.#log(`Cannot store the key: ${faultOf(error).message}`))
-        .finally(() => (isBusy = false));
+        .finally(() => {
+          this.#isCreatingKey = false;
+          setTimeout(() => (isBusy = false), CREATE_PAUSE_MS).unref();
+        });
     }, KEY_RETRY_MS).unref();
     return () => clearInterval(timer);
   }
@@ -201,8 +208,11 @@ export class Vault {
           const message = `Node ${from} may not have the sealing key, because it holds no log`;
           throw new OrchError(fault("forbidden", message, ""));
         }
-        if (this.#key.bytes === null) throw noKey();
-        return this.#key.bytes;
+        if (this.#key.bytes !== null) return this.#key.bytes;
+        // The node that asks may be the next manager, which would create a second key.
+        if (this.#isCreatingKey)
+          throw new OrchError(fault("unreachable", "This node is creating the sealing key", ""));
+        throw noKey();
       case "seal": {
         if (this.#key.bytes === null) throw noKey();
         const content = Buffer.from(request.content, "base64url");
