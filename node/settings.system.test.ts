@@ -93,6 +93,23 @@ describe("a node that ran before", () => {
     expect(readSettings(flags, env, null, false).datacenter).toBe("dc1");
   });
 
+  it("drops or changes stored values that are no longer allowed, and says so", () => {
+    const told = {
+      label: ["team:x=a", "zone=a", `long=${"x".repeat(1000)}`],
+      datacenter: ["a\tb"],
+    };
+    writeFileSync(join(folder, SETTINGS_FILE), JSON.stringify(told));
+    const { labels, datacenter, corrections } = readSettings(flags, {}, null, true);
+    expect([labels, datacenter]).toEqual([{ zone: "a", long: "x".repeat(995) }, "a b"]);
+    expect(corrections).toEqual([
+      expect.stringMatching(/^Changed .* --datacenter/),
+      expect.stringMatching(/^Dropped .* --label "team:x=a"/),
+      expect.stringMatching(/^Changed .* --label "long=/),
+    ]);
+    const given = { ...flags, label: ["team:x=a"] };
+    expect(refusal(() => readSettings(given, {}, null, true))).toContain("team:x");
+  });
+
   it("has the defaults if no settings are stored, and refuses stored settings that cannot be read", () => {
     rmSync(join(folder, SETTINGS_FILE), { force: true });
     expect(readSettings(flags, {}, null, true).datacenter).toBe("dc1");

@@ -51,6 +51,7 @@ describe("without any settings", () => {
       minFreeDiskMib: null,
       ephemeral: false,
       explicit: { name: ["n1"] },
+      corrections: [],
     });
     expect(SETTINGS.find(({ flag }) => flag === "name")?.fallback()).toBe(hostname());
   });

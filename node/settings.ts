@@ -9,8 +9,9 @@ import { DOCKER_SETTINGS, type DockerSettings, readDockerSettings } from "./dock
 import { fault, messageOf, OrchError } from "../lib/errors.ts";
 import { isLoopbackHost } from "../lib/loopback.ts";
 import { withNewSettings } from "../lib/old-names.ts";
+import { plain, plainJson } from "../lib/plain.ts";
 import { MASS_FAILURE_PERCENT, REPLACE_AFTER_MS } from "./core/timing.ts";
-import { isLine, LABEL_KEY, NODE_NAME } from "../state/names.ts";
+import { isLine, LABEL_KEY, MAX_LINE, NODE_NAME } from "../state/names.ts";
 
 /**
  * The settings of a node. Flags win over `ORCH_*` variables, variables win over `orch.yaml`, and
@@ -57,6 +58,8 @@ export interface NodeSettings {
    * `orch node start`.
    */
   readonly explicit: ExplicitSettings;
+  /** One line for each stored value that is no longer allowed, and was dropped or changed. */
+  readonly corrections: readonly string[];
 }
 
 const REPLACE_AFTER_LEAST_MS = 5_000;
@@ -272,14 +275,29 @@ export function readSettings(
   const dataDir = (said(DATA_DIR) ?? byDefault(DATA_DIR)).at(-1) ?? "";
   const before = isRestart ? readRemembered(join(dataDir, SETTINGS_FILE)) : {};
   const explicit: Record<string, readonly string[]> = {};
+  const corrections: string[] = [];
   const raw = new Map<string, readonly string[]>();
   for (const setting of SETTINGS) {
     const { flag } = setting;
-    const words = said(setting) ?? before[flag];
+    const words =
+      said(setting) ?? before[flag]?.flatMap((word) => allowed(flag, word, corrections));
     if (words !== undefined && !OF_THIS_RUN.includes(flag)) explicit[flag] = words;
     raw.set(flag, words ?? byDefault(setting));
   }
-  return { ...settingsOf(raw), explicit };
+  return { ...settingsOf(raw), explicit, corrections };
+}
+
+/** The first release stored any label and any text. Adds what it changes to `corrections`. */
+function allowed(flag: string, stored: string, corrections: string[]): readonly string[] {
+  const word = plain(stored).slice(0, MAX_LINE);
+  const what = `the stored setting --${flag} ${plainJson(stored)}`;
+  if (flag === "label" && !LABEL_KEY.test(stored.split("=")[0] ?? "")) {
+    corrections.push(`Dropped ${what}, because a label can no longer have this name`);
+    return [];
+  }
+  if (word !== stored)
+    corrections.push(`Changed ${what} to "${word}", because it must be one short line`);
+  return [word];
 }
 
 function variableOf(flag: string): string {
@@ -299,7 +317,7 @@ function readRemembered(path: string): ExplicitSettings {
   return readFile(path);
 }
 
-function settingsOf(raw: Raw): Omit<NodeSettings, "explicit"> {
+function settingsOf(raw: Raw): Omit<NodeSettings, "explicit" | "corrections"> {
   for (const [flag, words] of raw) {
     if (words.every(isLine)) continue;
     const hint = "Write it as one line of at most 1000 characters, without control characters.";

@@ -275,6 +275,7 @@ function watchdogOf(
 
 async function start(settings: NodeSettings, parts: Parts, closers: Closers): Promise<Apis> {
   const { dataDir, loop } = parts;
+  for (const line of settings.corrections) parts.log(line);
   const { network, backend } = await connect(settings, parts);
   closers.add(() => network.close());
   const docker = new DockerSockets({
