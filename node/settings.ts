@@ -9,9 +9,9 @@ import { DOCKER_SETTINGS, type DockerSettings, readDockerSettings } from "./dock
 import { fault, messageOf, OrchError } from "../lib/errors.ts";
 import { isLoopbackHost } from "../lib/loopback.ts";
 import { withNewSettings } from "../lib/old-names.ts";
-import { plain, plainJson } from "../lib/plain.ts";
+import { allowed } from "./storage/format-1/settings.ts";
 import { MASS_FAILURE_PERCENT, REPLACE_AFTER_MS } from "./core/timing.ts";
-import { isLine, LABEL_KEY, MAX_LINE, NODE_NAME } from "../state/names.ts";
+import { isLine, LABEL_KEY, NODE_NAME } from "../state/names.ts";
 
 /**
  * The settings of a node. Flags win over `ORCH_*` variables, variables win over `orch.yaml`, and
@@ -287,19 +287,6 @@ export function readSettings(
   return { ...settingsOf(raw), explicit, corrections };
 }
 
-/** The first release stored any label and any text. Adds what it changes to `corrections`. */
-function allowed(flag: string, stored: string, corrections: string[]): readonly string[] {
-  const word = plain(stored).slice(0, MAX_LINE);
-  const what = `the stored setting --${flag} ${plainJson(stored)}`;
-  if (flag === "label" && !LABEL_KEY.test(stored.split("=")[0] ?? "")) {
-    corrections.push(`Dropped ${what}, because a label can no longer have this name`);
-    return [];
-  }
-  if (word !== stored)
-    corrections.push(`Changed ${what} to "${word}", because it must be one short line`);
-  return [word];
-}
-
 function variableOf(flag: string): string {
   return `ORCH_${flag.toUpperCase().replaceAll("-", "_")}`;
 }
@@ -308,13 +295,9 @@ function byDefault({ fallback }: Setting): readonly string[] {
   return [fallback()].filter((word) => word !== "");
 }
 
-/**
- * The settings of the last run. Throws if the file cannot be read, because the defaults may be
- * wrong for this node.
- */
+/** The settings of the last run. Throws if they cannot be read, as the defaults may be wrong. */
 function readRemembered(path: string): ExplicitSettings {
-  if (!existsSync(path)) return {};
-  return readFile(path);
+  return existsSync(path) ? readFile(path) : {};
 }
 
 function settingsOf(raw: Raw): Omit<NodeSettings, "explicit" | "corrections"> {

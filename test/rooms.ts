@@ -234,6 +234,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
       "node/core/timing.ts",
       "node/device-settings.ts",
       "node/docker-settings.ts",
+      "node/storage/format-1/settings.ts",
     ],
   },
   "node/main.ts": {

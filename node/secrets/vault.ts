@@ -20,7 +20,7 @@ import { loginSchema } from "../../state/schemas/image.ts";
 const ASK_MS = 5_000;
 /** How often a node without the sealing key asks for it. */
 const KEY_RETRY_MS = 250;
-/** The pause between attempts to create the key. In it, new log holders learn that there is none. */
+/** Between attempts to create the key, new log holders can learn that there is none. */
 const CREATE_PAUSE_MS = 1_000;
 
 /** The requests between the vaults of two nodes. The answer is always plain bytes. */
