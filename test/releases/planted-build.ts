@@ -58,7 +58,7 @@ const ADDITIONS: readonly Addition[] = [
   ["node/core/timing.ts", "  raft: RAFT_BOUNDS,", "snapshotEntries: 40,"],
 ];
 
-/** Copies this checkout into a folder, and adds new fields and a new command. Returns its `orch`. */
+/** Copies this checkout into a folder, and plants the additions. Returns its `orch`. */
 export function plantedBuild(folder: string): string {
   for (const name of readdirSync(CHECKOUT).filter((each) => !NOT_COPIED.test(each)))
     cpSync(join(CHECKOUT, name), join(folder, name), { recursive: true });
