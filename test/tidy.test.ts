@@ -210,6 +210,13 @@ test("tests wait for conditions, never for a fixed time", () => {
   expect(offences(others.filter(isTest), (file) => sleeps(read(file)))).toEqual([]);
 });
 
+test("tests declare what they need with `need`, and neither skip themselves nor call apt", () => {
+  const tests = others.filter((file) => isTest(file) && !file.startsWith("test/needs/"));
+  const own =
+    /\.(skipIf|runIf|todo)\b|\b(test|describe)\.skip\b|\(\{\s*skip\b|\bapt-get (update|install)/g;
+  expect(offences(tests, (file) => read(file).match(own) ?? [])).toEqual([]);
+});
+
 test("violations of the rules of a room are found", () => {
   expect(BREACHES.filter(([file, code]) => problems(file, code).length === 0)).toEqual([]);
 });

@@ -51,7 +51,6 @@ const IDENTITY = {
   joinSecret: "c2VjcmV0",
   memberSecret: "bWVtYmVy",
 };
-const isRoot = process.getuid?.() === 0;
 
 const scratch = mkdtempSync(join(tmpdir(), "orch-disk-"));
 afterAll(() => rmSync(scratch, { recursive: true, force: true }));
@@ -356,7 +355,7 @@ describe("a write that is cut short", () => {
   });
 });
 
-describe.runIf(isRoot)("a disk that refuses writes", () => {
+describe("a disk that refuses writes", () => {
   const mounts: string[] = [];
   afterEach(() => {
     for (const path of mounts.splice(0)) spawnSync("umount", ["-l", path]);

@@ -38,7 +38,6 @@ import {
 } from "../../test/fixtures/disk-folders.ts";
 import { NO_WRITE } from "../core/ports/disk.ts";
 
-const isRoot = process.getuid?.() === 0;
 const scratch = mkdtempSync(join(tmpdir(), "orch-snapshots-"));
 afterAll(() => rmSync(scratch, { recursive: true, force: true }));
 afterEach(killHelpers);
@@ -295,7 +294,7 @@ function entriesOf(first: number, last: number): ReturnType<typeof entryAt>[] {
   return Array.from({ length: last + 1 - first }, (_, at) => entryAt(first + at, 1, 100));
 }
 
-describe.runIf(isRoot)("a disk that fills up", () => {
+describe("a disk that fills up", () => {
   const mounts: string[] = [];
   afterEach(() => {
     for (const path of mounts.splice(0)) spawnSync("umount", ["-l", path]);

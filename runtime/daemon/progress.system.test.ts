@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { expect, onTestFinished, test } from "vitest";
 import { watchProgress } from "./progress.ts";
 
-test.runIf(process.platform === "linux")("a process has time as long as it works", async () => {
+test("a process has time as long as it works", async () => {
   const work = "while (performance.now() < 1500); console.log('done'); setInterval(() => {}, 1000)";
   const child = spawn(process.execPath, ["--eval", work]);
   onTestFinished(() => void child.kill());

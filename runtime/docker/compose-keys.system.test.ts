@@ -1,5 +1,4 @@
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ContainerInspectInfo } from "dockerode";
@@ -12,7 +11,7 @@ import type { DockerEngine } from "../../test/fixtures/docker-engine.ts";
 import { startDockerEngine } from "../../test/fixtures/docker-engine.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
 import type { ContainerSpec } from "../engine.ts";
-import { nameOf } from "./address.ts";
+import { config, host, MIB, type Part, SAME, TOP } from "../../test/fixtures/engine-keys.ts";
 import { connect } from "./client.ts";
 import { DockerDriver } from "./driver.ts";
 import { isOlder } from "./needs.ts";
@@ -24,122 +23,15 @@ import { identityOf } from "../../test/fixtures/swarm-identity.ts";
  */
 
 const IMAGE = "orch-test/busybox:1";
-const MIB = 1024 * 1024;
-
-type Part = { readonly Config?: object; readonly HostConfig?: object; readonly Mounts?: object };
-const host = (HostConfig: object): Part => ({ HostConfig });
-const config = (Config: object): Part => ({ Config });
-
-/** Keys of a service, and what the engine must say about the container. */
-const SAME: readonly (readonly [keys: object, expected: Part])[] = [
-  [{ user: "1000:50" }, config({ User: "1000:50" })],
-  [{ group_add: ["mail", 999] }, host({ GroupAdd: ["mail", "999"] })],
-  [{ hostname: "box" }, config({ Hostname: "box" })],
-  [{ domainname: "example.org" }, config({ Domainname: "example.org" })],
-  [
-    { labels: { "a.b": "c", n: 1 } },
-    config({ Labels: expect.objectContaining({ "a.b": "c", n: "1" }) }),
-  ],
-  [{ labels: ["a=b=c", "d"] }, config({ Labels: expect.objectContaining({ a: "b=c", d: "" }) })],
-  [{ init: true }, host({ Init: true })],
-  [{ tty: true, stdin_open: true }, config({ Tty: true, OpenStdin: true })],
-  [{ read_only: true }, host({ ReadonlyRootfs: true })],
-  [{ stop_signal: "SIGQUIT" }, config({ StopSignal: "SIGQUIT" })],
-  [{ platform: "linux/amd64" }, {}],
-  [{ runtime: "runc" }, host({ Runtime: "runc" })],
-  [
-    { cap_add: ["NET_ADMIN"], cap_drop: ["ALL"] },
-    host({ CapAdd: ["NET_ADMIN"], CapDrop: ["ALL"] }),
-  ],
-  [{ privileged: true }, host({ Privileged: true })],
-  [
-    { devices: ["/dev/null", "/dev/zero:/dev/z:r"] },
-    host({
-      Devices: [
-        { PathOnHost: "/dev/null", PathInContainer: "/dev/null", CgroupPermissions: "rwm" },
-        { PathOnHost: "/dev/zero", PathInContainer: "/dev/z", CgroupPermissions: "r" },
-      ],
-    }),
-  ],
-  [{ device_cgroup_rules: ["c 1:3 mr"] }, host({ DeviceCgroupRules: ["c 1:3 mr"] })],
-  [{ security_opt: ["systempaths=unconfined"] }, host({ MaskedPaths: [], ReadonlyPaths: [] })],
-  [
-    { sysctls: { "net.core.somaxconn": 1024 } },
-    host({ Sysctls: { "net.core.somaxconn": "1024" } }),
-  ],
-  [{ ipc: "shareable" }, host({ IpcMode: "shareable" })],
-  [{ pid: "host" }, host({ PidMode: "host" })],
-  [{ uts: "host" }, host({ UTSMode: "host" })],
-  [{ cgroup: "host" }, host({ CgroupnsMode: "host" })],
-  [{ userns_mode: "host" }, host({ UsernsMode: "host" })],
-  [{ cgroup_parent: "/orch-test" }, host({ CgroupParent: "/orch-test" })],
-  [{ network_mode: "host" }, host({ NetworkMode: "host" })],
-  [{ network_mode: "none" }, host({ NetworkMode: "none" })],
-  [{ network_mode: "bridge" }, host({ NetworkMode: "bridge" })],
-  [{ mac_address: "02:42:ac:11:65:43" }, config({ MacAddress: "02:42:ac:11:65:43" })],
-  [{ extra_hosts: { a: "1.2.3.4" } }, host({ ExtraHosts: ["a:1.2.3.4"] })],
-  [
-    { dns: "8.8.8.8", dns_search: ["a.org", "b.org"], dns_opt: ["use-vc"] },
-    host({ Dns: ["8.8.8.8"], DnsSearch: ["a.org", "b.org"], DnsOptions: ["use-vc"] }),
-  ],
-  [
-    { tmpfs: ["/run:size=64m,mode=1777", "/tmp"] },
-    host({ Tmpfs: { "/run": "size=64m,mode=1777", "/tmp": "" } }),
-  ],
-  [{ tmpfs: "/run" }, host({ Tmpfs: { "/run": "" } })],
-  [
-    { logging: { driver: "json-file", options: { "max-size": "1m" } } },
-    host({ LogConfig: { Type: "json-file", Config: { "max-size": "1m" } } }),
-  ],
-  [{ logging: { driver: "local" } }, host({ LogConfig: { Type: "local", Config: {} } })],
-  [
-    { ulimits: { nofile: { soft: 10, hard: 20 }, memlock: -1 } },
-    host({
-      Ulimits: expect.arrayContaining([
-        { Name: "nofile", Soft: 10, Hard: 20 },
-        { Name: "memlock", Soft: -1, Hard: -1 },
-      ]),
-    }),
-  ],
-  [{ shm_size: "256MiB" }, host({ ShmSize: 256 * MIB })],
-  [{ pids_limit: 50 }, host({ PidsLimit: 50 })],
-  [{ deploy: { resources: { limits: { pids: 60 } } } }, host({ PidsLimit: 60 })],
-  [{ mem_limit: "64m", memswap_limit: "128m" }, host({ Memory: 64 * MIB, MemorySwap: 128 * MIB })],
-  [{ mem_limit: "64m", memswap_limit: -1 }, host({ MemorySwap: -1 })],
-  [{ mem_swappiness: 10 }, host({ MemorySwappiness: 10 })],
-  [{ cpus: 0.5 }, host({ NanoCpus: 500_000_000 })],
-  [{ cpu_shares: 512 }, host({ CpuShares: 512 })],
-  [{ cpu_quota: 50_000, cpu_period: 100_000 }, host({ CpuQuota: 50_000, CpuPeriod: 100_000 })],
-  [{ cpuset: "0" }, host({ CpusetCpus: "0" })],
-  [{ oom_kill_disable: true, mem_limit: "64m" }, host({ OomKillDisable: true })],
-  [{ oom_score_adj: 500 }, host({ OomScoreAdj: 500 })],
-  [
-    { volumes: ["/srv"] },
-    { Mounts: [expect.objectContaining({ Type: "volume", Destination: "/srv", RW: true })] },
-  ],
-  [{ volumes: ["/etc:/x:ro,z"] }, host({ Binds: ["/etc:/x:ro,z"] })],
-  [
-    { volumes: ["/sys:/x:rslave"] },
-    {
-      Mounts: [
-        expect.objectContaining({ Source: "/sys", Destination: "/x", Propagation: "rslave" }),
-      ],
-    },
-  ],
-  [{ volumes: ["named:/d"] }, { Mounts: [expect.objectContaining({ Name: "orch-test-named" })] }],
-  [
-    { volumes: [{ type: "tmpfs", target: "/t", tmpfs: { size: "1m", mode: 0o700 } }] },
-    host({ Mounts: [expect.objectContaining({ TmpfsOptions: { SizeBytes: MIB, Mode: 0o700 } })] }),
-  ],
-];
 
 /**
- * Keys for which Docker Compose 2.26 sets something else. Compose has no `gpus`, accepts only
+ * Keys for which Docker Compose may set something else. Compose 2.26 has no `gpus`, accepts only
  * strings as users, and writes some values in a different but equivalent form. It also does not
  * limit the output, and allows swap.
  */
 const DIFFERENT: typeof SAME = [
   [{ user: 1000 }, config({ User: "1000" })],
+  [{ cap_add: ["NET_ADMIN"] }, host({ CapAdd: ["NET_ADMIN"] })],
   [
     { security_opt: ["no-new-privileges:true", "seccomp=unconfined"] },
     host({ SecurityOpt: ["no-new-privileges=true", "seccomp=unconfined"] }),
@@ -198,15 +90,6 @@ const KERNEL: readonly (readonly [keys: object, expected: Part, refusal: RegExp]
   [{ storage_opt: { size: "1G" } }, host({ StorageOpt: { size: "1G" } }), /storage-opt/],
   [{ annotations: { a: "b" } }, host({ Annotations: { a: "b" } }), /annotations/],
 ];
-
-const TOP = {
-  volumes: {
-    data: {},
-    named: { name: "orch-test-named" },
-    missing: { external: true, name: "orch-test-missing" },
-    "orch-test-there": { external: true },
-  },
-};
 
 let engine: DockerEngine;
 let bench: EngineBench;
@@ -289,41 +172,6 @@ describe("the engine understands", () => {
     },
   );
 });
-
-test("Docker Compose sets the same", { timeout: 120_000 }, async ({ skip }) => {
-  skip(!hasCompose(), "the plugin docker-compose is not installed");
-  const folder = mkdtempSync(join(tmpdir(), "orch-compose-"));
-  const services = SAME.map(
-    ([keys], i) => [`s${i}`, { image: IMAGE, command: "sleep 60", ...keys }] as const,
-  );
-  const file = { name: "orch-compose", services: Object.fromEntries(services), ...TOP };
-  writeFileSync(join(folder, "compose.yaml"), JSON.stringify(file));
-  const compose = (...words: string[]): unknown =>
-    execFileSync("docker", ["compose", ...words], {
-      cwd: folder,
-      env: { ...process.env, DOCKER_HOST: `unix://${nameOf(engine.address)}` },
-      stdio: "pipe",
-    });
-  try {
-    compose("create");
-    for (const [i, [keys, expected]] of SAME.entries()) {
-      const container = connect(engine.address).getContainer(`orch-compose-s${i}-1`);
-      expect({ keys, ...(await container.inspect()) }).toMatchObject({ keys, ...expected });
-    }
-  } finally {
-    compose("down", "--volumes");
-    rmSync(folder, { recursive: true });
-  }
-});
-
-function hasCompose(): boolean {
-  try {
-    execFileSync("docker", ["compose", "version"], { stdio: "ignore" });
-    return true;
-  } catch {
-    return false;
-  }
-}
 
 function withVolume(source: string): ContainerSpec {
   const volumes = [{ type: "volume", source, target: "/d" }];

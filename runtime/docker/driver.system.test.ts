@@ -304,10 +304,7 @@ test.each<[string, Partial<ContainerSpec>, string]>([
 });
 
 describe("an engine that restarts", () => {
-  test("every exit is reported once, and steps fail with engine-unavailable in the meantime", async ({
-    skip,
-  }) => {
-    skip(!engine.isPrivate, "the machine's own engine is not ours to kill");
+  test("every exit is reported once, and steps fail with engine-unavailable in the meantime", async () => {
     const [ending, living, fresh] = [taskId("2-0"), taskId("2-1"), taskId("2-2")];
     await bench.runs(spec("sleep 1; exit 6", {}, ending));
     await bench.runs(spec(FOREVER, {}, living));
@@ -343,8 +340,7 @@ describe("an engine that restarts", () => {
     await bench.does({ kind: "remove", task: living });
   });
 
-  test("a driver that was created before the engine started works afterwards", async ({ skip }) => {
-    skip(!engine.isPrivate, "the machine's own engine is not ours to kill");
+  test("a driver that was created before the engine started works afterwards", async () => {
     await bench.runs(spec(FOREVER));
     await bench.driver.close();
     await engine.kill();

@@ -17,11 +17,21 @@ import { createServer, Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import {
+  afterEach,
+  beforeAll,
+  beforeEach,
+  describe,
+  expect,
+  onTestFinished,
+  test,
+  vi,
+} from "vitest";
 import { EngineBench, eventually, specOf } from "../../test/compliance/engine.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { taskId } from "../../state/ids.ts";
 import type { ChannelRequest, ContainerSpec } from "../engine.ts";
+import { need } from "../../test/needs/need.ts";
 import { PROCESS_LOG_BOUND, ProcessDriver } from "./driver.ts";
 import { copiesFolder, removeCopies } from "./user.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
@@ -188,26 +198,23 @@ describe("after the death of orch", () => {
     expect(await bench.hears(TASK, ["exited"])).toMatchObject({ exitCode: 6 });
   });
 
-  test.runIf(existsSync("/proc/self/stat"))(
-    "a process that got the pid of a task is not mistaken for it",
-    async () => {
-      await bench.runs(spec("exit 0"));
-      await bench.hears(TASK, ["running", "exited"]);
-      await bench.driver.close();
-      const nonMember = spawn("sleep", ["1000"], { detached: true, stdio: "ignore" });
-      await once(nonMember, "spawn");
-      const path = join(folder(), "run");
-      const record = readFileSync(path, "utf8").split("\n");
-      writeFileSync(path, record.with(1, String(nonMember.pid)).join("\n"));
-      rmSync(join(folder(), "exit"));
-      bench = open();
-      expect(await bench.status(TASK)).toMatchObject({ state: "exited", exitCode: 137 });
-      await bench.does({ kind: "stop", task: TASK, graceMs: 100 });
-      await bench.does({ kind: "remove", task: TASK });
-      expect(isAlive(nonMember.pid ?? 0)).toBe(true);
-      nonMember.kill("SIGKILL");
-    },
-  );
+  test("a process that got the pid of a task is not mistaken for it", async () => {
+    await bench.runs(spec("exit 0"));
+    await bench.hears(TASK, ["running", "exited"]);
+    await bench.driver.close();
+    const nonMember = spawn("sleep", ["1000"], { detached: true, stdio: "ignore" });
+    await once(nonMember, "spawn");
+    const path = join(folder(), "run");
+    const record = readFileSync(path, "utf8").split("\n");
+    writeFileSync(path, record.with(1, String(nonMember.pid)).join("\n"));
+    rmSync(join(folder(), "exit"));
+    bench = open();
+    expect(await bench.status(TASK)).toMatchObject({ state: "exited", exitCode: 137 });
+    await bench.does({ kind: "stop", task: TASK, graceMs: 100 });
+    await bench.does({ kind: "remove", task: TASK });
+    expect(isAlive(nonMember.pid ?? 0)).toBe(true);
+    nonMember.kill("SIGKILL");
+  });
 
   test.each(["tcp", "udp"] as const)(
     "a start is refused while another program uses a host port (%s)",
@@ -334,16 +341,13 @@ test("a last line without a line end is included", async () => {
   expect((await lines(bench)).toSorted()).toEqual(["err", "one", "two"]);
 });
 
-// Limits need writable control groups: see cgroup.ts.
-test.runIf(existsSync("/sys/fs/cgroup/memory/cgroup.procs") && process.getuid?.() === 0)(
-  "a task that exceeds its memory limit ends with that reason",
-  async () => {
-    const limits = { cpuMilli: 500, memoryMib: 32 };
-    await bench.runs(spec("exec awk 'BEGIN { s = \"x\"; while (1) s = s s }'", { limits }));
-    const status = await bench.hears(TASK, ["running", "exited"]);
-    expect(status).toMatchObject({ exitCode: 137, message: "out of memory" });
-  },
-);
+test("a task that exceeds its memory limit ends with that reason", async () => {
+  need("cgroups");
+  const limits = { cpuMilli: 500, memoryMib: 32 };
+  await bench.runs(spec("exec awk 'BEGIN { s = \"x\"; while (1) s = s s }'", { limits }));
+  const status = await bench.hears(TASK, ["running", "exited"]);
+  expect(status).toMatchObject({ exitCode: 137, message: "out of memory" });
+});
 
 function printed(user: string | null, script: string): Promise<string> {
   const how = { environment: [], user, workingDir: null, terminal: null };
@@ -358,7 +362,9 @@ async function answerTo(request: ChannelRequest): Promise<string> {
   return text.trim();
 }
 
-describe.runIf(process.getuid?.() === 0)("a task with a user", () => {
+describe("a task with a user", () => {
+  beforeAll(() => need("root"));
+
   test.each([
     ["nobody", "65534 65534"],
     ["4321", "4321 4321"],

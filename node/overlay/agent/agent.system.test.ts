@@ -16,6 +16,7 @@ import { Directory } from "../../../state/overlay/directory.ts";
 import { ownHost } from "../../../test/fixtures/loopback.ts";
 import { allRows, service, task } from "../../../test/fixtures/named-rows.ts";
 import { NAME_SERVER_PORT } from "../site.ts";
+import { need } from "../../../test/needs/need.ts";
 import { Agent, endAgent } from "./client.ts";
 import { CODES, framed, readQuery, writeAnswer } from "./dns-message.ts";
 import { findAgents } from "./process.ts";
@@ -120,7 +121,8 @@ test("garbage and too many connections from one container do not harm another", 
   expect(await ask(BLOG, "db")).toMatchObject(gives("10.192.0.2"));
 });
 
-test.runIf(process.getuid?.() === 0)("a lookup passes by silent and failing servers", async () => {
+test("a lookup passes by silent and failing servers", async () => {
+  need("root");
   const query = readQuery(question("example.com"), false);
   assert(query !== null, "the query is valid");
   closing(await bindUdp(at(50), 53));

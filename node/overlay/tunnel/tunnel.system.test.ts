@@ -1,9 +1,7 @@
 import { expect, test } from "vitest";
-import { Nat } from "../../../test/fixtures/nat.ts";
 import { tunnelLab } from "../../../test/fixtures/tunnel-lab.ts";
 
-// Skipped without root, network namespaces or iptables, because this uses the real kernel.
-test.skipIf(Nat.lacks() !== null)("a tunnel outlives its node, but not its machine", async () => {
+test("a tunnel outlives its node, but not its machine", async () => {
   const end = tunnelLab(1, 1);
   const [open, hidden] = [end(0), end(1)];
   await open.start();
