@@ -1,10 +1,12 @@
 import { existsSync, readdirSync, readFileSync, readSync, statSync } from "node:fs";
+import { setTimeout as delay } from "node:timers/promises";
 import { isatty } from "node:tty";
 import { ERRORS, type Fault, fault, messageOf } from "../lib/errors.ts";
 import { replaceProcess } from "./become-node.ts";
 import { note, printFault } from "./output.ts";
 
 const TOKEN_FLAG = /^--token(-file)?(?:=(.*))?$/s;
+const LOOK_MS = 20;
 
 interface Split {
   /** The command line without `--token` and `--token-file`. */
@@ -62,7 +64,7 @@ export async function hideToken(words: readonly string[]): Promise<void> {
 async function readToken({ kind, value }: NonNullable<Split["source"]>): Promise<string> {
   if (kind === "file") return readFileSync(value, "utf8").trim();
   if (value !== "-") return value;
-  if (!isatty(0)) return readLine().trim();
+  if (!isatty(0)) return (await readLine()).trim();
   const { askToken } = await import("../node/machine/prompt.ts");
   return askToken("Token: ");
 }
@@ -81,11 +83,19 @@ function hasOtherUsers(): boolean {
 }
 
 /** Reads one line of stdin, byte by byte, so that the rest stays there for the command. */
-function readLine(): string {
+async function readLine(): Promise<string> {
   const byte = Buffer.alloc(1);
   const line: number[] = [];
-  while (readSync(0, byte) === 1 && byte[0] !== 0x0a) line.push(byte[0] ?? 0);
-  return Buffer.from(line).toString();
+  for (;;) {
+    try {
+      if (readSync(0, byte) === 0 || byte[0] === 0x0a) return Buffer.from(line).toString();
+      line.push(byte[0] ?? 0);
+    } catch (error) {
+      // A non-blocking pipe is still empty, for example because ssh is fetching the token.
+      if (!(error instanceof Error && "code" in error && error.code === "EAGAIN")) throw error;
+      await delay(LOOK_MS);
+    }
+  }
 }
 
 function unreadable({ kind, value }: NonNullable<Split["source"]>, error: unknown): Fault {
