@@ -6,7 +6,7 @@ import {
   AUTOPILOT_MS,
   AUDIT_ENTRIES,
   SESSION_BEAT_MS,
-  SESSION_GRACE_MS,
+  START_GRACE_MS,
   TICK_MS,
 } from "./timing.ts";
 
@@ -250,7 +250,7 @@ describe("a node that joins", () => {
     const facts = nodeFacts("b");
     a.write({ kind: "node-admit", joinSecret: SECRET, node: idOf("b"), facts }, "join-b");
     world.settle();
-    world.pass(SESSION_GRACE_MS - TICK_MS);
+    world.pass(START_GRACE_MS - TICK_MS);
     expect(a.node.replica.state.nodes.get(idOf("b"))?.liveness).toBe("ready");
     world.pass(2 * TICK_MS);
     expect(a.node.replica.state.nodes.get(idOf("b"))?.liveness).toBe("down");
@@ -266,7 +266,7 @@ describe("a node that joins", () => {
     a.write({ kind: "node-admit", joinSecret: SECRET, node: b.id, facts: b.facts }, "join-b-again");
     world.settle();
     a.deliver({ kind: "peer-up", peer: b.id });
-    world.pass(SESSION_GRACE_MS - TICK_MS);
+    world.pass(START_GRACE_MS - TICK_MS);
     expect(a.node.replica.state.nodes.get(b.id)).toMatchObject({ liveness: "ready", raftId: 3 });
   });
 

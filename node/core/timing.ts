@@ -96,6 +96,12 @@ export const RESTART_GRACE_MS = 60_000;
 export const SESSION_GRACE_MS = 4_000;
 
 /**
+ * How long a node may take to open its session after its admission, or after it has connected again
+ * in an announced restart. A slow machine needs that long, and would otherwise lose its tasks.
+ */
+export const START_GRACE_MS = 20_000;
+
+/**
  * How long a starting node waits for its container list. After this timeout it opens a session
  * anyway, because an unresponsive engine must not keep the node out of the cluster. The time counts
  * from the first tick, because the engine is not asked while the node loads its modules.

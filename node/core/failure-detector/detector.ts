@@ -2,7 +2,7 @@ import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { MemberList } from "../membership/member-list.ts";
 import type { NodeMessage } from "../message.ts";
-import { RESTART_GRACE_MS, SESSION_GRACE_MS } from "../timing.ts";
+import { RESTART_GRACE_MS, START_GRACE_MS } from "../timing.ts";
 import { Alerts, type Suspicion } from "./alerts.ts";
 import { Observer, type ObserverMessage } from "./observer.ts";
 import { type Neighbours, neighboursOf, Rings } from "./rings.ts";
@@ -38,7 +38,8 @@ export class FailureDetector {
   /** The members that have reported that they cannot dial this node. */
   readonly #undialableFrom: Set<NodeId> = new Set();
   /** Until when the members that have announced a restart are not declared down. */
-  readonly #restarting: Map<NodeId, Millis> = new Map();
+  readonly #restarting: Map<NodeId, { readonly untilMs: Millis; readonly isBack: boolean }> =
+    new Map();
   #revision = -1;
   #members: ReadonlySet<NodeId> = new Set();
   #holders: readonly NodeId[] = [];
@@ -86,7 +87,7 @@ export class FailureDetector {
   }
 
   isRestarting(node: NodeId, now: Millis): boolean {
-    return now < (this.#restarting.get(node) ?? 0);
+    return now < (this.#restarting.get(node)?.untilMs ?? 0);
   }
 
   isConnected(node: NodeId): boolean {
@@ -109,9 +110,8 @@ export class FailureDetector {
   peerUp(peer: NodeId, now: Millis): void {
     this.#connected.add(peer);
     // The new process is there, and only has to open its session.
-    const untilMs = this.#restarting.get(peer);
-    if (untilMs !== undefined)
-      this.#restarting.set(peer, Math.min(untilMs, now + SESSION_GRACE_MS));
+    if (this.isRestarting(peer, now) && this.#restarting.get(peer)?.isBack === false)
+      this.#restarting.set(peer, { untilMs: now + START_GRACE_MS, isBack: true });
     // Tell the peer again that this node cannot dial it, because it may have restarted since.
     if (this.#undialable.has(peer)) this.#send(peer, { kind: "undialable", undialable: true });
     this.#observer.peerUp(peer, now);
@@ -119,6 +119,7 @@ export class FailureDetector {
 
   peerLost(peer: NodeId, now: Millis): void {
     this.#connected.delete(peer);
+    if (this.#restarting.get(peer)?.isBack === true) this.#restarting.delete(peer);
     this.#observer.peerLost(peer, now);
   }
 
@@ -135,7 +136,7 @@ export class FailureDetector {
       return;
     }
     if (m.kind === "restarting") {
-      this.#restarting.set(from, now + RESTART_GRACE_MS);
+      this.#restarting.set(from, { untilMs: now + RESTART_GRACE_MS, isBack: false });
       return;
     }
     if (m.kind !== "alerts") {

@@ -7,6 +7,7 @@ import {
   SESSION_GRACE_MS,
   SESSION_MISSED_MS,
   SESSION_SILENT_MS,
+  START_GRACE_MS,
 } from "../timing.ts";
 import { downAtMs, type Evidence, soonestDownAtMs } from "./down-deadline.ts";
 
@@ -102,7 +103,7 @@ describe("a node without a session with a new manager", () => {
 
   it("has the grace time after its admission, whatever observers report", () => {
     const newcomer = { ...NOTHING, expectedAtMs: 150_000, alerts: alerts(8) };
-    expect(downAtMs(newcomer)).toBe(150_000 + SESSION_GRACE_MS);
+    expect(downAtMs(newcomer)).toBe(150_000 + START_GRACE_MS);
   });
 });
 

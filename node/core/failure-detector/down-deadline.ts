@@ -6,6 +6,7 @@ import {
   SESSION_GRACE_MS,
   SESSION_MISSED_MS,
   SESSION_SILENT_MS,
+  START_GRACE_MS,
 } from "../timing.ts";
 
 /** What a manager knows about whether a node is up. */
@@ -59,7 +60,7 @@ export function downAtMs(evidence: Evidence): Millis {
     return session.brokenAtMs + (agreed === "nobody" ? SESSION_ALONE_MS : SESSION_BROKEN_MS);
   }
   if (session !== null) return session.lastHeardMs + SILENT_MS[agreed];
-  if (expectedAtMs !== null) return expectedAtMs + SESSION_GRACE_MS;
+  if (expectedAtMs !== null) return expectedAtMs + START_GRACE_MS;
   if (agreed === "nobody") return managesSinceMs + SESSION_ALONE_MS;
   // In a small cluster a single alert can be enough. But the only alert may be the manager's own,
   // so the manager still gives the node time to open a session.
@@ -84,7 +85,7 @@ export function soonestDownAtMs({
   if (session !== null && session.brokenAtMs !== null)
     return session.brokenAtMs + SESSION_BROKEN_MS;
   if (session !== null) return session.lastHeardMs + SESSION_MISSED_MS;
-  if (expectedAtMs !== null) return expectedAtMs + SESSION_GRACE_MS;
+  if (expectedAtMs !== null) return expectedAtMs + START_GRACE_MS;
   // The node has OPENED_MS to open a session. If the manager raised its own alert about the node
   // before being elected, the timeout counts from that alert.
   return Math.max(

@@ -16,6 +16,7 @@ import {
   MEMBERS_PER_TURN,
   SESSION_BROKEN_MS,
   SESSION_GRACE_MS,
+  START_GRACE_MS,
   SESSION_SILENT_MS,
 } from "../timing.ts";
 import { SessionTable } from "./worker-sessions.ts";
@@ -75,7 +76,7 @@ describe("a node is declared down", () => {
     table.peerLost(A, START + 100);
     table.expect(A, START + 60_000);
     expect(table.has(A)).toBe(false);
-    expect(downAt(table, A, null)).toBe(START + 60_000 + SESSION_GRACE_MS);
+    expect(downAt(table, A, null)).toBe(START + 60_000 + START_GRACE_MS);
     expect(downAt(table, idOf("b"), null)).toBe(START + SESSION_GRACE_MS);
   });
 });
@@ -96,7 +97,7 @@ describe("a manager whose process stalled", () => {
     table.expect(idOf("b"), START + 1000);
     table.discountStall(7000, START + 9000);
     expect(downAt(table, A, null)).toBe(START + 7000 + SESSION_GRACE_MS);
-    expect(downAt(table, idOf("b"), null)).toBe(START + 8000 + SESSION_GRACE_MS);
+    expect(downAt(table, idOf("b"), null)).toBe(START + 8000 + START_GRACE_MS);
   });
 
   it("shifts no time beyond now, because messages may be handled before the clock is read", () => {
@@ -109,7 +110,7 @@ describe("a manager whose process stalled", () => {
     table.discountStall(60_000, START + 60_000);
     expect(downAt(table, A, null)).toBe(START + 60_000 + SESSION_SILENT_MS);
     expect(downAt(table, b, null)).toBe(START + 60_000 + SESSION_BROKEN_MS);
-    expect(downAt(table, c, null)).toBe(START + 60_000 + SESSION_GRACE_MS);
+    expect(downAt(table, c, null)).toBe(START + 60_000 + START_GRACE_MS);
   });
 });
 
