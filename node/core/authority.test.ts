@@ -92,6 +92,7 @@ const MAY_SEND: Readonly<Record<string, string>> = {
   "probe-indirect": "manager voter standby worker",
   "probe-indirect-reply": "manager voter standby worker",
   alerts: "manager voter standby worker",
+  restarting: "manager voter standby worker",
   undialable: "manager voter standby worker",
 };
 

@@ -2,13 +2,7 @@ import { describe, expect, it } from "vitest";
 import { idOf, jobPut, nodeFacts, serviceSpec, USAGE } from "../../test/fixtures/cluster.ts";
 import { type Machine, SECRET, NodeWorld } from "../../test/fixtures/node-world.ts";
 import type { Response } from "./request.ts";
-import {
-  AUTOPILOT_MS,
-  AUDIT_ENTRIES,
-  SESSION_BEAT_MS,
-  START_GRACE_MS,
-  TICK_MS,
-} from "./timing.ts";
+import { AUTOPILOT_MS, AUDIT_ENTRIES, SESSION_BEAT_MS, START_GRACE_MS, TICK_MS } from "./timing.ts";
 
 const PUT = jobPut("web", serviceSpec("front", { image: null, command: ["serve"] }));
 

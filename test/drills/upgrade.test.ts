@@ -126,6 +126,7 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
 
   /** Uses the planted field and the planted command, and returns what the user sees. */
   async function usePlanted(machine: Machine): Promise<readonly string[]> {
+    if (!isPlanted) return [];
     const cheer =
       "curl -s -X POST --unix-socket $ORCH_DATA_DIR/orch.sock http://node/v1/cluster/cheer";
     const run = await machine.attempt(`${newer} run --name new - 2>&1`, JSON.stringify(WITH_MOTTO));
@@ -140,14 +141,9 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
     for (const refusal of [field, command]) expect(refusal).toContain(hint);
   }
 
-  async function expectOneState(): Promise<void> {
-    const states = async (): Promise<number> => {
-      const views = await Promise.all(
-        machines.all.map((each) => each.get<LocalView>("/debug/raft")),
-      );
-      return new Set(views.map(({ stateHash }) => stateHash)).size;
-    };
-    await expect.poll(states, { interval: 20 }).toBe(1);
+  async function countStates(): Promise<number> {
+    const views = await Promise.all(machines.all.map((each) => each.get<LocalView>("/debug/raft")));
+    return new Set(views.map(({ stateHash }) => stateHash)).size;
   }
 
   beforeAll(async () => {
@@ -196,7 +192,7 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
           code: 1,
           stderr: expect.stringContaining(hint),
         });
-      await expectOneState();
+      await expect.poll(countStates).toBe(1);
     },
     STEP_MS,
   );
@@ -207,7 +203,7 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
       await machines.at(1).sh(`${released} cluster transfer m1`);
       await install(machines.at(2), newer);
       await expectTooEarly(machines.at(2), "Upgrade orch on m3. Then run");
-      await expectOneState();
+      await expect.poll(countStates).toBe(1);
     },
     STEP_MS,
   );
@@ -218,13 +214,13 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
       await install(machines.at(3), newer);
       await expectTooEarly(machines.at(3), "Run `orch cluster finalize`.");
       const back = await manager();
-      if (isPlanted)
-        expect((await back.get<LocalView>("/debug/raft")).log.snapshotIndex).toBeGreaterThan(0);
+      const { log } = await back.get<LocalView>("/debug/raft");
+      expect(log.snapshotIndex > 0, "it has written a snapshot").toBe(isPlanted);
       await install(back, released);
       await back.sh(`${released} cluster transfer ${back.name}`);
       await traffic[0].next(40);
       expect(await back.get("/v1/cluster")).toMatchObject({ log: { featureLevel: 1 } });
-      await expectOneState();
+      await expect.poll(countStates).toBe(1);
       await install(back, newer);
     },
     STEP_MS,
@@ -235,17 +231,16 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
     async () => {
       expect(await machines.at(2).sh(`${newer} cluster finalize --quiet`)).toBe("2");
       expect(await machines.at(2).sh(`${newer} cluster status`)).not.toContain("finalize");
-      if (isPlanted)
-        expect(await usePlanted(machines.at(2))).toEqual([
-          expect.stringContaining("Job new runs"),
-          expect.stringContaining('"changed":true'),
-        ]);
+      const accepted = ["Job new runs", '"changed":true'].map((text) =>
+        expect.stringContaining(text),
+      );
+      expect(await usePlanted(machines.at(2))).toEqual(isPlanted ? accepted : []);
       const tasks = (): Promise<TaskView[]> =>
         machines.at(1).get("/v1/tasks?job=shop&service=web&all=true");
       const before = (await tasks()).map(({ id }) => id);
       await install(await manager(), newer, "USR2");
       expect((await tasks()).filter(({ id }) => !before.includes(id))).toEqual([]);
-      await expectOneState();
+      await expect.poll(countStates).toBe(1);
     },
     STEP_MS,
   );
@@ -257,7 +252,7 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
       const failures = await Promise.all(traffic.map((each) => each.stop()));
       const [web, db, inside] = traffic.map(({ samples }) => samples.length);
       process.stdout.write(
-        `To ${build} build: ${failures.flat().length} of ${web} requests, ${db} writes to the volume and ${inside} lookups failed; ${writes.failed.length} of ${writes.confirmed.length} writes to the cluster failed\n`,
+        `To ${build} build: ${web} requests, ${db} writes to the volume, ${inside} lookups and ${writes.confirmed.length} writes to the cluster; ${failures.flat().length + writes.failed.length} failed\n`,
       );
       expect([...failures.flat(), ...writes.failed]).toEqual([]);
       expect(new Set(traffic[0].samples.map(({ text }) => text))).toEqual(new Set(["sesame"]));

@@ -15,8 +15,8 @@ test.for(RELEASES)("all that nodes share beyond %s declares a later level", asyn
   const { featureLevel, lines }: Shapes = JSON.parse(gunzipSync(bytes).toString());
   const [released, today] = [new Set(lines), new Set(await sharedLines(CHECKOUT, featureLevel))];
   const changes = {
-    undeclared: [...today.difference(released)],
-    lost: [...released.difference(today)],
+    undeclared: [...today].filter((line) => !released.has(line)),
+    lost: [...released].filter((line) => !today.has(line)),
   };
   expect(changes, "Declare what is new with `since`").toEqual({ undeclared: [], lost: [] });
 });
