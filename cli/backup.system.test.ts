@@ -16,6 +16,7 @@ import { ClusterState } from "../state/cluster.ts";
 import type { Finished } from "../test/fixtures/api.ts";
 import { orch, sendJson, TestApi } from "../test/fixtures/api.ts";
 import { jobPut, serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
+import { PASSPHRASE } from "../test/releases/recorded.ts";
 
 let api: TestApi | null = null;
 let folder = "";
@@ -204,4 +205,20 @@ test("restore sends networks and labels", async () => {
     { data: "YQ", version: 1, labels },
     { isInternal: true, labels },
   ]);
+});
+
+test.for([
+  [PASSPHRASE, 0, "would restore"],
+  ["another one", 1, "the backup has another passphrase"],
+] as const)("a dry run with the passphrase %j exits with %i", async ([passphrase, code, text]) => {
+  const paths = ["jobs", "configs", "secrets", "networks"];
+  api = await TestApi.start(
+    Object.fromEntries(paths.map((path) => [`GET /v1/${path}`, sendJson([])])),
+  );
+  const backup = join(import.meta.dirname, "../test/releases/42d1f2c/backup.jsonl");
+  writeFileSync(join(folder, "phrase"), passphrase);
+  const flags = ["--dry-run", "--passphrase-file", join(folder, "phrase")];
+  const done = await orch(["cluster", "restore", backup, ...flags], { ORCH_HOST: api.host });
+  expect(done.stdout + done.stderr).toContain(text);
+  expect(done.code).toBe(code);
 });

@@ -275,6 +275,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   "cli/": {
     imports: [
       "cli/import/swarm.ts",
+      "node/secrets/sealing.ts",
       "node/storage/format-1/convert.ts",
       INSTALLATION,
       "lib/",

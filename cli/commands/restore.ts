@@ -2,8 +2,9 @@ import { createReadStream } from "node:fs";
 import { fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
 import type { ConfigView, JobView, NodeView, WriteView } from "../../node/core/views/types.ts";
 import type { NetworkView } from "../../node/core/views/overlay-types.ts";
+import { openBackup } from "../../node/secrets/sealing.ts";
 import { presentData } from "../../state/apply/pins.ts";
-import type { Config } from "../../state/config.ts";
+import { type Config, configKey } from "../../state/config.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";
 import { dataNames, type VolumeRecord } from "../../state/volume.ts";
 import { type Backup, readBackup } from "../backup-file.ts";
@@ -59,6 +60,7 @@ export async function clusterRestore(
     passphraseFile === undefined || secretsSalt === null
       ? null
       : keyFrom(readPassphrase(passphraseFile), secretsSalt);
+  if (key !== null) checkKey(backup, key);
   if (key === null && secretsSalt !== null)
     note("Its secrets are not restored. To restore them, use --passphrase-file FILE.");
   if (passphraseFile !== undefined && secretsSalt === null)
@@ -86,6 +88,12 @@ export async function clusterRestore(
       { failed },
     ),
   );
+}
+
+/** Refuses a wrong passphrase before anything is restored, so that a dry run notices it too. */
+function checkKey({ state }: Backup, key: string): void {
+  const [secret] = state.secrets.values();
+  if (secret !== undefined) openBackup(key, configKey(secret.job, secret.name), secret.data);
 }
 
 /** Whether a config or secret does not belong to a job. */

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { volumeRecordSchema } from "../../state/schemas/volume.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { type NodeId, nodeId } from "../../state/ids.ts";
+import { openBackup } from "../secrets/sealing.ts";
 import type { Cluster, Route } from "./call.ts";
 import { json, NO_BODY, route } from "./call.ts";
 import { QUERY } from "./input.ts";
@@ -21,7 +22,7 @@ import { contentSchema } from "../../state/schemas/command.ts";
 import { configNameSchema, nameSchema } from "../../state/schemas/service.ts";
 import { configKey } from "../../state/config.ts";
 import type { JobContent } from "../../state/spec.ts";
-import { backupKeySchema, openBackup, sealContents } from "./sealed.ts";
+import { backupKeySchema, sealContents } from "./sealed.ts";
 import { specInputSchema } from "./spec-input.ts";
 import { backupStream } from "./streams.ts";
 

@@ -1,8 +1,7 @@
 import { z } from "zod";
-import { fault, OrchError } from "../../lib/errors.ts";
 import { configKey } from "../../state/config.ts";
 import type { JobContent } from "../../state/spec.ts";
-import { KEY_BYTES, open } from "../secrets/sealing.ts";
+import { KEY_BYTES } from "../secrets/sealing.ts";
 import type { Cluster } from "./call.ts";
 
 /** A key that the client makes from a passphrase: 32 bytes in base64url. */
@@ -23,14 +22,4 @@ export async function sealContents(
       return { ...content, data: await cluster.seal(configKey(job, content.name), bytes) };
     }),
   );
-}
-
-/** Opens a secret of a backup. Throws OrchError `invalid` if the key is wrong. */
-export function openBackup(key: string, name: string, data: string): Uint8Array {
-  try {
-    return open(Buffer.from(key, "base64url"), name, data);
-  } catch (error) {
-    const message = `Secret "${name}" cannot be opened: the backup has another passphrase`;
-    throw new OrchError(fault("invalid", message, "Use the passphrase of the backup."), error);
-  }
 }

@@ -3,10 +3,11 @@ import { MAX_SECRET_BYTES } from "../../state/config.ts";
 import { configLabelsSchema } from "../../state/schemas/cluster.ts";
 import { restoredVersionSchema } from "../../state/schemas/job.ts";
 import { configNameSchema, storedNameSchema } from "../../state/schemas/service.ts";
+import { openBackup } from "../secrets/sealing.ts";
 import type { Route } from "./call.ts";
 import { json, NO_BODY, route } from "./call.ts";
 import { NAME_SCHEMA, NO_PARAMS, readRoute, WRITE_QUERY, writeRoute } from "./plain-routes.ts";
-import { backupKeySchema, openBackup } from "./sealed.ts";
+import { backupKeySchema } from "./sealed.ts";
 
 /** The routes for secrets. They are like the config routes, but never return a secret's content. */
 

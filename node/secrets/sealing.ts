@@ -54,6 +54,16 @@ export function open(key: Uint8Array, name: string, data: string): Uint8Array {
   }
 }
 
+/** Opens a secret of a backup. Throws OrchError `invalid` if the key is wrong. */
+export function openBackup(key: string, name: string, data: string): Uint8Array {
+  try {
+    return open(Buffer.from(key, "base64url"), name, data);
+  } catch (error) {
+    const message = `Secret "${name}" cannot be opened: the backup has another passphrase`;
+    throw new OrchError(fault("invalid", message, "Use the passphrase of the backup."), error);
+  }
+}
+
 function keyId(key: Uint8Array): Buffer {
   return derive(key, "id").digest().subarray(0, ID_BYTES);
 }
