@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import type { ServerResponse } from "node:http";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { eventText, orch, sendEvents, sendJson, TestApi } from "../test/fixtures/api.ts";
 import type { ApiHandler } from "../test/fixtures/api.ts";
@@ -327,7 +327,9 @@ describe("run", () => {
       /^hello\.web\.1 starting on n1\nhello\.web\.1 running on n1\nJob hello runs \(version 1, 1 task, \d+\.\d s\)\.\n$/,
     );
     const sent: unknown = JSON.parse(api.seen[0]?.body ?? "");
-    expect(sent).toMatchObject({ document: { files: [file] }, file });
+    // The CLI names a file by a relative path if that is shorter.
+    const named = expect.toBeOneOf([file, relative(".", file)]);
+    expect(sent).toMatchObject({ document: { files: [named] }, file: named });
     expect(api.seen[0]?.body).toMatch(/"serve".*"80".*"x"/);
     expect(api.seen[0]?.body).not.toMatch(/SECRET|PORT|FROM_FILE/);
   });

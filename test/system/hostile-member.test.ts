@@ -17,6 +17,7 @@ import { decodeMessage, encodeMessage } from "../../node/network/wire.ts";
 import { nodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
 import { recorder } from "../compliance/network.ts";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { nodeFacts, taskReport, USAGE } from "../fixtures/cluster.ts";
 import { patient, RealCluster } from "../fixtures/real-cluster.ts";
 
@@ -89,7 +90,7 @@ test("a node that describes itself with control characters is not admitted", asy
     { orchVersion: HOSTILE },
     { addresses: [HOSTILE] },
   ]) {
-    const outcome = await join(nodeFacts("evil", changes)).then(
+    const outcome = await join(nodeFacts("evil", { featureLevel: FEATURE_LEVEL, ...changes })).then(
       () => "admitted",
       (error: Error) => error.message,
     );
@@ -102,7 +103,7 @@ test("a node that describes itself with control characters is not admitted", asy
 
 test("a member cannot add control characters later, and those in the messages of its tasks are removed", async () => {
   const founder = running().node(1);
-  const facts = nodeFacts("evil", { mayVote: false });
+  const facts = nodeFacts("evil", { featureLevel: FEATURE_LEVEL, mayVote: false });
   const identity = await join(facts);
   const { raftId } = identity;
   const heard: NodeMessage[] = [];
