@@ -323,11 +323,15 @@ function addUninstall(root: Command): void {
       "--delete-data",
       "also delete the data folder, with the node's copy of all jobs and secrets",
     )
-    .action(async (flags: { force?: true; deleteData?: true }, command: Command) => {
-      const { uninstall } = await import("./service/uninstall.ts");
-      const { force = false, deleteData = false } = flags;
-      await uninstall(settingsOf(command, false), { force, deleteData });
-    });
+    .action(
+      async (flags: { force?: true; deleteData?: true; dataDir?: string }, command: Command) => {
+        // An unset variable in a script must not make the working folder the data folder.
+        if (flags.dataDir === "") throw new OrchError(fault("usage", "--data-dir is empty", ""));
+        const { uninstall } = await import("./service/uninstall.ts");
+        const { force = false, deleteData = false } = flags;
+        await uninstall(settingsOf(command, false), { force, deleteData });
+      },
+    );
 }
 
 function addStop(root: Command): void {
@@ -336,9 +340,10 @@ function addStop(root: Command): void {
     .description("stop this machine's node, and wait until it has ended; its tasks keep running")
     .option("--data-dir <DIR>", "the node's data folder")
     .option("--config <FILE>", "YAML file with the node's settings (also ORCH_CONFIG)")
+    .option("--for-restart", "tell the cluster that the node will be back within a minute")
     .option("--json", "print the result as JSON")
     .allowExcessArguments()
-    .action(async (flags: { json?: true }, command: Command) => {
+    .action(async (flags: { json?: true; forRestart?: true }, command: Command) => {
       if (command.args.length > 0) {
         const message = "Only this machine's node can be stopped, so a name is not allowed";
         const hint =
@@ -348,9 +353,10 @@ function addStop(root: Command): void {
       const { dataDir } = settingsOf(command, false);
       const { stopNode } = await import("./stop.ts");
       const unit = await unitOf(dataDir);
+      const announced = flags.forRestart ? await stopNode(dataDir, "SIGUSR2") : null;
       // Only systemd knows of a node that is still loading, or that it is about to start again.
       if (unit?.isActive === true) await systemctl("stop");
-      const pid = unit?.pid ?? (await stopNode(dataDir));
+      const pid = announced ?? unit?.pid ?? (await stopNode(dataDir));
       const result = pid === null ? "does not run" : "has stopped. Tasks that it had keep running";
       if (flags.json) process.stdout.write(`${JSON.stringify({ changed: pid !== null, pid })}\n`);
       else process.stderr.write(`The node in ${plain(dataDir)} ${result}.\n`);

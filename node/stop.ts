@@ -10,15 +10,18 @@ const LOOK_MS = 50;
 
 /**
  * Asks the node of a data folder to end, and waits until the folder is free. Returns its process
- * id, or null if it did not run. Needs no cluster. Throws OrchError.
+ * id, or null if it did not run. SIGUSR2 announces a restart. Throws OrchError.
  */
-export async function stopNode(dataDir: string): Promise<number | null> {
+export async function stopNode(dataDir: string, signal?: "SIGUSR2"): Promise<number | null> {
   requireNode(dataDir);
-  return stopProcess(resolve(dataDir));
+  return stopProcess(resolve(dataDir), signal);
 }
 
 /** Like `stopNode`, but also for a folder that is damaged or does not exist. */
-export async function stopProcess(path: string): Promise<number | null> {
+export async function stopProcess(
+  path: string,
+  signal: NodeJS.Signals = "SIGTERM",
+): Promise<number | null> {
   const user = userOf(path);
   if (user === null) return null;
   const { pid } = user;
@@ -27,7 +30,7 @@ export async function stopProcess(path: string): Promise<number | null> {
     const hint = "Stop it where you started it, for example in its container or with Ctrl-C.";
     throw new OrchError(fault("data-in-use", message, hint, { dir: path }));
   }
-  process.kill(pid, "SIGTERM");
+  process.kill(pid, signal);
   if (await hasEnded(path, pid)) return pid;
   const message = `The node in ${path} has not ended after ${END_MS / 1_000} s`;
   const hint = `Read its log, or end it with \`kill -9 ${pid}\`, which loses no data.`;

@@ -250,7 +250,7 @@ export function applyLeave(
   if (!canKeepLog) {
     const message = `Node ${old.name} cannot leave, because no other node could keep the cluster's log`;
     const hint =
-      "Join another machine first. To end the cluster, stop its nodes and remove their data folders.";
+      "Join another machine first. To end the cluster, run `orch node uninstall` on its machines.";
     return refused(fault("conflict", message, hint, { node: old.id }));
   }
   const emptyByMs = change.timeMs + EMPTYING_MS;

@@ -274,7 +274,8 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
     "the release refuses to start after finalize, and harms nothing",
     async () => {
       const machine = machines.at(3);
-      await machine.end("node", "USR2");
+      await machine.sh(`${newer} node stop --for-restart`);
+      expect(machine.log("node")).toMatch(/Stopping: SIGUSR2\n(.*keep.*\n)?$/);
       const { code, stdout, stderr } = await machine.attempt(`${released} node start`, "", 60);
       expect(code).not.toBe(0);
       expect(stdout + stderr).toMatch(/feature level 2|a newer version/);
