@@ -34,7 +34,7 @@ test("a node without the log knows the other nodes by gossip, and lists them whe
     expect(usage?.memoryMib).toBeGreaterThan(0);
     expect(usage?.diskMib).toBeGreaterThan(0);
     expect(usage?.networkRxBytesPerS).toBeGreaterThanOrEqual(0);
-    expect(version).toMatch(/^\d+\.\d+\.\d+$/);
+    expect(version).toMatch(/^\d+\.\d+\.\d+\+[\w.]+$/);
     expect(tasks).toBe(0);
   }
   const [first] = await founder.get<NodeView[]>("/v1/nodes");

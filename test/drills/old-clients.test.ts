@@ -32,9 +32,7 @@ test.each(releases())(
     const { "cluster backup": refusal, ...others } = failures;
     expect(others).toEqual({});
     // A CLI reads every backup that it writes. That of data format 1 refuses, and writes no file.
-    expect(refusal ?? "none").toMatch(
-      commit === FIRST ? /orch that made the backup, or a newer one/ : /^none$/,
-    );
+    expect(refusal ?? "none").toMatch(commit === FIRST ? /has no field/ : /^none$/);
     expect(backup === "").toBe(commit === FIRST);
   },
 );
