@@ -1,9 +1,13 @@
+import { z } from "zod";
 import type { Prng } from "../../lib/prng.ts";
 import { AUTOPILOT_MS, TICK_MS } from "../../node/core/timing.ts";
+import { upgradeSchema } from "../../state/schemas/upgrade.ts";
 import { type Faults, HOSTS_MAX } from "./faults.ts";
 import type { SimHost } from "./host.ts";
 import { strand } from "./strand.ts";
 import type { SimWorld } from "./world.ts";
+
+const statusSchema = z.object({ upgrade: upgradeSchema.nullable() });
 
 /**
  * How long nodes are cut off. In this time, all messages that were on their way to or from them are
@@ -128,16 +132,14 @@ export class RareFaults {
     });
   }
 
-  /** Upgrades all nodes of the lowest feature level, one after the other. */
+  /** Upgrades all nodes to the highest feature level, one after the other. */
   #upgrade(): void {
     const world = this.#world;
-    const lowest = Math.min(...[...world.hosts.values()].map(({ facts }) => facts.featureLevel));
-    if (lowest >= LEVEL_MAX) return;
-    const old = world.running().filter(({ facts }) => facts.featureLevel === lowest);
+    const old = world.running().filter(({ facts }) => facts.featureLevel < LEVEL_MAX);
     old.forEach((host, i) => {
       world.queue.after(i * 300, () => {
-        if (!world.faultsOn || !host.isUp || host.facts.featureLevel > lowest) return;
-        host.facts = { ...host.facts, featureLevel: lowest + 1 };
+        if (!world.faultsOn || !host.isUp || host.facts.featureLevel >= LEVEL_MAX) return;
+        host.facts = { ...host.facts, featureLevel: LEVEL_MAX };
         host.deliver({ kind: "restarting" });
         world.queue.after(TICK_MS, () => host.isUp && world.crash(host, "upgrade", 200));
       });
@@ -155,14 +157,23 @@ export class RareFaults {
     const { featureLevel, nodes } = replica.state;
     for (const id of nodes.keys())
       if ((world.hosts.get(id)?.facts.featureLevel ?? 0) <= featureLevel) return;
-    if (nodes.size === 0 || !this.#isNews(`level/${featureLevel}/${replica.raft.term}`)) return;
-    // Stall all disks, which delays the new level and the admission. So the node asks to join
-    // before the new level is applied.
+    if (!this.#isNews(`status/${Math.floor(world.queue.nowMs / AUTOPILOT_MS)}`)) return;
+    manager.request({ kind: "read", query: { kind: "cluster" }, stale: false }, 5_000, (answer) => {
+      const upgrade = answer?.kind === "ok" ? statusSchema.parse(answer.body).upgrade : null;
+      if (upgrade === null || upgrade.outdated.length + upgrade.unheard.length > 0) return;
+      if (!this.#isNews(`level/${featureLevel}/${replica.raft.term}`)) return;
+      this.#soon(TICK_MS, () => this.#finalizeDuringJoin(manager, featureLevel));
+    });
+  }
+
+  #finalizeDuringJoin(manager: SimHost, oldLevel: number): void {
+    const world = this.#world;
+    // Stall all disks, so that the level is proposed before the admission is applied.
     for (const host of world.hosts.values()) {
       host.stalledUntilMs = world.queue.nowMs + AUTOPILOT_MS + 2 * TICK_MS;
     }
     world.count("level before a join");
-    world.grow(featureLevel);
+    world.grow(oldLevel);
     this.#soon(AUTOPILOT_MS, () => manager.request({ kind: "finalize" }, 5_000, () => {}));
   }
 
