@@ -31,6 +31,7 @@ export const CALM = {
   losesFolder: false,
   removesJobs: false,
   mixedLevels: false,
+  featureLevel: 1,
   replaceAfterMs: REPLACE_AFTER_MS,
   logBounds: LOG_BOUNDS,
   applyMs: 0,

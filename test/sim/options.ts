@@ -1,5 +1,6 @@
 import { Prng } from "../../lib/prng.ts";
 import { LOG_BOUNDS, RAFT_BOUNDS, REPLACE_AFTER_MS } from "../../node/core/timing.ts";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 
 /** The options of a run. The seed determines all of them, and switches some faults off. */
 export interface SimOptions {
@@ -27,6 +28,8 @@ export interface SimOptions {
   readonly leaderEveryMs: number | null;
   /** Whether some nodes have an older feature level and are upgraded when they restart. */
   readonly mixedLevels: boolean;
+  /** The feature level of all nodes, unless the levels are mixed. */
+  readonly featureLevel: number;
   readonly replaceAfterMs: number;
   /**
    * When snapshots are taken, and how much of the log remains. The limits are small, so that many
@@ -201,6 +204,7 @@ export function drawOptions(seed: number): SimOptions {
     churnEveryMs: maybe(350, 2_000, 10_000),
     transferEveryMs: maybe(350, 500, 8_000),
     mixedLevels: prng.chance(300),
+    featureLevel: new Prng(seed ^ 0x1e7e).chance(150) ? 1 : FEATURE_LEVEL,
     replaceAfterMs: prng.pick([2_000, 10_000, REPLACE_AFTER_MS]),
     logBounds: drawBounds(prng),
     applyMs: rate(400, 1_000),

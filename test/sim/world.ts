@@ -6,6 +6,7 @@ import type { Response } from "../../node/core/request.ts";
 import { isTerminal } from "../../state/task.ts";
 import { type NodeId, nodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
+import { factsOf } from "./facts.ts";
 import { ClockFaults } from "./clocks.ts";
 import { Checkers } from "./checkers.ts";
 import { Drills } from "./drills.ts";
@@ -172,7 +173,8 @@ export class SimWorld implements HostWorld {
   }
 
   #facts(n: number): NodeFacts {
-    const featureLevel = this.options.mixedLevels ? this.#prng.between(1, 3) : 1;
+    const { mixedLevels, featureLevel: common } = this.options;
+    const featureLevel = mixedLevels ? this.#prng.between(1, 3) : common;
     return { ...factsOf(n), ...oldData(n, this.options), ...devicesOf(this.options), featureLevel };
   }
 
@@ -476,25 +478,4 @@ function messageLabel(input: Extract<NodeInput, { kind: "message" }>): string {
 function admission(body: unknown): number | null {
   const raftId = typeof body === "object" && body !== null ? Reflect.get(body, "raftId") : null;
   return typeof raftId === "number" && raftId > 0 ? raftId : null;
-}
-
-function factsOf(n: number): NodeFacts {
-  return {
-    name: `n${n}`,
-    addresses: [`/sim/${n}`],
-    datacenter: "dc1",
-    labels: {},
-    os: "linux",
-    arch: "x64",
-    resources: { cpuMilli: 4_000, memoryMib: 4_096, diskMib: 10_000 },
-    drivers: ["docker", "process"],
-    diskPressure: null,
-    engineId: `engine-${n}`,
-    publishAddress: "127.0.0.1",
-    portRange: { first: 20_000, last: 20_099 },
-    orchVersion: "sim",
-    featureLevel: 1,
-    mayVote: true,
-    mayWork: true,
-  };
 }
