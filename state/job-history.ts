@@ -1,6 +1,8 @@
 import { type Fault, fault } from "../lib/errors.ts";
 import { configKey } from "./config.ts";
 import { same } from "./equal.ts";
+import { fileTerms } from "./file-users.ts";
+import type { Rows } from "./indexed-map.ts";
 import type { Job } from "./job.ts";
 import type { DataOf } from "./schemas/data.ts";
 import { historyRowSchema, type versionRowSchema } from "./schemas/job-history.ts";
@@ -47,6 +49,10 @@ export const HISTORIES: TableDescriptor<string, Row> = {
     `${job} ${versions.map((each) => `${each.version} ${each.hasFailed} ${each.ownBytes}`).join()}`,
 };
 
+export function filesOfHistory({ job, versions }: Row): readonly string[] {
+  return fileTerms(job, [...new Set(versions.flatMap(({ services }) => services))]);
+}
+
 /** Returns the size of a version of the config or secret with this key. */
 type SizeOf = (key: string, file: ServiceFile) => number;
 
@@ -65,6 +71,10 @@ export class JobHistory {
   /** The versions of a job, the oldest first. The last one is the present version. */
   of(job: string): readonly JobVersion[] {
     return this.#table.rows.get(job)?.versions ?? [];
+  }
+
+  get rows(): Rows<string, Row> {
+    return this.#table.rows;
   }
 
   /** Yields the services of all versions that have configs or secrets. */

@@ -3,6 +3,8 @@ import { serviceRecordRowSchema } from "./schemas/service-record.ts";
 import { accept } from "./snapshot/error.ts";
 import type { ServiceSpec } from "./spec.ts";
 import { same } from "./equal.ts";
+import { fileTerms } from "./file-users.ts";
+import type { Rows } from "./indexed-map.ts";
 import type { Job } from "./job.ts";
 import { openRollout } from "./rollout.ts";
 import { swarmServiceName } from "./swarm/names.ts";
@@ -35,6 +37,10 @@ export const SERVICE_RECORDS: TableDescriptor<string, ServiceRecord> = {
     `${job}.${name} ${createdVersion} ${modifiedIndex} ${previous === null}`,
 };
 
+export function filesOfPrevious({ job, previous }: ServiceRecord): readonly string[] {
+  return previous === null ? [] : fileTerms(job, [previous]);
+}
+
 /** Keeps the records of services in step with their jobs. */
 export class ServiceRecords {
   readonly #table: Table<string, ServiceRecord>;
@@ -64,6 +70,10 @@ export class ServiceRecords {
     return (
       job?.spec.services.some(({ name }) => this.of(job.name, name)?.previous?.files[0]) ?? false
     );
+  }
+
+  get rows(): Rows<string, ServiceRecord> {
+    return this.#table.rows;
   }
 
   /** Yields the previous specs that have configs or secrets. */

@@ -1,4 +1,5 @@
 import type { RollingHash } from "../lib/rolling-hash.ts";
+import { IndexedMap, type Rows } from "./indexed-map.ts";
 import type { SchemaOf } from "./schemas/data.ts";
 import { accept, check } from "./snapshot/error.ts";
 import type { ServiceNumbers, SharedParts } from "./snapshot/shared-parts.ts";
@@ -75,7 +76,7 @@ export function freezeRows<Row>(
 export class Table<Key, Row> implements Section {
   readonly #descriptor: TableDescriptor<Key, Row>;
   readonly #hash: RollingHash;
-  readonly #rows = new Map<Key, Row>();
+  readonly #rows = new IndexedMap<Key, Row>();
   #changes = 0;
 
   /** `hash` is the hash of the whole state. The table adds each of its changes to it. */
@@ -88,7 +89,7 @@ export class Table<Key, Row> implements Section {
     return this.#descriptor.name;
   }
 
-  get rows(): ReadonlyMap<Key, Row> {
+  get rows(): Rows<Key, Row> {
     return this.#rows;
   }
 

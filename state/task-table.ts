@@ -3,6 +3,7 @@ import type { Allocation } from "./allocation.ts";
 import { NodeAllocation, NOTHING_ALLOCATED } from "./allocation.ts";
 import type { NodeId, TaskId } from "./ids.ts";
 import { GpuMix } from "./gpu-mix.ts";
+import { IndexedMap, type Rows } from "./indexed-map.ts";
 import { claimOf } from "./priority.ts";
 import type { Task, TaskState } from "./task.ts";
 import { isTerminal } from "./task.ts";
@@ -12,14 +13,14 @@ export class TaskTable {
   readonly gpuMix: GpuMix = new GpuMix();
   /** The order differs between nodes. */
   readonly pending: Map<TaskId, Task> = new Map();
-  readonly #tasks = new Map<TaskId, Task>();
+  readonly #tasks = new IndexedMap<TaskId, Task>();
   /** The nodes whose allocations may have changed. */
   readonly allocationChanges: ChangeLog<NodeId> = new ChangeLog(10_000);
   readonly #jobs = new Map<string, JobTasks>();
   readonly #nodes = new Map<NodeId, NodeTasks>();
   readonly #counts = new Map<TaskState, number>();
 
-  get all(): ReadonlyMap<TaskId, Task> {
+  get all(): Rows<TaskId, Task> {
     return this.#tasks;
   }
 

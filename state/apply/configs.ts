@@ -16,7 +16,13 @@ import type { Outcome } from "../outcome.ts";
 import { swarmServiceName } from "../swarm/names.ts";
 import type { Change, Tables } from "../tables.ts";
 import { CHANGED, refused } from "./outcomes.ts";
-import { historyOnlyBytes, isInHistory, isNeededByUpdate, servicesWith, userOf } from "./pins.ts";
+import {
+  hasUser,
+  historyOnlyBytes,
+  isInHistory,
+  isNeededByUpdate,
+  servicesWith,
+} from "./config-use.ts";
 
 type ConfigCommand = Extract<Command, { kind: `${ConfigKind}-${string}` }>;
 
@@ -63,7 +69,7 @@ function applyConfigPut(
   const current = tables.configsOf(kind).rows.get(name)?.version ?? tables.cluster.configFloor;
   const version = current + 1;
   const message = `version ${version} was set`;
-  const keepsOld = userOf(tables, kind, name) !== null || isInHistory(tables, kind, name);
+  const keepsOld = hasUser(tables, kind, name) || isInHistory(tables, kind, name);
   putVersion(tables, kind, { name, job: null, data, version, labels }, keepsOld, change, message);
   return { kind: "done", changed: true, version };
 }
@@ -236,5 +242,5 @@ export function checkSpace(
  */
 function unusedBytes(tables: Tables, kind: ConfigKind, name: string): number {
   const data = tables.configsOf(kind).rows.get(name)?.data;
-  return data === undefined || userOf(tables, kind, name) !== null ? 0 : configBytes(data);
+  return data === undefined || hasUser(tables, kind, name) ? 0 : configBytes(data);
 }

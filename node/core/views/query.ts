@@ -309,9 +309,9 @@ export function taskView(state: ClusterState, task: Task): TaskView {
 }
 
 function showConfig(kind: ConfigKind, state: ClusterState, name: string): QueryResult {
-  const configs = configsOf(kind, state);
-  const config = configs.get(name);
-  if (config === undefined) return noSuchConfig(kind, configs, name);
+  const config = state[`${kind}s`].get(name);
+  if (config === undefined || config.isRemoved === true)
+    return noSuchConfig(kind, configsOf(kind, state), name);
   const view = configView(kind, config, state);
   return ok(
     kind === "secret" ? view : ({ ...view, data: config.data } satisfies ConfigContentView),
