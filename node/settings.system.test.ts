@@ -110,6 +110,15 @@ describe("a node that ran before", () => {
     expect(refusal(() => readSettings(given, {}, null, true))).toContain("team:x");
   });
 
+  it("drops a stored address that names no host", () => {
+    const advertise = ["two words:7400", "192.0.2.1:7400"];
+    writeFileSync(join(folder, SETTINGS_FILE), JSON.stringify({ name: ["n1"], advertise }));
+    expect(readSettings(flags, {}, null, true)).toMatchObject({
+      advertise: ["/ip4/192.0.2.1/tcp/7400"],
+      corrections: [expect.stringMatching(/^Dropped .* --advertise: "two words"/)],
+    });
+  });
+
   it("has the defaults if no settings are stored, and refuses stored settings that cannot be read", () => {
     rmSync(join(folder, SETTINGS_FILE), { force: true });
     expect(readSettings(flags, {}, null, true).datacenter).toBe("dc1");

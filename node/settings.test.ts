@@ -1,6 +1,7 @@
 import { availableParallelism, homedir, hostname, totalmem } from "node:os";
 import { describe, expect, it } from "vitest";
 import { faultOf } from "../lib/errors.ts";
+import { defaultListen } from "./address-settings.ts";
 import { type NodeSettings, readSettings, SETTINGS } from "./settings.ts";
 
 function read(flags: Readonly<Record<string, readonly string[]>>, env = {}): NodeSettings {
@@ -25,10 +26,11 @@ function refusal(flags: Readonly<Record<string, readonly string[]>>, env = {}): 
 
 describe("without any settings", () => {
   it("a node has its defaults", () => {
+    const hasIpv6 = defaultListen().includes("::");
     const root = process.getuid?.() === 0;
     expect(read({})).toEqual({
       name: "n1",
-      listen: ["/ip4/0.0.0.0/tcp/7400"],
+      listen: ["/ip4/0.0.0.0/tcp/7400", ...(hasIpv6 ? ["/ip6/::/tcp/7400"] : [])],
       advertise: [],
       discovery: true,
       api: { host: "127.0.0.1", port: 7401 },
@@ -161,6 +163,28 @@ describe("the settings for the next start", () => {
   });
 });
 
+describe("--advertise", () => {
+  it.each([
+    ["192.0.2.1", "192.0.2.1:7400", "/ip4/192.0.2.1/tcp/7400"],
+    ["192.0.2.1:5", "192.0.2.1:5", "/ip4/192.0.2.1/tcp/5"],
+    ["2001:db8::1", "[2001:db8::1]:7400", "/ip6/2001:db8::1/tcp/7400"],
+    ["[2001:db8::1]", "[2001:db8::1]:7400", "/ip6/2001:db8::1/tcp/7400"],
+    ["[2001:db8::1]:5", "[2001:db8::1]:5", "/ip6/2001:db8::1/tcp/5"],
+    ["1a.example.org", "1a.example.org:7400", "/dns/1a.example.org/tcp/7400"],
+  ])("%s is stored as %s, which older releases can read", (word, stored, address) => {
+    for (const settings of [read({ advertise: [word] }), read({}, { ORCH_ADVERTISE: word })])
+      expect(settings).toMatchObject({ advertise: [address], explicit: { advertise: [stored] } });
+  });
+
+  it("takes the port on which other machines reach the node", () => {
+    const flags = { advertise: ["host"], listen: ["127.0.0.1:1", "0.0.0.0:2"] };
+    expect(read(flags).advertise).toEqual(["/dns/host/tcp/2"]);
+    expect(refusal({ ...flags, listen: ["0.0.0.0:0"] })).toBe("usage advertise");
+  });
+});
+
+const advertised = (word: string): [string, string] => ["advertise", word];
+
 describe("a value that is not valid is refused with the name of its flag", () => {
   it.each([
     ["name", ""],
@@ -171,7 +195,14 @@ describe("a value that is not valid is refused with the name of its flag", () =>
     ["listen", "127.0.0.1"],
     ["listen", "127.0.0.1:70000"],
     ["listen", "::1:7400"],
-    ["advertise", "host"],
+    ["listen", "/ip4/nonsense"],
+    ...["", "7400", "0.0.0.0", "::", "[::]", "192.0.2", "192.0.2.256", "192.0.2.256:7400"].map(
+      advertised,
+    ),
+    ...["two words", "a..b", "host:", "host:70000", "[host]", "http://host", "10.0.0.0/8"].map(
+      advertised,
+    ),
+    ...["2001:db8:::1", "[2001:db8::1", "fe80::1%eth0", "/nonsense"].map(advertised),
     ["api", "127.0.0.1"],
     ["api", "0.0.0.0:7401"],
     ["api", "example.org:7401"],

@@ -6,8 +6,15 @@ import { parseDurationMs } from "../lib/duration.ts";
 import type { DriverName } from "../state/spec.ts";
 import { DEVICE_SETTINGS, type DeviceSettings, readDeviceSettings } from "./device-settings.ts";
 import { DOCKER_SETTINGS, type DockerSettings, readDockerSettings } from "./docker-settings.ts";
-import { fault, messageOf, OrchError } from "../lib/errors.ts";
-import { isLoopbackHost } from "../lib/loopback.ts";
+import {
+  apiAddress,
+  defaultListen,
+  multiaddrOf,
+  usableAdvertise,
+  withPort,
+} from "./address-settings.ts";
+import { usage } from "./setting-error.ts";
+import { messageOf } from "../lib/errors.ts";
 import { withNewSettings } from "../lib/old-names.ts";
 import { allowed } from "./storage/format-1/settings.ts";
 import { MASS_FAILURE_PERCENT, REPLACE_AFTER_MS } from "./core/timing.ts";
@@ -111,14 +118,14 @@ export const SETTINGS = [
     flag: "listen",
     value: "HOST:PORT",
     many: true,
-    help: "address where other nodes reach this one: host:port or a multiaddr (default: 0.0.0.0:7400)",
-    fallback: () => "0.0.0.0:7400",
+    help: "address where other nodes reach this one: host:port or a multiaddr (default: 0.0.0.0:7400 and [::]:7400)",
+    fallback: defaultListen,
   },
   {
     flag: "advertise",
-    value: "HOST:PORT",
+    value: "HOST[:PORT]",
     many: true,
-    help: "another address where nodes can reach this one, such as that of a router; a host name is looked up for each dial (default: none)",
+    help: "another address where nodes can reach this one, such as that of a router; the default port is that of --listen (default: none)",
     fallback: () => "",
   },
   {
@@ -280,19 +287,26 @@ export function readSettings(
   for (const setting of SETTINGS) {
     const { flag } = setting;
     const words =
-      said(setting) ?? before[flag]?.flatMap((word) => allowed(flag, word, corrections));
+      said(setting) ??
+      before[flag]
+        ?.flatMap((word) => allowed(flag, word, corrections))
+        .flatMap((word) => (flag === "advertise" ? usableAdvertise(word, corrections) : [word]));
     if (words !== undefined && !OF_THIS_RUN.includes(flag)) explicit[flag] = words;
     raw.set(flag, words ?? byDefault(setting));
   }
-  return { ...settingsOf(raw), explicit, corrections };
+  const settings = settingsOf(raw);
+  // The release 42d1f2c must be able to read the stored value, and it needs a port.
+  if (explicit["advertise"] !== undefined)
+    explicit["advertise"] = explicit["advertise"].map((word) => withPort(word, settings.listen));
+  return { ...settings, explicit, corrections };
 }
 
 function variableOf(flag: string): string {
   return `ORCH_${flag.toUpperCase().replaceAll("-", "_")}`;
 }
 
-function byDefault({ fallback }: Setting): readonly string[] {
-  return [fallback()].filter((word) => word !== "");
+function byDefault({ fallback, many }: Setting): readonly string[] {
+  return (many ? fallback().split(",") : [fallback()]).filter((word) => word !== "");
 }
 
 /** The settings of the last run. Throws if they cannot be read, as the defaults may be wrong. */
@@ -320,10 +334,11 @@ function settingsOf(raw: Raw): Omit<NodeSettings, "explicit" | "corrections"> {
       "Use up to 63 letters, digits, dots, dashes and underscores, and begin with a letter or digit.",
     );
   }
+  const listen = all("listen").map((word) => multiaddrOf("listen", word));
   return {
     name,
-    listen: all("listen").map((word) => listenAddress("listen", word)),
-    advertise: all("advertise").map((word) => listenAddress("advertise", word)),
+    listen,
+    advertise: all("advertise").map((word) => multiaddrOf("advertise", withPort(word, listen))),
     discovery: !isOn("no-discovery", one("no-discovery")),
     api: apiAddress(one("api")),
     dockerApi: readDockerSettings(one, isRoot()),
@@ -383,38 +398,6 @@ function readFile(file: string): Readonly<Record<string, readonly string[]>> {
       },
     ),
   );
-}
-
-function usage(flag: string, message: string, hint: string): OrchError {
-  return new OrchError(fault("usage", `--${flag}: ${message}`, hint, { flag }));
-}
-
-/** The multiaddr of an address that was given as host:port or as a multiaddr. */
-function listenAddress(flag: string, word: string): string {
-  if (word.startsWith("/")) return word;
-  const { host, port } = hostPort(flag, word);
-  const kind = host.includes(":") ? "ip6" : /^[0-9.]+$/.test(host) ? "ip4" : "dns";
-  return `/${kind}/${host}/tcp/${port}`;
-}
-
-function apiAddress(word: string): { host: string; port: number } {
-  const address = hostPort("api", word);
-  if (isLoopbackHost(address.host)) return address;
-  throw usage(
-    "api",
-    `the API cannot listen on ${address.host}: that needs TLS, which this version does not have`,
-    "Use --api 127.0.0.1:7401. From another machine, use an SSH tunnel.",
-  );
-}
-
-function hostPort(flag: string, word: string): { host: string; port: number } {
-  const match = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(word);
-  const host = match?.[1] ?? match?.[2];
-  const port = Number(match?.[3]);
-  if (host === undefined || port > 65_535) {
-    throw usage(flag, `"${word}" is not host:port`, `Write it as in --${flag} 127.0.0.1:7400.`);
-  }
-  return { host, port };
 }
 
 function label(word: string): [string, string] {

@@ -10,6 +10,8 @@ import { figureOf } from "./figure.ts";
 
 /** Collects the facts about this machine that its node sends to the cluster. */
 
+type Interfaces = ReturnType<typeof networkInterfaces>;
+
 const MIB = 1024 * 1024;
 /**
  * The share of the disk that tasks may reserve. The rest stays free, because databases, and orch
@@ -59,12 +61,17 @@ export function nodeFacts(
 export function ownAddresses(
   { advertise, listen }: Pick<NodeSettings, "advertise" | "listen">,
   listeners: readonly string[],
+  interfaces: Interfaces = networkInterfaces(),
 ): readonly string[] {
   const real = listen.map((address) => withRealPort(address, listeners));
-  return [...new Set([...advertise, ...real.flatMap((address) => reachable(address))])].slice(
-    0,
-    MAX_ADDRESSES,
-  );
+  const found = real.flatMap((address) => reachable(address, interfaces));
+  // Without a network, only other nodes of this machine can reach the node.
+  const own = found.length > 0 ? found : real.slice(0, 1).map(onLoopback);
+  return [...new Set([...advertise, ...own])].slice(0, MAX_ADDRESSES);
+}
+
+function onLoopback(address: string): string {
+  return address.replace("/0.0.0.0/", "/127.0.0.1/").replace("/::/", "/::1/");
 }
 
 function withRealPort(address: string, listeners: readonly string[]): string {
@@ -111,19 +118,16 @@ const CONTAINER_BRIDGE =
   /^(?:orch[bwx]?-[0-9a-f]{8,10}|docker\d+|br-[0-9a-f]{12}|docker_gwbridge|(?:cni-)?podman\d+)$/;
 
 /**
- * Replaces 0.0.0.0 and ::, which nobody can dial, by the addresses of this machine. `interfaces`
- * are its network interfaces.
+ * Replaces 0.0.0.0 and ::, which nobody can dial, by the addresses of this machine. A link-local
+ * IPv6 address is left out, because it means nothing without the name of the dialler's interface.
  */
-export function reachable(
-  address: string,
-  interfaces: ReturnType<typeof networkInterfaces> = networkInterfaces(),
-): string[] {
+function reachable(address: string, interfaces: Interfaces): string[] {
   const match = /^\/ip([46])\/(?:0\.0\.0\.0|::)\/(.*)$/.exec(address);
   if (match === null) return [address];
   const [, version, rest = ""] = match;
-  const own = Object.entries(interfaces)
+  return Object.entries(interfaces)
     .flatMap(([name, list]) => (CONTAINER_BRIDGE.test(name) ? [] : (list ?? [])))
     .filter(({ family, internal }) => !internal && family === `IPv${version}`)
+    .filter(({ address: ip }) => !ip.startsWith("fe80:"))
     .map(({ address: ip }) => `/ip${version}/${ip}/${rest}`);
-  return own.length > 0 ? own : [version === "4" ? `/ip4/127.0.0.1/${rest}` : `/ip6/::1/${rest}`];
 }

@@ -25,7 +25,7 @@ export async function refuseTakenPorts({
 async function probe(flag: "--listen" | "--api", host: string, port: number): Promise<void> {
   const server = createServer();
   try {
-    server.listen({ host, port, exclusive: true });
+    server.listen({ host, port, exclusive: true, ipv6Only: true });
     await once(server, "listening");
   } catch (error) {
     const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;

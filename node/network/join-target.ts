@@ -5,8 +5,9 @@ const Health = z.object({ addresses: z.array(z.string()) });
 
 /** Turns a node's multiaddr into the form that a person types after `orch node join`. */
 export function hostPortOf(address: string | undefined): string {
-  const match = /^\/(?:ip4|dns)\/([^/]+)\/tcp\/(\d+)$/.exec(address ?? "");
-  return match === null ? (address ?? "<this machine>") : `${match[1]}:${match[2]}`;
+  const [, kind, host, port] = /^\/(ip[46]|dns)\/([^/]+)\/tcp\/(\d+)$/.exec(address ?? "") ?? [];
+  if (kind === undefined) return address ?? "<this machine>";
+  return kind === "ip6" ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 /**
