@@ -227,11 +227,17 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   },
   "node/device-settings.ts": { imports: ["lib/", "state/"] },
   "node/docker-settings.ts": { imports: [] },
+  "node/setting-error.ts": { imports: ["lib/"] },
+  "node/address-settings.ts": {
+    imports: ["lib/", "node/network/libp2p/address.ts", "node/setting-error.ts"],
+  },
   "node/settings.ts": {
     imports: [
       "lib/",
       "state/",
       "node/core/timing.ts",
+      "node/address-settings.ts",
+      "node/setting-error.ts",
       "node/device-settings.ts",
       "node/docker-settings.ts",
       "node/storage/format-1/settings.ts",
