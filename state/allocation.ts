@@ -1,6 +1,7 @@
 import { ingressHost } from "./overlay/membership.ts";
 import type { PortSpec, Resources } from "./spec.ts";
 import { type DeviceUse, withGrants } from "./devices.ts";
+import { DraftMap, type WritableMap } from "./draft-map.ts";
 import type { Task } from "./task.ts";
 
 /**
@@ -48,8 +49,8 @@ const NO_DEVICES: DeviceUse = new Map();
 
 /** An allocation that is updated whenever a task is placed or ends. */
 export class NodeAllocation implements Allocation {
-  readonly hostPorts: Set<string> = new Set();
-  readonly addresses: Set<string> = new Set();
+  hostPorts: WritableMap<string, true> = new Map();
+  addresses: WritableMap<string, true> = new Map();
   resources: Resources = { cpuMilli: 0, memoryMib: 0, diskMib: 0 };
   unreserved: { readonly cpu: number; readonly memory: number } = { cpu: 0, memory: 0 };
   devices: DeviceUse = NO_DEVICES;
@@ -57,10 +58,18 @@ export class NodeAllocation implements Allocation {
   tasks = 0;
   portCursor = 0;
 
+  /** Returns a copy that is valid until this allocation changes. */
+  draft(): NodeAllocation {
+    const draft = Object.assign(new NodeAllocation(), this);
+    draft.hostPorts = new DraftMap(this.hostPorts);
+    draft.addresses = new DraftMap(this.addresses);
+    return draft;
+  }
+
   take(task: Task): void {
     this.#count(task, 1);
-    for (const port of nodePorts(task)) this.hostPorts.add(portKey(port));
-    if (task.address !== null) this.addresses.add(task.address);
+    for (const port of nodePorts(task)) this.hostPorts.set(portKey(port), true);
+    if (task.address !== null) this.addresses.set(task.address, true);
   }
 
   release(task: Task): void {

@@ -28,6 +28,11 @@ export class GpuMix {
     return this.#shapes;
   }
 
+  copyFrom(other: GpuMix): void {
+    for (const [key, shape] of other.#counts) this.#counts.set(key, shape);
+    this.#shapes = null;
+  }
+
   count(service: ServiceSpec, sign: 1 | -1): void {
     for (const { kind, count, shareMilli, models } of asksOf(service)) {
       if (kind !== GPU || count === "all" || shareMilli === 0) continue;

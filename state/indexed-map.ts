@@ -1,3 +1,5 @@
+import { DraftMap, type WritableMap } from "./draft-map.ts";
+
 /**
  * Describes an index: returns the terms under which a row is found. The terms must follow from the
  * row alone. The function itself identifies the index, so it must be a constant of a module.
@@ -10,13 +12,20 @@ export interface Rows<Key, Row> extends ReadonlyMap<Key, Row> {
   where(index: IndexOf<Row>, ...terms: readonly string[]): readonly Row[];
   /** Whether any row has the term. */
   hasAny(index: IndexOf<Row>, term: string): boolean;
+  /** Returns all terms that some row has. Their order differs between nodes. */
+  terms(index: IndexOf<Row>): readonly string[];
   /** Returns the rows with these keys in the order of the table. Unknown keys are left out. */
-  inOrder(keys: Iterable<Key>): readonly Row[];
+  inOrder(keys: ReadonlySet<Key>): readonly Row[];
   /**
    * Returns the terms of all rows that were added, replaced or removed since the previous call. The
    * first call returns all terms. An index can have only one such reader.
    */
   takeChanged(index: IndexOf<Row>): readonly string[];
+}
+
+export interface WritableRows<Key, Row> extends Rows<Key, Row>, WritableMap<Key, Row> {
+  /** Returns a copy that is valid until these rows change. See `DraftMap`. */
+  draft(): WritableRows<Key, Row>;
 }
 
 interface Index<Key> {
@@ -30,36 +39,38 @@ interface Index<Key> {
  * change. No result depends on when that was, so a node that started from a snapshot gets the same
  * results as all others.
  */
-export class IndexedMap<Key, Row> extends Map<Key, Row> implements Rows<Key, Row> {
+export class IndexedMap<Key, Row> extends Map<Key, Row> implements WritableRows<Key, Row> {
   readonly #indexes = new Map<IndexOf<Row>, Index<Key>>();
-  /** Ascending in the order of the map. Empty while there is no index. */
-  readonly #positions = new Map<Key, number>();
+  /** Ascending in the order of the map. Null until somebody needs that order. */
+  #positions: Map<Key, number> | null = null;
   #nextPosition = 0;
 
   override set(key: Key, row: Row): this {
+    if (this.#positions?.has(key) === false) this.#positions.set(key, this.#nextPosition++);
     if (this.#indexes.size > 0) this.#follow(key, row);
     return super.set(key, row);
   }
 
   override delete(key: Key): boolean {
+    this.#positions?.delete(key);
     if (this.#indexes.size > 0) this.#follow(key, undefined);
     return super.delete(key);
   }
 
   where(index: IndexOf<Row>, ...terms: readonly string[]): readonly Row[] {
-    const { keys } = this.#index(index);
-    return this.inOrder(new Set(terms.flatMap((term) => [...(keys.get(term) ?? [])])));
+    return this.inOrder(new Set(terms.flatMap((term) => [...this.keysWith(index, term)])));
   }
 
   hasAny(index: IndexOf<Row>, term: string): boolean {
     return this.#index(index).keys.has(term);
   }
 
-  inOrder(keys: Iterable<Key>): readonly Row[] {
-    this.#index(noTerms);
-    const position = (key: Key): number => this.#positions.get(key) ?? 0;
-    const sorted = [...keys].toSorted((a, b) => position(a) - position(b));
-    return sorted.map((key) => this.get(key)).filter((row) => row !== undefined);
+  terms(index: IndexOf<Row>): readonly string[] {
+    return [...this.#index(index).keys.keys()];
+  }
+
+  inOrder(keys: ReadonlySet<Key>): readonly Row[] {
+    return this.sorted(keys).flatMap((key) => present(this.get(key)));
   }
 
   takeChanged(of: IndexOf<Row>): readonly string[] {
@@ -69,35 +80,39 @@ export class IndexedMap<Key, Row> extends Map<Key, Row> implements Rows<Key, Row
     return terms;
   }
 
+  draft(): WritableRows<Key, Row> {
+    return new DraftRows(this);
+  }
+
+  /** The keys of the rows with this term, in no fixed order. */
+  keysWith(index: IndexOf<Row>, term: string): Iterable<Key> {
+    return this.#index(index).keys.get(term) ?? [];
+  }
+
+  /** Sorts keys in the order of the map. */
+  sorted(keys: Iterable<Key>): readonly Key[] {
+    const positions = (this.#positions ??= new Map(
+      [...this.keys()].map((key) => [key, this.#nextPosition++]),
+    ));
+    return [...keys].toSorted((a, b) => (positions.get(a) ?? 0) - (positions.get(b) ?? 0));
+  }
+
   #index(termsOf: IndexOf<Row>): Index<Key> {
     let index = this.#indexes.get(termsOf);
     if (index !== undefined) return index;
     index = { keys: new Map(), changed: null };
     this.#indexes.set(termsOf, index);
-    for (const [key, row] of this) {
-      this.#number(key);
-      enter(index, termsOf(row), key);
-    }
+    for (const [key, row] of this) enter(index, termsOf(row), key);
     return index;
   }
 
   #follow(key: Key, row: Row | undefined): void {
     const old = this.get(key);
-    if (row === undefined) this.#positions.delete(key);
-    else if (old === undefined) this.#number(key);
     for (const [termsOf, index] of this.#indexes) {
       if (old !== undefined) leave(index, termsOf(old), key);
       if (row !== undefined) enter(index, termsOf(row), key);
     }
   }
-
-  #number(key: Key): void {
-    if (!this.#positions.has(key)) this.#positions.set(key, this.#nextPosition++);
-  }
-}
-
-function noTerms(): readonly string[] {
-  return [];
 }
 
 function enter<Key>({ keys, changed }: Index<Key>, terms: readonly string[], key: Key): void {
@@ -113,5 +128,55 @@ function leave<Key>({ keys, changed }: Index<Key>, terms: readonly string[], key
     others?.delete(key);
     if (others?.size === 0) keys.delete(term);
     changed?.add(term);
+  }
+}
+
+function present<Row>(row: Row | undefined): Row[] {
+  return row === undefined ? [] : [row];
+}
+
+/** Uses the indexes of its base, and corrects their answers by its own changes. */
+class DraftRows<Key, Row> extends DraftMap<Key, Row> implements WritableRows<Key, Row> {
+  protected override readonly replaced: IndexedMap<Key, Row> = new IndexedMap();
+  protected override readonly added: IndexedMap<Key, Row> = new IndexedMap();
+  readonly #base: IndexedMap<Key, Row>;
+
+  constructor(base: IndexedMap<Key, Row>) {
+    super(base);
+    this.#base = base;
+  }
+
+  where(index: IndexOf<Row>, ...terms: readonly string[]): readonly Row[] {
+    return this.inOrder(new Set(terms.flatMap((term) => [...this.#keysWith(index, term)])));
+  }
+
+  hasAny(index: IndexOf<Row>, term: string): boolean {
+    return this.#keysWith(index, term).next().done !== true;
+  }
+
+  terms(index: IndexOf<Row>): readonly string[] {
+    const all = [this.#base, this.replaced, this.added].flatMap((rows) => rows.terms(index));
+    return [...new Set(all)].filter((term) => this.hasAny(index, term));
+  }
+
+  inOrder(keys: ReadonlySet<Key>): readonly Row[] {
+    const inPlace = this.#base.sorted(keys).flatMap((key) => present(this.inPlace(key)));
+    return [...inPlace, ...this.added.inOrder(keys)];
+  }
+
+  /** Leaves out what has changed in the base, and may repeat terms of earlier calls. */
+  takeChanged(index: IndexOf<Row>): readonly string[] {
+    const old = [...this.hidden].flatMap((key) => present(this.#base.get(key))).flatMap(index);
+    return [...old, ...this.replaced.takeChanged(index), ...this.added.takeChanged(index)];
+  }
+
+  draft(): never {
+    throw new Error("A draft cannot be the base of another one");
+  }
+
+  *#keysWith(index: IndexOf<Row>, term: string): Generator<Key> {
+    for (const key of this.#base.keysWith(index, term)) if (!this.hidden.has(key)) yield key;
+    yield* this.replaced.keysWith(index, term);
+    yield* this.added.keysWith(index, term);
   }
 }

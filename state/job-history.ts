@@ -87,6 +87,11 @@ export class JobHistory {
     }
   }
 
+  /** Saves a copy of the tables the work of adding up all sizes. */
+  copySizeFrom(other: JobHistory): void {
+    this.#bytes = other.#total();
+  }
+
   /** Adds the job's version if it is new. Returns the services of the versions that made room. */
   record(job: Job, cause: string): readonly ServiceSpec[] {
     const { name, version, updatedAtMs: createdAtMs } = job;

@@ -44,11 +44,9 @@ export function filesOfPrevious({ job, previous }: ServiceRecord): readonly stri
 /** Keeps the records of services in step with their jobs. */
 export class ServiceRecords {
   readonly #table: Table<string, ServiceRecord>;
-  readonly #jobs: ReadonlyMap<string, Job>;
-  /** The job of each service, by its Swarm name in lower case. Null if it is not computed yet. */
-  #holders: Map<string, string> | null = null;
+  readonly #jobs: Table<string, Job>;
 
-  constructor(table: Table<string, ServiceRecord>, jobs: ReadonlyMap<string, Job>) {
+  constructor(table: Table<string, ServiceRecord>, jobs: Table<string, Job>) {
     this.#table = table;
     this.#jobs = jobs;
   }
@@ -59,10 +57,7 @@ export class ServiceRecords {
 
   /** Returns the job of the service that Docker's tools know by this name, in any case. */
   jobWith(swarmName: string): string | undefined {
-    this.#holders ??= new Map(
-      [...this.#jobs.values()].flatMap((job) => namesOf(job).map((name) => [name, job.name])),
-    );
-    return this.#holders.get(swarmName.toLowerCase());
+    return this.#jobs.rows.where(namesOf, swarmName.toLowerCase()).at(-1)?.name;
   }
 
   /** Whether a previous spec in this job has configs or secrets. */
@@ -84,8 +79,6 @@ export class ServiceRecords {
 
   /** Records that `old` has become `job`. With `only`, no other service counts as changed. */
   follow(old: Job | undefined, job: Job, only: string | null, change: Change): SwarmEvent[] {
-    for (const name of namesOf(old)) this.#holders?.delete(name);
-    for (const name of namesOf(job)) this.#holders?.set(name, job.name);
     const left = new Map(servicesOf(old).map((spec) => [spec.name, { job: old ?? job, spec }]));
     const events = servicesOf(job).flatMap((spec) => {
       const before = left.get(spec.name);
@@ -152,6 +145,6 @@ function servicesOf(job: Job | undefined): readonly ServiceSpec[] {
   return job === undefined || job.removing ? [] : job.spec.services;
 }
 
-function namesOf(job: Job | undefined): readonly string[] {
-  return servicesOf(job).map((each) => swarmServiceName(job?.name ?? "", each).toLowerCase());
+function namesOf(job: Job): readonly string[] {
+  return servicesOf(job).map((each) => swarmServiceName(job.name, each).toLowerCase());
 }

@@ -1,5 +1,5 @@
 import type { RollingHash } from "../lib/rolling-hash.ts";
-import { IndexedMap, type Rows } from "./indexed-map.ts";
+import { IndexedMap, type Rows, type WritableRows } from "./indexed-map.ts";
 import type { SchemaOf } from "./schemas/data.ts";
 import { accept, check } from "./snapshot/error.ts";
 import type { ServiceNumbers, SharedParts } from "./snapshot/shared-parts.ts";
@@ -76,7 +76,7 @@ export function freezeRows<Row>(
 export class Table<Key, Row> implements Section {
   readonly #descriptor: TableDescriptor<Key, Row>;
   readonly #hash: RollingHash;
-  readonly #rows = new IndexedMap<Key, Row>();
+  #rows: WritableRows<Key, Row> = new IndexedMap();
   #changes = 0;
 
   /** `hash` is the hash of the whole state. The table adds each of its changes to it. */
@@ -112,9 +112,9 @@ export class Table<Key, Row> implements Section {
     this.#hash.add(`${this.name} without ${String(key)}`);
   }
 
-  /** Adds the rows of another table. Like `restore`, this does not change the hash. */
+  /** Makes this table a draft of another one (see `DraftMap`). This does not change the hash. */
   copyFrom(other: Table<Key, Row>): void {
-    for (const [key, row] of other.rows) this.#rows.set(key, row);
+    this.#rows = other.#rows.draft();
   }
 
   freeze(): FrozenSection {

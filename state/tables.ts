@@ -151,7 +151,7 @@ export class Tables {
     timeMs: 0,
     dateOffsetMs: 0,
   };
-  /** The jobs whose records or tasks have changed in this process. Null follows a removal. */
+  /** The jobs whose records or tasks have changed in this process. */
   readonly jobChanges: ChangeLog<string | null> = new ChangeLog(20_000);
   readonly #sections: Section[] = [];
   // Snapshots contain the tables in this order, because a row must come after the rows that it
@@ -169,7 +169,7 @@ export class Tables {
   );
   readonly serviceRecords: ServiceRecords = new ServiceRecords(
     this.#table(SERVICE_RECORDS),
-    this.jobs.rows,
+    this.jobs,
   );
   readonly networks: Table<string, NetworkRecord> = this.#table(NETWORKS);
   readonly tasks: TaskTable = this.#taskTable();
@@ -182,8 +182,6 @@ export class Tables {
   /** The size of the content of all configs and secrets. Null if it is not computed yet. */
   #configsBytes: number | null = null;
   #mayHaveUnused = false;
-  /** The ids of all nodes by their names. Null if this has not been computed yet. */
-  #nodeIds: Map<string, NodeId> | null = null;
 
   #table<Key, Row>(descriptor: TableDescriptor<Key, Row>): Table<Key, Row> {
     const table = new Table(descriptor, this.hash);
@@ -235,8 +233,6 @@ export class Tables {
     const old = this.nodes.rows.get(node.id);
     if (old !== undefined && old.raftId !== node.raftId) this.retiredRaftIds.put(old.raftId);
     this.nodes.put(node);
-    if (old !== undefined) this.#nodeIds?.delete(old.name);
-    this.#nodeIds?.set(node.name, node.id);
     this.cluster.membersIndex = change.index;
     const moved = old?.liveness !== node.liveness;
     change.events.push({
@@ -255,7 +251,6 @@ export class Tables {
    */
   removeNode(node: NodeRecord, change: Change, message: string): void {
     this.nodes.remove(node.id);
-    this.#nodeIds?.delete(node.name);
     this.retiredRaftIds.put(node.raftId);
     this.cluster.membersIndex = change.index;
     const swarm = nodeEvents("remove", node);
@@ -265,9 +260,7 @@ export class Tables {
 
   /** Finds a node by its name, which no other node has. */
   nodeNamed(name: string): NodeRecord | undefined {
-    this.#nodeIds ??= new Map([...this.nodes.rows.values()].map((node) => [node.name, node.id]));
-    const id = this.#nodeIds.get(name);
-    return id === undefined ? undefined : this.nodes.rows.get(id);
+    return this.nodes.rows.where(nameOfNode, name).at(-1);
   }
 
   /** Whether a version of a config or secret may have become unused since the previous call. */
@@ -431,18 +424,20 @@ export class Tables {
     };
   }
 
-  /** Returns tables with the same rows, which can change without an effect on these. */
+  /**
+   * Returns tables with the same rows, which can change without an effect on these. They store only
+   * their own changes, so they are valid only until these change. They have no cached outcomes.
+   */
   copy(): Tables {
     const copy = new Tables();
     copy.restoreCluster(this.cluster, this.hash.digest());
-    for (const section of this.#sections) {
+    for (const section of this.#sections.filter((each) => each !== this.cachedOutcomes)) {
       const twin = copy.section(section.name);
       if (section instanceof Table && twin instanceof Table) twin.copyFrom(section);
     }
-    for (const { job, service, slots } of this.tasks.slotOrder())
-      copy.tasks.restoreSlots(job, service, slots);
-    for (const { node, port } of this.tasks.portCursors()) copy.tasks.movePortCursor(node, port);
-    for (const task of this.tasks.all.values()) copy.tasks.put(task);
+    copy.tasks.copyFrom(this.tasks);
+    copy.history.copySizeFrom(this.history);
+    copy.#configsBytes = this.configsBytes();
     return copy;
   }
 
@@ -456,6 +451,10 @@ export class Tables {
   section(name: string): Section | undefined {
     return this.#sections.find((section) => section.name === name);
   }
+}
+
+function nameOfNode({ name }: NodeRecord): readonly string[] {
+  return [name];
 }
 
 function hasFiles({ files }: ServiceSpec): boolean {

@@ -1,9 +1,10 @@
-import { ChangeLog } from "../lib/change-log.ts";
+import { ChangeLog, type ChangeReader } from "../lib/change-log.ts";
 import type { Allocation } from "./allocation.ts";
 import { NodeAllocation, NOTHING_ALLOCATED } from "./allocation.ts";
+import { DraftMap, type WritableMap } from "./draft-map.ts";
 import type { NodeId, TaskId } from "./ids.ts";
 import { GpuMix } from "./gpu-mix.ts";
-import { IndexedMap, type Rows } from "./indexed-map.ts";
+import { IndexedMap, type Rows, type WritableRows } from "./indexed-map.ts";
 import { claimOf } from "./priority.ts";
 import type { Task, TaskState } from "./task.ts";
 import { isTerminal } from "./task.ts";
@@ -13,15 +14,28 @@ export class TaskTable {
   readonly gpuMix: GpuMix = new GpuMix();
   /** The order differs between nodes. */
   readonly pending: Map<TaskId, Task> = new Map();
-  readonly #tasks = new IndexedMap<TaskId, Task>();
+  #tasks: WritableRows<TaskId, Task> = new IndexedMap();
   /** The nodes whose allocations may have changed. */
   readonly allocationChanges: ChangeLog<NodeId> = new ChangeLog(10_000);
-  readonly #jobs = new Map<string, JobTasks>();
-  readonly #nodes = new Map<NodeId, NodeTasks>();
+  #jobs: WritableMap<string, JobTasks> = new Map();
+  #nodes: WritableMap<NodeId, NodeTasks> = new Map();
+  /** The table of which this one is a draft. They share the entries that have not changed. */
+  #base: TaskTable | null = null;
   readonly #counts = new Map<TaskState, number>();
 
   get all(): Rows<TaskId, Task> {
     return this.#tasks;
+  }
+
+  /** Makes this empty table a draft of another one. See `DraftMap`. */
+  copyFrom(other: TaskTable): void {
+    this.#base = other;
+    this.#tasks = other.#tasks.draft();
+    this.#jobs = new DraftMap(other.#jobs);
+    this.#nodes = new DraftMap(other.#nodes);
+    this.gpuMix.copyFrom(other.gpuMix);
+    for (const [id, task] of other.pending) this.pending.set(id, task);
+    for (const [state, count] of other.#counts) this.#counts.set(state, count);
   }
 
   /** How many tasks are in this state. */
@@ -53,6 +67,11 @@ export class TaskTable {
     if (entry === undefined) return [];
     entry.sorted ??= [...entry.tasks.values()].toSorted((a, b) => compareCreation(a.id, b.id));
     return entry.sorted;
+  }
+
+  /** The tasks of a node that have changed in this process, or were removed. */
+  changesOn(node: NodeId): ChangeReader<TaskId> {
+    return this.#nodes.get(node)?.changes ?? NO_CHANGES;
   }
 
   allocated(node: NodeId): Allocation {
@@ -95,7 +114,7 @@ export class TaskTable {
    * Adds empty slots after the existing slots of the service. The caller must then add their tasks.
    */
   restoreSlots(job: string, service: string, numbers: readonly number[]): void {
-    const { services } = getOrCreate(this.#jobs, job, newJobTasks);
+    const { services } = this.#ownJob(job);
     const slots = getOrCreate(services, service, newSlots);
     for (const number of numbers) slots.set(number, []);
   }
@@ -109,7 +128,7 @@ export class TaskTable {
     if (old?.state === "pending") this.#countPending(old, -1);
     if (task.state === "pending") this.#countPending(task, 1);
     this.#recount(old?.state ?? null, task.state);
-    const job = getOrCreate(this.#jobs, task.job, newJobTasks);
+    const job = this.#ownJob(task.job);
     job.tasks.set(task.id, task);
     const slots = getOrCreate(job.services, task.service, newSlots);
     const slot = slots.get(task.slot) ?? [];
@@ -127,9 +146,10 @@ export class TaskTable {
           ),
     );
     if (task.node === null) return;
-    const node = getOrCreate(this.#nodes, task.node, newNodeTasks);
+    const node = this.#ownNode(task.node);
     this.allocationChanges.add(task.node);
     node.tasks.set(task.id, task);
+    node.changes.add(task.id);
     node.sorted = null;
     const held = old !== undefined && occupies(old);
     if (task.devices !== undefined && held !== occupies(task))
@@ -142,7 +162,7 @@ export class TaskTable {
   remove(task: Task): void {
     this.#tasks.delete(task.id);
     this.#recount(task.state, null);
-    const job = getOrCreate(this.#jobs, task.job, newJobTasks);
+    const job = this.#ownJob(task.job);
     job.tasks.delete(task.id);
     if (job.tasks.size === 0) this.#jobs.delete(task.job);
     const slots = getOrCreate(job.services, task.service, newSlots);
@@ -151,8 +171,9 @@ export class TaskTable {
     else slots.delete(task.slot);
     if (slots.size === 0) job.services.delete(task.service);
     if (task.node === null) return;
-    const node = getOrCreate(this.#nodes, task.node, newNodeTasks);
+    const node = this.#ownNode(task.node);
     node.tasks.delete(task.id);
+    node.changes.add(task.id);
     node.sorted = null;
   }
 
@@ -160,7 +181,24 @@ export class TaskTable {
    * Stores which port was last chosen from the node's port range. The next search starts after it.
    */
   movePortCursor(node: NodeId, port: number): void {
-    getOrCreate(this.#nodes, node, newNodeTasks).allocation.portCursor = port;
+    this.#ownNode(node).allocation.portCursor = port;
+  }
+
+  /** Returns the entry of a job, which the caller may change. */
+  #ownJob(job: string): JobTasks {
+    const entry = getOrCreate(this.#jobs, job, newJobTasks);
+    if (this.#base === null || entry !== this.#base.#jobs.get(job)) return entry;
+    const own = copyJobTasks(entry);
+    this.#jobs.set(job, own);
+    return own;
+  }
+
+  #ownNode(node: NodeId): NodeTasks {
+    const entry = getOrCreate(this.#nodes, node, newNodeTasks);
+    if (this.#base === null || entry !== this.#base.#nodes.get(node)) return entry;
+    const own = draftNodeTasks(entry);
+    this.#nodes.set(node, own);
+    return own;
   }
 
   #countPending(task: Task, sign: 1 | -1): void {
@@ -169,7 +207,7 @@ export class TaskTable {
     const claim = claimOf(task);
     if (claim === undefined) return;
     this.allocationChanges.add(claim.node);
-    getOrCreate(this.#nodes, claim.node, newNodeTasks).allocation.claim(task, sign);
+    this.#ownNode(claim.node).allocation.claim(task, sign);
   }
 
   #recount(before: TaskState | null, after: TaskState | null): void {
@@ -196,13 +234,27 @@ interface JobTasks {
 }
 
 interface NodeTasks {
-  readonly tasks: Map<TaskId, Task>;
+  readonly tasks: WritableMap<TaskId, Task>;
+  readonly changes: ChangeLog<TaskId>;
   readonly allocation: NodeAllocation;
   /** The tasks in the order of their creation. Null if the list must be built again. */
   sorted: readonly Task[] | null;
 }
 
 const NO_SERVICES: ReadonlyMap<string, ReadonlyMap<number, readonly Task[]>> = new Map();
+
+/** A reader that has missed more changes of one node looks at all its tasks. */
+const KEPT_CHANGES = 200;
+const NO_CHANGES: ChangeReader<TaskId> = new ChangeLog(0);
+
+function copyJobTasks({ tasks, services }: JobTasks): JobTasks {
+  const copies = [...services].map(([name, slots]) => [name, new Map(slots)] as const);
+  return { tasks: new Map(tasks), services: new Map(copies) };
+}
+
+function draftNodeTasks({ tasks, allocation }: NodeTasks): NodeTasks {
+  return { ...newNodeTasks(), tasks: new DraftMap(tasks), allocation: allocation.draft() };
+}
 
 function newJobTasks(): JobTasks {
   return { tasks: new Map(), services: new Map() };
@@ -213,11 +265,16 @@ function newSlots(): Map<number, readonly Task[]> {
 }
 
 function newNodeTasks(): NodeTasks {
-  return { tasks: new Map(), allocation: new NodeAllocation(), sorted: null };
+  return {
+    tasks: new Map(),
+    changes: new ChangeLog(KEPT_CHANGES),
+    allocation: new NodeAllocation(),
+    sorted: null,
+  };
 }
 
 /** Returns the value for a key of the map. If there is none, creates it and adds it to the map. */
-function getOrCreate<K, V>(map: Map<K, V>, key: K, make: () => V): V {
+function getOrCreate<K, V>(map: WritableMap<K, V>, key: K, make: () => V): V {
   let value = map.get(key);
   if (value === undefined) {
     value = make();

@@ -1,6 +1,7 @@
 import { present } from "../../lib/assert.ts";
 import { type Block, ipv4Text } from "../../lib/ip-range.ts";
 import type { NodeId } from "../ids.ts";
+import type { Job } from "../job.ts";
 import type { NodeFacts, NodeRecord } from "../node-record.ts";
 import { serviceBlock, subnetAt, subnetCount, taskBlock } from "../overlay/addresses.ts";
 import { needsAddress } from "../overlay/membership.ts";
@@ -48,17 +49,22 @@ export function taskAddress(tables: Tables, node: NodeId, service: ServiceSpec):
 /** Returns `count` free service addresses, or null if there are too few. */
 export function serviceAddresses(tables: Tables, count: number): string[] | null {
   if (count === 0) return [];
-  const used = new Set<string>();
-  for (const { spec } of tables.jobs.rows.values()) {
-    for (const { overlay } of spec.services)
-      if (typeof overlay?.address === "string") used.add(overlay.address);
-  }
+  const used = { has: (address: string) => tables.jobs.rows.hasAny(addressesOfJob, address) };
   const { first, size } = serviceBlock(tables.cluster.overlayRange);
   const block = { first: first + 1, size: size - 2 };
-  if (used.size + count > block.size) return null;
+  // A refusal must not move the cursor, so look ahead first.
+  const start = tables.addressCursors.rows.get("services")?.next ?? 0;
+  let free = 0;
+  for (let i = 0; i < block.size && free < count; i++)
+    if (!used.has(ipv4Text(block.first + ((start + i) % block.size)))) free += 1;
+  if (free < count) return null;
   return Array.from({ length: count }, () =>
     present(takeFrom(tables, "services", block, used) ?? undefined, "an address is free"),
   );
+}
+
+function addressesOfJob({ spec }: Job): readonly string[] {
+  return spec.services.flatMap(({ overlay }) => overlay?.address ?? []);
 }
 
 type Used = Pick<ReadonlySet<string>, "has">;

@@ -2,6 +2,7 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import { nodePorts, portKey } from "../allocation.ts";
 import { hasDriver, neededDriver } from "../engine.ts";
 import { same } from "../equal.ts";
+import { portsOfJob } from "../indexes.ts";
 import type { Job } from "../job.ts";
 import { carries, ingressHost } from "../overlay/membership.ts";
 import { isIngress, mayJoinOverlay, networkKey, networksOf } from "../overlay/networks.ts";
@@ -111,9 +112,13 @@ export function usesOverlay(
   const homes = new Set([
     ...volumes.map(({ node }) => node),
     ...tables.tasks.ofJob(spec.name).map((task) => (isTerminal(task.state) ? null : task.node)),
-    ...[...tables.volumes.rows.values()].map(({ job, node }) => (job === spec.name ? node : null)),
+    ...tables.volumes.rows.where(jobOfVolume, spec.name).map(({ node }) => node),
   ]);
   return nodes.every((node) => carries(node) || !homes.has(node.id));
+}
+
+function jobOfVolume({ job }: VolumeRecord): readonly string[] {
+  return [job];
 }
 
 interface Claim {
@@ -135,27 +140,21 @@ function claimsOf(spec: JobSpec, stopped: readonly string[]): readonly Claim[] {
   );
 }
 
-function keysOf(spec: JobSpec): readonly string[] {
-  return claimsOf(spec, []).map(({ port }) => portKey(port));
-}
-
 /** Returns a function that finds a number for a port without one. It returns 0 if none is free. */
 function portChooser(
   tables: Tables,
   spec: JobSpec,
 ): (port: PortSpec, earlier: ServiceSpec | undefined) => number {
-  const own = new Set(keysOf(spec));
-  let claimed: ReadonlySet<string> | null = null;
+  const own = new Set(portsOfJob({ spec }));
   return (port, earlier) => {
     const { protocol, hostRange = INGRESS_RANGE } = port;
     const kept =
       earlier?.overlay?.ports[earlier.ports.findIndex((each) => same(each, port))] ?? null;
     if (kept !== null && !own.has(portKey({ host: kept, protocol }))) return kept;
-    claimed ??= new Set([...tables.jobs.rows.values()].flatMap((job) => keysOf(job.spec)));
     const nodes = [...tables.nodes.rows.keys()];
     for (let host = hostRange.first; host <= hostRange.last; host++) {
       const key = portKey({ host, protocol });
-      if (own.has(key) || claimed.has(key)) continue;
+      if (own.has(key) || tables.jobs.rows.hasAny(portsOfJob, key)) continue;
       if (nodes.some((node) => tables.tasks.allocated(node).hostPorts.has(key))) continue;
       own.add(key);
       return host;
@@ -172,7 +171,7 @@ export function portConflict(
 ): Fault | null {
   const wanted = new Map(claimsOf(spec, stopped).map((claim) => [portKey(claim.port), claim]));
   if (wanted.size === 0) return null;
-  for (const job of tables.jobs.rows.values()) {
+  for (const job of tables.jobs.rows.where(portsOfJob, ...wanted.keys())) {
     for (const other of job.name === spec.name ? [] : claimsOf(job.spec, job.stopped)) {
       const own = wanted.get(portKey(other.port));
       if (own === undefined || !(own.isEverywhere || other.isEverywhere)) continue;
@@ -218,7 +217,7 @@ function portTaken(job: string, { service, port }: Claim, holder: string): Fault
   );
 }
 
-function privateKeys({ name, services }: JobSpec): readonly string[] {
+function privateKeys({ spec: { name, services } }: Pick<Job, "spec">): readonly string[] {
   return services
     .flatMap(networksOf)
     .flatMap((network) => (network.engineName === undefined ? networkKey(name, network) : []));
@@ -226,11 +225,11 @@ function privateKeys({ name, services }: JobSpec): readonly string[] {
 
 /** `a_b_c` would be both the network `b_c` of the job `a`, and the network `c` of the job `a_b`. */
 function networkConflict(tables: Tables, spec: JobSpec): Fault | null {
-  const own = new Set(privateKeys(spec));
-  for (const other of tables.jobs.rows.values()) {
+  const own = new Set(privateKeys({ spec }));
+  for (const other of tables.jobs.rows.where(privateKeys, ...own)) {
     if (!other.name.startsWith(`${spec.name}_`) && !spec.name.startsWith(`${other.name}_`))
       continue;
-    const network = privateKeys(other.spec).find((key) => own.has(key));
+    const network = privateKeys(other).find((key) => own.has(key));
     if (network === undefined) continue;
     const message = `Job "${other.name}" already has a network with the full name ${network}`;
     return fault("conflict", message, "Rename the network or the job.", {

@@ -2,6 +2,7 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
+import { networksOfJob } from "../indexes.ts";
 import type { Outcome } from "../outcome.ts";
 import { networkKey, networkKeys, networksOf } from "../overlay/networks.ts";
 import type { JobSpec, NetworkSpec, ServiceSpec } from "../spec.ts";
@@ -65,7 +66,7 @@ export function applyNetworkRemove(
 }
 
 function memberOf(tables: Tables, network: string): string | null {
-  for (const { name, spec, removing } of tables.jobs.rows.values()) {
+  for (const { name, spec, removing } of tables.jobs.rows.where(networksOfJob, network)) {
     for (const service of removing ? [] : spec.services) {
       if (networkKeys(name, service).includes(network)) return `${name}.${service.name}`;
     }
