@@ -2,6 +2,7 @@ import { z } from "zod";
 import { isLine, LABEL_KEY, NODE_NAME, UNIQUE_NODE_NAME } from "../names.ts";
 import { countSchema, nodeIdSchema, raftIdSchema } from "./ids.ts";
 import { deviceSchema, gpuUseSchema, MAX_DEVICES } from "./device.ts";
+import { since } from "./levels.ts";
 import { overlayFactsSchema, subnetSchema } from "./overlay.ts";
 import { driverSchema } from "./service.ts";
 
@@ -145,6 +146,8 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
   emptyByMs: countSchema.optional(),
   /** The labels and datacenter in the node's own settings. Absent if no user has changed them. */
   declared: nodeFactsSchema.pick({ labels: true, datacenter: true }).optional(),
+  /** The name that the node had by its own settings. Absent if no user has renamed the node. */
+  declaredName: since(2, uniqueNodeNameSchema.optional()),
   /** The last change of the labels, the availability or the title. */
   edit: z.object({ index: countSchema, atMs: countSchema, title: nodeTitleSchema }).optional(),
   /** What users have set or removed. The node's own settings cannot change it. */
