@@ -45,6 +45,15 @@ export function addMaintenance(program: Command, node: Command): void {
         );
       },
     );
+  node
+    .command("rename")
+    .description("give a node another name")
+    .argument("<node>", "name or id")
+    .argument("<new-name>")
+    .action(async (wanted: string, name: string, _flags: unknown, command: Command) => {
+      const { nodeRename } = await import("./commands/node-rename.ts");
+      await withContext(flagsOf(command), (context) => nodeRename(context, wanted, name));
+    });
   program
     .command("rebalance")
     .summary("move tasks to emptier nodes")

@@ -21,7 +21,14 @@ import {
   applyJobStop,
   applyTaskStop,
 } from "./apply/jobs.ts";
-import { applyAdmit, applyFacts, applyLeave, applyLiveness, applyRemove } from "./apply/nodes.ts";
+import {
+  applyAdmit,
+  applyFacts,
+  applyLeave,
+  applyLiveness,
+  applyRemove,
+  applyRename,
+} from "./apply/nodes.ts";
 import {
   applyAvailability,
   applyLabels,
@@ -373,8 +380,10 @@ function forgottenFault(key: string | null): Fault {
 
 function hashOf(command: Command): number {
   const hash = new RollingHash();
-  // A repeated request is the same write, even if a tag has moved or another node takes it.
-  hash.add(JSON.stringify({ ...command, images: undefined, caller: undefined }));
+  // A repeated request is the same write, even if a tag has moved, another node takes it, or the
+  // node that a join replaces is gone by now.
+  const added = { images: undefined, caller: undefined, replaces: undefined };
+  hash.add(JSON.stringify({ ...command, ...added }));
   return hash.number();
 }
 
@@ -400,6 +409,8 @@ function dispatch(tables: Tables, command: Command, change: Change): Outcome {
       return applyAvailability(tables, command, change);
     case "node-labels":
       return applyLabels(tables, command, change);
+    case "node-rename":
+      return applyRename(tables, command, change);
     case "node-update":
       return applyNodeUpdate(tables, command, change);
     case "rebalance":

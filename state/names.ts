@@ -68,6 +68,8 @@ export const VARIABLE_NAME: RegExp = /^(?:[^="\\\0\s]|[^=\0]{2,})$/;
 
 /** The name that a node has in its settings. */
 export const NODE_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
+export const NODE_NAME_RULE =
+  "must have 1 to 63 characters (letters, digits, -, _ and .) and start with a letter or digit";
 /** The name that a node has in the cluster. A number is added if another node has the same name. */
 export const UNIQUE_NODE_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}(?:-\d{1,9})?$/;
 

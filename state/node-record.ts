@@ -7,6 +7,20 @@ export interface NodeFacts extends DataOf<typeof nodeFactsSchema> {}
 /** A member of the cluster, in the replicated state. */
 export interface NodeRecord extends DataOf<typeof nodeRecordSchema> {}
 
+/** The datacenter of a node whose settings name none. */
+export const DEFAULT_DATACENTER = "dc1";
+
+/**
+ * Whether a node had the name `wanted` in its own settings. The cluster may have added a number to
+ * make the name unique, and a user may have renamed the node since.
+ */
+export function isOwnName(
+  { name, declaredName = name }: Pick<NodeRecord, "name" | "declaredName">,
+  wanted: string,
+): boolean {
+  return declaredName.startsWith(wanted) && /^(?:-\d+)?$/.test(declaredName.slice(wanted.length));
+}
+
 /**
  * Whether the loss of this node counts towards the mass-failure hold. Only nodes that may run tasks
  * and were not told to leave count.

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { MAX_REPLICAS } from "../../state/schemas/service.ts";
 import { taskId } from "../../state/ids.ts";
 import { MAX_REBALANCE_MOVES } from "../../state/maintenance.ts";
+import { NODE_NAME, NODE_NAME_RULE } from "../../state/names.ts";
 import { labelChangeSchema } from "../../state/schemas/node.ts";
 import { NO_BODY, type Route, route } from "./call.ts";
 import { idOf, nodeParams } from "./operation-routes.ts";
@@ -74,6 +75,19 @@ export const MAINTENANCE_ROUTES: readonly Route[] = [
       node: await idOf(cluster, params.id),
       labels,
       datacenter,
+    }),
+  }),
+  writeRoute({
+    ...NODE_WRITE,
+    id: "renameNode",
+    path: "/v1/nodes/{id}/rename",
+    summary: "Gives a node another name, which outlasts its restarts",
+    body: z.strictObject({ name: z.string().regex(NODE_NAME, NODE_NAME_RULE) }),
+    faults: ["not-found", "conflict", "too-old"],
+    command: async ({ cluster, params, body: { name } }) => ({
+      kind: "node-rename",
+      node: await idOf(cluster, params.id),
+      name,
     }),
   }),
   writeRoute({

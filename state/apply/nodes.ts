@@ -9,17 +9,22 @@ import { edited, EMPTYING_MS, userSettings, withoutDeadline } from "../maintenan
 import type { NodeFacts, NodeRecord } from "../node-record.ts";
 import type { Outcome } from "../outcome.ts";
 import { whyNoOverlay } from "../overlay/membership.ts";
+import { inheritance } from "../reinstall.ts";
 import { slotOfNode } from "../slots.ts";
 import type { Change, Tables } from "../tables.ts";
 import { isTerminal, type Task } from "../task.ts";
 import { withSubnet } from "./addresses.ts";
 import { knownVolumes } from "./found-volumes.ts";
 import { stopTask } from "./jobs.ts";
+import { naming, rename } from "./node-names.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { reinstate } from "./reinstate.ts";
 import { adoptData, releaseEngineId, updateData } from "./volumes.ts";
 
-/** Admits a new member, or a member that lost its log and needs a new raft id. */
+/**
+ * Admits a new member, or a member that lost its log and needs a new raft id. A new member that
+ * replaces a node gets its name and what users have set for it, but nothing else.
+ */
 export function applyAdmit(
   tables: Tables,
   command: CommandOf<"node-admit">,
@@ -37,13 +42,16 @@ export function applyAdmit(
   }
   // Otherwise a hostile node could join again and again, and so would never be removed.
   if (old?.leaving === true && old.removing) return refused(removalFault(old));
+  const replaced = old === undefined ? replacedNode(tables, command) : undefined;
+  if (replaced !== undefined) removeNode(tables, replaced, change);
+  const earlier = replaced === undefined ? old : inheritance(replaced, facts);
   const node: NodeRecord = {
     ...withSubnet(tables, old, facts),
     ...knownVolumes(old, facts, change),
-    ...userSettings(old?.leaving === true ? withoutDeadline(old) : old, facts),
+    ...userSettings(earlier?.leaving === true ? withoutDeadline(earlier) : earlier, facts),
     // The node may join again while its engine is away. It is still the same engine.
     engineId: facts.engineId ?? old?.engineId ?? null,
-    name: uniqueName(tables, facts.name, command.node),
+    ...naming(tables, command.node, earlier, facts.name),
     id: command.node,
     raftId: tables.nextRaftId(),
     ...(old === undefined ? {} : { firstRaftId: slotOfNode(old) }),
@@ -58,9 +66,38 @@ export function applyAdmit(
   };
   const message =
     old === undefined ? "joined" : `joined again under a new raft id (it was ${old.raftId})`;
-  tables.putNode(node, change, `${node.name} ${message}`);
+  const place = replaced === undefined ? "" : " in place of the node that its machine was before";
+  tables.putNode(node, change, `${node.name} ${message}${place}`);
   adoptData(tables, node, change);
   return CHANGED;
+}
+
+/** Returns the node that an admission replaces, if it is still down and may be removed. */
+function replacedNode(
+  tables: Tables,
+  { replaces }: CommandOf<"node-admit">,
+): NodeRecord | undefined {
+  const node = replaces === undefined ? undefined : tables.nodes.rows.get(replaces);
+  if (node?.liveness !== "down") return undefined;
+  // No lease ends such a task, so its slot waits until a user removes the node.
+  const mayRunTwice = ({ state, spec, job, service }: Task): boolean =>
+    state === "lost" &&
+    (spec.partition !== "at-most-one" || node.engineLostAtMs !== null) &&
+    tables.jobs.rows
+      .get(job)
+      ?.spec.services.some(
+        ({ name, partition }) => name === service && partition === "at-most-one",
+      ) === true;
+  return tables.tasks.ofNode(node.id).some(mayRunTwice) ? undefined : node;
+}
+
+export function applyRename(
+  tables: Tables,
+  command: CommandOf<"node-rename">,
+  change: Change,
+): Outcome {
+  const old = tables.nodes.rows.get(command.node);
+  return old === undefined ? noSuchNode(command.node) : rename(tables, old, command, change);
 }
 
 /**
@@ -111,11 +148,11 @@ export function applyFacts(
   if (problem !== null) return refused(problem);
   const { id, raftId, liveness, livenessAtMs, livenessIndex, downs } = old;
   const { leaving, removing, joinedAtMs, admittedIndex, modifiedIndex } = old;
-  const name = uniqueName(tables, command.facts.name, id);
+  const names = naming(tables, id, old, command.facts.name);
   // While its engine does not answer, a node cannot report the engine's id. Keep the old id, which
   // is still valid.
   const engineId = command.facts.engineId ?? old.engineId;
-  const facts = withSubnet(tables, old, { ...command.facts, name, engineId });
+  const facts = withSubnet(tables, old, { ...command.facts, ...names, engineId });
   const first = old.firstRaftId === undefined ? {} : { firstRaftId: old.firstRaftId };
   const lives = { ...first, liveness, livenessAtMs, livenessIndex, downs };
   const departure = { leaving, removing };
@@ -303,11 +340,4 @@ export function removeNode(tables: Tables, node: NodeRecord, change: Change): vo
 export function noSuchNode(node: NodeId): Outcome {
   const message = `The cluster has no node ${node}`;
   return refused(fault("not-found", message, "`orch node ls` shows all nodes.", { node }));
-}
-
-/** Returns `wanted`, or `wanted` with a number at the end if another node already has that name. */
-function uniqueName(tables: Tables, wanted: string, node: NodeId): string {
-  let name = wanted;
-  for (let n = 2; (tables.nodeNamed(name)?.id ?? node) !== node; n++) name = `${wanted}-${n}`;
-  return name;
 }

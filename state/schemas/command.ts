@@ -4,6 +4,7 @@ import { newNetworkSchema } from "./network.ts";
 import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
+import { since } from "./levels.ts";
 import { labelChangeSchema, nodeFactsSchema, nodeTitleSchema } from "./node.ts";
 import { volumeRecordSchema } from "./volume.ts";
 import { timetableSchema } from "./batch.ts";
@@ -255,7 +256,17 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     node: nodeIdSchema,
     facts: nodeFactsSchema,
     joinSecret: text,
+    /** The node that ran on this machine before it was reinstalled. The manager sets this. */
+    replaces: since(2, nodeIdSchema.optional()),
   }),
+  since(
+    2,
+    z.object({
+      kind: z.literal("node-rename"),
+      node: text.brand<"node">(),
+      name: nodeFactsSchema.shape.name,
+    }),
+  ),
   /** Cordons or drains a node, or ends both. `forced` also stops the tasks that cannot move. */
   z.object({
     kind: z.literal("node-availability"),

@@ -1,12 +1,13 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import { mayStillServe } from "../../../state/lost-task.ts";
+import type { NodeRecord } from "../../../state/node-record.ts";
 import { isLive } from "../../../state/rollout.ts";
 import type { Task } from "../../../state/task.ts";
 import { downAtMs, soonestDownAtMs } from "../failure-detector/down-deadline.ts";
 import { describeDown } from "../failure-detector/down-reason.ts";
 import { flapNote } from "../operator-log.ts";
-import { FLAP_DAMPING_MS } from "../timing.ts";
+import { FLAP_DAMPING_MS, SESSION_ALONE_MS, SESSION_MISSED_MS } from "../timing.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
@@ -51,6 +52,21 @@ export class NodeLiveness implements ManagerPart {
       const missing = evidence.alerts.map(({ observer }) => nodes.get(observer)?.name ?? observer);
       this.#propose(id, "down", now, [], describeDown(evidence, missing, now));
     }
+  }
+
+  /**
+   * Says whether a node runs, for a machine that wants to join in its place. A node that has
+   * been silent for SESSION_ALONE_MS is declared down, even if it is expected to start or restart.
+   */
+  settle({ id, liveness }: NodeRecord, now: Millis): "runs" | "down" | "open" {
+    const { session, expectedAtMs, managesSinceMs } = this.#sessions.evidence(id);
+    if (session?.brokenAtMs === null && now - session.lastHeardMs < SESSION_MISSED_MS)
+      return "runs";
+    if (liveness === "down") return "down";
+    const silentMs = now - (session?.lastHeardMs ?? expectedAtMs ?? managesSinceMs);
+    if (silentMs >= SESSION_ALONE_MS && id !== this.#context.self)
+      this.#propose(id, "down", now, [], "it is silent, and a new node joins from its address");
+    return "open";
   }
 
   /**
