@@ -11,6 +11,7 @@ import {
   applyJoinSecret,
   applyRecover,
 } from "./apply/cluster.ts";
+import { dropUnused } from "./apply/config-use.ts";
 import { applyConfigCommand, isConfigCommand } from "./apply/configs.ts";
 import { applyJobRemove } from "./apply/job-removal.ts";
 import { applyJobVerb, applyTaskRestart } from "./apply/job-verbs.ts";
@@ -37,7 +38,6 @@ import {
 } from "./apply/maintenance.ts";
 import { applyNetworkCreate, applyNetworkRemove } from "./apply/networks.ts";
 import { CHANGED } from "./apply/outcomes.ts";
-import { dropUnused } from "./apply/pins.ts";
 import { applyPlan } from "./apply/plan.ts";
 import { applyReports } from "./apply/reports.ts";
 import { applyVolumeAdopt } from "./apply/volume-adopt.ts";
@@ -49,6 +49,7 @@ import type { Config } from "./config.ts";
 import { assertEnvelope } from "./envelope-outline.ts";
 import type { Index, NodeId, TaskId } from "./ids.ts";
 import { nodeId } from "./ids.ts";
+import type { Rows } from "./indexed-map.ts";
 import type { Job } from "./job.ts";
 import type { JobVersion } from "./job-history.ts";
 import type { NetworkRecord } from "./network-record.ts";
@@ -153,7 +154,7 @@ export class ClusterState {
     return this.#tables.cluster.dateOffsetMs;
   }
 
-  get nodes(): ReadonlyMap<NodeId, NodeRecord> {
+  get nodes(): Rows<NodeId, NodeRecord> {
     return this.#tables.nodes.rows;
   }
 
@@ -162,7 +163,7 @@ export class ClusterState {
     return this.#tables.nodes.changes;
   }
 
-  get jobs(): ReadonlyMap<string, Job> {
+  get jobs(): Rows<string, Job> {
     return this.#tables.jobs.rows;
   }
 
@@ -170,7 +171,11 @@ export class ClusterState {
     return this.#tables.serviceRecords.of(job, service);
   }
 
-  get networks(): ReadonlyMap<string, NetworkRecord> {
+  get serviceRecords(): Rows<string, ServiceRecord> {
+    return this.#tables.serviceRecords.rows;
+  }
+
+  get networks(): Rows<string, NetworkRecord> {
     return this.#tables.networks.rows;
   }
 
@@ -179,7 +184,7 @@ export class ClusterState {
     return this.#tables.history.of(job);
   }
 
-  /** Returns an equal state, on which commands can be tried. */
+  /** Returns an equal state on which commands can be tried. It is valid until this one changes. */
   copy(): ClusterState {
     return new ClusterState(this.#tables.copy());
   }
@@ -189,12 +194,12 @@ export class ClusterState {
     return this.#tables.jobChanges;
   }
 
-  get tasks(): ReadonlyMap<TaskId, Task> {
+  get tasks(): Rows<TaskId, Task> {
     return this.#tables.tasks.all;
   }
 
   /** Where the data of each slot is, by `volumeKey`. */
-  get volumes(): ReadonlyMap<string, VolumeRecord> {
+  get volumes(): Rows<string, VolumeRecord> {
     return this.#tables.volumes.rows;
   }
 
@@ -204,12 +209,12 @@ export class ClusterState {
   }
 
   /** By `configKey`. */
-  get configs(): ReadonlyMap<string, Config> {
+  get configs(): Rows<string, Config> {
     return this.#tables.configs.rows;
   }
 
   /** The secrets with their sealed contents, by `configKey`. */
-  get secrets(): ReadonlyMap<string, Config> {
+  get secrets(): Rows<string, Config> {
     return this.#tables.secrets.rows;
   }
 
@@ -229,6 +234,11 @@ export class ClusterState {
   /** The tasks of a node in the order of their creation, including tasks that have ended. */
   tasksOfNode(node: NodeId): readonly Task[] {
     return this.#tables.tasks.ofNode(node);
+  }
+
+  /** The tasks of a node that have changed in this process, or were removed. */
+  taskChangesOn(node: NodeId): ChangeReader<TaskId> {
+    return this.#tables.tasks.changesOn(node);
   }
 
   /** The tasks of a slot. The last one is the current task. */
