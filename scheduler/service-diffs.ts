@@ -8,6 +8,7 @@ import type { ServiceSpec } from "../state/spec.ts";
 import { isTerminal, type Task } from "../state/task.ts";
 import { isBatch, mayHaveSlot } from "../state/slots.ts";
 import { reconcileBatch } from "./batch/reconcile.ts";
+import { writersFirst } from "./placement/data-groups.ts";
 import { wantedSlots } from "./slots.ts";
 import { forgetUnderPressure } from "./disk-pressure.ts";
 import type { ServiceDiff } from "./reconcile.ts";
@@ -44,7 +45,7 @@ export function* diffsOf(
   }
   // A waiting task keeps its reservation. So place each service before the services that wait for
   // it.
-  for (const service of inStartOrder(job.spec.services)) {
+  for (const service of inStartOrder(writersFirst(job.spec))) {
     if (wanted.has(service.name) && !goesFirst(service))
       yield [service, diffOf(state, job, service, now)];
   }

@@ -14,13 +14,18 @@ import { primariesOf } from "../../state/sidecar.ts";
 export interface DataGroup {
   readonly services: readonly ServiceSpec[];
   /** The mounts of all services in the group. */
-  readonly mounts: readonly DataMount[];
+  readonly mounts: readonly GroupMount[];
   /**
    * How many slots have their own data: the highest replica count among the services that write.
    */
   readonly slots: number;
   /** Whether all tasks must share a node, because they have a network with its own addresses. */
   readonly isOnOneNode: boolean;
+}
+
+/** A mount, with the replica count of its service. */
+export interface GroupMount extends DataMount {
+  readonly replicas: number;
 }
 
 /** Returns the group of each service that uses data. Other services have no group. */
@@ -38,22 +43,46 @@ export function dataGroups(job: JobSpec): ReadonlyMap<string, DataGroup> {
   }
   for (const members of new Set(byKey.values())) {
     const services = [...members];
-    const mounts = services.flatMap((service) => dataMounts(job.name, service));
-    const writers = services.filter((each) =>
-      dataMounts(job.name, each).some(({ readOnly }) => !readOnly),
-    );
-    const slots = Math.max(1, ...writers.map(({ replicas }) => replicas));
+    const mounts = services.flatMap((service) => groupMounts(job.name, service));
+    const slots = Math.max(1, ...mounts.map(({ readOnly, replicas }) => (readOnly ? 0 : replicas)));
     const isTied = services.flatMap(networksOf).some(isOnOneNode);
     for (const { name } of services)
       groups.set(name, { services, mounts, slots, isOnOneNode: isTied });
   }
   // A global service joins no group, because its slots are not those of the others.
   for (const service of job.services.filter(isGlobal)) {
-    const mounts = dataMounts(job.name, service);
+    const mounts = groupMounts(job.name, service);
     if (mounts.length > 0)
       groups.set(service.name, { services: [service], mounts, slots: 1, isOnOneNode: false });
   }
   return groups;
+}
+
+function groupMounts(job: string, service: ServiceSpec): readonly GroupMount[] {
+  const { replicas } = service;
+  return dataMounts(job, service).map((mount) => Object.assign({ replicas }, mount));
+}
+
+/**
+ * Returns the services with each writer of a volume before its readers. A reader that is placed
+ * before its slot has data would read that of the first replica.
+ */
+export function writersFirst({ name: job, services }: JobSpec): readonly ServiceSpec[] {
+  if (!services.some(({ replicas, volumes }) => replicas > 1 && volumes.length > 0))
+    return services;
+  const writers = new Map<string, ServiceSpec[]>();
+  for (const service of services) {
+    for (const { name, readOnly } of dataMounts(job, service))
+      if (!readOnly) writers.set(name, [...(writers.get(name) ?? []), service]);
+  }
+  const seen = new Set<ServiceSpec>();
+  const after = (service: ServiceSpec): readonly ServiceSpec[] => {
+    if (seen.has(service)) return [];
+    seen.add(service);
+    const read = dataMounts(job, service).filter(({ readOnly }) => readOnly);
+    return [...read.flatMap(({ name }) => writers.get(name) ?? []).flatMap(after), service];
+  };
+  return services.flatMap(after);
 }
 
 /** Returns keys for each service that uses data. Services that share data have a key in common. */

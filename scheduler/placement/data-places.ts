@@ -3,6 +3,7 @@ import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
+import { isTerminal } from "../../state/task.ts";
 import {
   type DataMount,
   dataMounts,
@@ -11,7 +12,7 @@ import {
   recordOf,
   volumeKey,
 } from "../../state/volume.ts";
-import { type DataGroup, dataGroups } from "./data-groups.ts";
+import { type DataGroup, dataGroups, type GroupMount } from "./data-groups.ts";
 import { isEligible } from "./filter.ts";
 import type { FoundVolume } from "./found-data.ts";
 
@@ -54,7 +55,7 @@ export class DataPlaces {
       (volumes.length === 0
         ? undefined
         : dataGroups({ ...job.spec, services: [service] }).get(service.name));
-    return group === undefined ? null : new ServiceData(this, dataMounts(job.name, service), group);
+    return group === undefined ? null : new ServiceData(this, job.name, service, group);
   }
 
   find(mount: DataMount, slot: number): DataPlace | undefined {
@@ -68,6 +69,31 @@ export class DataPlaces {
     const isUsed = record.isUsed || record.cause !== undefined;
     const nodeName = this.#state.nodes.get(node)?.name ?? record.nodeName;
     return { volume: name, node, nodeName, isUsed };
+  }
+
+  /**
+   * Returns where a task of the job reads the first replica's data, which has no record. The record
+   * was removed because no task of the first slot has started.
+   */
+  readPlace(job: string, name: string): DataPlace | undefined {
+    for (const { state, desired, node, spec, slot } of this.#state.tasksOfJob(job)) {
+      if (slot === 1 || node === null || isTerminal(state) || desired === "stopped") continue;
+      const isReader = dataMounts(job, spec).some((mount) => mount.name === name && mount.readOnly);
+      if (!isReader || this.#state.volumes.has(volumeKey(name, slot))) continue;
+      const nodeName = this.#state.nodes.get(node)?.name ?? node;
+      return { volume: name, node, nodeName, isUsed: true };
+    }
+    return undefined;
+  }
+
+  /** Whether the first replica's data was found on its node, and no task has started with it. */
+  isOnlyFound(name: string): boolean {
+    const key = volumeKey(name, 1);
+    const record = this.#state.volumes.get(key);
+    if (record !== undefined) return record.cause === "found" && !record.isUsed;
+    const place = this.#planned.get(key);
+    const node = place === undefined ? undefined : this.#state.nodes.get(place.node);
+    return node !== undefined && holdsVolume(node, name);
   }
 
   /** Whether the node has data with this name, which then belongs to some slot. */
@@ -120,12 +146,14 @@ export class DataPlaces {
 /** The data that the tasks of one service use. */
 export class ServiceData {
   readonly #places: DataPlaces;
+  readonly #job: string;
   readonly #mounts: readonly DataMount[];
   readonly group: DataGroup;
 
-  constructor(places: DataPlaces, mounts: readonly DataMount[], group: DataGroup) {
+  constructor(places: DataPlaces, job: string, service: ServiceSpec, group: DataGroup) {
     this.#places = places;
-    this.#mounts = mounts;
+    this.#job = job;
+    this.#mounts = dataMounts(job, service);
     this.group = group;
   }
 
@@ -148,10 +176,24 @@ export class ServiceData {
     }
     // This slot has no data of its own yet. Use the place of the services that share the data.
     for (const mount of this.group.mounts) {
-      const place = this.#places.find(mount, slot);
+      const ownOnly = { ...mount, readOnly: false, isRelative: false };
+      const place = this.#places.find(this.#usesFirst(mount, slot) ? mount : ownOnly, slot);
       if (place !== undefined) return [place];
     }
-    return [];
+    const read = this.group.mounts.filter(({ readOnly }) => readOnly && slot === 1);
+    return read.flatMap(({ name }) => this.#places.readPlace(this.#job, name) ?? []).slice(0, 1);
+  }
+
+  /** Whether the mount's service has this slot, and will use the first replica's data in it. */
+  #usesFirst({ name, isRelative, replicas }: GroupMount, slot: number): boolean {
+    return slot <= replicas && (isRelative || !this.#isWritten(name, slot));
+  }
+
+  /** Whether a service with at least this many replicas writes the data. */
+  #isWritten(name: string, replicas: number): boolean {
+    return this.group.mounts.some(
+      (mount) => mount.name === name && !mount.readOnly && mount.replicas >= replicas,
+    );
   }
 
   /**
@@ -186,11 +228,22 @@ export class ServiceData {
   }
 
   /**
-   * Whether another slot has its data on this node. Two replicas must not write to the same data.
-   * Ask only for a slot that has no data yet.
+   * Whether another slot has its data on this node. Two replicas must not write to the same data,
+   * and a writer follows the readers of its slot. Ask only for a slot that has no data yet.
    */
   isTakenOn(node: NodeId): boolean {
-    return this.#mounts.some(({ name, readOnly }) => !readOnly && this.#places.hasData(node, name));
+    return this.#mounts.some(
+      ({ name, readOnly }) =>
+        (!readOnly || this.#isWritten(name, 0)) && this.#places.hasData(node, name),
+    );
+  }
+
+  /**
+   * Whether the first replica could still lose its found data. Its record goes if its task ends
+   * without a start, and data that another slot has by then is not found again.
+   */
+  mayLoseFound(): boolean {
+    return this.group.mounts.some(({ name }) => this.#places.isOnlyFound(name));
   }
 
   /** Whether the replicas already have separate data, on several nodes. */

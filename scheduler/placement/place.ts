@@ -235,7 +235,7 @@ export class ServicePlacer {
       this.#placeFirst(data, failed);
     const home = "code" in first ? this.#pressedHome(slot, failed, earlier) : undefined;
     if (home === undefined) return first;
-    return data.isTakenOn(home.record.id) && this.#drafts.length > 1
+    return data.isTakenOn(home.record.id) && (this.#drafts.length > 1 || data.mayLoseFound())
       ? first
       : this.#choice.take(home, "earlier");
   }
@@ -328,8 +328,8 @@ export class ServicePlacer {
    * node and its data, as under Compose, only if no other node can run the service.
    */
   #placeFirst(data: ServiceData, failed: FailedNodes): Placement | Reason {
-    const mayShare =
-      this.#drafts.filter(({ record }) => data.isForAll(record)).length === 1 && !data.isSpread();
+    const isOnlyNode = this.#drafts.filter(({ record }) => data.isForAll(record)).length === 1;
+    const mayShare = isOnlyNode && !data.isSpread() && !data.mayLoseFound();
     const isTaken = ({ id }: NodeRecord): boolean => !mayShare && data.isTakenOn(id);
     const best = this.#placeOnBest((node) => {
       if (isTaken(node)) return null;
