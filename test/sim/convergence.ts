@@ -96,6 +96,16 @@ function lacksData({ message }: Task): boolean {
   return message.excluded.some(({ filter }) => filter === "other-replica");
 }
 
+/**
+ * Whether the simulator has ended the task as often as its restart policy allows, so that `failed`
+ * is correct. An engine in trouble kills its containers, and may forget them.
+ */
+function hasGivenUp({ state, exitCode, attempts, spec }: Task): boolean {
+  if (state !== "failed") return false;
+  const isKilled = exitCode === 137 || exitCode === null;
+  return exitCode === 1 || (isKilled && attempts > (spec.restart.maxAttempts ?? Infinity));
+}
+
 /** Whether the task waits for a service whose health check never passes. */
 function waitsInVain({ released, spec }: Task, job: Job): boolean {
   if (released !== null) return false;
@@ -145,10 +155,8 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
       for (const slot of slotsToFill(state, job, service)) {
         const name = slotName(job.name, service.name, slot);
         const count = running.get(name)?.length ?? 0;
-        // The simulator has crashed this task as often as its restart policy allows, so `failed` is
-        // correct.
         const newest = state.tasksOfSlot(job.name, service.name, slot).at(-1);
-        if (newest?.state === "failed" && newest.exitCode === 1) continue;
+        if (newest !== undefined && hasGivenUp(newest)) continue;
         if (newest !== undefined && (lacksData(newest) || waitsInVain(newest, job))) continue;
         if (lacksGpu(state, newest)) continue;
         if (count !== 1 && !fails) return `${name} runs ${count} times`;

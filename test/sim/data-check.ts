@@ -58,7 +58,8 @@ export class DataCheck {
   #checkHome(slotName: string, isReader: boolean, host: string): void {
     const slot = slotName.split(".").at(-1) ?? "";
     // A reader without data of its own reads the first replica's data.
-    if (isReader && this.#homes.get("1") === host) return;
+    // Until that slot has run, nothing shows which of the two it reads.
+    if (isReader && (this.#homes.get("1") ?? host) === host) return;
     const home = this.#homes.get(slot) ?? host;
     this.#homes.set(slot, home);
     if (home !== host) {
