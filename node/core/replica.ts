@@ -27,18 +27,15 @@ import {
   NO_WRITE,
   type SeenDisk,
 } from "./ports/disk.ts";
+import { SnapshotPolicy } from "./snapshot-policy.ts";
 import {
   AUDIT_ENTRIES,
   AUDIT_MARKS,
   ELECTION_TICKS,
   HEARTBEAT_TICKS,
   type LOG_BOUNDS,
-  KEEP_BYTES,
   MAX_ENTRY_BYTES,
   SNAPSHOT_BYTES,
-  SNAPSHOT_LATEST,
-  SNAPSHOT_PATIENCE,
-  SNAPSHOT_RATIO,
   TICK_MS,
 } from "./timing.ts";
 
@@ -121,16 +118,9 @@ export class Replica {
   #writes: number;
   #durableWrite: number;
   readonly #seen: Map<RaftId, DiskPosition>;
-  /** How many bytes of entries were applied since the last snapshot began. */
-  #bytesSince = 0;
-  /**
-   * The size of the last snapshot in bytes. If this process did not make the snapshot, the size is
-   * not known and counts as huge.
-   */
-  #savedBytes: number;
+  readonly #policy: SnapshotPolicy;
   /** The snapshot that is being made durable. */
   #saving: SnapshotId | null = null;
-  #patience = SNAPSHOT_PATIENCE;
   #snapshotAtMs: Millis | null = null;
   #proposalsRefused = 0;
 
@@ -150,7 +140,8 @@ export class Replica {
     };
     this.raftId = raftId;
     this.#bounds = bounds;
-    this.#savedBytes = image.snapshot === null ? 0 : Number.MAX_SAFE_INTEGER;
+    this.#policy = new SnapshotPolicy(bounds);
+    if (image.snapshot !== null) this.#policy.restored();
     this.#state = state;
     this.#writes = image.tally.write;
     this.#durableWrite = image.tally.write;
@@ -324,34 +315,11 @@ export class Replica {
   #save(): ReplicaOutput["save"] {
     const { raft } = this;
     const index = raft.appliedIndex;
-    const since = index - (raft.snapshot?.index ?? 0);
-    const { snapshotEntries } = this.#bounds;
-    // A large state is not worth writing again after small changes.
-    const isWorthIt = this.#bytesSince >= SNAPSHOT_RATIO * this.#savedBytes;
-    const isDue =
-      (since >= snapshotEntries && isWorthIt) ||
-      since >= snapshotEntries * SNAPSHOT_LATEST ||
-      this.#bytesSince >= SNAPSHOT_BYTES;
-    if (this.#saving !== null || !isDue || since === 0) return null;
-    const isLong =
-      since >= snapshotEntries * this.#patience ||
-      this.#bytesSince >= SNAPSHOT_BYTES * SNAPSHOT_PATIENCE;
-    const isFetched = this.#followersFetching().length > 0;
-    if (isFetched && !isLong) return null;
-    this.#patience = isFetched ? 2 * this.#patience : SNAPSHOT_PATIENCE;
+    if (this.#saving !== null || !this.#policy.isDue(raft)) return null;
     const term = present(raft.termAt(index), "what was applied last is in the log");
     const meta = { index, term, membership: raft.membership };
     this.#saving = meta;
-    this.#bytesSince = 0;
-    this.#savedBytes = 0;
-    return { meta, chunks: this.#counted(snapshotChunks(this.#state.freeze())) };
-  }
-
-  *#counted(chunks: Iterable<Uint8Array>): Generator<Uint8Array> {
-    for (const chunk of chunks) {
-      this.#savedBytes += chunk.length;
-      yield chunk;
-    }
+    return { meta, chunks: this.#policy.begin(raft, snapshotChunks(this.#state.freeze())) };
   }
 
   /**
@@ -362,21 +330,7 @@ export class Replica {
     assert(this.#saving?.index === meta.index, "a snapshot is saved when it was asked for");
     this.#saving = null;
     this.#snapshotAtMs = now;
-    const { raft } = this;
-    const kept = raft.startOfLast(meta.index, this.#bounds.keepEntries, KEEP_BYTES);
-    // If a follower is fetching a snapshot, keep the entries after that snapshot, because the
-    // follower needs them next.
-    const fetching = this.#followersFetching().map((id) => (raft.progressOf(id)?.next ?? 1) - 1);
-    raft.compact(meta, Math.min(kept, ...fetching));
-  }
-
-  /** Followers that are up and need a snapshot. */
-  #followersFetching(): RaftId[] {
-    const { raft } = this;
-    return raft.followers().filter((id) => {
-      const progress = raft.progressOf(id);
-      return progress?.state === "snapshot" && progress.isActive;
-    });
+    this.raft.compact(meta, this.#policy.keepAfter(this.raft, meta.index));
   }
 
   /**
@@ -402,7 +356,7 @@ export class Replica {
     if (!this.raft.restore(meta)) return;
     this.#state = state;
     this.#snapshotAtMs = now;
-    this.#savedBytes = Number.MAX_SAFE_INTEGER;
+    this.#policy.restored();
   }
 
   #enqueue(ready: Ready): void {
@@ -480,7 +434,7 @@ export class Replica {
 
   #apply(entry: Entry): AppliedEntry {
     const applied = this.#applyOne(entry);
-    this.#bytesSince += entry.data.length;
+    this.#policy.applied(entry.data.length);
     this.#mark(entry.index);
     return applied;
   }
@@ -492,7 +446,7 @@ export class Replica {
       return { index, term, outcome: null, events: [], forgottenOn: [] };
     }
     const envelope = decodeEnvelope(entry.data);
-    if (envelope.patch) this.#bytesSince = SNAPSHOT_BYTES; // A snapshot is due: see decision 0061.
+    if (envelope.patch) this.#policy.applied(SNAPSHOT_BYTES); // A snapshot is due: see decision 0061.
     const applied = this.#state.apply(index, envelope);
     this.raft.applied(entry);
     return { index, term, ...applied };
