@@ -33,6 +33,7 @@ export class EngineLink {
   readonly #queue: EventQueue;
   #statuses = new LastStatuses();
   #isListed = false;
+  #hasListedNothing = false;
   /** The steps that wait for an engine that hangs. */
   readonly #held: Set<() => void> = new Set();
 
@@ -95,6 +96,11 @@ export class EngineLink {
     this.#tellDrivers();
   }
 
+  /** Whether the engine's last list left this container out, and the driver does not know of it. */
+  hides(task: TaskId): boolean {
+    return this.#hasListedNothing && this.#statuses.get(task) === undefined;
+  }
+
   /** Gives the core a list of the containers. */
   list(): void {
     this.#host.engine?.list((outcome) => {
@@ -122,7 +128,8 @@ export class EngineLink {
   }
 
   #compare(truth: readonly ContainerStatus[]): void {
-    const shown = this.lies.includes("lists nothing") ? [] : truth;
+    this.#hasListedNothing = this.lies.includes("lists nothing");
+    const shown = this.#hasListedNothing ? [] : truth;
     const list = shown.map(({ task, state, exitCode, health, isInterrupted }) =>
       Object.assign(
         bareStatus(task, state),

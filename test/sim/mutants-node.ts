@@ -218,6 +218,13 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replace: "this.#saving = meta;\n    raft.compact(meta, index);",
   },
   {
+    rule: "decision 0034",
+    name: "a removed node ends before its containers",
+    file: "node/core/shutdown.ts",
+    find: "if (isIdle) {",
+    replace: "if (isIdle || now > 0) {",
+  },
+  {
     rule: 30,
     name: "a follower that needs a snapshot gets no offer",
     file: "consensus/replication.ts",

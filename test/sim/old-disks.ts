@@ -69,6 +69,8 @@ export function clone(
   const copy = voter.disk.copy();
   if (!write()) return;
   world.until(world.queue.nowMs + STARTED_MS);
+  // A repeated request needs no entry. A copy that lacks nothing can't be told from its original.
+  if (isAlone && voter.disk.durable.tally.write === copy.durable.tally.write) return;
   if (isAlone) world.isolate(voter);
   const made = world.startClone(voter, copy);
   world.until(world.queue.nowMs + STARTED_MS);

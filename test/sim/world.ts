@@ -33,6 +33,7 @@ const CLUSTER = "simulatedcluster";
 const SECRETS = { clusterId: CLUSTER, joinSecret: "secret", memberSecret: "member" };
 /** The longest time that a fault of a single node lasts. */
 const STORM_MS = 7_500;
+const CLONE_LIFE = 1_000;
 const START_MS = 1_700_000_000_000;
 
 export interface RunResult {
@@ -278,6 +279,8 @@ export class SimWorld implements HostWorld {
       place: `clone of ${host.id}`,
     });
     clone.disk = copy;
+    // The life is the id of a start. Real ids are random, so a clone never has its original's.
+    clone.life = CLONE_LIFE;
     this.#clone = clone;
     clone.start();
     return clone;
@@ -367,7 +370,7 @@ export class SimWorld implements HostWorld {
       return;
     }
     if (reason.code !== "removed") throw new Error(`${host.id} stopped: ${reason.message}`);
-    const running = host.engine?.running() ?? [];
+    const running = (host.engine?.running() ?? []).filter((task) => !host.link.hides(task));
     if (running.length > 0) {
       throw new Violation(
         "no orphans",
@@ -398,7 +401,8 @@ export class SimWorld implements HostWorld {
   }
 
   #restart(host: SimHost): void {
-    if (host.isUp || host.disk.durable.identity === null) return;
+    // A host that was removed, or has lost its folder, is no longer among the hosts.
+    if (host.isUp || host.disk.durable.identity === null || !this.hosts.has(host.id)) return;
     this.say(`${host.id} restarts`);
     this.#start(host);
   }
