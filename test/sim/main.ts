@@ -1,3 +1,4 @@
+import { randomInt } from "node:crypto";
 import { parseArgs } from "node:util";
 import { Worker, isMainThread, parentPort, workerData } from "node:worker_threads";
 import { availableParallelism } from "node:os";
@@ -8,10 +9,15 @@ import { type RunResult, SimWorld } from "./world.ts";
 
 /**
  * Runs the simulator: `npm run sim -- --seeds 1000 [--from S] [--until-violation]` runs many seeds,
- * and `npm run sim -- --seed S` runs one seed and prints its trace.
+ * and `npm run sim -- --seed S` runs one seed and prints its trace. `--from new` draws the first
+ * seed at random.
  */
 
 const PROGRESS_EVERY_MS = 60_000;
+/** A run makes many short-lived objects, so a large young generation saves collections. */
+const YOUNG_GENERATION_MB = 192;
+/** A seed has 32 bits. The small ones are left to the runs that are always the same. */
+const NEW_SEEDS = { low: 10_000_000, high: 2_000_000_000 };
 
 interface Outcome {
   readonly seed: number;
@@ -83,6 +89,7 @@ async function runAll(from: number, count: number): Promise<Outcome[]> {
   const parts = Array.from({ length: threads }, async (_, part) => {
     const worker = new Worker(new URL(import.meta.url), {
       workerData: { from, count, part, threads },
+      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
     });
     worker.on("message", (outcome: Outcome) => {
       outcomes.push(outcome);
@@ -164,7 +171,12 @@ async function main(): Promise<void> {
     replay(Number(values.seed));
     return;
   }
-  const from = Number(values.from);
+  const from =
+    values.from === "new" ? randomInt(NEW_SEEDS.low, NEW_SEEDS.high) : Number(values.from);
+  const count = Number(values.seeds);
+  if (!Number.isSafeInteger(from) || !Number.isSafeInteger(count) || count < 1)
+    throw new Error("--seeds needs a number above 0, and --from a number or the word new");
+  say(`first seed: ${from}`);
   const started = performance.now();
   checkDeterminism(from);
   for (const { found, options } of REGRESSIONS) {
@@ -174,7 +186,6 @@ async function main(): Promise<void> {
     process.exitCode = 1;
     return;
   }
-  const count = Number(values.seeds);
   const outcomes = values["until-violation"]
     ? runUntilViolation(from, count)
     : await runAll(from, count);
