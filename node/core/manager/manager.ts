@@ -59,7 +59,7 @@ export class Manager {
         node !== null && (pause === "restart" ? sessions.has(node) : sessions.isRunning(node, id)),
     });
     const shared = { proposals, reads, sessions, upgrades };
-    this.#requests = new UserRequests(context, { ...shared, transfers }, now);
+    this.#requests = new UserRequests(context, { ...shared, transfers, liveness }, now);
     this.#dispatcher = new Dispatcher(context, { ...shared, liveness }, now);
     this.#parts = [
       this.#requests,

@@ -16,9 +16,11 @@ import { MAX_ENTRY_BYTES, SESSION_MISSED_MS } from "../timing.ts";
 import { logView } from "../views/log.ts";
 import { answerQuery, type ViewContext } from "../views/query.ts";
 import type { LeadershipTransfers } from "./leadership-transfers.ts";
+import type { NodeLiveness } from "./liveness.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals, RequestKey } from "./proposals.ts";
 import type { Reads } from "./reads.ts";
+import { admissionFor } from "./reinstalls.ts";
 import type { Upgrades } from "./upgrades.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 
@@ -26,6 +28,7 @@ export interface UserRequestsParts {
   readonly proposals: Proposals;
   readonly reads: Reads;
   readonly transfers: LeadershipTransfers;
+  readonly liveness: NodeLiveness;
   readonly sessions: SessionTable;
   readonly upgrades: Upgrades;
 }
@@ -90,6 +93,10 @@ export class UserRequests implements ManagerPart {
       this.#answer(from, id, this.#writeResponse(before, command));
     } else if (command.kind === "node-admit" && this.#hears(command.node, now)) {
       this.#answer(from, id, { kind: "refused", fault: runningFault(command.node) });
+    } else if (command.kind === "node-admit") {
+      const admission = admissionFor(command, state, this.#parts.liveness, now);
+      if (admission === null) this.#tryAgain(from, id, false);
+      else this.#propose({ from, id }, command, admission, now, { key, since });
     } else if (command.kind !== "node-remove" || !this.#mayHoldLog(command.node)) {
       this.#propose({ from, id }, command, command, now, { key, since });
     } else {
