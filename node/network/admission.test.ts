@@ -17,9 +17,8 @@ describe("the address by which a node joined", () => {
     }
   });
 
-  it("is not kept if it is an IP address", () => {
-    expect(found("/ip4/10.0.0.1/tcp/7400")).toBeUndefined();
-    expect(found("/ip6/2001:db8::1/tcp/7400/p2p/server")).toBeUndefined();
-    expect(identityFrom(self, answer, secret, null).joinAddress).toBeUndefined();
+  it("is kept if it is an IP address, which the member itself may not know", () => {
+    const address = "/ip4/203.0.113.1/tcp/17400";
+    expect(found(address)).toEqual({ id: "server", address });
   });
 });

@@ -5,10 +5,11 @@ import { parseJson } from "../../lib/json.ts";
 import { nodeId, type NodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
 import { withoutNewer } from "../../state/schemas/levels.ts";
-import { nodeFactsSchema } from "../../state/schemas/node.ts";
+import { MAX_ADDRESSES, nodeFactsSchema } from "../../state/schemas/node.ts";
 import type { Node } from "../core/node.ts";
 import type { JoinAddress, Identity } from "../core/ports/disk.ts";
 import type { Request, Response } from "../core/request.ts";
+import { guessesFrom } from "./address-book.ts";
 
 /** The messages of a join, which the two ends exchange after both have proved the join secret. */
 
@@ -45,6 +46,8 @@ export interface Joiner {
   readonly joinSecret: Uint8Array;
   /** The cluster's member secret, which the node gets when it is admitted. */
   readonly memberSecret: string;
+  /** The multiaddr from which the node has connected. */
+  readonly source?: string;
 }
 
 /**
@@ -52,7 +55,7 @@ export interface Joiner {
  * which contains the addresses of the log holders. Throws OrchError.
  */
 export async function admit(
-  { joiner, hello, joinSecret, memberSecret }: Joiner,
+  { joiner, hello, joinSecret, memberSecret, source = "" }: Joiner,
   node: Node,
   request: (request: Request, timeoutMs: number) => Promise<Response>,
 ): Promise<Uint8Array> {
@@ -66,14 +69,22 @@ export async function admit(
       fault("invalid", message, "Install the same version of orch on all nodes.", { field }),
     );
   }
-  const { facts, attempt } = parsed.data;
+  const { facts: said, attempt } = parsed.data;
+  // The node may be unable to dial the manager. With these guesses the manager can dial the node.
+  // The node's first session replaces them.
+  const addresses = [...said.addresses, ...guessesFrom(source, said.addresses)];
+  const facts = { ...said, addresses: addresses.slice(0, MAX_ADDRESSES) };
   const proved = Buffer.from(joinSecret).toString("base64url");
   const command = { kind: "node-admit", node: joiner, facts, joinSecret: proved } as const;
   const response = await request({ kind: "write", key: `join-${attempt}`, command }, ADMIT_MS);
   if (response.kind === "refused") throw new OrchError(response.fault);
   const members = node.memberList.members.filter(({ id }) => id !== joiner);
   const holders = members.filter(({ holdsLog }) => holdsLog);
-  const peers = holders.map(({ id, raftId, addresses }) => ({ id, raftId, addresses }));
+  const peers = holders.map((peer) => ({
+    id: peer.id,
+    raftId: peer.raftId,
+    addresses: peer.addresses,
+  }));
   const { clusterId, raftId } = Admitted.parse(response.body);
   return text.encode(JSON.stringify({ clusterId, raftId, peers, memberSecret }));
 }
@@ -107,9 +118,7 @@ export function identityFrom(
     peers: peers.map((peer) => ({ ...peer, id: nodeId(peer.id) })),
     joinSecret: Buffer.from(secret).toString("base64url"),
     memberSecret,
-    // Store the address only if it is a host name. The member's current IP addresses are in its
-    // record anyway.
-    ...(joinAddress?.address.startsWith("/dns") === true ? { joinAddress } : {}),
+    ...(joinAddress === null ? {} : { joinAddress }),
   };
 }
 

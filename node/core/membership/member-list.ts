@@ -250,13 +250,12 @@ export class MemberList {
   }
 
   /**
-   * If this node joined through the given member, adds the host name that it used. The host name
-   * may still lead to the member when the recorded addresses do not.
+   * If this node joined through the given member, puts the address that it used first. That address
+   * has worked, which the recorded ones may never do.
    */
   #withJoinAddress(member: Member): Member {
-    if (member.id !== this.#joinAddress?.id || member.addresses.includes(this.#joinAddress.address))
-      return member;
-    return { ...member, addresses: [...member.addresses, this.#joinAddress.address] };
+    if (member.id !== this.#joinAddress?.id) return member;
+    return { ...member, addresses: [...new Set([this.#joinAddress.address, ...member.addresses])] };
   }
 
   /**

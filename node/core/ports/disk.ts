@@ -29,16 +29,17 @@ export interface Identity {
   readonly joinSecret: string;
   /** The member secret (see `ClusterSecrets`): 32 bytes in base64url. */
   readonly memberSecret: string;
-  /** The host name through which the node joined; absent if it joined through an IP address. */
+  /** The address through which the node joined; absent if it founded the cluster. */
   readonly joinAddress?: JoinAddress;
 }
 
 /**
- * A host name of a member. It is resolved again for each dial, so it finds the member after a move.
+ * Where a person said that a member is. The member may not know this address. A host name is
+ * resolved again for each dial, so it finds the member after a move.
  */
 export interface JoinAddress {
   readonly id: NodeId;
-  /** A multiaddr: /dns, /dns4, /dns6 or /dnsaddr. */
+  /** A multiaddr. */
   readonly address: string;
 }
 

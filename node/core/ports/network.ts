@@ -46,13 +46,14 @@ export interface NetworkHandlers {
     signal: AbortSignal,
   ) => AsyncIterable<Uint8Array>;
   /**
-   * A node that has proved `joinSecret` asks to be admitted. `hello` has its facts. The network
-   * passes the result on to the joining node unchanged.
+   * A node that has proved `joinSecret` asks to be admitted. `hello` has its facts, and `source` is
+   * the multiaddr from which it has connected. The network passes the result on unchanged.
    */
   readonly onJoin: (
     joiner: NodeId,
     hello: Uint8Array,
     joinSecret: Uint8Array,
+    source: string,
   ) => Promise<Uint8Array>;
   /**
    * A member that has lost the cluster asks for the member list. Returns the list, or null if the

@@ -3,6 +3,7 @@ import { performance } from "node:perf_hooks";
 import type { Connection, Stream } from "@libp2p/interface";
 import type { NodeId } from "../../../state/ids.ts";
 import type { PeerAddress } from "../../core/ports/network.ts";
+import { rotated } from "../address-book.ts";
 import type { Counters } from "./counters.ts";
 import { StreamLostError } from "./frame-stream.ts";
 import { hangUp } from "./hang-up.ts";
@@ -24,6 +25,8 @@ export interface ConnectionsInit {
     addresses: readonly string[],
     signal: AbortSignal,
   ) => Promise<Connection>;
+  /** Adds the addresses that have worked to the `listed` ones, and puts all in order. */
+  readonly toDial: (peer: NodeId, listed: readonly string[]) => readonly string[];
   /** Whether a bulk stream still uses this connection. */
   readonly hasBulk: (connection: Connection) => boolean;
   readonly onFrame: (from: NodeId, frame: Uint8Array) => void;
@@ -70,6 +73,7 @@ export class Connections {
   readonly #peerStreams = new Set<PeerStream>();
   /** The last hint for each member. Non-members have no hints. */
   readonly #hints = new Map<NodeId, Hint>();
+  readonly #better = new WeakSet<Connection>();
   readonly #incarnation = randomBytes(12).toString("hex");
   readonly #ticker: NodeJS.Timeout;
   readonly #handlers: PeerStreamHandlers;
@@ -168,7 +172,7 @@ export class Connections {
   }
 
   addressesOf(peer: NodeId): readonly string[] {
-    return this.#peers.get(peer)?.addresses ?? [];
+    return this.#init.toDial(peer, this.#peers.get(peer)?.addresses ?? []);
   }
 
   peerStreamWith(peer: NodeId): PeerStream | null {
@@ -179,21 +183,18 @@ export class Connections {
     return this.peerStreamWith(peer)?.connection ?? null;
   }
 
-  /** The connected peers, each with its connection and the age of its stream. */
-  *inUse(): Generator<{
-    readonly peer: NodeId;
-    readonly connection: Connection;
-    readonly ageMs: number;
-  }> {
-    const nowMs = performance.now();
-    for (const { peerStream } of this.#peers.values()) {
-      if (peerStream === null) continue;
-      yield {
-        peer: peerStream.peer,
-        connection: peerStream.connection,
-        ageMs: nowMs - peerStream.openedAtMs,
-      };
-    }
+  /** The streams of the connected peers. */
+  *inUse(): Generator<PeerStream> {
+    for (const { peerStream } of this.#peers.values()) if (peerStream !== null) yield peerStream;
+  }
+
+  /** Replaces the peer's stream by one on a better connection. Rejects if that fails. */
+  async move(id: NodeId, connection: Connection): Promise<void> {
+    this.#better.add(connection);
+    const signal = AbortSignal.timeout(this.#init.limits.helloMs);
+    const stream = await connection.newStream(RPC_PROTOCOL, { signal, maxOutboundStreams: 4 });
+    await this.#begin(this.#peer(id), stream, connection, true).settled;
+    if (this.connectionTo(id) !== connection) throw new StreamLostError("the old stream is kept");
   }
 
   /**
@@ -328,7 +329,7 @@ export class Connections {
     const hint = this.#hints.get(peer.id);
     const byHint = hint !== undefined && (peer.byHint || peer.addresses.length === 0);
     peer.byHint = !byHint;
-    if (!byHint) return rotated(peer.addresses, peer.failures);
+    if (!byHint) return rotated(this.addressesOf(peer.id), peer.failures);
     hint.triesLeft -= 1;
     if (hint.triesLeft <= 0) this.#hints.delete(peer.id);
     const triesBefore = this.#init.limits.hintTries - 1 - hint.triesLeft;
@@ -363,7 +364,7 @@ export class Connections {
     const second = current !== null && current.incarnation === peerStream.incarnation;
     const keepCurrent =
       second &&
-      (peerStream.dialledByUs ||
+      ((peerStream.dialledByUs && !this.#better.has(peerStream.connection)) ||
         performance.now() - current.openedAtMs < this.#init.limits.minUptimeMs);
     if (keepCurrent) this.#discard(peerStream, current);
     else this.#admit(peerStream, true);
@@ -467,9 +468,4 @@ export class Connections {
       return false;
     return !this.#init.hasBulk(peerStream.connection);
   }
-}
-
-function rotated(addresses: readonly string[], by: number): readonly string[] {
-  const first = addresses.length === 0 ? 0 : by % addresses.length;
-  return [...addresses.slice(first), ...addresses.slice(0, first)];
 }

@@ -33,6 +33,7 @@ import { serveJoin, type JoinServer } from "./serve-join.ts";
 import { RefusalLog } from "./refusal-log.ts";
 import { NonMembers } from "./non-members.ts";
 import { MemberQuery } from "./member-query.ts";
+import { type AddressMemory, PathFinder } from "./path-finder.ts";
 
 export interface NetworkOptions {
   readonly key: PrivateKey;
@@ -48,7 +49,11 @@ export interface NetworkOptions {
    * discovery.
    */
   readonly discover: string | null;
+  /** Keeps the addresses that the network finds. Without it, they are lost when the node ends. */
+  readonly memory?: AddressMemory;
 }
+
+const NO_MEMORY: AddressMemory = { saved: { learned: [], worked: [] }, onChange: () => {} };
 
 /**
  * Starts the network over libp2p. No other node can use it before `admit` is called. Throws
@@ -108,17 +113,19 @@ class Libp2pNetwork implements Network {
   readonly #protector: ConnectionProtector;
   readonly #memberQuery: MemberQuery;
   readonly #dialBack: DialBack;
+  readonly #paths: PathFinder;
   /** When each connection was opened, by the monotonic clock. libp2p only remembers the date. */
   readonly #openedAtMs: WeakMap<Connection, number> = new WeakMap();
   #closed: Promise<void> | null = null;
 
   constructor(
-    { key, events, discover, log }: NetworkOptions,
+    options: NetworkOptions,
     host: Host,
     { protector, nonMembers }: Guards,
     counters: Counters,
     limits: Limits,
   ) {
+    const { key, events, discover, log } = options;
     const self = nodeIdOf(key);
     this.self = self;
     this.#host = host;
@@ -128,17 +135,15 @@ class Libp2pNetwork implements Network {
     this.#events = events;
     this.#limits = limits;
     const isMember = (peer: NodeId): boolean => nonMembers.isMember(peer);
+    this.#paths = this.#newPathFinder(options);
     this.#connections = new Connections({
       self,
       limits,
       counters,
       isMember,
-      dial: (peer, addresses, signal) =>
-        host.dial(dialable(peer, addresses), { signal, force: true }),
-      hasBulk: (connection) =>
-        connection.streams.some(
-          ({ protocol }) => protocol === BULK_PROTOCOL || protocol === CHANNEL_PROTOCOL,
-        ),
+      dial: (peer, addresses, signal) => this.#paths.dial(peer, addresses, signal),
+      toDial: (peer, listed) => this.#paths.toDial(peer, listed),
+      hasBulk,
       onFrame: events.onFrame,
       onPeerUp: (peer) => {
         this.#discovery?.found(peer);
@@ -167,17 +172,36 @@ class Libp2pNetwork implements Network {
       limits,
       peerStreamWith: (peer) => this.#connections.peerStreamWith(peer),
       dial: async (peer, signal) => {
-        const addresses = dialable(peer, this.#connections.addressesOf(peer));
-        const connection = await host.dial(addresses, { signal, force: true });
-        hangUp(connection, "this only tested whether the node can be dialled");
+        this.#release(await this.#paths.dial(peer, this.#connections.addressesOf(peer), signal));
       },
       onDialable: events.onDialable,
     });
     this.#repairs = setInterval(() => {
-      for (const { connection, ageMs } of this.#connections.inUse())
-        this.#gossip.repair(connection, ageMs);
+      for (const { connection, openedAtMs } of this.#connections.inUse())
+        this.#gossip.repair(connection, performance.now() - openedAtMs);
       this.#closeUnused();
     }, 1_000);
+  }
+
+  #newPathFinder({ announce, memory = NO_MEMORY }: NetworkOptions): PathFinder {
+    return new PathFinder({
+      limits: this.#limits,
+      memory,
+      connections: () => this.#connections,
+      own: () => [...announce, ...this.addresses()],
+      open: (peer, addresses, signal) =>
+        this.#host.dial(dialable(peer, addresses), { signal, force: true }),
+      hasBulk,
+      release: (connection) => this.#release(connection),
+    });
+  }
+
+  /** Ends a connection that tested an address, once the peer has had time to learn the address. */
+  #release(connection: Connection): void {
+    setTimeout(() => {
+      if (!this.#connections.mayUse(peerOf(connection), connection))
+        hangUp(connection, "this only tested whether the node can be dialled");
+    }, this.#limits.helloMs).unref();
   }
 
   /**
@@ -205,6 +229,9 @@ class Libp2pNetwork implements Network {
       this.#openedAtMs.set(event.detail, performance.now());
       if (event.detail.direction === "inbound")
         this.#connections.onInboundConnection(peerOf(event.detail));
+    });
+    host.addEventListener("peer:identify", ({ detail }) => {
+      if (this.#nonMembers.isMember(peerOf(detail.connection))) this.#paths.identified(detail);
     });
     await this.#handle();
     try {
@@ -382,7 +409,7 @@ class Libp2pNetwork implements Network {
     const server: JoinServer = {
       limits,
       counters: this.#counters,
-      onJoin: (joiner, hello, joinSecret) => this.#events.onJoin(joiner, hello, joinSecret),
+      onJoin: this.#events.onJoin,
     };
     await host.handle(
       JOIN_PROTOCOL,
@@ -397,6 +424,7 @@ class Libp2pNetwork implements Network {
   async #close(): Promise<void> {
     clearInterval(this.#repairs);
     this.#dialBack.close();
+    this.#paths.close();
     this.#discovery?.close();
     await this.#connections.close(this.#limits.closeMs / 5);
     this.#closing.abort(
@@ -426,6 +454,12 @@ class Libp2pNetwork implements Network {
     clearTimeout(deadline);
     for (const connection of this.#host.getConnections()) hangUp(connection, "closed");
   }
+}
+
+function hasBulk({ streams }: Connection): boolean {
+  return streams.some(
+    ({ protocol }) => protocol === BULK_PROTOCOL || protocol === CHANNEL_PROTOCOL,
+  );
 }
 
 function peerOf(connection: Connection): NodeId {

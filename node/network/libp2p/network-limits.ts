@@ -211,6 +211,21 @@ export interface Limits {
   readonly dialBackFirstMs: number;
   /** The time between two attempts to dial a peer that counts as undialable. */
   readonly dialBackLastMs: number;
+  /**
+   * An address that only may lead to a peer is tested again after `testFirstMs`. The wait doubles
+   * up to `testLastMs`, because between two providers a private address never works.
+   */
+  readonly testFirstMs: number;
+  readonly testLastMs: number;
+  /** How many such tests run at once. They must leave most of `parallelDials` to real dials. */
+  readonly parallelTests: number;
+  /** The age at which a stream may move to a private network. It is more than `minUptimeMs`. */
+  readonly moveAfterMs: number;
+  /**
+   * A node drops a learned address when no member has vouched for it for this long. That leaves
+   * time for a member to restart and to test the address again.
+   */
+  readonly unconfirmedMs: number;
   /** The longest time that `close()` takes, even if peers do not answer. */
   readonly closeMs: number;
 }
@@ -264,5 +279,10 @@ export const LIMITS: Limits = {
   dialBackTries: 3,
   dialBackFirstMs: 5_000,
   dialBackLastMs: 60_000,
+  testFirstMs: 2_000,
+  testLastMs: 300_000,
+  parallelTests: 8,
+  moveAfterMs: 3_000,
+  unconfirmedMs: 60_000,
   closeMs: 1_500,
 };

@@ -98,3 +98,35 @@ test("a small cluster also notices soon that an unused tunnel fails", () => {
   bench.pass(3_200);
   expect(bench.link.isSilent).toBe(true);
 });
+
+test("a session moves to a private network, but not again and again if that fails", () => {
+  const bench = new Bench(0);
+  const { link } = bench;
+  const moves: (string | null)[] = [];
+  for (let second = 1; second < 1_000; second++) {
+    link.observe({ endpoint: "203.0.113.1:7400", subnets: [], handshakeSeconds: 1 }, bench.nowMs);
+    if (link.needsSearch(bench.nowMs)) link.searched("10.0.0.1:7400", bench.nowMs);
+    if (link.needsNewSession(bench.nowMs)) moves.push(link.dial(["a"], bench.nowMs, 0));
+    bench.pass(1_000, []);
+  }
+  expect(moves).toEqual(["10.0.0.1:7400", "10.0.0.1:7400"]);
+});
+
+test.each([
+  ["203.0.113.1:7400", 10],
+  ["10.0.0.1:7400", 0],
+  ["[fd00::1]:7400", 0],
+])("a session at %s costs %i searches for a private path in 1,000 s", (endpoint, expected) => {
+  const bench = new Bench(0);
+  const { link } = bench;
+  let searches = 0;
+  for (let second = 1; second < 1_000; second++) {
+    link.observe({ endpoint, subnets: [], handshakeSeconds: 1 }, bench.nowMs);
+    if (link.needsSearch(bench.nowMs)) {
+      searches += 1;
+      link.searched(null, bench.nowMs);
+    }
+    bench.pass(1_000, []);
+  }
+  expect([searches, link.needsNewSession(bench.nowMs)]).toEqual([expected, false]);
+});

@@ -1,6 +1,8 @@
+import { isPrivateHost, type TcpAddress } from "../../../lib/tcp-address.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { PeerRow } from "../../../state/overlay/rows.ts";
+import { hostOf } from "./paths.ts";
 import { type DevicePeer, TUNNEL_MTU } from "./settings.ts";
 
 export const TICK_MS = 100;
@@ -17,6 +19,10 @@ const EARLY_DIALS = 20;
 const REPORT_MS = { alive: 4_000, unsure: 12_000 };
 const HOLD_MS = { first: 5_000, longest: 600_000 };
 const MEASURE_MS = { again: 1_000, watched: 60_000, idle: 600_000 };
+/** The wait between two searches for a private path doubles, because most pairs have none. */
+const SEARCH_MS = { first: 2_000, longest: 300_000 };
+/** A private path that carries TCP but no UDP interrupts the traffic each time it is tried. */
+const MAX_MOVES = 2;
 
 /** What this node knows and decides about the tunnel to one peer. No I/O: time is an argument. */
 export class Link {
@@ -26,8 +32,8 @@ export class Link {
   isSilent = false;
   /** Whether this node tells the cluster that it has no direct path. */
   isUnreachable = false;
-  /** The IP addresses of the peer's host names. */
-  resolved: readonly string[] = [];
+  /** The IP addresses of the peer's host names, each with its port. */
+  resolved: readonly TcpAddress[] = [];
   mtu: number = TUNNEL_MTU;
   answeredAtMs: number = -Infinity;
   #probedAtMs = -Infinity;
@@ -44,6 +50,11 @@ export class Link {
   #proven: string | null = null;
   /** Where the peer's node accepted a connection outside the tunnel during this silence. */
   #outside: string | null = null;
+  /** A private endpoint that the next session takes, although the present session works. */
+  #better: string | null = null;
+  #moves = 0;
+  #searches = 0;
+  #searchAtMs = 0;
   #dials = 0;
   #dialAtMs = 0;
   #measuredAtMs = -Infinity;
@@ -57,6 +68,8 @@ export class Link {
     if (!same(place(row), place(this.row)) || via !== this.via) {
       this.#dials = 0;
       this.#dialAtMs = 0;
+      this.#searches = 0;
+      this.#searchAtMs = 0;
       this.#doubtSinceMs = null;
       this.#probedAtMs = -Infinity;
       this.#measuredAtMs = -Infinity;
@@ -78,6 +91,22 @@ export class Link {
       this.#dialAtMs = 0;
     }
     this.#outside = endpoint;
+  }
+
+  /** Whether to look for a private path now, because the session works over a public one. */
+  needsSearch(nowMs: number): boolean {
+    if (!this.isAnswering || this.via !== null || this.#proven === null) return false;
+    const isPublic = !isPrivateHost(hostOf(this.#proven));
+    return isPublic && this.#moves < MAX_MOVES && nowMs >= this.#searchAtMs;
+  }
+
+  /** `endpoint`: where the peer's node answers on a private network, or null. */
+  searched(endpoint: string | null, nowMs: number): void {
+    const waitMs = SEARCH_MS.first * 2 ** Math.min(this.#searches++, 16);
+    this.#searchAtMs = nowMs + Math.min(waitMs, SEARCH_MS.longest);
+    if (endpoint === null) return;
+    this.#better = endpoint;
+    this.#moves += 1;
   }
 
   get isAnswering(): boolean {
@@ -117,6 +146,10 @@ export class Link {
     this.#handshakeSeconds = handshakeSeconds;
     if (handshakeSeconds === 0) return;
     this.#proven = endpoint;
+    if (isPrivateHost(hostOf(endpoint ?? ""))) {
+      this.#moves = 0;
+      this.#searches = 0;
+    }
     if (before === null || before === handshakeSeconds) return;
     this.#isBack = true;
     this.#dialAtMs = Math.max(this.#dialAtMs, nowMs + DIAL_MS.early);
@@ -154,6 +187,7 @@ export class Link {
 
   needsNewSession(nowMs: number): boolean {
     if (nowMs < this.#dialAtMs) return false;
+    if (this.#better !== null) return true;
     if (this.via === null) return this.isSilent && this.#open > 0;
     return this.isUnreachable ? !this.#isBack : this.#handshakeSeconds === 0;
   }
@@ -164,8 +198,8 @@ export class Link {
    */
   dial(advertised: readonly string[], nowMs: number, chance: number): string | null {
     const all = [...new Set([this.#outside ?? [], this.#proven ?? [], advertised].flat())];
-    const endpoint = all[this.#dials % all.length] ?? null;
-    this.#dials += 1;
+    const endpoint = this.#better ?? all[this.#dials++ % all.length] ?? null;
+    this.#better = null;
     const waitMs = this.#dials < EARLY_DIALS ? DIAL_MS.early : DIAL_MS.late;
     this.#dialAtMs = nowMs + waitMs * (1 + chance / 2);
     this.#handshakeSeconds = 0;

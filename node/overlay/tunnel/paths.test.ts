@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { PEER_RANGE, peerAt } from "../../../test/fixtures/peer-rows.ts";
-import { chooseRelays, hostsOf, isUsable, otherPeers } from "./paths.ts";
+import { chooseRelays, endpointsOf, hostsOf, isUsable, listenersOf, otherPeers } from "./paths.ts";
 
 test("both ends choose the same relay, and reach it directly", () => {
   const unreachable = fc.array(
@@ -36,6 +36,12 @@ test("only addresses of other machines outside the overlay become endpoints", ()
   const found = hostsOf(hosts.split(" ").map((host) => `/dns/${host}/tcp/1`));
   const usable = found.filter((host) => isUsable(host, PEER_RANGE, new Set(["172.17.0.1"])));
   expect(usable).toEqual(["1.2.3.4", "fd00::2"]);
+});
+
+test("a forwarded port is tried before the node's own", () => {
+  const listeners = listenersOf(["/ip4/203.0.113.1/tcp/17400", "/ip6/fd00::1/tcp/7400"]);
+  const expected = ["203.0.113.1:17400", "203.0.113.1:7400", "[fd00::1]:7400"];
+  expect(endpointsOf(listeners, 7400)).toEqual(expected);
 });
 
 test("a key counts once", () => {

@@ -1,20 +1,35 @@
 import { isIP } from "node:net";
 import { isInRange } from "../../../lib/ip-range.ts";
 import { isLoopbackHost } from "../../../lib/loopback.ts";
+import { parseTcp, type TcpAddress } from "../../../lib/tcp-address.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { subnetNumber } from "../../../state/overlay/addresses.ts";
 import type { PeerRow } from "../../../state/overlay/rows.ts";
 
 /* On which way the packets for another node travel. No I/O. */
 
-const MAX_HOSTS = 16;
+const MAX_LISTENERS = 16;
 
 /** The IP addresses and host names in libp2p addresses. */
 export function hostsOf(addresses: readonly string[]): readonly string[] {
-  const hosts = addresses
-    .filter((address) => !address.includes("/p2p-circuit"))
-    .flatMap((address) => /^\/(?:ip[46]|dns[46]?)\/([\w.:-]+)\//.exec(address)?.[1] ?? []);
-  return [...new Set(hosts)].slice(0, MAX_HOSTS);
+  return [...new Set(listenersOf(addresses).map(({ host }) => host))];
+}
+
+/** Where a node accepts TCP connections, according to its libp2p addresses. */
+export function listenersOf(addresses: readonly string[]): readonly TcpAddress[] {
+  return addresses.flatMap((address) => parseTcp(address) ?? []).slice(0, MAX_LISTENERS);
+}
+
+/**
+ * Where the tunnel of a node may answer that listens on the UDP port `own`. A router that forwards
+ * another TCP port to the node probably does the same for UDP.
+ */
+export function endpointsOf(listeners: readonly TcpAddress[], own: number): readonly string[] {
+  const all = listeners.flatMap(({ host, port }) => [
+    endpointOf(host, port),
+    endpointOf(host, own),
+  ]);
+  return [...new Set(all)];
 }
 
 /** Whether `host` is an IP address that can lead to another machine outside the tunnel. */

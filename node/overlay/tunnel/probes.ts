@@ -1,11 +1,15 @@
 import { createSocket, type Socket } from "node:dgram";
 import { connect, type TcpNetConnectOpts } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
+import type { TcpAddress } from "../../../lib/tcp-address.ts";
+import type { NodeId } from "../../../state/ids.ts";
 import { run } from "../command.ts";
 import { PROBE_PORT } from "../site.ts";
+import { endpointOf } from "./paths.ts";
 import { TUNNEL_MTU } from "./settings.ts";
 
 const KNOCK_LIMIT_MS = 2_000;
+const GREETING_BYTES = 1_024;
 /** The headers of IPv4 and UDP. */
 const HEADER_BYTES = 28;
 const RECEIPT_BYTES = 2;
@@ -34,13 +38,35 @@ export function knock(target: TcpNetConnectOpts): Promise<"accepted" | "refused"
   });
 }
 
-/** The first host that accepts a connection, or null. A silent host does not delay the result. */
-export function firstOpen(hosts: readonly string[], port: number): Promise<string | null> {
+/**
+ * The first of the `listeners` at which `node` answers, or null. A silent one does not delay the
+ * result. An open port is not enough, because a private address may lead to another member.
+ */
+export function findEndpoint(
+  node: NodeId,
+  listeners: readonly TcpAddress[],
+): Promise<string | null> {
   return new Promise((resolve) => {
-    const knocks = hosts.map(async (host) => {
-      if ((await knock({ host, port })) === "accepted") resolve(host);
+    const calls = listeners.map(async (listener) => {
+      if ((await greetingAt(listener)).includes(JSON.stringify(node)))
+        resolve(endpointOf(listener.host, listener.port));
     });
-    void Promise.all(knocks).then(() => resolve(null));
+    void Promise.all(calls).then(() => resolve(null));
+  });
+}
+
+/** The first bytes that a listener sends. A node names itself in them (decision 0029). */
+function greetingAt({ host, port }: TcpAddress): Promise<string> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port, signal: AbortSignal.timeout(KNOCK_LIMIT_MS) });
+    let greeting = "";
+    socket.on("data", (bytes: Buffer) => {
+      greeting += bytes.toString("latin1");
+      if (greeting.endsWith("}") || greeting.length > GREETING_BYTES) socket.destroy();
+    });
+    socket.on("error", () => {});
+    socket.on("close", () => resolve(greeting));
+    socket.unref();
   });
 }
 

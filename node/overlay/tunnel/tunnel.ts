@@ -2,6 +2,7 @@ import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import { networkInterfaces } from "node:os";
 import { blockText, isInRange } from "../../../lib/ip-range.ts";
+import { isPrivateHost, type TcpAddress } from "../../../lib/tcp-address.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { nodeAddress, serviceBlock } from "../../../state/overlay/addresses.ts";
@@ -12,8 +13,16 @@ import { run } from "../command.ts";
 import { kernelNames, PROBE_PORT, type Site } from "../site.ts";
 import { changePeers, openDevice, readRoutes, readSettings, setAddress } from "./device.ts";
 import { Link, TICK_MS, tickLinks } from "./link.ts";
-import { chooseRelays, endpointOf, hostOf, hostsOf, isUsable, otherPeers } from "./paths.ts";
-import { firstOpen, knock, MtuGauge, unfragmentedMtus } from "./probes.ts";
+import {
+  chooseRelays,
+  endpointsOf,
+  hostOf,
+  hostsOf,
+  isUsable,
+  listenersOf,
+  otherPeers,
+} from "./paths.ts";
+import { findEndpoint, knock, MtuGauge, unfragmentedMtus } from "./probes.ts";
 import {
   type DeviceRoute,
   type DeviceSettings,
@@ -76,6 +85,7 @@ export class Tunnel {
     this.#chores = [
       repeat(() => this.#redial(), CHORE_MS),
       repeat(() => this.#measure(), CHORE_MS),
+      repeat(() => this.#searchPrivatePaths(), INQUIRY_MS),
       this.#inquiry,
     ];
   }
@@ -247,7 +257,7 @@ export class Tunnel {
       let endpoint: string | null = null;
       if (present === undefined || needsNewSession) {
         local ??= localAddresses();
-        const advertised = this.#hosts(link, local).map((host) => endpointOf(host, port));
+        const advertised = endpointsOf(this.#listeners(link, local), port);
         endpoint = link.dial(advertised, this.#nowMs, Math.random());
       }
       const subnets = (carried.get(node) ?? []).map(({ row }) => row.subnet);
@@ -264,9 +274,11 @@ export class Tunnel {
     return mtus;
   }
 
-  #hosts({ row, resolved }: Link, local: ReadonlySet<string>): readonly string[] {
+  #listeners({ row, resolved }: Link, local: ReadonlySet<string>): readonly TcpAddress[] {
     const { range } = this.#parts.site;
-    return [...resolved, ...hostsOf(row.addresses)].filter((host) => isUsable(host, range, local));
+    return [...resolved, ...listenersOf(row.addresses)].filter(({ host }) =>
+      isUsable(host, range, local),
+    );
   }
 
   async #redial(): Promise<void> {
@@ -306,19 +318,37 @@ export class Tunnel {
     const first = (this.#inquiries++ % Math.ceil(missing.length / BATCH)) * BATCH;
     const local = localAddresses();
     const ask = async (link: Link): Promise<void> => {
-      const { addresses, port, isDown } = link.row;
-      const names = hostsOf(addresses).filter((host) => isIP(host) === 0);
-      const found = await Promise.all(
-        names.map((name) => lookup(name, { all: true }).catch(() => [])),
-      );
-      if (names.length === 0 || found.flat().length > 0)
-        link.resolved = found.flat().map(({ address }) => address);
+      const { node, addresses, isDown } = link.row;
+      const names = listenersOf(addresses).filter(({ host }) => isIP(host) === 0);
+      const found = (await Promise.all(names.map(resolve))).flat();
+      if (names.length === 0 || found.length > 0) link.resolved = found;
       if (!link.isSilent || link.isUnreachable || link.via !== null || isDown) return;
-      const open = await firstOpen(this.#hosts(link, local), port);
-      link.foundOutside(open === null ? null : endpointOf(open, port));
+      link.foundOutside(await findEndpoint(node, this.#listeners(link, local)));
     };
     await Promise.all(missing.slice(first, first + BATCH).map(ask));
   }
+
+  /** Only the smaller id of a pair moves their session, because handshakes that cross both fail. */
+  async #searchPrivatePaths(): Promise<void> {
+    const own = this.#parts.site.node;
+    const due = this.#all.filter((link) => own < link.row.node && link.needsSearch(this.#nowMs));
+    if (due.length === 0) return;
+    const local = localAddresses();
+    const search = async (link: Link): Promise<void> => {
+      const near = this.#listeners(link, local).filter(({ host }) => isPrivateHost(host));
+      link.searched(await findEndpoint(link.row.node, near), this.#nowMs);
+    };
+    await Promise.all(due.slice(0, BATCH).map(search));
+  }
+}
+
+async function resolve(name: TcpAddress): Promise<readonly TcpAddress[]> {
+  const found = await lookup(name.host, { all: true }).catch(() => []);
+  return found.map(({ address, family }) => ({
+    kind: `ip${family}`,
+    host: address,
+    port: name.port,
+  }));
 }
 
 function localAddresses(): ReadonlySet<string> {
