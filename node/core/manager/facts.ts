@@ -1,9 +1,9 @@
 import { same } from "../../../state/equal.ts";
-import type { NodeFacts, NodeRecord } from "../../../state/node-record.ts";
+import { isOwnName, type NodeFacts, type NodeRecord } from "../../../state/node-record.ts";
 
 /** Whether the facts that a node reports equal those in its record. */
 export function sameFacts(
-  record: NodeFacts & Pick<NodeRecord, "declared">,
+  record: NodeFacts & Pick<NodeRecord, "declared" | "declaredName">,
   facts: NodeFacts,
 ): boolean {
   // A node whose engine does not answer does not know the engine's id and volumes.
@@ -15,18 +15,7 @@ export function sameFacts(
     same(facts.overlay, record.overlay) &&
     outline({ ...record, ...record.declared, name: "" }) ===
       outline({ ...facts, name: "", engineId }) &&
-    sameName(record.name, facts.name)
-  );
-}
-
-/**
- * Whether `given` is a possible result of asking for the name `wanted`. The cluster may have added
- * a number to make the name unique.
- */
-function sameName(given: string, wanted: string): boolean {
-  return (
-    given === wanted ||
-    (given.startsWith(`${wanted}-`) && /^\d+$/.test(given.slice(wanted.length + 1)))
+    isOwnName(record, facts.name)
   );
 }
 
