@@ -4,6 +4,7 @@ import { z } from "zod";
 import { messageOf } from "../lib/errors.ts";
 import { same } from "../state/equal.ts";
 import { addressesSchema, MAX_ADDRESSES } from "../state/schemas/node.ts";
+import type { NodeInput } from "./core/effect.ts";
 import type { AddressMemory, FoundAddresses } from "./network/libp2p/path-finder.ts";
 import { Repeated } from "./repeated.ts";
 import { writeSecret } from "./storage/files.ts";
@@ -18,9 +19,8 @@ const Saved = z.object({
 });
 
 interface Parts {
-  readonly folder: string;
-  /** Gets all addresses of this node after each change. */
-  readonly tell: (addresses: readonly string[]) => void;
+  readonly dataDir: { readonly path: string };
+  readonly loop: { deliver(input: NodeInput): void };
   readonly log: (line: string) => void;
 }
 
@@ -38,7 +38,7 @@ export class AddressKeeper implements AddressMemory {
 
   constructor(parts: Parts) {
     this.#parts = parts;
-    this.saved = load(join(parts.folder, ADDRESSES_FILE));
+    this.saved = load(join(parts.dataDir.path, ADDRESSES_FILE));
     this.#found = this.saved;
     this.#written = this.saved;
   }
@@ -70,14 +70,15 @@ export class AddressKeeper implements AddressMemory {
     if (this.#own === null) return;
     const { learned } = this.#found;
     const own = this.#own.slice(0, MAX_ADDRESSES - learned.length);
-    this.#parts.tell([...new Set([...own, ...learned])]);
+    const addresses = [...new Set([...own, ...learned])];
+    this.#parts.loop.deliver({ kind: "new-facts", facts: { addresses } });
   }
 
   async #write(): Promise<number> {
-    const [found, { folder, log }] = [this.#found, this.#parts];
+    const [found, { dataDir, log }] = [this.#found, this.#parts];
     if (found === this.#written) return RETRY_MS;
     try {
-      await writeSecret(join(folder, ADDRESSES_FILE), JSON.stringify(found));
+      await writeSecret(join(dataDir.path, ADDRESSES_FILE), JSON.stringify(found));
       this.#written = found;
     } catch (error) {
       log(`The addresses of the other nodes could not be saved: ${messageOf(error)}`);

@@ -199,7 +199,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   "node/repeated.ts": { imports: [] },
   "node/address-keeper.ts": {
     imports: ["lib/", "state/", "node/repeated.ts", "node/storage/files.ts"],
-    types: ["node/network/"],
+    types: ["node/core/effect.ts", "node/network/"],
   },
   "node/container-lists.ts": { imports: ["node/repeated.ts"], types: ["runtime/", "node/core/"] },
   "node/engine-steps.ts": {
