@@ -70,7 +70,7 @@ function obstacleText(state: ClusterState, node: NodeRecord, obstacle: Obstacle)
 
 /** The rebalance plan for one job, or for all if `job` is null. */
 export function rebalanceView(state: ClusterState, job: string | null, now: Millis): RebalanceView {
-  const jobs = [...state.jobs.values()].filter(({ name }) => job === null || name === job);
+  const jobs = job === null ? [...state.jobs.values()] : state.jobs.inOrder(new Set([job]));
   const moving = jobs.flatMap(({ name }) => state.tasksOfJob(name).filter(isRebalanced));
   const moves = planRebalance(state, jobs, now);
   return {

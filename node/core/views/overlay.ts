@@ -3,6 +3,7 @@ import { didYouMean } from "../../../lib/suggest.ts";
 import { nodePorts } from "../../../state/allocation.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { taskId } from "../../../state/ids.ts";
+import { networksOfJob } from "../../../state/indexes.ts";
 import type { Job } from "../../../state/job.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
 import {
@@ -22,8 +23,8 @@ import {
 import { type EndpointRow, portName } from "../../../state/overlay/rows.ts";
 import { targetsOf } from "../../../state/overlay/targets.ts";
 import { proxiedService } from "../../../state/overlay/traefik/configuration.ts";
-import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
-import { isTerminal } from "../../../state/task.ts";
+import type { JobSpec, NetworkSpec, ServiceSpec } from "../../../state/spec.ts";
+import { isTerminal, type Task } from "../../../state/task.ts";
 import { endpointRow } from "../overlay/state-rows.ts";
 import { jobView } from "./job.ts";
 import type {
@@ -42,13 +43,21 @@ export interface JobService {
 }
 
 export function allServices(state: ClusterState): readonly JobService[] {
-  return [...state.jobs.values()].flatMap((job) =>
+  return servicesOf([...state.jobs.values()]);
+}
+
+export function servicesOf(jobs: readonly Job[]): readonly JobService[] {
+  return jobs.flatMap((job) =>
     job.spec.services.map((service) => ({ key: `${job.name}.${service.name}`, job, service })),
   );
 }
 
-export function internalNetworks(state: ClusterState): ReadonlySet<string> {
-  return new Set([...state.jobs.values()].flatMap(({ spec }) => internalKeys(spec)));
+export function internalNetworks(state: ClusterState): Pick<ReadonlySet<string>, "has"> {
+  return { has: (network) => state.jobs.hasAny(internalOfJob, network) };
+}
+
+function internalOfJob({ spec }: Job): readonly string[] {
+  return internalKeys(spec);
 }
 
 export function isStopped({ job, service }: JobService): boolean {
@@ -116,11 +125,11 @@ function portsOnNodes(
 
 /** Lists the created networks and those of services that are not stopped, or returns one. */
 export function listNetworks(state: ClusterState, only: string | null): QueryResult {
-  const joins = allServices(state).flatMap((member) =>
-    isStopped(member) ? [] : networksOf(member.service).map((network) => ({ member, network })),
+  const groups = joinsOf(
+    only === null ? allServices(state) : servicesOf(state.jobs.where(networksOfJob, only)),
   );
-  const groups = Map.groupBy(joins, ({ member, network }) => networkKey(member.job.name, network));
-  for (const name of state.networks.keys()) groups.set(name, groups.get(name) ?? []);
+  const namesIn = (all: typeof groups): ReadonlySet<string> =>
+    new Set([...all.keys(), ...state.networks.keys()]);
   const internal = internalNetworks(state);
   const viewOf = (name: string): NetworkView => {
     const group = groups.get(name) ?? [];
@@ -145,13 +154,26 @@ export function listNetworks(state: ClusterState, only: string | null): QueryRes
       services: services.toSorted(byName),
     };
   };
-  if (only === null) return { kind: "ok", body: [...groups.keys()].toSorted().map(viewOf) };
-  if (groups.has(only)) return { kind: "ok", body: viewOf(only) };
-  const hint = didYouMean(only, groups.keys(), "orch network ls");
+  if (only === null) return { kind: "ok", body: [...namesIn(groups)].toSorted().map(viewOf) };
+  if (groups.has(only) || state.networks.has(only)) return { kind: "ok", body: viewOf(only) };
+  const hint = didYouMean(only, namesIn(joinsOf(allServices(state))), "orch network ls");
   return {
     kind: "refused",
     fault: fault("not-found", `There is no network "${only}"`, hint, { network: only }),
   };
+}
+
+interface Join {
+  readonly member: JobService;
+  readonly network: NetworkSpec;
+}
+
+/** Groups the services that are not stopped by their networks. */
+function joinsOf(services: readonly JobService[]): ReadonlyMap<string, readonly Join[]> {
+  const joins = services.flatMap((member) =>
+    isStopped(member) ? [] : networksOf(member.service).map((network) => ({ member, network })),
+  );
+  return Map.groupBy(joins, ({ member, network }) => networkKey(member.job.name, network));
 }
 
 /**
@@ -197,16 +219,22 @@ export function newPorts(
   readonly nodes: readonly Pick<NodeRecord, "id" | "name">[];
 } {
   if (!state.usesOverlay(spec)) return { ports: [], nodes: [] };
-  const ports = new Set(spec.services.flatMap(fixedIngressPorts));
-  for (const member of allServices(state))
-    for (const port of isStopped(member) ? [] : ingressPorts(member.service))
-      ports.delete(portName(port));
-  for (const task of state.tasks.values())
-    for (const port of isTerminal(task.state) ? [] : task.ports) ports.delete(portName(port));
+  const ports = [...new Set(spec.services.flatMap(fixedIngressPorts))].filter(
+    (port) => !state.jobs.hasAny(ingressOfJob, port) && !state.tasks.hasAny(portsOfTask, port),
+  );
   const nodes = [...state.nodes.values()].filter(
     (node) => carries(node) && node.liveness === "ready",
   );
-  return { ports: [...ports], nodes: nodes.map(({ id, name }) => ({ id, name })).toSorted(byName) };
+  return { ports, nodes: nodes.map(({ id, name }) => ({ id, name })).toSorted(byName) };
+}
+
+function ingressOfJob(job: Job): readonly string[] {
+  const running = servicesOf([job]).filter((member) => !isStopped(member));
+  return running.flatMap(({ service }) => ingressPorts(service).map(portName));
+}
+
+function portsOfTask({ state, ports }: Task): readonly string[] {
+  return isTerminal(state) ? [] : ports.map(portName);
 }
 
 function byName(a: { readonly name: string }, b: { readonly name: string }): number {

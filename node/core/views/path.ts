@@ -2,7 +2,8 @@ import { fault } from "../../../lib/errors.ts";
 import { didYouMean, suggest } from "../../../lib/suggest.ts";
 import { listInWords } from "../../../lib/words.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { slotName } from "../../../state/ids.ts";
+import { slotName, taskId } from "../../../state/ids.ts";
+import type { Job } from "../../../state/job.ts";
 import { needsAddress, whyNoOverlay } from "../../../state/overlay/membership.ts";
 import { OWN_NODE_NAME } from "../../../state/overlay/names.ts";
 import { networkKey, networkKeys, networksOf } from "../../../state/overlay/networks.ts";
@@ -19,6 +20,7 @@ import {
   endpointView,
   internalNetworks,
   type JobService,
+  servicesOf,
 } from "./overlay.ts";
 import type { QueryResult } from "./query.ts";
 
@@ -30,9 +32,12 @@ const MAX_CALLERS = 24;
 /** The first steps of `orch network check` for each caller. Its node makes the others. */
 export function findPath(state: ClusterState, query: PathQuery): QueryResult {
   const { from } = query;
-  const tasks = [...state.tasks.values()].filter(({ id, job, service, slot }) =>
-    [id, `${job}.${service}`, slotName(job, service, slot)].includes(from),
-  );
+  const owner = state.tasks.get(taskId(from))?.job ?? from.split(".")[0] ?? "";
+  const tasks = state
+    .tasksOfJob(owner)
+    .filter(({ id, job, service, slot }) =>
+      [id, `${job}.${service}`, slotName(job, service, slot)].includes(from),
+    );
   // Replicas on one node and in the same networks take the same path.
   const groups = Map.groupBy(tasks.filter(isRunning), ({ node, job, spec }) =>
     [node, ...networkKeys(job, spec)].join(),
@@ -146,9 +151,16 @@ function outsideHint({ image, options }: ServiceSpec): string {
 function findService(state: ClusterState, caller: Task, name: string): JobService | undefined {
   const rank = (member: JobService): number =>
     (sharedNetworks(caller, member).length > 0 ? 0 : 2) + (member.job.name === caller.job ? 0 : 1);
-  return allServices(state)
+  return servicesOf(state.jobs.where(namesOfJob, plain(name)))
     .filter((member) => hasName(member, name) || plain(member.key) === plain(name))
     .toSorted((a, b) => rank(a) - rank(b))[0];
+}
+
+function namesOfJob(job: Job): readonly string[] {
+  return servicesOf([job]).flatMap((member) => [
+    plain(member.key),
+    ...namesOf(member).flatMap((name) => name?.toLowerCase() ?? []),
+  ]);
 }
 
 function plain(name: string): string {

@@ -1,7 +1,7 @@
 import { fault } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { isTerminal } from "../../../state/task.ts";
+import { dataOfTask, nameOfVolume } from "../../../state/indexes.ts";
 import { usesData, type VolumeRecord } from "../../../state/volume.ts";
 import { dateOf } from "./date.ts";
 import type { QueryResult } from "./query.ts";
@@ -11,10 +11,14 @@ import type { VolumeView } from "./types.ts";
  * Lists where data is, sorted by name and slot. `volume`: only the data with this name, or null.
  */
 export function listVolumes(state: ClusterState, volume: string | null): QueryResult {
-  const all = [...state.volumes.values()];
-  const records = volume === null ? all : all.filter(({ name }) => name === volume);
+  const { volumes } = state;
+  const records = volume === null ? [...volumes.values()] : volumes.where(nameOfVolume, volume);
   if (volume !== null && records.length === 0) {
-    const hint = didYouMean(volume, new Set(all.map(({ name }) => name)), "orch volume ls");
+    const hint = didYouMean(
+      volume,
+      new Set([...volumes.values()].flatMap(nameOfVolume)),
+      "orch volume ls",
+    );
     const message = `The cluster has no record of a volume "${volume}"`;
     return { kind: "refused", fault: fault("not-found", message, hint, { volume }) };
   }
@@ -30,9 +34,9 @@ export function listVolumes(state: ClusterState, volume: string | null): QueryRe
 function volumeView(state: ClusterState, record: VolumeRecord): VolumeView {
   const { name, slot, job, createdAtMs } = record;
   const node = state.nodes.get(record.node);
-  const tasks = state
-    .tasksOfNode(record.node)
-    .filter((task) => !isTerminal(task.state) && usesData(task, record));
+  const tasks = state.tasks
+    .where(dataOfTask, name)
+    .filter((task) => task.node === record.node && usesData(task, record));
   return {
     name,
     slot,

@@ -7,10 +7,11 @@ import { same } from "../../../../state/equal.ts";
 import { cameWithJob } from "../../../../state/swarm/ids.ts";
 import { STACK_LABEL } from "../../../../state/swarm/names.ts";
 import { dateOf } from "../../../core/views/date.ts";
-import { configEntries, type ConfigEntry, serviceEntries, shownData } from "../catalog.ts";
+import { configEntries, type ConfigEntry, jobTerm, serviceEntries, shownData } from "../catalog.ts";
 import { type DockerCall, type Endpoint, ok, type Question, type Reply } from "../endpoint.ts";
 import { dockerError, notFound, outOfSequence, rpcError, unsupported } from "../errors.ts";
 import { inspecting, listing } from "../reads.ts";
+import { filterSearch, nameTerm, referenceSearch } from "../search.ts";
 import { byLabels, byPrefix, byValue, type Filter, matcher, pick, versionOf } from "../select.ts";
 import { struct } from "../spec/shape.ts";
 import { bodyOf, REMOVED, text, textMap, UPDATED, write } from "./writes.ts";
@@ -70,7 +71,7 @@ const ID_BY_NAME: Question<string> = {
   schema: z.string(),
   answer: ({ state }, _request, input) => {
     const { kind, name } = z.object({ kind: kindSchema, name: z.string() }).parse(input);
-    return configEntries(state, kind)
+    return configEntries(state, kind, [nameTerm(name)])
       .filter((entry) => entry.name.toLowerCase() === name.toLowerCase())
       .map(({ id }) => id);
   },
@@ -94,11 +95,11 @@ const TARGET: Question<z.infer<typeof targetSchema>> = {
   schema: targetSchema,
   answer: ({ state }, { id }, input) => {
     const kind = kindSchema.parse(input);
-    const entries = configEntries(state, kind);
+    const entries = configEntries(state, kind, referenceSearch(id));
     if (cameWithJob(kind, id) && !entries.some((each) => each.id === id)) return [];
     const entry = pick(kind, entries, id);
     const { job, name, version, modifiedIndex: index } = entry.config;
-    const owners = serviceEntries(state)
+    const owners = serviceEntries(state, [jobTerm(job ?? "")])
       .filter((service) => service.job.name === job)
       .filter(({ spec }) =>
         spec.files.some((file) => !file.external && file.kind === kind && file.name === name),
@@ -218,13 +219,13 @@ export const CONFIG_ENDPOINTS: readonly Endpoint[] = kindSchema.options.flatMap(
   (kind): Endpoint[] => [
     listing(`/${kind}s`, ({ state }, request) =>
       results(
-        configEntries(state, kind)
+        configEntries(state, kind, filterSearch(request))
           .filter(matcher(request, FILTERS))
           .map((entry) => show(state, kind, entry)),
       ),
     ),
     inspecting(`/${kind}s/{id}`, ({ state }, { id }) =>
-      show(state, kind, pick(kind, configEntries(state, kind), id))(),
+      show(state, kind, pick(kind, configEntries(state, kind, referenceSearch(id)), id))(),
     ),
     {
       method: "POST",

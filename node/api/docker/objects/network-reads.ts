@@ -13,6 +13,7 @@ import {
   type Reply,
 } from "../endpoint.ts";
 import { notFound } from "../errors.ts";
+import { nameTerm, referenceSearch, type Search, stackSearch } from "../search.ts";
 import { byLabels, byValue, type Filter, filtersOf, isSet, matcher, pick } from "../select.ts";
 import { INGRESS, PREDEFINED, settingsOf, showNetwork, withPrefix } from "./network-shape.ts";
 import { addressOf } from "./node-shape.ts";
@@ -62,8 +63,8 @@ function matches(text: string, pattern: string): boolean {
   }
 }
 
-function listed(state: ClusterState): readonly NetworkEntry[] {
-  return [INGRESS, ...networkEntries(state).filter(({ id }) => id !== INGRESS.id)];
+function listed(state: ClusterState, search: Search): readonly NetworkEntry[] {
+  return [INGRESS, ...networkEntries(state, search).filter(({ id }) => id !== INGRESS.id)];
 }
 
 function describe(state: ClusterState, entry: NetworkEntry): ClusterNetwork {
@@ -87,7 +88,7 @@ function usersOf(
 ): object {
   const services =
     entry === INGRESS
-      ? serviceEntries(state).filter(({ spec }) => ingressPorts(spec).length > 0)
+      ? serviceEntries(state, null).filter(({ spec }) => ingressPorts(spec).length > 0)
       : entry.members.map(({ service }) => service);
   const Containers: Record<string, object> = {};
   const Services: Record<string, object> = {};
@@ -128,7 +129,7 @@ const LIST: Question<ClusterNetwork> = {
   name: "networks",
   schema: networkSchema,
   answer: ({ state }, request) =>
-    listed(state)
+    listed(state, stackSearch(request))
       .filter(matcher(request, FILTERS))
       .map((entry) => describe(state, entry)),
 };
@@ -139,7 +140,12 @@ export const FIND: Question<ClusterNetwork> = {
   schema: networkSchema,
   answer: ({ state }, request, input) => {
     const { reference, self } = z.object({ reference: z.string(), self: z.string() }).parse(input);
-    const all = new Map([...listed(state), ...PREDEFINED].map((entry) => [entry.id, entry]));
+    const all = new Map(
+      [...listed(state, referenceSearch(reference)), ...PREDEFINED].map((entry) => [
+        entry.id,
+        entry,
+      ]),
+    );
     const found = [...all.values()].filter(
       ({ id, name }) => name === reference || id.startsWith(reference),
     );
@@ -155,7 +161,7 @@ export const NAMED: Question<ClusterNetwork> = {
   name: "network-named",
   schema: networkSchema,
   answer: ({ state }, _request, input) =>
-    [...listed(state), ...PREDEFINED]
+    [...listed(state, [nameTerm(String(input))]), ...PREDEFINED]
       .filter(({ name }) => name === input)
       .map((entry) => describe(state, entry)),
 };

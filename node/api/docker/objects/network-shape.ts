@@ -37,8 +37,9 @@ export function settingsOf(entry: NetworkEntry): Settings {
   return { ...network, labels: { ...network.labels, [STACK_LABEL]: service.job.name } };
 }
 
-function createdAt(state: ClusterState, { record, members }: NetworkEntry): string {
-  if (record !== undefined) return dateOf(record.createdAtMs, state);
+function createdAt(state: ClusterState, entry: NetworkEntry): string {
+  if (entry.record !== undefined) return dateOf(entry.record.createdAtMs, state);
+  const { members } = entry;
   const times =
     members.length > 0
       ? members.map(({ service }) => service.record.createdAtMs)

@@ -66,7 +66,7 @@ const UNUSED: Question<z.infer<typeof unusedSchema>> = {
             (record?.createdAtMs ?? 0) + state.dateOffsetMs <= dateMsOf(value, Number(input)),
         ),
     });
-    return networkEntries(state)
+    return networkEntries(state, null)
       .filter((entry) => entry.members.length === 0 && isChosen(entry))
       .flatMap(({ name, record }) =>
         record === undefined ? [] : { name, createdIndex: record.createdIndex },

@@ -1,15 +1,17 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
+import { nodeId } from "../../../../state/ids.ts";
 import { editIndex } from "../../../../state/maintenance.ts";
 import { isLine, LABEL_KEY, MAX_LINE } from "../../../../state/names.ts";
 import type { NodeRecord } from "../../../../state/node-record.ts";
 import { nodeRecordSchema, nodeTitleSchema } from "../../../../state/schemas/node.ts";
 import { swarmNodeId } from "../../../../state/swarm/ids.ts";
-import { nodeEntries, type NodeEntry } from "../catalog.ts";
+import { nodeEntries, type NodeEntry, pickNode } from "../catalog.ts";
 import type { DockerCall, Endpoint, Question, Reply } from "../endpoint.ts";
 import { dockerError, notFound, outOfSequence, rpcError, unsupported } from "../errors.ts";
 import { inspecting, listing } from "../reads.ts";
-import { byLabels, byPrefix, type Filter, isSet, matcher, pick, versionOf } from "../select.ts";
+import { idSearch } from "../search.ts";
+import { byLabels, byPrefix, type Filter, isSet, matcher, versionOf } from "../select.ts";
 import { availabilityOf, showNode } from "./node-shape.ts";
 import { struct } from "../spec/shape.ts";
 import { bodyOf, text, textMap, UPDATED, write } from "./writes.ts";
@@ -49,13 +51,13 @@ function allOrNone(name: string, all: string, none: string): Filter<NodeEntry> {
 const TARGET: Question<NodeRecord> = {
   name: "node-target",
   schema: nodeRecordSchema,
-  answer: ({ state }, { id }) => [pick("node", nodeEntries(state), id).node],
+  answer: ({ state }, { id }) => [pickNode(state, id).node],
 };
 
 const IS_MEMBER: Question<boolean> = {
   name: "node-is-member",
   schema: z.boolean(),
-  answer: ({ state }, _request, id) => [[...state.nodes.keys()].some((each) => each === id)],
+  answer: ({ state }, _request, id) => [state.nodes.has(nodeId(String(id)))],
 };
 
 /** Unchanged labels are left out, so that the node's own settings can still change them. */
@@ -120,13 +122,11 @@ async function remove(call: DockerCall): Promise<Reply> {
 
 export const NODE_ENDPOINTS: readonly Endpoint[] = [
   listing("/nodes", (world, request) =>
-    nodeEntries(world.state)
+    nodeEntries(world.state, idSearch(request))
       .filter(matcher(request, FILTERS))
       .map((entry) => showNode(world, entry)),
   ),
-  inspecting("/nodes/{id}", (world, { id }) =>
-    showNode(world, pick("node", nodeEntries(world.state), id)),
-  ),
+  inspecting("/nodes/{id}", (world, { id }) => showNode(world, pickNode(world.state, id))),
   { method: "POST", path: "/nodes/{id}/update", questions: [TARGET], run: update },
   { method: "DELETE", path: "/nodes/{id}", questions: [TARGET, IS_MEMBER], run: remove },
 ];

@@ -1,9 +1,10 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import type { OrchError } from "../../../../lib/errors.ts";
+import type { Job } from "../../../../state/job.ts";
 import { nodeIdSchema } from "../../../../state/schemas/ids.ts";
 import { swarmNodeId } from "../../../../state/swarm/ids.ts";
-import { dataNames, engineKey, withTemplate } from "../../../../state/volume.ts";
+import { dataNames, engineKey, type VolumeRecord, withTemplate } from "../../../../state/volume.ts";
 import {
   type DockerCall,
   type Endpoint,
@@ -32,18 +33,29 @@ const recordSchema = z.object({
   hasService: z.boolean(),
 });
 
-/** The data that the cluster expects on the engine of the node in the input. */
+/** Stands for all names that are known only when their templates are filled in. */
+const TEMPLATE = "{{";
+
+function engineNameOf({ name }: VolumeRecord): readonly string[] {
+  return [name.includes(TEMPLATE) ? TEMPLATE : name];
+}
+
+function mountedBy({ removing, spec }: Job): readonly string[] {
+  return removing ? [] : [...dataNames(spec)];
+}
+
+/**
+ * The data that the cluster expects on the engine of the node in the input. If the path names a
+ * volume, others may be left out.
+ */
 const RECORDS: Question<z.infer<typeof recordSchema>> = {
   name: "volume-records",
   schema: recordSchema,
-  answer: ({ state }, _request, input) => {
+  answer: ({ state }, { id }, input) => {
     const self = state.findNode(z.string().parse(input));
-    const mounted = new Set(
-      [...state.jobs.values()].flatMap((job) =>
-        job.removing ? [] : Array.from(dataNames(job.spec)),
-      ),
-    );
-    return [...state.volumes.values()].flatMap(({ name, slot, node }) => {
+    const records =
+      id === "" ? [...state.volumes.values()] : state.volumes.where(engineNameOf, id, TEMPLATE);
+    return records.flatMap(({ name, slot, node }) => {
       const holder = state.nodes.get(node);
       if (self === undefined || holder === undefined) return [];
       if (engineKey(holder) !== engineKey(self)) return [];
@@ -52,7 +64,8 @@ const RECORDS: Question<z.infer<typeof recordSchema>> = {
         "Node.Hostname": holder.name,
         "Node.ID": swarmNodeId(node),
       }).reduce((text, [template, value]) => withTemplate(text, template, value), name);
-      return { volume: name, slot, node, engineName, hasService: mounted.has(name) };
+      const hasService = state.jobs.hasAny(mountedBy, name);
+      return { volume: name, slot, node, engineName, hasService };
     });
   },
 };

@@ -1,17 +1,18 @@
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { stackLabels } from "../../../../state/swarm/names.ts";
-import { nodeEntries, type ServiceEntry } from "../catalog.ts";
+import { pickNode, serviceEntries, type ServiceEntry } from "../catalog.ts";
 import type { DockerRequest, Endpoint, World } from "../endpoint.ts";
 import { dockerError } from "../errors.ts";
 import { inspecting, listing } from "../reads.ts";
-import { byLabels, byPrefix, byValue, filtersOf, isSet, matcher, pick } from "../select.ts";
+import { filterSearch } from "../search.ts";
+import { byLabels, byPrefix, byValue, filtersOf, isSet, matcher } from "../select.ts";
 import { withDefaults } from "../spec/show.ts";
 import { sceneOf } from "./scene.ts";
 import { serviceStatus, showService } from "./service-shape.ts";
 import {
-  allTasks,
   asLastSeen,
   pickTask,
+  searchTasks,
   shownNode,
   type TaskEntry,
   taskName,
@@ -63,23 +64,21 @@ function listServices({ state }: World, request: DockerRequest): readonly object
     ...showService(scene, service),
     ServiceStatus: isSet(request, "status") ? serviceStatus(scene, service) : undefined,
   });
-  return scene.services.filter(matches).map(show);
+  return serviceEntries(state, filterSearch(request)).filter(matches).map(show);
 }
 
 function listTasks({ state, dateMs }: World, request: DockerRequest): readonly object[] {
   const scene = sceneOf(state);
   const filters = filtersOf(request);
   const services = filters.get("service")?.map((reference) => scene.pick(reference));
-  const nodes = new Set(
-    filters.get("node")?.map((each) => pick("node", nodeEntries(state), each).id),
-  );
+  const nodes = filters.get("node")?.map((each) => pickNode(state, each));
   const wrong = filters.get("desired-state")?.find((value) => !TASK_STATE.test(value));
   if (wrong !== undefined) throw dockerError(500, `Invalid desired-state filter: '${wrong}'`);
   const matches = matcher<TaskEntry>(request, {
     id: byPrefix(({ id }) => id),
     name: byPrefix((entry) => taskName(scene, entry)),
     label: byLabels(({ task, service }) => labelsOf(task.job, (service ?? task).spec)),
-    node: ({ task }) => nodes.has(shownNode(scene, task) ?? ""),
+    node: ({ task }) => nodes?.some(({ id }) => id === shownNode(scene, task)) === true,
     "desired-state": ({ desired }, values) => values.some((each) => each.toLowerCase() === desired),
     runtime: (_, values) => values.includes("container") || values.includes(""),
     // These two choose the candidates below.
@@ -87,10 +86,13 @@ function listTasks({ state, dateMs }: World, request: DockerRequest): readonly o
     "_up-to-date": () => true,
   });
   const choose = filters.has("_up-to-date") ? upToDateTasks : tasksOf;
+  const chosen = (): readonly ServiceEntry[] => services ?? serviceEntries(state, null);
   const candidates =
     services === undefined && choose === tasksOf
-      ? allTasks(scene)
-      : [...new Set(services ?? scene.services)].flatMap((service) => choose(scene, service));
+      ? searchTasks(scene, request, nodes)
+      : [...new Map(chosen().map((each) => [each.id, each])).values()].flatMap((service) =>
+          choose(scene, service),
+        );
   const shown =
     choose === tasksOf ? candidates.map((each) => asLastSeen(scene, each, dateMs)) : candidates;
   return shown.filter(matches).map((entry) => showTask(scene, entry));

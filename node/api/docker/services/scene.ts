@@ -4,12 +4,14 @@ import { ingressPorts } from "../../../../state/overlay/membership.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import {
   type NetworkEntry,
-  networkEntries,
+  networkNamed,
   type ServiceEntry,
   serviceEntries,
+  servicesIn,
   shownNetworks,
 } from "../catalog.ts";
 import { INGRESS } from "../objects/network-shape.ts";
+import { referenceSearch } from "../search.ts";
 import { pick } from "../select.ts";
 import { type References, referencesOf } from "../spec/references.ts";
 import { showSpec } from "../spec/show.ts";
@@ -32,29 +34,36 @@ export function sceneOf(state: ClusterState): Scene {
 export class Scene {
   readonly state: ClusterState;
   readonly index: number;
-  readonly services: readonly ServiceEntry[];
   readonly references: References;
-  readonly #byKey: ReadonlyMap<string, ServiceEntry>;
-  readonly #networks: ReadonlyMap<string, NetworkEntry>;
+  /** The services of each job that was asked for, by their names. */
+  readonly #services = new Map<string, ReadonlyMap<string, ServiceEntry>>();
+  readonly #networks = new Map<string, NetworkEntry>();
 
   constructor(state: ClusterState) {
     this.state = state;
     this.index = state.lastIndex;
-    this.services = serviceEntries(state);
     this.references = referencesOf(state);
-    this.#byKey = new Map(
-      this.services.map((each) => [`${each.job.name}.${each.spec.name}`, each]),
-    );
-    this.#networks = new Map(networkEntries(state).map((each) => [each.name, each]));
   }
 
   /** Finds a service by a client's reference. Throws if there is none. */
   pick(reference: string): ServiceEntry {
-    return pick("service", this.services, reference);
+    return pick("service", serviceEntries(this.state, referenceSearch(reference)), reference);
   }
 
   service(job: string, name: string): ServiceEntry | undefined {
-    return this.#byKey.get(`${job}.${name}`);
+    let services = this.#services.get(job);
+    if (services === undefined) {
+      const entries = servicesIn(this.state, this.state.jobs.inOrder(new Set([job])));
+      services = new Map(entries.map((each) => [each.spec.name, each]));
+      this.#services.set(job, services);
+    }
+    return services.get(name);
+  }
+
+  #network(name: string): NetworkEntry | undefined {
+    const entry = this.#networks.get(name) ?? networkNamed(this.state, name);
+    if (entry !== undefined) this.#networks.set(name, entry);
+    return entry;
   }
 
   show(job: string, spec: ServiceSpec): DockerSpec {
@@ -67,7 +76,7 @@ export class Scene {
     spec: ServiceSpec,
   ): readonly { readonly entry: NetworkEntry; readonly isOverlay: boolean }[] {
     const joined = shownNetworks(spec).flatMap((network) => {
-      const entry = this.#networks.get(networkKey(job, network));
+      const entry = this.#network(networkKey(job, network));
       return entry === undefined ? [] : { entry, isOverlay: network.driver === undefined };
     });
     return ingressPorts(spec).length === 0

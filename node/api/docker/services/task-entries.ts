@@ -7,7 +7,9 @@ import { swarmNodeId, swarmTaskId } from "../../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../../state/swarm/names.ts";
 import { isTerminal, type Task } from "../../../../state/task.ts";
 import { mayStillServe } from "../../../../state/lost-task.ts";
-import type { ServiceEntry } from "../catalog.ts";
+import { jobsOf, type NodeEntry, type ServiceEntry, stackOf } from "../catalog.ts";
+import type { DockerRequest } from "../endpoint.ts";
+import { idSearch, idTerms, referenceSearch, stackSearch, stackTerm } from "../search.ts";
 import { pick } from "../select.ts";
 import type { Scene } from "./scene.ts";
 
@@ -49,13 +51,50 @@ function desiredOf(task: Task): TaskEntry["desired"] {
   return isLive(task) ? "running" : "shutdown";
 }
 
-export function allTasks(scene: Scene): readonly TaskEntry[] {
-  return entriesOf(scene, [...scene.state.tasks.values()]);
+/** A task without a node may still be shown on one. See `shownNode`. */
+const UNPLACED = "unplaced";
+
+function termsOfTask(task: Task): readonly string[] {
+  const { job, spec, node } = task;
+  return [
+    ...idTerms(idOf(task)),
+    stackTerm(stackOf(job, spec) ?? ""),
+    ...(node === null && isGlobal(spec) ? [UNPLACED] : []),
+  ];
+}
+
+/** Returns at least the tasks that match the request's filters. `nodes` are those of its filter. */
+export function searchTasks(
+  scene: Scene,
+  request: DockerRequest,
+  nodes: readonly NodeEntry[] | undefined,
+): readonly TaskEntry[] {
+  const { state } = scene;
+  const along = (search: readonly string[], others: readonly Task[]): readonly TaskEntry[] => {
+    const tasks = [...state.tasks.where(termsOfTask, ...search), ...others];
+    return entriesOf(scene, state.tasks.inOrder(new Set(tasks.map(({ id }) => id))));
+  };
+  const stack = stackSearch(request);
+  // A task has the present labels of its service, unless that was removed.
+  if (stack !== null)
+    return along(
+      stack,
+      jobsOf(state, stack).flatMap(({ name }) => state.tasksOfJob(name)),
+    );
+  if (nodes !== undefined)
+    return along(
+      [UNPLACED],
+      nodes.flatMap(({ node }) => state.tasksOfNode(node.id)),
+    );
+  const byId = idSearch(request);
+  return byId === null ? entriesOf(scene, [...state.tasks.values()]) : along(byId, []);
 }
 
 export function tasksOf(scene: Scene, service: ServiceEntry): readonly TaskEntry[] {
   const slots = scene.state.slotsOfJob(service.job.name).get(service.spec.name)?.values() ?? [];
-  return entriesOf(scene, [...slots].flat()).filter((entry) => entry.service === service);
+  return entriesOf(scene, [...slots].flat()).filter(
+    (entry) => entry.service?.record === service.record,
+  );
 }
 
 /** The tasks by which the Docker CLI decides whether a service has converged. */
@@ -96,7 +135,7 @@ export function asLastSeen(scene: Scene, entry: TaskEntry, dateMs: number): Task
 export function pickTask(scene: Scene, reference: string): TaskEntry {
   // The name of a task ends with its id.
   const start = reference.slice(reference.lastIndexOf(".") + 1);
-  const tasks = [...scene.state.tasks.values()].filter((task) => idOf(task).startsWith(start));
+  const tasks = scene.state.tasks.where(termsOfTask, ...referenceSearch(start));
   const named = entriesOf(scene, tasks).map((entry) => ({
     id: entry.id,
     name: taskName(scene, entry),

@@ -1,5 +1,7 @@
 import { z } from "zod";
 import { faultOf } from "../../../../lib/errors.ts";
+import { portKey } from "../../../../state/allocation.ts";
+import { portsOfJob } from "../../../../state/indexes.ts";
 import { networkKeys } from "../../../../state/overlay/networks.ts";
 import { serviceSchema } from "../../../../state/schemas/service.ts";
 import { hasSameTasks } from "../../../../state/service-change.ts";
@@ -8,7 +10,7 @@ import { swarmServiceId } from "../../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../../state/swarm/names.ts";
 import type { UserCommand } from "../../../core/request.ts";
 import { checkPorts } from "../../overlay-routes.ts";
-import type { ServiceEntry } from "../catalog.ts";
+import { serviceEntries, type ServiceEntry, servicesIn } from "../catalog.ts";
 import {
   type DockerCall,
   type DockerRequest,
@@ -18,6 +20,7 @@ import {
   type Reply,
 } from "../endpoint.ts";
 import { dockerError, outOfSequence, rpcError } from "../errors.ts";
+import { nameTerm } from "../search.ts";
 import { versionOf } from "../select.ts";
 import { withName } from "../spec/names.ts";
 import { knownMinor } from "../spec/newer-fields.ts";
@@ -55,7 +58,11 @@ const CREATION: Question<Draft> = {
     const { job, service, warnings } = readSpec(scene.references, body, null);
     const name = swarmServiceName(job, service);
     requireOwnPorts(scene, service, null);
-    if (scene.services.some((other) => other.name.toLowerCase() === name.toLowerCase()))
+    if (
+      serviceEntries(state, [nameTerm(name)]).some(
+        (other) => other.name.toLowerCase() === name.toLowerCase(),
+      )
+    )
       throw rpcError(
         "AlreadyExists",
         `name conflicts with an existing object: service ${name} already exists`,
@@ -229,7 +236,7 @@ function checkAuthSource(
 }
 
 /** Throws if another service has a port that this one newly asks for. Host ports may be shared. */
-function requireOwnPorts(scene: Scene, service: ServiceSpec, old: ServiceEntry | null): void {
+function requireOwnPorts({ state }: Scene, service: ServiceSpec, old: ServiceEntry | null): void {
   const kept = new Set(
     old === null || isStopped(old)
       ? []
@@ -237,14 +244,15 @@ function requireOwnPorts(scene: Scene, service: ServiceSpec, old: ServiceEntry |
   );
   for (const own of endpointPorts(asSubmitted(service))) {
     if (own.PublishedPort === undefined || kept.has(JSON.stringify(own))) continue;
-    for (const other of scene.services) {
+    const key = portKey({ host: own.PublishedPort, protocol: own.Protocol });
+    for (const other of servicesIn(state, state.jobs.where(portsOfJob, key))) {
       const taken = endpointPorts(other.spec).find(
         (port) =>
           port.PublishedPort === own.PublishedPort &&
           port.Protocol === own.Protocol &&
           (port.PublishMode === "ingress" || own.PublishMode === "ingress"),
       );
-      if (taken === undefined || other === old || isStopped(other)) continue;
+      if (taken === undefined || other.record === old?.record || isStopped(other)) continue;
       const kind = taken.PublishMode === "ingress" ? "an ingress" : "a host-published";
       throw rpcError(
         "InvalidArgument",

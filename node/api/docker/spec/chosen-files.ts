@@ -15,15 +15,16 @@ export function withChosenFiles(references: References, { TaskTemplate }: Docker
     ...Configs.map((each) => each.ConfigID),
     ...Secrets.map((each) => each.SecretID),
   ]);
-  const configs = references.configs.filter(({ id }) => ids.has(id));
-  return { ...references, configs, secrets: references.secrets.filter(({ id }) => ids.has(id)) };
+  const files: References["files"] = (kind, reference) =>
+    references.files(kind, reference).filter(({ id }) => ids.has(id));
+  return { ...references, files };
 }
 
 /** Replaces each content of the job for which the client has chosen one that a user has created. */
 export function withSharedFiles(chosen: References, job: string, spec: ServiceSpec): ServiceSpec {
   const files = spec.files.map((file) => {
     const name = swarmConfigName({ job, name: file.name });
-    const found = file.external ? undefined : findFile(chosen[`${file.kind}s`], job, name);
+    const found = file.external ? undefined : findFile(chosen, file.kind, job, name);
     if (found === undefined || found.job !== undefined) return file;
     return { ...file, external: true, name, version: 0, isFolder: false };
   });

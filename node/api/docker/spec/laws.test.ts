@@ -6,6 +6,7 @@ import { hasSameTasks } from "../../../../state/service-change.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { parseText } from "../../../../test/fixtures/compose.ts";
 import { clusterWith, KEYS } from "../../../../test/fixtures/every-key.ts";
+import { listedReferences } from "../../../../test/fixtures/references.ts";
 import { examineSpec, type OldService, readSpec } from "./read.ts";
 import { type References, referencesOf } from "./references.ts";
 import { type DockerSpec, isObject } from "./shape.ts";
@@ -36,15 +37,13 @@ const RECORDED = fixture("recorded.jsonl")
   .map((line): Recorded => JSON.parse(line));
 
 const thing = (name: string): { id: string; name: string } => ({ id: `id-of-${name}`, name });
-const THINGS: References = {
-  networks: [
+const THINGS: References = listedReferences(
+  [
     ...["spec-net", "spec_default", "host", "bridge"].map(thing),
     { ...thing("spec_back"), settings: { isInternal: true } },
   ],
-  configs: [thing("spec-conf")],
-  secrets: [thing("spec-key")],
-  services: [],
-};
+  { config: [thing("spec-conf")], secret: [thing("spec-key")] },
+);
 
 function unspelled({ spelling: _spelling, ...service }: ServiceSpec): ServiceSpec {
   return service;

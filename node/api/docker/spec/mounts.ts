@@ -151,7 +151,7 @@ function readFile(
     refuse(rpcError("InvalidArgument", `malformed ${kind} reference, no target provided`));
     return [];
   }
-  const owner = findFile(references[`${kind}s`], job, name)?.job;
+  const owner = findFile(references, kind, job, name)?.job;
   if (owner !== undefined && owner !== job) {
     const hint = `Create one for both with \`docker ${kind} create\`.`;
     refuse(

@@ -34,17 +34,25 @@ export function identityIn(job: string, name: string, { Name, Labels }: DockerSp
  * that has it, so that the replicated state refuses the new one.
  */
 export function newIdentity({ services }: References, spec: DockerSpec): Identity {
-  const twin = services.find(({ name }) => name.toLowerCase() === spec.Name.toLowerCase());
+  const twin = services(spec.Name).find(
+    ({ name }) => name.toLowerCase() === spec.Name.toLowerCase(),
+  );
   if (twin !== undefined) return identityIn(twin.job, twin.service, spec);
   const stack = spec.Labels[STACK_LABEL] ?? "";
-  const sibling = stack === "" ? undefined : services.find((each) => each.stack === stack);
-  const jobs = services.map(({ job }) => job);
+  const sibling = stack === "" ? undefined : services(stack).find((each) => each.stack === stack);
+  const jobs = (name: string): readonly string[] => services(name).map(({ job }) => job);
   const job = NAME.test(stack)
     ? stack
     : (sibling?.job ?? freeName(jobNameFrom(stack) || jobNameFrom(spec.Name), jobs));
   const short = nameInStack(stack, spec.Name) ?? "";
-  const taken = services.filter((each) => each.job === job).map(({ service }) => service);
-  return identityIn(job, freeName(isServiceName(short) ? short : spec.Name, taken), spec);
+  const taken = services(job)
+    .filter((each) => each.job === job)
+    .map(({ service }) => service);
+  return identityIn(
+    job,
+    freeName(isServiceName(short) ? short : spec.Name, () => taken),
+    spec,
+  );
 }
 
 /** Gives the body of a request this name if it has none. */
@@ -53,10 +61,11 @@ export function withName(body: unknown, Name: string): unknown {
   return data?.Name === "" ? { ...data, Name } : body;
 }
 
-function freeName(wanted: string, names: readonly string[]): string {
-  const taken = new Set(names.map((name) => name.toLowerCase()));
+function freeName(wanted: string, namesLike: (name: string) => readonly string[]): string {
+  const isTaken = (name: string): boolean =>
+    namesLike(name).some((each) => each.toLowerCase() === name.toLowerCase());
   let name = wanted;
-  for (let number = 2; taken.has(name.toLowerCase()); number++)
+  for (let number = 2; isTaken(name); number++)
     name = `${wanted.slice(0, MAX_NAME - `-${number}`.length)}-${number}`;
   return name;
 }

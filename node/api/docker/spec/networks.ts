@@ -57,10 +57,11 @@ function readNetworks(attachments: DockerTask["Networks"], context: Context): Fi
 function networkOf({ Target: key }: Attachment, { job, references, old }: Context): NetworkSpec {
   const joined = old && shownNetworks(old).find((each) => networkKey(job, each) === key);
   if (joined) return joined;
-  const { job: owner = job, settings } = references.networks.find(({ name }) => name === key) ?? {};
+  const { job: owner = job, settings } =
+    references.networks(key).find(({ name }) => name === key) ?? {};
   const own = owner === job ? nameInStack(job, key) : null;
   if (own !== null) return { name: own, ...settings };
-  const isTaken = references.networks.some(({ name }) => name === `${job}_${key}`);
+  const isTaken = references.networks(`${job}_${key}`).some(({ name }) => name === `${job}_${key}`);
   const names = { name: isTaken ? `named-${key}` : key, engineName: key };
   return owner === job ? { ...names, ...settings } : { ...names, isExternal: true };
 }

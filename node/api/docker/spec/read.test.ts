@@ -7,6 +7,7 @@ import { STACK_LABEL } from "../../../../state/swarm/names.ts";
 import { idOf, serviceSpec, TestCluster } from "../../../../test/fixtures/cluster.ts";
 import { webOf } from "../../../../test/fixtures/compose.ts";
 import { dockerRequest } from "../../../../test/fixtures/docker-api.ts";
+import { listedReferences } from "../../../../test/fixtures/references.ts";
 import { errorAnswer } from "../errors.ts";
 import { examineSpec, type ReadService, readSpec } from "./read.ts";
 import { type References, referencesOf } from "./references.ts";
@@ -15,12 +16,10 @@ import { valueAt, withValue } from "./table.ts";
 
 type Values = Readonly<Record<string, unknown>>;
 
-const THINGS: References = {
-  networks: ["shop_default", "host", "ingress"].map((name) => ({ id: `id-${name}`, name })),
-  configs: [],
-  secrets: [{ id: "1", name: "other_key", job: "other" }],
-  services: [],
-};
+const THINGS: References = listedReferences(
+  ["shop_default", "host", "ingress"].map((name) => ({ id: `id-${name}`, name })),
+  { config: [], secret: [{ id: "1", name: "other_key", job: "other" }] },
+);
 const SOCKET = { Source: "/var/run/docker.sock", Target: "/var/run/docker.sock" };
 
 /** In a path, `T.` stands for the task's template, and `C.` for its container. */

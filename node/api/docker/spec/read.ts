@@ -134,7 +134,7 @@ function withNames(
   const TaskTemplate = { ...(Networks && { Networks }), ...spec.TaskTemplate };
   const network = (target: string): string => {
     try {
-      return pick("network", references.networks, target).name;
+      return pick("network", references.networks(target), target).name;
     } catch (error) {
       if (!(error instanceof OrchError)) throw error;
       refusals.push(error);
@@ -144,7 +144,7 @@ function withNames(
   const file = (kind: "config" | "secret", name: string, id: string): string => {
     if (id === "" || name === "")
       refusals.push(rpcError("InvalidArgument", `malformed ${kind} reference`));
-    else if (!references[`${kind}s`].some((each) => each.id === id && each.name === name))
+    else if (!references.files(kind, id).some((each) => each.id === id && each.name === name))
       refusals.push(rpcError("InvalidArgument", `${kind} not found: ${name}`));
     return "";
   };

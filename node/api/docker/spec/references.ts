@@ -1,9 +1,18 @@
 import type { ClusterState } from "../../../../state/cluster.ts";
 import type { ConfigKind } from "../../../../state/config.ts";
 import type { NetworkSpec } from "../../../../state/spec.ts";
-import { STACK_LABEL, swarmConfigName } from "../../../../state/swarm/names.ts";
-import { configEntries, networkEntries, type NetworkEntry, serviceEntries } from "../catalog.ts";
+import { swarmNetworkId } from "../../../../state/swarm/ids.ts";
+import { swarmConfigName } from "../../../../state/swarm/names.ts";
+import {
+  configEntries,
+  jobTerm,
+  networkEntries,
+  type NetworkEntry,
+  serviceEntries,
+  stackOf,
+} from "../catalog.ts";
 import { INGRESS, PREDEFINED } from "../objects/network-shape.ts";
+import { nameTerm, referenceSearch, stackTerm } from "../search.ts";
 
 interface Reference {
   readonly id: string;
@@ -22,51 +31,71 @@ export interface FileReference extends Reference {
   readonly job?: string | undefined;
 }
 
-/** The things that a spec can refer to, and the names that a new service cannot have. */
-export interface References {
-  readonly networks: readonly NetworkReference[];
-  readonly configs: readonly FileReference[];
-  readonly secrets: readonly FileReference[];
-  readonly services: readonly {
-    /** The name for Docker's tools. */
-    readonly name: string;
-    readonly job: string;
-    readonly service: string;
-    readonly stack: string | undefined;
-  }[];
+interface ServiceReference {
+  /** The name for Docker's tools. */
+  readonly name: string;
+  readonly job: string;
+  readonly service: string;
+  readonly stack: string | undefined;
 }
 
-export const NO_REFERENCES: References = { networks: [], configs: [], secrets: [], services: [] };
+/**
+ * The things that a spec can refer to, and the names that a new service cannot have. Each function
+ * returns at least those things that the name or id may mean.
+ */
+export interface References {
+  readonly networks: (reference: string) => readonly NetworkReference[];
+  /** The id of the network with exactly this name. */
+  readonly networkId: (name: string) => string;
+  readonly files: (kind: ConfigKind, reference: string) => readonly FileReference[];
+  /** `name` may be that of a service, a job or a stack. */
+  readonly services: (name: string) => readonly ServiceReference[];
+}
+
+export const NO_REFERENCES: References = {
+  networks: () => [],
+  networkId: (name) => swarmNetworkId(name, undefined),
+  files: () => [],
+  services: () => [],
+};
 
 export function referencesOf(state: ClusterState): References {
-  const files = (kind: ConfigKind): readonly FileReference[] =>
-    configEntries(state, kind).map(({ id, config }) => ({
-      id,
-      name: swarmConfigName(config),
-      job: config.job ?? undefined,
-    }));
-  const networks = [...networkEntries(state), ...PREDEFINED, INGRESS];
+  const builtIn = [...PREDEFINED, INGRESS];
   return {
-    networks: [...new Map(networks.map((each) => [each.name, networkReference(each)])).values()],
-    configs: files("config"),
-    secrets: files("secret"),
-    services: serviceEntries(state).map(({ name, job, spec }) => ({
-      name,
-      job: job.name,
-      service: spec.name,
-      stack: spec.swarmName === undefined ? job.name : spec.labels?.[STACK_LABEL],
-    })),
+    networks: (reference) => {
+      const all = [...networkEntries(state, referenceSearch(reference)), ...builtIn];
+      return [...new Map(all.map((each) => [each.name, networkReference(each)])).values()];
+    },
+    networkId: (name) =>
+      builtIn.find((each) => each.name === name)?.id ??
+      swarmNetworkId(name, state.networks.get(name)),
+    files: (kind, reference) =>
+      configEntries(state, kind, referenceSearch(reference)).map(({ id, config }) => ({
+        id,
+        name: swarmConfigName(config),
+        job: config.job ?? undefined,
+      })),
+    services: (wanted) =>
+      serviceEntries(state, [nameTerm(wanted), jobTerm(wanted), stackTerm(wanted)]).map(
+        ({ name, job, spec }) => ({
+          name,
+          job: job.name,
+          service: spec.name,
+          stack: stackOf(job.name, spec),
+        }),
+      ),
   };
 }
 
-function networkReference({ id, name, record, members }: NetworkEntry): NetworkReference {
+function networkReference(entry: NetworkEntry): NetworkReference {
+  const { id, name, record } = entry;
   if (record !== undefined)
     return {
       id,
       name,
       settings: { isInternal: record.isInternal, isAttachable: record.isAttachable },
     };
-  const owner = members.find(({ network }) => network.isExternal !== true);
+  const owner = entry.members.find(({ network }) => network.isExternal !== true);
   if (owner === undefined) return { id, name, settings: { isExternal: true } };
   const { isInternal, isAttachable, driver, driverOptions, labels, hasIpv4, hasIpv6, ipam } =
     owner.network;
@@ -85,11 +114,12 @@ function networkReference({ id, name, record, members }: NetworkEntry): NetworkR
 
 /** Finds a config or secret by Docker's name. The job's own content wins over any other. */
 export function findFile(
-  files: readonly FileReference[],
+  references: References,
+  kind: ConfigKind,
   job: string,
   name: string,
 ): FileReference | undefined {
-  const found = files.filter((each) => each.name === name);
+  const found = references.files(kind, name).filter((each) => each.name === name);
   return (
     found.find((each) => each.job === job) ??
     found.find((each) => each.job === undefined) ??

@@ -1,6 +1,5 @@
 import { MONITOR_MS } from "../../../../state/rollout.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
-import { swarmNetworkId } from "../../../../state/swarm/ids.ts";
 import { findFile, type References } from "./references.ts";
 import { toNano } from "./row.ts";
 import { showRollout } from "./service.ts";
@@ -19,9 +18,8 @@ export function showSpec(references: References, job: string, service: ServiceSp
   translated.set(service, { job, spec });
   // An old task may refer to things that are gone.
   return withLinks(spec, {
-    network: (name) =>
-      references.networks.find((each) => each.name === name)?.id ?? swarmNetworkId(name, undefined),
-    file: (kind, name) => findFile(references[`${kind}s`], job, name)?.id ?? "",
+    network: references.networkId,
+    file: (kind, name) => findFile(references, kind, job, name)?.id ?? "",
   });
 }
 
