@@ -1,3 +1,4 @@
+import { present } from "../lib/assert.ts";
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import type { NodeId } from "../state/ids.ts";
@@ -13,34 +14,42 @@ import type { BusyNodes } from "./busy-nodes.ts";
 import { NodePool } from "./placement/node-pool.ts";
 
 interface Entry {
-  job: Job;
-  /** The position among the jobs of the state. */
-  readonly position: number;
+  readonly job: string;
   dueMs: Millis;
 }
 
 /**
  * What one pass leaves for the next one, so that it need not look at every task and rank every node
- * again. The cache never changes what a pass plans.
+ * again. Unless it comes from `assumingSettled`, the cache never changes what a pass plans.
  */
 export class PassCache {
   /** The nodes whose Docker engine has stopped answering. */
   lostEngines: ReadonlyMap<NodeId, NodeRecord> = new Map();
   /** Whether any node is down or has lost its engine. */
   hasLosses = false;
-  /** The newest job. Null if there is none. */
-  newestJob: string | null = null;
-  readonly #entries = new Map<string, Entry>();
-  /** The jobs that need a look. All others are settled until they, a task or any node changes. */
-  readonly #open = new Set<Entry>();
+  /**
+   * The jobs that need a look. All others are settled until they, one of their tasks or the node of
+   * such a task changes. A global service depends on all nodes.
+   */
+  readonly #open = new Map<string, Entry>();
   /** The settled jobs that need a look at their `dueMs`. */
-  readonly #timed = new Set<Entry>();
+  readonly #timed = new Map<string, Entry>();
   #current: Entry | null = null;
   #state: ClusterState | null = null;
+  #nodes: ReadonlyMap<NodeId, NodeRecord> = new Map();
   #nodeChanges = 0;
   #others = "";
   #seenJobChanges = 0;
   #pool: NodePool | null = null;
+
+  /** Returns a cache whose passes look only at these jobs, and at those that change from now on. */
+  static assumingSettled(state: ClusterState, except: Iterable<string>): PassCache {
+    const cache = new PassCache();
+    cache.#readNodes(state);
+    cache.#remember(state);
+    for (const job of except) cache.#reopen(job);
+    return cache;
+  }
 
   /**
    * Begins a pass. Returns the jobs that it must look at, in their order, but rotated to begin with
@@ -53,22 +62,24 @@ export class PassCache {
   ): { readonly jobs: readonly Job[]; readonly wakeAtMs: Millis } {
     this.#follow(state);
     let wakeAtMs = Infinity;
-    for (const entry of this.#timed) {
-      if (entry.dueMs <= now) this.#reopen(entry);
-      else wakeAtMs = Math.min(wakeAtMs, entry.dueMs);
+    for (const { job, dueMs } of this.#timed.values()) {
+      if (dueMs <= now) this.#reopen(job);
+      else wakeAtMs = Math.min(wakeAtMs, dueMs);
     }
     this.#current = null;
-    const open = [...this.#open];
-    for (const entry of open) entry.dueMs = Infinity;
-    const { size } = this.#entries;
-    const first = (this.#entries.get(last ?? "")?.position ?? -1) + 1;
-    const turn = ({ position }: Entry): number => (position < first ? position + size : position);
-    return { jobs: open.toSorted((a, b) => turn(a) - turn(b)).map(({ job }) => job), wakeAtMs };
+    for (const entry of this.#open.values()) {
+      entry.dueMs = Infinity;
+      if (!state.jobs.has(entry.job)) this.#open.delete(entry.job);
+    }
+    const sorted = state.jobs.inOrder(new Set(this.#open.keys()).add(last ?? ""));
+    const first = sorted.findIndex(({ name }) => name === last) + 1;
+    const turns = [...sorted.slice(first), ...sorted.slice(0, first)];
+    return { jobs: turns.filter(({ name }) => this.#open.has(name)), wakeAtMs };
   }
 
   /** Says that the following calls of `lookAgainAt` and `end` are about this job. */
   begin({ name }: Job): void {
-    this.#current = this.#entries.get(name) ?? null;
+    this.#current = this.#open.get(name) ?? null;
   }
 
   /** 0 means the next pass, because the job has got a step or needs room. */
@@ -80,51 +91,54 @@ export class PassCache {
   end(state: ClusterState): void {
     const entry = this.#current;
     this.#current = null;
-    if (entry === null || entry.dueMs === 0 || !standsAlone(state, entry.job)) return;
-    this.#open.delete(entry);
-    if (entry.dueMs !== Infinity) this.#timed.add(entry);
+    if (entry === null || entry.dueMs === 0) return;
+    if (!standsAlone(state, present(state.jobs.get(entry.job), "the job exists"))) return;
+    this.#open.delete(entry.job);
+    if (entry.dueMs !== Infinity) this.#timed.set(entry.job, entry);
   }
 
   /** Forgets everything that the changes of the state since the last pass may have made wrong. */
   #follow(state: ClusterState): void {
-    const hasSameNodes = state === this.#state && state.nodeChanges === this.#nodeChanges;
-    if (!hasSameNodes) this.#readNodes([...state.nodes.values()]);
-    const others = `${state.holdReleasedIndex} ${state.dateOffsetMs}`;
-    const isSame = hasSameNodes && others === this.#others;
+    const isSame = state === this.#state && othersOf(state) === this.#others;
     const changed = isSame ? state.jobChanges.since(this.#seenJobChanges) : null;
-    if (changed === null || changed.includes(null)) {
-      for (const each of [this.#entries, this.#open, this.#timed]) each.clear();
-      this.newestJob = null;
-      for (const job of state.jobs.values()) this.#read(job);
-    } else for (const name of new Set(changed)) this.#read(state.jobs.get(name ?? ""));
+    for (const job of changed ?? state.jobs.keys()) if (job !== null) this.#reopen(job);
+    if (state !== this.#state || state.nodeChanges !== this.#nodeChanges) {
+      if (changed !== null) this.#followNodes(state);
+      this.#readNodes(state);
+    }
+    if (changed === null) this.#timed.clear();
+    this.#remember(state);
+  }
+
+  #followNodes(state: ClusterState): void {
+    for (const node of new Set([...this.#nodes.keys(), ...state.nodes.keys()])) {
+      if (this.#nodes.get(node) === state.nodes.get(node)) continue;
+      for (const { job } of state.tasksOfNode(node)) this.#reopen(job);
+    }
+    for (const { name } of state.jobs.where(globalOfJob, "global")) this.#reopen(name);
+    // Their times may depend on the mass-failure hold.
+    for (const job of this.#timed.keys()) this.#reopen(job);
+  }
+
+  #remember(state: ClusterState): void {
     this.#state = state;
     this.#nodeChanges = state.nodeChanges;
-    this.#others = others;
+    this.#others = othersOf(state);
     this.#seenJobChanges = state.jobChanges.count;
   }
 
-  #readNodes(nodes: readonly NodeRecord[]): void {
+  #readNodes(state: ClusterState): void {
+    this.#nodes = new Map(state.nodes);
+    const nodes = [...state.nodes.values()];
     const lost = nodes.filter(({ engineLostAtMs }) => engineLostAtMs !== null);
     this.lostEngines = new Map(lost.map((node) => [node.id, node]));
     this.hasLosses = lost.length > 0 || nodes.some(({ liveness }) => liveness === "down");
     this.#pool = null;
   }
 
-  #read(job: Job | undefined): void {
-    if (job === undefined) return;
-    let entry = this.#entries.get(job.name);
-    if (entry === undefined) {
-      entry = { job, position: this.#entries.size, dueMs: Infinity };
-      this.#entries.set(job.name, entry);
-      this.newestJob = job.name;
-    }
-    entry.job = job;
-    this.#reopen(entry);
-  }
-
-  #reopen(entry: Entry): void {
-    this.#timed.delete(entry);
-    this.#open.add(entry);
+  #reopen(job: string): void {
+    this.#timed.delete(job);
+    if (!this.#open.has(job)) this.#open.set(job, { job, dueMs: Infinity });
   }
 
   /** Returns the nodes as they are in the state. Call it at most once in a pass. */
@@ -133,6 +147,14 @@ export class PassCache {
     this.#pool ??= new NodePool(state, busy);
     return this.#pool;
   }
+}
+
+function othersOf({ holdReleasedIndex, dateOffsetMs }: ClusterState): string {
+  return `${holdReleasedIndex} ${dateOffsetMs}`;
+}
+
+function globalOfJob({ spec }: Job): readonly string[] {
+  return spec.services.some(isGlobal) ? ["global"] : [];
 }
 
 /**

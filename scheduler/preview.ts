@@ -7,6 +7,7 @@ import type { TaskMessage } from "../state/reason.ts";
 import { isOutdated } from "../state/rollout.ts";
 import { isBatch } from "../state/slots.ts";
 import { isTerminal, type Task, type TaskReport } from "../state/task.ts";
+import { PassCache } from "./pass-cache.ts";
 import { type PassOptions, schedule } from "./schedule.ts";
 
 /*
@@ -15,7 +16,7 @@ import { type PassOptions, schedule } from "./schedule.ts";
  */
 const MAX_ACTIONS = 2_000;
 const MAX_PASSES = 200;
-/** The limit for the number of passes, times the number of tasks and nodes. */
+/** The limit for the number of passes, times the number of nodes and tasks of the job. */
 const MAX_VISITS = 50_000;
 
 export interface Preview {
@@ -32,13 +33,14 @@ export interface Preview {
 
 /**
  * Submits a job to a copy of the state, and lets the scheduler work on it. All tasks of the copy
- * start and stop at once, and are healthy. Does not change `original`.
+ * start and stop at once, and are healthy. Other jobs take part only if they wait for room or
+ * must give way. Does not change `original`.
  */
 export function preview(
   original: ClusterState,
   submission: CommandOf<"job-put">,
   now: Millis,
-  options: PassOptions,
+  options: Omit<PassOptions, "lastJob">,
 ): Preview {
   const state = original.copy();
   const events: StateEvent[] = [];
@@ -56,10 +58,18 @@ export function preview(
   const replicas = job.spec.services.reduce((sum, service) => sum + service.replicas, 0);
   const passes = Math.min(
     MAX_PASSES,
-    MAX_VISITS / (state.tasks.size + state.nodes.size + replicas),
+    MAX_VISITS / (state.tasksOfJob(job.name).length + state.nodes.size + replicas),
   );
+  const waiting = [...state.pendingTasks.values()].map((task) => task.job);
+  const cache = PassCache.assumingSettled(state, [job.name, ...waiting]);
   for (let pass = 0, left = MAX_ACTIONS; pass < passes && left > 0; pass++) {
-    const { actions, wakeAtMs } = schedule(state, timeMs, left, options);
+    const { actions, wakeAtMs } = schedule(
+      state,
+      timeMs,
+      left,
+      { ...options, lastJob: job.name },
+      cache,
+    );
     for (const action of actions) {
       if (action.kind === "rollout" && action.job === job.name && typeof action.step === "object")
         failures.set(action.service, action.step.detail);
@@ -68,7 +78,8 @@ export function preview(
     const before = state.hash();
     left -= actions.length;
     apply({ kind: "plan", actions });
-    for (const task of state.tasks.values()) {
+    const ending = state.tasks.where(endingOfTask, "ending");
+    for (const task of new Set([...ending, ...state.tasksOfJob(job.name)])) {
       const report = nextReport(job, task, timeMs);
       if (report !== null && task.node !== null)
         apply({ kind: "task-reports", node: task.node, reports: [report] });
@@ -78,6 +89,10 @@ export function preview(
     timeMs = Math.max(timeMs, wakeAtMs);
   }
   return { outcome, job, state, events, failures };
+}
+
+function endingOfTask({ desired, state }: Task): readonly string[] {
+  return desired === "stopped" && !isTerminal(state) ? ["ending"] : [];
 }
 
 /** Whether a rollout goes on by itself. If its new task has no node, it would only fail. */

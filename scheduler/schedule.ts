@@ -110,7 +110,7 @@ export function schedule(
     if (pass.full) return pass.finish(job.name, wakeAtMs);
     cache.end(state);
   }
-  return pass.finish(passOptions.lastJob ?? cache.newestJob, wakeAtMs);
+  return pass.finish(passOptions.lastJob ?? [...state.jobs.keys()].at(-1) ?? null, wakeAtMs);
 }
 
 /**

@@ -30,7 +30,6 @@ export function answerPlan(
     busyNodes: busyNodes(state.nodes.values(), (node) => usage(node)?.usage ?? null),
     lostSince: () => 0,
     isSeenRunning: () => true,
-    lastJob: null,
   });
   const { outcome, job } = result;
   if (outcome.kind === "refused") return outcome;
