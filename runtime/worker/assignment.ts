@@ -138,13 +138,15 @@ export type SentAssignments = Map<TaskId, string>;
 
 /**
  * Returns how the assignments of a node have changed since the last call, and records this in
- * `lastSent`. Returns null if nothing has changed.
+ * `lastSent`. Returns null if nothing has changed. If `tasks` are only some of the node's tasks,
+ * `among` has the ids of these and of the removed ones.
  */
 export function assignmentChange(
   lastSent: SentAssignments,
   node: NodeRecord,
   tasks: readonly Task[],
   state: Known,
+  among: Iterable<TaskId> = lastSent.keys(),
 ): AssignmentChange | null {
   const upsert: Assignment[] = [];
   const current = new Set<TaskId>();
@@ -156,7 +158,7 @@ export function assignmentChange(
     lastSent.set(task.id, sent);
     upsert.push(assignmentOf(task, node, state));
   }
-  const remove = [...lastSent.keys()].filter((id) => !current.has(id));
+  const remove = [...among].filter((id) => lastSent.has(id) && !current.has(id));
   for (const id of remove) lastSent.delete(id);
   return upsert.length === 0 && remove.length === 0 ? null : { upsert, remove };
 }

@@ -1,6 +1,7 @@
 import { present } from "../../lib/assert.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { TaskId } from "../../state/ids.ts";
+import { IndexedMap } from "../../state/indexed-map.ts";
 import type { TaskReport } from "../../state/task.ts";
 import { isTerminal } from "../../state/task.ts";
 import type { ContainerStatus, EngineStep, StepOutcome } from "../engine.ts";
@@ -59,7 +60,9 @@ export interface WorkerOutput {
  */
 export class Worker {
   /** The tasks in the order in which they were assigned. They are started in the same order. */
-  readonly #tasks = new Map<TaskId, WorkerTask>();
+  readonly #tasks = new IndexedMap<TaskId, WorkerTask>();
+  /** The tasks that are not at rest. Each call looks only at these, and at those that it names. */
+  readonly #active = new Set<TaskId>();
   #listed = false;
   /**
    * Whether a full set of assignments has arrived since this process started. Containers without an
@@ -83,7 +86,7 @@ export class Worker {
     const reports = new Map(options.memory?.reports.map((report) => [report.task, report]));
     for (const assignment of options.memory?.assignments ?? []) {
       const remembered = reports.get(assignment.task) ?? null;
-      this.#tasks.set(assignment.task, newTask(assignment.task, assignment, remembered));
+      this.#add(newTask(assignment.task, assignment, remembered));
     }
     for (const { task: id, graceMs } of options.memory?.ending ?? []) {
       // The process that was stopping this task is gone. `lastLeaseMs: 0` means that the task's
@@ -95,7 +98,7 @@ export class Worker {
         pendingRemoval: true,
         lastLeaseMs: 0,
       };
-      this.#tasks.set(id, task);
+      this.#add(task);
     }
   }
 
@@ -115,7 +118,7 @@ export class Worker {
     now: Millis,
     leftovers: readonly OtherContainer[] = [],
   ): WorkerOutput {
-    this.#lease.apply(this.#tasks.values(), now);
+    this.#lease.apply(this.#activeTasks(), now);
     const first = !this.#listed;
     this.#listed = true;
     const there = new Set<TaskId>(leftovers.map(({ status }) => status.task));
@@ -129,6 +132,7 @@ export class Worker {
       else onStatus(task, status, first || known === undefined, now);
     }
     for (const task of this.#tasks.values()) {
+      this.#active.add(task.id);
       if (!there.has(task.id)) onNotListed(task, first, now);
       if (first && this.#hasSentUnchecked) task.changed = true;
       // The engine answers again, so steps that waited for it can continue.
@@ -150,14 +154,14 @@ export class Worker {
     },
     now: Millis,
   ): WorkerOutput {
-    this.#lease.apply(this.#tasks.values(), now);
+    this.#lease.apply(this.#activeTasks(), now);
     for (const assignment of change.upsert) this.#upsert(assignment, now);
     const named = change.full ? new Set(change.upsert.map((assignment) => assignment.task)) : null;
     if (change.full) this.#hasFullSet = true;
     const remove =
       named === null ? change.remove : [...this.#tasks.keys()].filter((task) => !named.has(task));
     for (const id of remove) {
-      const task = this.#tasks.get(id);
+      const task = this.#wake(id);
       if (task === undefined || task.pendingRemoval) continue;
       if (task.assignment !== null) this.#checkpointChanged = true;
       markForRemoval(task);
@@ -176,8 +180,8 @@ export class Worker {
 
   /** Takes an event from the engine about one container. */
   observed(status: ContainerStatus, now: Millis): WorkerOutput {
-    this.#lease.apply(this.#tasks.values(), now);
-    let task = this.#tasks.get(status.task);
+    this.#lease.apply(this.#activeTasks(), now);
+    let task = this.#wake(status.task);
     if (task === undefined && (status.state === "running" || status.state === "exited")) {
       task = this.#unassigned(status.task);
     }
@@ -187,9 +191,9 @@ export class Worker {
 
   /** Takes the engine's answer to a step. */
   stepDone(id: TaskId, step: StepKind, outcome: StepOutcome, now: Millis): WorkerOutput {
-    this.#lease.apply(this.#tasks.values(), now);
+    this.#lease.apply(this.#activeTasks(), now);
     const task = present(
-      this.#tasks.get(id),
+      this.#wake(id),
       `a step of task ${id} ended, which this worker does not have`,
     );
     endStep(task, step, outcome, now);
@@ -198,7 +202,7 @@ export class Worker {
 
   /** Takes the progress of the pull for which a task waits. */
   pulling(id: TaskId, text: string, now: Millis): WorkerOutput {
-    const task = this.#tasks.get(id);
+    const task = this.#wake(id);
     if (task !== undefined) onPullProgress(task, text, now);
     return this.#settle(now);
   }
@@ -221,14 +225,12 @@ export class Worker {
 
   /** Whether any assigned task needs a lease. */
   get needsLease(): boolean {
-    return [...this.#tasks.values()].some(
-      ({ leased, assignment }) => leased && assignment !== null,
-    );
+    return this.#activeTasks().some(({ leased, assignment }) => leased && assignment !== null);
   }
 
   /** Whether a task that was already started is not running now because the lease has expired. */
   get lacksLease(): boolean {
-    const all = [...this.#tasks.values()];
+    const all = this.#activeTasks();
     return all.some((task) => task.lacksLease && task.isStoppedByLease && task.report.attempts > 0);
   }
 
@@ -275,6 +277,21 @@ export class Worker {
     return this.#listed && this.#tasks.size === 0;
   }
 
+  #add(task: WorkerTask): void {
+    this.#tasks.set(task.id, task);
+    this.#active.add(task.id);
+  }
+
+  /** Returns a task that the caller may change. */
+  #wake(id: TaskId): WorkerTask | undefined {
+    if (this.#tasks.has(id)) this.#active.add(id);
+    return this.#tasks.get(id);
+  }
+
+  #activeTasks(): readonly WorkerTask[] {
+    return this.#tasks.inOrder(this.#active);
+  }
+
   #assigned(): WorkerTask[] {
     return [...this.#tasks.values()].filter((task) => task.assignment !== null);
   }
@@ -282,7 +299,7 @@ export class Worker {
   #unassigned(id: TaskId): WorkerTask {
     const task = newTask(id, null, null);
     if (this.#hasFullSet) markForRemoval(task);
-    this.#tasks.set(id, task);
+    this.#add(task);
     return task;
   }
 
@@ -293,11 +310,11 @@ export class Worker {
     task.graceMs = stopGraceMs;
     task.isLeftover = true;
     markForRemoval(task);
-    this.#tasks.set(task.id, task);
+    this.#add(task);
   }
 
   #upsert(assignment: Assignment, now: Millis): void {
-    const task = this.#tasks.get(assignment.task);
+    const task = this.#wake(assignment.task);
     const current = task?.assignment ?? null;
     const released = Math.max(current?.released ?? -1, assignment.released ?? -1);
     if (current !== null) {
@@ -315,7 +332,7 @@ export class Worker {
             desired: assignment.desired,
             released: released === -1 ? null : released,
           };
-    if (task === undefined) this.#tasks.set(kept.task, newTask(kept.task, kept, null));
+    if (task === undefined) this.#add(newTask(kept.task, kept, null));
     else applyAssignment(task, kept, now);
   }
 
@@ -324,9 +341,10 @@ export class Worker {
     const steps: EngineStep[] = [];
     const starts: WorkerTask[] = [];
     const creates: WorkerTask[] = [];
-    this.#lease.apply(this.#tasks.values(), now);
-    let wakeAtMs = this.#lease.endsAtMs(this.#tasks.values());
-    for (const task of this.#listed ? this.#tasks.values() : []) {
+    const active = this.#activeTasks();
+    this.#lease.apply(active, now);
+    let wakeAtMs = this.#lease.endsAtMs(active);
+    for (const task of this.#listed ? active : []) {
       if (task.step !== null) continue;
       const kind = STEPS[goalOf(task)][task.container];
       if (kind === null) {
@@ -343,27 +361,20 @@ export class Worker {
         steps.push(this.#begin(task, kind, now));
       }
     }
-    const places = new StartPlaces(this.#tasks.values());
+    const left = active.filter(({ id }) => this.#tasks.has(id));
+    const places = new StartPlaces(left);
     for (const task of starts) {
       if (places.take(task.job, "start")) steps.push(this.#begin(task, "start", now));
     }
-    const ending = creates.length > 0 ? this.#ending() : [];
+    const ending = creates.length > 0 ? left.filter(isEnding) : [];
     for (const task of imagesFirst(creates)) {
       if (ending.some((other) => mustEndFirst(other, task))) continue;
       if (places.take(task.job, "create")) steps.push(this.#begin(task, "create", now));
     }
-    const lease = this.#lease.changed(this.#tasks.values());
-    const reports = this.#changedReports();
+    const lease = this.#lease.changed(left);
+    const reports = this.#changedReports(left);
+    for (const task of this.#listed ? left : []) if (isAtRest(task)) this.#active.delete(task.id);
     return { steps, lease, reports, checkpoint: this.#changedCheckpoint(), wakeAtMs };
-  }
-
-  /** The tasks that are no longer wanted, but whose containers may still run. */
-  #ending(): readonly WorkerTask[] {
-    return [...this.#tasks.values()].filter(
-      ({ pendingRemoval, assignment, container }) =>
-        (pendingRemoval || assignment?.desired === "stopped") &&
-        (container === "running" || container === "unknown"),
-    );
   }
 
   /**
@@ -376,6 +387,7 @@ export class Worker {
     const forgotten = task.assignment === null && task.container === "absent";
     if (!forgotten) return;
     this.#tasks.delete(task.id);
+    this.#active.delete(task.id);
     if (task.leased) this.#checkpointChanged = true;
   }
 
@@ -390,9 +402,9 @@ export class Worker {
     return { kind, ...of };
   }
 
-  #changedReports(): TaskReport[] {
+  #changedReports(tasks: readonly WorkerTask[]): TaskReport[] {
     const reports: TaskReport[] = [];
-    for (const task of this.#tasks.values()) {
+    for (const task of tasks) {
       if (!task.changed) continue;
       task.changed = false;
       if (task.assignment === null) continue;
@@ -405,12 +417,24 @@ export class Worker {
   #changedCheckpoint(): WorkerCheckpoint | null {
     if (!this.#checkpointChanged) return null;
     this.#checkpointChanged = false;
-    const ending = [...this.#tasks.values()]
+    const ending = this.#activeTasks()
       .filter(({ leased, assignment }) => leased && assignment === null)
       .map(({ id, graceMs }) => ({ task: id, graceMs }));
     const reports = this.#assigned().map((task) => task.report);
     return { assignments: this.assignments, reports, ending };
   }
+}
+
+/** Whether only a call that names the task can change it. The lease changes without such a call. */
+function isAtRest(task: WorkerTask): boolean {
+  const needsStep = task.step !== null || STEPS[goalOf(task)][task.container] !== null;
+  return !needsStep && !task.leased && !task.lacksLease;
+}
+
+/** Whether the task is no longer wanted, but its container may still run. */
+function isEnding({ pendingRemoval, assignment, container }: WorkerTask): boolean {
+  const mayRun = container === "running" || container === "unknown";
+  return mayRun && (pendingRemoval || assignment?.desired === "stopped");
 }
 
 function isWaiting(task: WorkerTask, now: Millis): boolean {
