@@ -1,3 +1,5 @@
+import { allocate } from "../lib/byte-pool.ts";
+import { utf8Bytes, utf8Text } from "../lib/utf8.ts";
 import type { Entry, Message } from "./message.ts";
 
 /**
@@ -42,16 +44,13 @@ const RAFT_KINDS = [
 const ENTRY_HEADER_BYTES = 8 + 1 + 4;
 const ENTRY_KINDS = ["normal", "conf"] as const satisfies readonly Entry["kind"][];
 
-const text = new TextEncoder();
-const utf8 = new TextDecoder("utf-8", { fatal: true });
-
 class Writer {
   readonly #view: DataView;
   readonly bytes: Uint8Array;
   #at = 0;
   constructor(size: number) {
-    this.bytes = new Uint8Array(size);
-    this.#view = new DataView(this.bytes.buffer);
+    this.bytes = allocate(size);
+    this.#view = new DataView(this.bytes.buffer, this.bytes.byteOffset, size);
   }
   u8(value: number): void {
     this.#view.setUint8(this.#at, value);
@@ -102,7 +101,7 @@ class Reader {
   raw(length: number): Uint8Array {
     if (this.#at + length > this.#bytes.length) throw new RangeError("The message is too short");
     this.#at += length;
-    return this.#bytes.slice(this.#at - length, this.#at);
+    return this.#bytes.subarray(this.#at - length, this.#at);
   }
   end(): void {
     if (this.#at !== this.#bytes.length) throw new RangeError("The message is too long");
@@ -110,7 +109,7 @@ class Reader {
 }
 
 export function encodeRaft(clusterId: string, disk: DiskPosition, m: Message): Uint8Array {
-  const cluster = text.encode(clusterId);
+  const cluster = utf8Bytes(clusterId);
   const out = new Writer(3 + cluster.length + 5 * 8 + bodySize(m));
   out.u8(RAFT);
   out.u8(cluster.length);
@@ -203,12 +202,12 @@ function encodeBody(out: Writer, m: Message): void {
 
 /**
  * Returns null if the kind of message is unknown or a raft id is 0. Throws a RangeError if the
- * bytes are invalid in another way.
+ * bytes are invalid in another way. Entries are views into the frame, so it must not change.
  */
 export function decodeRaft(frame: Uint8Array): RaftFrame | null {
   const input = new Reader(frame);
   input.u8();
-  const clusterId = utf8.decode(input.raw(input.u8()));
+  const clusterId = utf8Text(input.raw(input.u8()));
   const disk = { start: input.count(), write: input.count() };
   const kind = RAFT_KINDS[input.u8()];
   const header = { from: input.count(), to: input.count(), term: input.count() };

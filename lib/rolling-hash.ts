@@ -17,7 +17,7 @@ export class RollingHash {
     // than reading single characters.
     for (let rest = text; rest.length > 0;) {
       const { read, written } = ENCODER.encodeInto(rest, BYTES);
-      BYTES.fill(0, written, (written + 3) & ~3);
+      for (let at = written; at % 4 !== 0; at++) BYTES[at] = 0;
       for (let at = 0; at < written; at += 4) {
         const word = WORDS.getInt32(at, true);
         a = Math.imul(a ^ word, 0x01000193);

@@ -10,16 +10,19 @@ import { isObject } from "./schemas/outline.ts";
  */
 export function assertEnvelope(value: unknown): asserts value is Envelope {
   assert(isObject(value), "a log entry is not an object");
-  assertOutline("a log entry", envelopeOutline(value));
+  const wrongPart = envelopeOutline(value);
+  if (wrongPart !== null) wrongOutline("a log entry", wrongPart);
   const command: unknown = Reflect.get(value, "command");
   assert(isObject(command), "a log entry has no command");
   const kind: unknown = Reflect.get(command, "kind");
   const outline = commandOutlines.get(kind);
-  assert(
-    outline !== undefined,
-    `this version of orch does not know the command ${JSON.stringify(kind)}; a newer version may have written it`,
-  );
-  assertOutline(`the command ${String(kind)}`, outline(command));
+  // The messages are built only on failure, because this runs for every entry.
+  if (outline === undefined) {
+    const unknown = `this version of orch does not know the command ${JSON.stringify(kind)}`;
+    assert(false, `${unknown}; a newer version may have written it`);
+  }
+  const wrongField = outline(command);
+  if (wrongField !== null) wrongOutline(`the command ${String(kind)}`, wrongField);
   const offset: unknown = Reflect.get(value, "dateOffsetMs");
   assert(
     offset === undefined || Number.isSafeInteger(offset),
@@ -32,6 +35,6 @@ export function assertEnvelope(value: unknown): asserts value is Envelope {
   );
 }
 
-function assertOutline(what: string, wrongField: string | null): void {
-  assert(wrongField === null, `${what} has a missing or wrong field: ${wrongField}`);
+function wrongOutline(what: string, field: string): never {
+  assert(false, `${what} has a missing or wrong field: ${field}`);
 }

@@ -11,6 +11,8 @@ import { EVENTS_KEPT } from "./timing.ts";
  */
 export class RecentEvents {
   #events: StateEvent[] = [];
+  /** How many of the events each job has. */
+  readonly #counts: Map<string | null, number> = new Map();
 
   add(events: readonly StateEvent[]): void {
     for (const event of events) {
@@ -19,30 +21,36 @@ export class RecentEvents {
         this.#events = this.#events
           .filter((other) => other.job !== job || other.swarm?.[0] !== undefined)
           .map((other) => (other.job === job ? { ...other, isSwarmOnly: true } : other));
+        this.#counts.set(job, this.#events.filter((other) => other.job === job).length);
       }
       this.#events.push(event);
+      this.#counts.set(job, (this.#counts.get(job) ?? 0) + 1);
     }
-    // Drop old events only now and then, because this goes through the whole list.
-    if (this.#events.length > EVENTS_KEPT * 1.1) this.#events = newestOfEach(this.#events);
+    // Drop old events only now and then, because this copies the whole list.
+    if (this.#events.length > EVENTS_KEPT * 1.1) this.#dropOldest();
+  }
+
+  #dropOldest(): void {
+    const counts = [...this.#counts.values()];
+    const share = shareOf(counts, EVENTS_KEPT);
+    let excess = counts.reduce((sum, count) => sum + Math.max(0, count - share), 0);
+    this.#events = this.#events.filter((event) => {
+      if (excess === 0) return true;
+      const count = this.#counts.get(event.job) ?? 0;
+      if (count <= share) return true;
+      this.#counts.set(event.job, count - 1);
+      excess -= 1;
+      return false;
+    });
+    // If there are more jobs than EVENTS_KEPT, even one event per job exceeds the limit.
+    const oldest = this.#events.splice(0, this.#events.length - EVENTS_KEPT);
+    for (const { job } of oldest) this.#counts.delete(job);
   }
 
   /** The events after the log index `index`, oldest first. */
   since(index: number): readonly StateEvent[] {
     return this.#events.filter((event) => event.index > index);
   }
-}
-
-function newestOfEach(events: readonly StateEvent[]): StateEvent[] {
-  const counts = new Map<string | null, number>();
-  for (const { job } of events) counts.set(job, (counts.get(job) ?? 0) + 1);
-  const share = shareOf([...counts.values()], EVENTS_KEPT);
-  const kept = events.filter(({ job }) => {
-    const left = counts.get(job) ?? 0;
-    counts.set(job, left - 1);
-    return left <= share;
-  });
-  // If there are more jobs than EVENTS_KEPT, even one event per job exceeds the limit.
-  return kept.slice(-EVENTS_KEPT);
 }
 
 /**

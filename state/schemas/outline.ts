@@ -26,7 +26,13 @@ function testOf(field: z.core.$ZodType): Test {
   if (field instanceof z.ZodNumber) return Number.isSafeInteger;
   if (field instanceof z.ZodArray) return Array.isArray;
   if (field instanceof z.ZodObject) return isObject;
-  return (value) => z.safeParse(field, value).success;
+  if (field instanceof z.ZodLiteral) {
+    const values: ReadonlySet<unknown> = field.values;
+    return (value) => values.has(value);
+  }
+  const fits: Test = (value) => z.safeParse(field, value).success;
+  const mayBeMissing = fits(undefined);
+  return (value) => (value === undefined ? mayBeMissing : fits(value));
 }
 
 export function isObject(value: unknown): value is object {

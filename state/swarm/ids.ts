@@ -9,7 +9,11 @@ import type { Task } from "../task.ts";
  */
 
 const SEEDS = [0x811c9dc5, 0x9e3779b9, 0x7f4a7c15, 0x2545f491, 0x68e31da4];
-const DIGITS_PER_SEED = 5;
+const DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz";
+/** The values of the places of a seed's digits. */
+const PLACES = [1_679_616, 46_656, 1_296, 36, 1];
+const PLACES_END = 60_466_176;
+const DIGITS_PER_SEED = PLACES.length;
 
 export function swarmClusterId(clusterId: string): string {
   return idOf(`cluster ${clusterId}`);
@@ -57,16 +61,27 @@ function marked(kind: string, id: string): string {
   return head + idOf(`${kind} ${head}`).slice(-DIGITS_PER_SEED);
 }
 
+/**
+ * Each seed gives the last digits of one hash. Every log holder runs this for each event, so it
+ * avoids `toString(36)` and string iterators, which are slow.
+ */
 function idOf(text: string): string {
-  let id = "";
+  const points: number[] = [];
+  for (let at = 0; at < text.length; at++) {
+    const point = text.codePointAt(at) ?? 0;
+    points.push(point);
+    if (point > 0xffff) at++;
+  }
+  const digits: number[] = [];
   for (const seed of SEEDS) {
-    let hash = seed;
-    for (const character of text) {
-      hash = Math.imul(hash ^ (character.codePointAt(0) ?? 0), 0x85ebca6b);
+    let hash = seed | 0;
+    for (const point of points) {
+      hash = Math.imul(hash ^ point, 0x85ebca6b);
       hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
       hash ^= hash >>> 16;
     }
-    id += (hash >>> 0).toString(36).slice(-DIGITS_PER_SEED).padStart(DIGITS_PER_SEED, "0");
+    const rest = (hash >>> 0) % PLACES_END;
+    for (const place of PLACES) digits.push(DIGITS.charCodeAt(((rest / place) | 0) % 36));
   }
-  return id;
+  return String.fromCharCode(...digits);
 }
