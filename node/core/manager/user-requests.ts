@@ -13,12 +13,12 @@ import { answered, type ForwardedRequest, tryAgain } from "../message.ts";
 import type { Query, Request, Response, UserCommand } from "../request.ts";
 import { removedFault } from "../shutdown.ts";
 import { MAX_ENTRY_BYTES, SESSION_MISSED_MS } from "../timing.ts";
-import { logView } from "../views/log.ts";
-import { answerQuery, type ViewContext } from "../views/query.ts";
+import { answerQuery, type QueryContext } from "../views/query.ts";
 import type { LeadershipTransfers } from "./leadership-transfers.ts";
 import type { NodeLiveness } from "./liveness.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals, RequestKey } from "./proposals.ts";
+import { queryContextOf } from "./query-context.ts";
 import type { Reads } from "./reads.ts";
 import { admissionFor } from "./reinstalls.ts";
 import type { Upgrades } from "./upgrades.ts";
@@ -39,11 +39,13 @@ export class UserRequests implements ManagerPart {
   readonly #parts: UserRequestsParts;
   /** The removals that were proposed but are not applied yet. */
   readonly #removals: Set<Command> = new Set();
+  readonly #queryContext: QueryContext;
   #lastTickMs: Millis;
 
   constructor(context: ManagerContext, parts: UserRequestsParts, now: Millis) {
     this.#context = context;
     this.#parts = parts;
+    this.#queryContext = queryContextOf(context, parts, () => this.#lastTickMs);
     this.#lastTickMs = now;
   }
 
@@ -182,7 +184,7 @@ export class UserRequests implements ManagerPart {
   }
 
   #queryResponse(from: NodeId, query: Query): Response {
-    const { replica, self, settings } = this.#context;
+    const { replica, self } = this.#context;
     // The node may have been removed since it sent the query. It must not learn what only members
     // may know, such as the join secret that was renewed to keep it out.
     if (!replica.state.nodes.has(from)) return { kind: "refused", fault: removedFault() };
@@ -191,34 +193,9 @@ export class UserRequests implements ManagerPart {
       const { clusterId, joinSecret } = replica.state;
       return { kind: "ok", index, manager: self, body: { clusterId, joinSecret } };
     }
-    const result = answerQuery(replica.state, query, {
-      ...this.#viewContext(),
-      term: replica.raft.term,
-      commitIndex: replica.raft.commitIndex,
-      quorum: true,
-      log: logView(replica),
-      orchVersion: settings.orchVersion,
-      upgrade: query.kind === "cluster" ? this.#parts.upgrades.pending : null,
-    });
+    const result = answerQuery(replica.state, query, this.#queryContext);
     if (result.kind === "refused") return result;
     return { kind: "ok", index, manager: self, body: result.body };
-  }
-
-  #viewContext(): ViewContext {
-    const { replica, self, gossipedUsage, detector, settings, clock } = this.#context;
-    const { voters, outgoing, learners } = replica.membership;
-    return {
-      manager: self,
-      voters: new Set([...voters, ...outgoing]),
-      learners: new Set(learners),
-      usage: (node) => this.#parts.sessions.usage(node) ?? gossipedUsage(node),
-      suspectedBy: (node) => detector.suspicionsOf(node, this.#lastTickMs),
-      isUndialable: (node) => detector.isUndialable(node),
-      rttMs: (node) => detector.rttMs(node),
-      nowMs: this.#lastTickMs,
-      timeMs: clock.at(this.#lastTickMs),
-      massFailurePercent: settings.massFailurePercent,
-    };
   }
 
   #answer(from: NodeId, id: number, response: Response): void {

@@ -33,7 +33,10 @@ export function localView(
     managerAgeMs,
     voters: [...new Set([...membership.voters, ...membership.outgoing])],
     learners: membership.learners,
-    log: logView(replica),
+    // This goes through all nodes, and few callers need it.
+    get log() {
+      return logView(replica);
+    },
     stateHash: replica.state.hash(),
     // The node is ready if it has a manager and has applied every entry that it knows to be
     // committed.

@@ -57,7 +57,9 @@ export function staleAnswer(query: Query, sources: StaleSources): Response {
     term: replica.raft.term,
     commitIndex: replica.raft.commitIndex,
     quorum: manager !== null,
-    log: logView(replica),
+    get log() {
+      return logView(replica);
+    },
     orchVersion: setup.orchVersion,
   });
   if (result.kind === "refused") return result;
