@@ -66,7 +66,6 @@ import {
   abdicate,
   appendAsLeader,
   broadcastAppends,
-  broadcastHeartbeats,
   checkQuorum,
   compact,
   handleStable,
@@ -243,7 +242,7 @@ export class Raft {
     }
     if (s.heartbeatElapsed >= s.settings.heartbeatTicks) {
       s.heartbeatElapsed = 0;
-      broadcastHeartbeats(s, this.#reads.unconfirmedRound);
+      this.#reads.heartbeat();
     }
   }
 

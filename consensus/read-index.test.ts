@@ -94,6 +94,29 @@ describe("rule 25: a quorum confirms each read", () => {
     expect(cluster.node(1).reads).toHaveLength(10);
   });
 
+  it.each([3, 5])("further rounds ask only the quickest quorum of %i voters", (size) => {
+    const cluster = clusterOf(size);
+    const ask = (id: number): number[] => {
+      cluster.act(1, (raft) => raft.readIndex(id));
+      return cluster.deliver(kinds("heartbeat")).map(({ to }) => to);
+    };
+    cluster.elect(1);
+    expect(ask(1)).toHaveLength(size - 1);
+    const quickest = size === 3 ? [3] : [3, 4];
+    cluster.deliver(({ from }) => quickest.includes(from));
+    cluster.stabilize();
+    expect(ask(2)).toEqual(quickest);
+    // These followers fail. The regular heartbeat reaches the others.
+    cluster.drop();
+    cluster.tick(1);
+    cluster.stabilize(1, 2, ...(size === 3 ? [] : [5]));
+    expect(cluster.node(1).reads.map(({ id }) => id)).toEqual([1, 2]);
+    cluster.drop();
+    expect(ask(3)).toEqual(size === 3 ? [2] : [2, 5]);
+    cluster.act(1, (raft) => raft.beginRound());
+    expect(cluster.deliver(kinds("heartbeat"))).toHaveLength(size - 1);
+  });
+
   it("the next heartbeat repeats a lost round", () => {
     const cluster = clusterOf(3);
     cluster.elect(1);

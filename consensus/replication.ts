@@ -125,9 +125,14 @@ function offerSnapshot(s: RaftState, to: RaftId, progress: Progress): void {
   });
 }
 
-export function broadcastHeartbeats(s: RaftState, context: number): void {
+/** `only`: the followers that get a heartbeat; null for all. */
+export function sendHeartbeats(
+  s: RaftState,
+  context: number,
+  only: ReadonlySet<RaftId> | null,
+): void {
   for (const [to, progress] of s.progress) {
-    if (to === s.id) continue;
+    if (to === s.id || only?.has(to) === false) continue;
     // Entries after `match` may differ on the follower, so it must not commit them.
     const commit = Math.min(progress.match, s.log.committed);
     s.send({ kind: "heartbeat", from: s.id, to, term: s.term, commit, context });
