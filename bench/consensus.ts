@@ -2,7 +2,9 @@ import { mkdirSync } from "node:fs";
 import { cpus } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { report, reportFloor, type CellRow } from "./consensus/report.ts";
+import { messageOf } from "../lib/errors.ts";
+import { releaseFolder } from "../test/fixtures/releases.ts";
+import { report, reportFloor, reportGoals, type CellRow } from "./consensus/report.ts";
 import type {
   CellResult,
   FloorResult,
@@ -14,6 +16,8 @@ import type {
 } from "./consensus/messages.ts";
 import { type Child, cpuMicros, Processes, residentMib } from "./consensus/processes.ts";
 import {
+  type Build,
+  CHECKOUT,
   etcdVersion,
   startEtcd,
   startOrch,
@@ -30,12 +34,15 @@ import {
  *
  *     node bench/consensus.ts [--clients 1,16,128,512] [--operations write,read] [--seconds 3]
  *         [--rounds 3] [--systems orch,api,etcd] [--connections 8] [--spread] [--folder DIR]
- *         [--profile DIR]
+ *         [--profile DIR] [--release COMMIT]
  *
  * `orch` measures the consensus (libp2p, disk, apply, read confirmation) without the HTTP API, and
  * `api` measures complete nodes. `--spread`: clients connect to all nodes, not only to that of the
  * leader. `--profile` writes a CPU profile of each `orch` node for every combination of options:
- * see bench/consensus/profile.ts.
+ * see bench/consensus/profile.ts. `--release` also measures a released commit, with its own nodes.
+ *
+ * The exit code is 1 if a goal (see consensus/report.ts) was missed, or could not be checked
+ * because etcd is not installed.
  */
 const OPTIONS = {
   clients: { type: "string", default: "1,16,128,512" },
@@ -47,6 +54,7 @@ const OPTIONS = {
   spread: { type: "boolean", default: false },
   folder: { type: "string" },
   profile: { type: "string" },
+  release: { type: "string" },
 } as const;
 
 const STARTERS = { orch: startOrch, api: startOrchApi, etcd: startEtcd } as const;
@@ -66,17 +74,22 @@ const connections = number(values.connections, "--connections");
 const names = values.systems.split(",").map(systemName);
 if (values.profile !== undefined) mkdirSync(values.profile, { recursive: true });
 
+const builds = [CHECKOUT];
+if (values.release !== undefined) builds.push(await releasedBuild(values.release));
+
 const cells = operations.flatMap((each) => clients.map((count) => ({ operation: each, count })));
-const limit = 120 + rounds * (FLOOR_SECONDS + cells.length * names.length * (seconds + 4));
+const turns = cells.length * names.length * builds.length;
+const limit = 120 * builds.length + rounds * (FLOOR_SECONDS + turns * (seconds + 4));
 const processes = new Processes(values.folder ?? null, limit);
 try {
-  await run();
+  process.exitCode = (await run()) ? 0 : 1;
 } finally {
   processes.end();
 }
-process.exit(0);
+process.exit();
 
-async function run(): Promise<void> {
+/** Returns false if a goal is not met. */
+async function run(): Promise<boolean> {
   say(
     `three nodes on one machine (${cpus().length} × ${cpus()[0]?.model ?? "?"}), ${processes.folder}`,
   );
@@ -105,6 +118,17 @@ async function run(): Promise<void> {
     say(
       `${name}: ${(residentMib(pids) / pids.length).toFixed(0)} MiB resident per node at the end`,
     );
+  return !names.includes("orch") || !names.includes("etcd") || reportGoals(rows);
+}
+
+async function releasedBuild(release: string): Promise<Build> {
+  if (!/^[0-9a-f]{7,40}$/.test(release))
+    refuse(`--release: "${release}" is not the id of a commit`);
+  try {
+    return { release, folder: await releaseFolder(release) };
+  } catch (error) {
+    return refuse(`--release: ${messageOf(error)}`);
+  }
 }
 
 async function startSystems(load: Child): Promise<System[]> {
@@ -115,16 +139,18 @@ async function startSystems(load: Child): Promise<System[]> {
       say("no etcd: install the Debian package etcd-server to have it measured beside orch");
       continue;
     }
-    const system = await STARTERS[name](processes);
     if (name === "etcd") say(version);
-    const fill = {
-      kind: "fill",
-      protocol: system.protocol,
-      targets: await system.targets(false),
-    } as const;
-    const { errors } = await askCell(load, fill, 60);
-    if (errors > 0) say(`${name}: ${errors} errors while it was filled`);
-    systems.push(system);
+    for (const build of name === "etcd" ? [CHECKOUT] : builds) {
+      const system = await STARTERS[name](processes, build);
+      const targets = await system.targets(false);
+      const { errors } = await askCell(
+        load,
+        { kind: "fill", protocol: system.protocol, targets },
+        60,
+      );
+      if (errors > 0) say(`${system.name}: ${errors} errors while it was filled`);
+      systems.push(system);
+    }
   }
   return systems;
 }
@@ -149,7 +175,10 @@ async function measure(
   );
   const spent = cpuMicros(system.pids) - micros;
   const sent = wireBytes(system);
-  const nodes = await watched(system, profile ? `${what}-${count}` : null);
+  const nodes = await watched(
+    system,
+    profile ? `${system.name.replace(" ", "-")}-${what}-${count}` : null,
+  );
   const done = Math.max(1, result.operations);
   return {
     system: system.name,

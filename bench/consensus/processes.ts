@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, statfsSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve as resolvePath } from "node:path";
 
 /** Manages all processes and files of a benchmark, and removes them however the benchmark ends. */
 
@@ -31,10 +31,13 @@ export class Processes {
     }, limitSeconds * 1000);
   }
 
-  /** Starts a module of the bench in its own process, and waits for its first message. */
+  /**
+   * Starts a module in its own process, and waits for its first message. A relative path begins in
+   * this folder.
+   */
   async fork<First>(module: string, words: readonly string[], log: string): Promise<Forked<First>> {
     const fd = openSync(join(this.folder, log), "a");
-    const child = fork(join(import.meta.dirname, module), words, {
+    const child = fork(resolvePath(import.meta.dirname, module), words, {
       stdio: ["ignore", fd, fd, "ipc"],
     });
     closeSync(fd);

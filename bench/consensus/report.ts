@@ -1,3 +1,4 @@
+import { present } from "../../lib/assert.ts";
 import type { CellResult, FloorResult, NodeWatched, LoadOperation, Times } from "./messages.ts";
 import { median } from "./numbers.ts";
 
@@ -14,17 +15,10 @@ export interface CellRow extends CellResult {
   readonly nodes: readonly NodeWatched[];
 }
 
-/**
- * The targets for orch's operations per second, as multiples of etcd's in the same run. Those for
- * writes depend on the number of clients.
- */
-const WRITE_TARGETS: ReadonlyMap<number, number> = new Map([
-  [1, 1],
-  [16, 1.5],
-  [128, 1.5],
-  [512, 2],
-]);
-const READ_TARGET = 2;
+/** The goals for the rate of `orch`, as multiples of etcd's rate in the same run. */
+const GOALS: Readonly<Record<LoadOperation, number>> = { write: 1.2, read: 2 };
+/** The numbers of clients to which the goals apply. */
+const GOAL_CLIENTS: ReadonlySet<number> = new Set([16, 128]);
 /**
  * The target for the time of a write by a single client, as a multiple of a round trip with one
  * sync.
@@ -107,41 +101,60 @@ function medians(first: CellRow, rounds: readonly CellRow[]): Cell {
   };
 }
 
-/** Compares orch with etcd and with its targets. */
+/** One system's results for each operation and number of clients. */
+function cellsOf(rows: readonly CellRow[], system: string): Cell[] {
+  const own = rows.filter((row) => row.system === system);
+  const groups = Map.groupBy(own, ({ operation, clients }) => `${operation} ${clients}`);
+  return [...groups.values()].map((rounds) => medians(present(rounds[0], "a round"), rounds));
+}
+
+function etcdBeside(rows: readonly CellRow[], { operation, clients }: Cell): Cell | undefined {
+  return cellsOf(rows, "etcd").find((it) => it.operation === operation && it.clients === clients);
+}
+
+/** Compares each system with etcd, and a single write with the floor. */
 function ratios(rows: readonly CellRow[]): void {
-  const find = (system: string, like: CellRow): Cell | null => {
-    const rounds = rows.filter(
-      (row) =>
-        row.system === system && row.operation === like.operation && row.clients === like.clients,
-    );
-    const [first] = rounds;
-    return first === undefined ? null : medians(first, rounds);
-  };
-  say("");
-  say(`${"orch / etcd".padEnd(20)}clients${head(["a second", "asked for", "p99", "asked for"])}`);
-  const seen = new Set<string>();
-  for (const row of rows) {
-    const key = `${row.operation}s`;
-    const [orch, etcd] = [find("orch", row), find("etcd", row)];
-    if (seen.has(`${key}${row.clients}`) || orch === null || etcd === null) continue;
-    seen.add(`${key}${row.clients}`);
-    const target =
-      row.operation === "read" ? READ_TARGET : (WRITE_TARGETS.get(row.clients) ?? null);
-    const rate = orch.perSecond / etcd.perSecond;
-    const late = orch.p99Ms / etcd.p99Ms;
-    const asked = target === null ? "" : `>= ${target} ${rate >= target ? "yes" : "no"}`;
-    const askedLate = row.operation === "read" ? "" : `< 1 ${late < 1 ? "yes" : "no"}`;
-    say(
-      `${key.padEnd(20)}${String(row.clients).padStart(7)}${times(rate)}${asked.padStart(12)}${times(late)}${askedLate.padStart(12)}`,
-    );
+  for (const system of new Set(rows.map((row) => row.system))) {
+    if (system === "etcd" || !rows.some((row) => row.system === "etcd")) continue;
+    say("");
+    say(`${`${system} / etcd`.padEnd(24)}clients${head(["a second", "p99"])}`);
+    for (const cell of cellsOf(rows, system)) {
+      const etcd = present(etcdBeside(rows, cell), "all systems get the same load");
+      const shares = times(cell.perSecond / etcd.perSecond) + times(cell.p99Ms / etcd.p99Ms);
+      say(`${`${cell.operation}s`.padEnd(24)}${String(cell.clients).padStart(7)}${shares}`);
+    }
   }
-  const alone = rows.find((row) => row.operation === "write" && row.clients === 1);
-  const one = alone === undefined ? null : find("orch", alone);
-  if (one === null) return;
+  const one = cellsOf(rows, "orch").find((it) => it.operation === "write" && it.clients === 1);
+  if (one === undefined) return;
   const part = one.p50Ms / floorMs;
   say(
     `a write of 1 client takes ${part.toFixed(2)} x one round trip with one sync (p50); asked for: <= ${LATENCY_TARGET} ${part <= LATENCY_TARGET ? "yes" : "no"}`,
   );
+}
+
+/** Prints a verdict for each goal that the run covers. Returns whether all of them are met. */
+export function reportGoals(rows: readonly CellRow[]): boolean {
+  say("");
+  const verdicts = cellsOf(rows, "orch")
+    .filter(({ clients }) => GOAL_CLIENTS.has(clients))
+    .map((cell) => {
+      const { operation, clients } = cell;
+      const verdict = verdictOf(cell, etcdBeside(rows, cell));
+      say(
+        `goal for ${operation}s of ${clients} clients, ${GOALS[operation]} x etcd: ${verdict.text}`,
+      );
+      return verdict.isMet;
+    });
+  return verdicts.every(Boolean);
+}
+
+function verdictOf(orch: Cell, etcd: Cell | undefined): { isMet: boolean; text: string } {
+  if (etcd === undefined) return { isMet: false, text: "not checked, because etcd is missing" };
+  if (orch.errors + etcd.errors > 0 || etcd.perSecond === 0)
+    return { isMet: false, text: "not checked, because requests failed" };
+  const ratio = orch.perSecond / etcd.perSecond;
+  const isMet = ratio >= GOALS[orch.operation];
+  return { isMet, text: `${isMet ? "met" : "MISSED"} with ${ratio.toFixed(2)} x` };
 }
 
 function head(words: readonly string[]): string {

@@ -23,20 +23,30 @@ export interface System {
   targets(spread: boolean): Promise<readonly LaneTarget[]>;
 }
 
+/** The source of orch, with its packages installed. */
+export interface Build {
+  /** The commit of a release; null for this checkout. */
+  readonly release: string | null;
+  readonly folder: string;
+}
+
+export const CHECKOUT: Build = { release: null, folder: join(import.meta.dirname, "../..") };
+
 const NODES = 3;
 const HOST = "127.0.0.1";
 
 /** Starts bench nodes, which have the consensus without the HTTP API. */
-export async function startOrch(processes: Processes): Promise<System> {
+export async function startOrch(processes: Processes, build: Build = CHECKOUT): Promise<System> {
   const nodes: Child[] = [];
   const pids: number[] = [];
   const peerPorts: number[] = [];
+  const module = join(build.folder, "bench/consensus/node.ts");
   let entry: NodeArguments["join"] = null;
   for (let number = 1; number <= NODES; number++) {
     const port = await freePort();
-    const name = `orch-${number}`;
+    const name = `${nameOf("orch", build, "-")}-${number}`;
     const told: NodeArguments = { name, dataDir: `${processes.folder}/${name}`, port, join: entry };
-    const { child, pid } = await processes.fork("node.ts", [JSON.stringify(told)], `${name}.log`);
+    const { child, pid } = await processes.fork(module, [JSON.stringify(told)], `${name}.log`);
     nodes.push(child);
     pids.push(pid);
     peerPorts.push(port);
@@ -59,21 +69,25 @@ export async function startOrch(processes: Processes): Promise<System> {
       return wanted.map(({ port }) => ({ host: HOST, port, token: "" }));
     });
   await targets(false);
-  return { name: "orch", protocol: "frames", pids, nodes, peerPorts, targets };
+  return { name: nameOf("orch", build, " "), protocol: "frames", pids, nodes, peerPorts, targets };
+}
+
+function nameOf(system: string, { release }: Build, separator: string): string {
+  return release === null ? system : `${system}${separator}${release}`;
 }
 
 const RaftShape = z.object({ role: z.string(), voters: z.array(z.number()), ready: z.boolean() });
 const TokenShape = z.object({ token: z.string() });
 
 /** Starts complete nodes as users run them, with the public HTTP API. */
-export async function startOrchApi(processes: Processes): Promise<System> {
+export async function startOrchApi(processes: Processes, build: Build = CHECKOUT): Promise<System> {
   const pids: number[] = [];
   const peerPorts: number[] = [];
   const nodes: LaneTarget[] = [];
   let words = ["init"];
   for (let number = 1; number <= NODES; number++) {
     const [listen, port] = [await freePort(), await freePort()];
-    const name = `api-${number}`;
+    const name = `${nameOf("api", build, "-")}-${number}`;
     const dataDir = join(processes.folder, name);
     const flags = {
       name,
@@ -87,7 +101,7 @@ export async function startOrchApi(processes: Processes): Promise<System> {
         process.execPath,
         [
           ...NODE_FLAGS,
-          join(import.meta.dirname, "../../node/main.ts"),
+          join(build.folder, "node/main.ts"),
           ...words,
           ...Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]),
           "--no-worker",
@@ -118,7 +132,14 @@ export async function startOrchApi(processes: Processes): Promise<System> {
       return spread ? nodes : leads;
     });
   await targets(false);
-  return { name: "orch API", protocol: "http", pids, nodes: [], peerPorts, targets };
+  return {
+    name: nameOf("orch API", build, " "),
+    protocol: "http",
+    pids,
+    nodes: [],
+    peerPorts,
+    targets,
+  };
 }
 
 async function get({ host, port, token }: LaneTarget, path: string): Promise<unknown> {
