@@ -1,4 +1,4 @@
-import { fstatSync } from "node:fs";
+import { existsSync, fstatSync } from "node:fs";
 import { flushCompileCache } from "node:module";
 import { isatty } from "node:tty";
 import { Command, CommanderError, Option } from "commander";
@@ -8,6 +8,7 @@ import { plain, plainLines } from "../lib/plain.ts";
 import { suggest } from "../lib/suggest.ts";
 import { type Entrance, isRestart } from "./entrance.ts";
 import { startDetached, tellStarter } from "./machine/detach.ts";
+import { nameNotice } from "./machine/given-name.ts";
 import { askToken } from "./machine/prompt.ts";
 import { orchVersion } from "./machine/version.ts";
 import { isIgnorableNetworkError } from "./network/libp2p/ignorable-errors.ts";
@@ -36,6 +37,10 @@ let order: TakenOrder | null = null;
 function log(line: string): void {
   order?.report({ kind: "log", line });
   process.stderr.write(`${new Date().toISOString()} ${plain(line)}\n`);
+}
+
+function say(line: string): void {
+  process.stderr.write(`${plain(line)}\n`);
 }
 
 function showFault({ code, message, hint, details }: Fault): void {
@@ -104,6 +109,14 @@ async function hasLeft(command: Command): Promise<boolean> {
   return wasRemoved(settingsOf(command, false).dataDir);
 }
 
+async function joinKind(command: Command): Promise<"join" | "join-again" | "rejoin"> {
+  if (await hasLeft(command)) return "rejoin";
+  const { dataDir } = settingsOf(command, false);
+  if (!existsSync(dataDir)) return "join";
+  const { lastIdentity } = await import("./storage/disk.ts");
+  return lastIdentity(dataDir) === null ? "join" : "join-again";
+}
+
 /** Runs before anything is created, and before anybody is asked for a token in vain. */
 async function refuseUnfitService(command: Command): Promise<void> {
   const { service, detach } = command.opts<StartFlags>();
@@ -144,7 +157,8 @@ async function run(asked: Entrance, command: Command): Promise<void> {
   if (service === true || (mayChoose && isRestart(asked) && (await isService(settings.dataDir)))) {
     const { refuseUnfit, startService } = await import("./service/install.ts");
     if (service !== true) await refuseUnfit(settings);
-    return startService(settings, asked, service === true);
+    await startService(settings, asked, service === true);
+    return tellName(asked, settings, say);
   }
   // Scripts that run nodes in folders of their own, such as `orch dev`, need no hint.
   if (mayChoose && hasSystemd() && (isatty(2) || settings.dataDir === ROOT_DATA_DIR))
@@ -156,6 +170,18 @@ async function run(asked: Entrance, command: Command): Promise<void> {
     settings.dataDir,
     process.argv.slice(2).filter((word) => word !== "--detach"),
   );
+  if (process.exitCode === 0) await tellName(asked, settings, say);
+}
+
+/** Says if the name of a node that has just joined needs an explanation. */
+async function tellName(
+  { kind }: Entrance,
+  { dataDir, name }: NodeSettings,
+  show: (line: string) => void,
+): Promise<void> {
+  if (kind !== "join" && kind !== "rejoin") return;
+  const notice = await nameNotice(dataDir, name);
+  if (notice !== null) show(notice);
 }
 
 async function runHere(asked: Entrance, settings: NodeSettings): Promise<void> {
@@ -183,6 +209,8 @@ async function runHere(asked: Entrance, settings: NodeSettings): Promise<void> {
     log(
       `This machine is a fresh member. Its old log is in ${aside}, and nothing needs it any more`,
     );
+  } else if (asked.kind === "join-again") {
+    await (await import("./join-again.ts")).joinAgain(settings, asked, log);
   } else mode = asked;
   const node = await prepareNode(settings, mode, { log, fatal: die, left: leaving.resolve });
   // React to signals before the node starts, because other processes may ask the node to end as
@@ -192,9 +220,12 @@ async function runHere(asked: Entrance, settings: NodeSettings): Promise<void> {
   // The lines of a new cluster contain its join token, which does not belong in the journal.
   if (order !== null) order.report({ kind: "serving", lines });
   else for (const line of lines) process.stdout.write(`${plain(line)}\n`);
+  const isAwaited = order !== null || process.send !== undefined;
   tellStarter();
   // Node.js would write the cache only at a clean exit, which a machine that loses power never has.
   flushCompileCache();
+  // A command that waits for this node tells the name itself.
+  if (!isAwaited) void node.untilManaged().then(() => tellName(asked, settings, log));
 }
 
 /** How long a node that has left still answers requests, so that clients learn that it has left. */
@@ -268,7 +299,7 @@ function program(): Command {
       .option("--token-file <FILE>", "file with the token"),
   ).action(async (peer: string, _options: unknown, command: Command) => {
     const token = await joinToken(command.opts<{ token?: string }>().token);
-    await run({ kind: (await hasLeft(command)) ? "rejoin" : "join", peer, token }, command);
+    await run({ kind: await joinKind(command), peer, token }, command);
   });
   withSettings(
     root.command("start").description("run this machine's node again, from its data folder"),

@@ -47,10 +47,20 @@ export async function rejoin(
 ): Promise<string> {
   requireNode(settings.dataDir);
   const path = resolve(settings.dataDir);
-  const note = copyNoteOf(path);
   // A node that has just left still runs for a moment.
   if (wasRemoved(path)) await untilFree(path);
-  else if (note === null) await refuseHealthy(path, log);
+  else if (copyNoteOf(path) === null) await refuseHealthy(path, log);
+  return joinAfresh(settings, target, log);
+}
+
+/** Like `rejoin`, but also for a healthy node. The node must not run. */
+export async function joinAfresh(
+  settings: NodeSettings,
+  target: RejoinTarget,
+  log: (line: string) => void,
+): Promise<string> {
+  const path = resolve(settings.dataDir);
+  const note = copyNoteOf(path);
   const unlock = lockDataDir(path);
   let aside: string;
   let identity: Identity;

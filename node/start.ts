@@ -3,6 +3,7 @@ import { rmSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 import { type Fault, fault, OrchError } from "../lib/errors.ts";
 import { ClusterState } from "../state/cluster.ts";
 import { epochMs } from "../runtime/clock.ts";
@@ -27,6 +28,7 @@ import { openDisk } from "./storage/disk.ts";
 import { nextDate } from "../compose/job/calendar.ts";
 import { followDisks } from "./disk-follower.ts";
 import { engineFacts, followDocker } from "./docker-follower.ts";
+import { followSearch } from "./manager-search.ts";
 import { NodeLoop } from "./event-loop.ts";
 import { writeSecret } from "./storage/files.ts";
 import { hostPortOf, peerAddresses } from "./network/join-target.ts";
@@ -59,6 +61,7 @@ import { SocketRelay } from "./socket-relay/relay.ts";
 
 /** How long a manager that shuts down waits until another node has taken over. */
 const TRANSFER_MS = 2_000;
+const MANAGER_LOOK_MS = 250;
 
 /**
  * Whether the node creates a cluster, joins one, or continues in the cluster that it belongs to.
@@ -75,6 +78,8 @@ export interface PreparedNode {
    * the terminal. If this fails, closes everything again and throws OrchError.
    */
   start(): Promise<readonly string[]>;
+  /** Resolves when the node knows a manager. */
+  untilManaged(): Promise<void>;
   /** Shuts the node down in order, even while it starts. `isRestart`: it will be back at once. */
   stop(isRestart?: boolean): Promise<void>;
 }
@@ -124,8 +129,11 @@ export async function prepareNode(
   let started: Promise<Apis> | null = null;
   return {
     start: async () => {
-      started = orElseClose(start(settings, parts, closers));
+      started = orElseClose(start(settings, mode, parts, closers));
       return [...parts.greeting, ...apiLines(await started)];
+    },
+    untilManaged: async () => {
+      while (parts.loop.node.manager === null) await delay(MANAGER_LOOK_MS);
     },
     stop: async (isRestart = false) => {
       // If `start` has failed, it has already closed everything and thrown the reason.
@@ -273,7 +281,12 @@ function watchdogOf(
   return new WatchdogClient({ folder: runtimeFolder(path), docker, now: epochMs, log });
 }
 
-async function start(settings: NodeSettings, parts: Parts, closers: Closers): Promise<Apis> {
+async function start(
+  settings: NodeSettings,
+  mode: StartMode,
+  parts: Parts,
+  closers: Closers,
+): Promise<Apis> {
   const { dataDir, loop } = parts;
   for (const line of settings.corrections) parts.log(line);
   const { network, backend } = await connect(settings, parts);
@@ -290,6 +303,8 @@ async function start(settings: NodeSettings, parts: Parts, closers: Closers): Pr
   closers.add(() => api.close());
   const overlayBuilt = parts.overlay.start(loop);
   loop.start(network);
+  const search = { dataDir: dataDir.path, isNew: mode.kind === "join" };
+  closers.add(followSearch(loop.node, network, search, parts.log));
   backend.docker = docker;
   closers.add(parts.vault.awaitFirstKey());
   const stopFollowing = followAddresses(

@@ -182,7 +182,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   },
   "node/machine/": {
     imports: ["lib/", "state/", INSTALLATION],
-    types: ["node/settings.ts", "runtime/engine.ts"],
+    types: ["node/settings.ts", "runtime/engine.ts", ...VIEWS],
   },
   "node/recovery/": {
     imports: [
@@ -256,17 +256,24 @@ export const ROOMS: Readonly<Record<string, Room>> = {
       "node/start.ts",
       "node/stop.ts",
       "node/rejoin.ts",
+      "node/join-again.ts",
       "node/settings.ts",
       "node/machine/",
       "node/network/",
       "node/recovery/",
       "node/storage/data-dir.ts",
+      "node/storage/disk.ts",
     ],
   },
   "node/entrance.ts": { imports: [], types: ["node/"] },
   "node/service/": { imports: ["lib/", "runtime/", "node/"] },
   "node/stop.ts": { imports: ["lib/", "node/storage/data-dir.ts"] },
   "node/rejoin.ts": { imports: ["lib/", "runtime/", "node/"] },
+  "node/join-again.ts": { imports: ["lib/", "node/"] },
+  "node/manager-search.ts": {
+    imports: ["node/machine/", "node/network/"],
+    types: ["node/core/", "state/ids.ts"],
+  },
   "node/start.ts": {
     imports: ["compose/job/calendar.ts", "lib/", "consensus/", "state/", "runtime/", "node/"],
   },

@@ -63,7 +63,7 @@ export function removedFault(): Fault {
   return fault(
     "removed",
     "This node is no longer a member of the cluster",
-    "To use this machine again, run `orch node join` with an empty folder as --data-dir.",
+    "To bring this machine back, run `orch node rejoin`.",
   );
 }
 
@@ -72,7 +72,7 @@ export function leftFault(): Fault {
   return fault(
     "removed",
     "This node has left its cluster",
-    "To use this machine again, run `orch node join` with an empty folder as --data-dir.",
+    "To bring this machine back, run `orch node rejoin`.",
   );
 }
 

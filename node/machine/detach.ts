@@ -2,8 +2,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, fstatSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
 import { resolve } from "node:path";
-import { fault, OrchError } from "../../lib/errors.ts";
-import { NOT_READY, untilReady } from "./readiness.ts";
+import { OrchError } from "../../lib/errors.ts";
+import { notReady, untilReady } from "./readiness.ts";
 
 /**
  * The message that a background node sends to its parent process, once the node has locked its data
@@ -57,14 +57,11 @@ export async function startDetached(dataDir: string, words: readonly string[]): 
   const output = readFileSync(logPath).subarray(from).toString("utf8").trimEnd();
   if (outcome === "ended") return ended(child, output, logPath);
   release(child);
+  const goesOn = `The node keeps trying. Its log is ${logPath}.`;
+  const reason = notReady(outcome, { dataDir: folder, pid: child.pid ?? 0 }, goesOn);
+  if (outcome === "alone") throw new OrchError(reason);
   const end = output.split("\n").slice(-10).join("\n");
-  throw new OrchError(
-    fault(
-      "unreachable",
-      `${NOT_READY[outcome]}. The end of ${logPath}:\n${end}`,
-      "It keeps trying. Watch its log.",
-    ),
-  );
+  throw new OrchError({ ...reason, message: `${reason.message}. The end of its log:\n${end}` });
 }
 
 function release(child: ChildProcess): void {

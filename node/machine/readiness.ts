@@ -3,6 +3,10 @@ import { get, type IncomingMessage } from "node:http";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
+import { type Fault, fault } from "../../lib/errors.ts";
+import { plain } from "../../lib/plain.ts";
+import type { LocalView } from "../core/views/types.ts";
+import { readSearchNote } from "./search-note.ts";
 
 /** How long a node may make no progress. A slow machine gets as long as its start has taken. */
 const PATIENCE_MS = 60_000;
@@ -16,6 +20,8 @@ export interface StartingNode {
   /** Whether this very process has said that it serves the folder's socket. */
   readonly isServing: () => boolean;
   readonly hasEnded: () => boolean;
+  /** Set if the person already sees the node's log. */
+  readonly isLogShown?: boolean;
 }
 
 /** `stuck`: it does not serve, and does nothing. `alone`: it serves, but has found no manager. */
@@ -23,7 +29,8 @@ export type StartOutcome = "ready" | "ended" | "stuck" | "alone";
 
 /**
  * Waits until a node is ready, for as long as it makes progress. Until it serves its socket, any
- * use of the processor is progress. After that, only applied log entries are.
+ * use of the processor is progress. After that, only applied log entries are. Shows on
+ * stderr why the node has no manager.
  */
 export async function untilReady(
   node: StartingNode,
@@ -31,12 +38,18 @@ export async function untilReady(
 ): Promise<StartOutcome> {
   const beganMs = performance.now();
   let [progress, progressMs, notedMs, patienceMs] = ["", beganMs, beganMs, leastPatienceMs];
+  let shown = "";
   while (!node.hasEnded()) {
     const isServing = node.isServing();
-    const said = isServing ? await askNode(node.dataDir, "/readyz", patienceMs) : null;
-    const answer: { ready?: unknown; appliedIndex?: number } | null =
-      typeof said === "object" ? said : null;
+    const answer = isServing ? await askNode<LocalView>(node.dataDir, "/readyz", patienceMs) : null;
     if (answer?.ready === true) return "ready";
+    const note = answer?.manager === null ? readSearchNote(node.dataDir, node.pid) : null;
+    if (note?.isHopeless === true) return "alone";
+    if (note !== null && note.lines.join() !== shown && node.isLogShown !== true) {
+      shown = note.lines.join();
+      for (const line of [...note.lines, `Hint: ${note.hint}`, "Still waiting."])
+        process.stderr.write(`${plain(line)}\n`);
+    }
     const nowMs = performance.now();
     if (!isServing) patienceMs = Math.max(leastPatienceMs, progressMs - beganMs);
     const seen = isServing ? `applied ${answer?.appliedIndex}` : processorTime(node.pid);
@@ -55,8 +68,18 @@ export async function untilReady(
   return "ended";
 }
 
-/** What to tell the person about a node that runs but is not ready. */
-export const NOT_READY: Readonly<Record<"stuck" | "alone", string>> = {
+/** The error for a node that runs but is not ready. `goesOn` says what becomes of the node. */
+export function notReady(
+  outcome: "stuck" | "alone",
+  { dataDir, pid }: Pick<StartingNode, "dataDir" | "pid">,
+  goesOn: string,
+): Fault {
+  const note = outcome === "alone" ? readSearchNote(dataDir, pid) : null;
+  if (note === null) return fault("unreachable", NOT_READY[outcome], goesOn);
+  return fault("unreachable", note.lines.join("\n"), `${note.hint} ${goesOn}`);
+}
+
+const NOT_READY: Readonly<Record<"stuck" | "alone", string>> = {
   stuck: "The node is not ready yet, and its start makes no progress",
   alone: "The node is not ready yet, because it has not found a manager of its cluster",
 };
@@ -72,15 +95,24 @@ function processorTime(pid: number): string {
 }
 
 /** Asks the node of a folder. Returns the answer whatever its status; null if there is none. */
-export async function askNode(dataDir: string, path: string, limitMs: number): Promise<unknown> {
-  const signal = AbortSignal.timeout(Math.ceil(limitMs));
-  const request = { socketPath: join(dataDir, "orch.sock"), path, agent: false, signal };
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller knows which path answers what
+export async function askNode<Body>(
+  dataDir: string,
+  path: string,
+  limitMs: number,
+): Promise<Partial<Body> | null> {
   try {
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      get(request, resolve).on("error", reject);
-    });
-    return JSON.parse(await text(response));
+    return JSON.parse(await text(await request(dataDir, path, limitMs)));
   } catch {
     return null;
   }
+}
+
+/** Sends a GET request to the node of a folder. The limit includes reading the response. */
+export function request(dataDir: string, path: string, limitMs: number): Promise<IncomingMessage> {
+  const signal = AbortSignal.timeout(Math.ceil(limitMs));
+  const options = { socketPath: join(dataDir, "orch.sock"), path, agent: false, signal };
+  return new Promise((resolve, reject) => {
+    get(options, resolve).on("error", reject);
+  });
 }

@@ -67,7 +67,7 @@ export function refuseRemoved(dataDir: string, identity: Identity | null): void 
   }
   const member = identity?.peers.find(({ id }) => id !== identity.node)?.addresses[0];
   const address = member === undefined ? "ADDRESS" : hostPortOf(member);
-  const again = `orch node join ${address} --data-dir ${dataDir}`;
+  const again = `orch node rejoin ${address} --data-dir ${dataDir}`;
   throw new OrchError(
     fault(
       "removed",

@@ -7,7 +7,7 @@ import { engineAddresses } from "../../runtime/docker/address.ts";
 import { launcherFile } from "../../runtime/installation.ts";
 import { answers } from "../api/socket.ts";
 import type { Entrance } from "../entrance.ts";
-import { NOT_READY, untilReady } from "../machine/readiness.ts";
+import { notReady, untilReady } from "../machine/readiness.ts";
 import { parseToken } from "../network/libp2p/token.ts";
 import { wasRemoved } from "../recovery/removed.ts";
 import { type NodeSettings, readSettings } from "../settings.ts";
@@ -92,7 +92,7 @@ export async function startService(
   const isAsAsked = entrance.kind === "start" && isSame && isRunning && isStored(flags);
   if (isAsAsked && (await answers(join(dataDir, "orch.sock")))) {
     await systemctl("enable");
-    return report(await follow(dataDir, { isServing: true, fault: null }));
+    return report(await follow(dataDir, { isServing: true, fault: null }, false));
   }
   try {
     keepHandwritten();
@@ -114,24 +114,23 @@ export async function startService(
   return report(outcome);
 }
 
-/** A repeated `init` or `join` only starts the node that the first one has made. */
+/** A repeated `init`, or a repeated `join` of a node that has a manager, only starts the node. */
 async function entranceNow(asked: Entrance, dataDir: string): Promise<Entrance> {
   // This throws if the node runs. A node that has just left still runs for a moment.
   if (asked.kind === "rejoin" && !wasRemoved(dataDir)) lockDataDir(dataDir)();
   if (asked.kind === "start" || asked.kind === "rejoin") return asked;
-  const token = asked.kind === "join" ? parseToken(asked.token) : null;
+  const token = asked.kind === "init" ? null : parseToken(asked.token);
   if (token !== null && "code" in token) throw new OrchError(token);
   if (!existsSync(dataDir)) return asked;
   const { lastIdentity } = await import("../storage/disk.ts");
   const identity = lastIdentity(dataDir);
   if (identity === null) return asked;
-  const holds = `${dataDir} already holds node ${identity.node} of cluster ${identity.clusterId}`;
-  if (token !== null && token.clusterId !== identity.clusterId) {
-    const hint =
-      "The token is for another cluster. To give up the old node, run `orch node uninstall --delete-data`.";
-    refuse("already-initialized", holds, hint);
+  if (asked.kind === "join-again") {
+    const { refuseOtherCluster, runsWithoutManager } = await import("../join-again.ts");
+    refuseOtherCluster(dataDir, identity, asked.token);
+    if (runningPid(dataDir) === null || (await runsWithoutManager(dataDir))) return asked;
   }
-  say(holds);
+  say(`${dataDir} already holds node ${identity.node} of cluster ${identity.clusterId}`);
   return { kind: "start" };
 }
 
@@ -232,7 +231,7 @@ async function handOver(order: Order, dataDir: string): Promise<Outcome> {
       "Starting the unit orch. systemd first waits for the network and Docker, if they are starting",
     );
     await systemctl("start");
-    return await follow(dataDir, heard);
+    return await follow(dataDir, heard, true);
   } catch (error) {
     if (error instanceof OrchError) return { kind: "ended", fault: error.fault };
     throw error;
@@ -241,15 +240,16 @@ async function handOver(order: Order, dataDir: string): Promise<Outcome> {
   }
 }
 
-async function follow(dataDir: string, heard: Heard): Promise<Outcome> {
+async function follow(dataDir: string, heard: Heard, isLogShown: boolean): Promise<Outcome> {
   const { pid } = await unitState();
   const isServing = (): boolean => heard.isServing;
   const hasEnded = (): boolean => heard.fault !== null || !existsSync(`/proc/${pid}`);
-  const outcome = pid === null ? "ended" : await untilReady({ pid, dataDir, isServing, hasEnded });
+  const outcome =
+    pid === null ? "ended" : await untilReady({ pid, dataDir, isServing, hasEnded, isLogShown });
   if (outcome === "ready") return { kind: "ready" };
   if (outcome !== "ended") {
     const hint = "The service is installed and keeps trying. `journalctl -u orch` shows its log.";
-    return { kind: "runs", fault: fault("unreachable", NOT_READY[outcome], hint) };
+    return { kind: "runs", fault: notReady(outcome, { dataDir, pid: pid ?? 0 }, hint) };
   }
   await delay(LAST_WORDS_MS);
   const unknown = fault(

@@ -133,6 +133,19 @@ test("a join that fails leaves no unit, and one that works uses the package's un
     });
 });
 
+test("a repeated join restarts the service only if its node has no manager", async () => {
+  const again = `orch node join ${one.host} --token-file token`;
+  const state = await unitState(two);
+  expect(await sh(two, `${again} --service`)).toContain(READY);
+  expect(await unitState(two)).toBe(state);
+  await sh(one, "orch node stop");
+  await sh(two, "systemctl stop; systemctl start");
+  await expect.poll(() => two.get("/debug/raft")).toMatchObject({ manager: null });
+  await sh(one, "orch node start --listen 0.0.0.0:7500 --no-discovery");
+  expect(await sh(two, again.replace(one.host, `${one.host}:7500`))).toContain(READY);
+  expect(await unitState(two)).toMatch(/=enabled\n.*=active\n/);
+});
+
 test("start --service takes over from --detach and a handwritten unit, and touches no task", async () => {
   await one.run("shop", JOB);
   const tasks = "docker ps -q; cat orch/runtime/tasks/*/run";
