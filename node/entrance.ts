@@ -1,6 +1,6 @@
 import type { JoinTarget } from "./join-again.ts";
 import type { RejoinTarget } from "./rejoin.ts";
-import type { StartMode } from "./start.ts";
+import type { StartMode } from "./enter.ts";
 
 /**
  * How a node gets into its cluster: one value for each of `orch node init|join|start|rejoin`, and

@@ -23,7 +23,8 @@ import {
 } from "./service/systemd.ts";
 import { exitUnderUnit, ROOT_DATA_DIR } from "./service/unit.ts";
 import { type NodeSettings, readSettings, SETTINGS } from "./settings.ts";
-import type { PreparedNode, StartMode } from "./start.ts";
+import type { StartMode } from "./enter.ts";
+import type { PreparedNode } from "./start.ts";
 
 /**
  * The program that runs a node (`node/main.ts init|join|start|rejoin`) or recovers a data folder

@@ -4,6 +4,7 @@ import type { Member } from "./core/message.ts";
 import type { Node } from "./core/node.ts";
 import type { Network } from "./core/ports/network.ts";
 import { type SearchNote, writeSearchNote } from "./machine/search-note.ts";
+import { AddressBook, type Worked } from "./network/address-book.ts";
 import { probeAddress, type Probed, whyNotMember } from "./network/address-probe.ts";
 import { hostPortOf } from "./network/join-target.ts";
 
@@ -36,7 +37,7 @@ export interface SearchContext {
 export function followSearch(
   node: Node,
   network: Network,
-  context: SearchContext,
+  context: SearchContext & { readonly worked: Worked },
   log: (line: string) => void,
 ): () => void {
   const stopped = new AbortController();
@@ -45,7 +46,9 @@ export function followSearch(
   const follow = async (): Promise<void> => {
     for (let waitMs = FIRST_LOOK_MS; ; waitMs = Math.min(2 * waitMs, LAST_LOOK_MS)) {
       await delay(waitMs, null, { signal: stopped.signal }).catch(() => null);
-      const findings = isOver() ? [] : await examine(node, network);
+      const findings = isOver()
+        ? []
+        : await examine(node, network, new AddressBook(context.worked));
       if (isOver()) break;
       if (findings.length === 0) continue;
       const note = describeSearch(findings, context);
@@ -65,7 +68,7 @@ export function followSearch(
   };
 }
 
-function examine({ memberList }: Node, network: Network): Promise<Finding[]> {
+function examine({ memberList }: Node, network: Network, book: AddressBook): Promise<Finding[]> {
   const rank = (id: NodeId): number => (memberList.isIn("holders", id) ? 0 : 1);
   const members = memberList
     .effect()
@@ -73,7 +76,9 @@ function examine({ memberList }: Node, network: Network): Promise<Finding[]> {
     .slice(0, MOST_MEMBERS);
   return Promise.all(
     members.map(async ({ id, addresses }) => {
-      const untested = network.isConnected(id) ? [] : addresses.slice(0, MOST_ADDRESSES);
+      const untested = network.isConnected(id)
+        ? []
+        : book.toDial(id, addresses).slice(0, MOST_ADDRESSES);
       const tried = await Promise.all(
         untested.map(async (address) => ({ address, probed: await probeAddress(address) })),
       );

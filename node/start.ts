@@ -4,7 +4,7 @@ import { readFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { type Fault, fault, OrchError } from "../lib/errors.ts";
+import type { Fault } from "../lib/errors.ts";
 import { ClusterState } from "../state/cluster.ts";
 import { epochMs } from "../runtime/clock.ts";
 import { type EngineAddress, engineAddresses } from "../runtime/docker/address.ts";
@@ -13,17 +13,17 @@ import { type EngineChoice, type Engines, findEngines, runtimeFolder } from "../
 import { FileStore } from "../runtime/file-store.ts";
 import type { Owner } from "../runtime/owner.ts";
 import { endTasks } from "../runtime/stop-all.ts";
+import { AddressKeeper } from "./address-keeper.ts";
 import { admit } from "./network/admission.ts";
-import { joinCluster, type Newcomer } from "./network/join-cluster.ts";
+import type { Newcomer } from "./network/join-cluster.ts";
 import { type Api, startApi } from "./api/server.ts";
 import { ClusterBackend } from "./api/cluster-backend.ts";
 import { DockerSockets } from "./api/docker/server/sockets.ts";
-import { newClusterId, newSecret } from "./network/cluster-id.ts";
+import { newSecret } from "./network/cluster-id.ts";
 import { type NodeSettings, SETTINGS_FILE } from "./settings.ts";
-import { bootstrap } from "./core/bootstrap.ts";
 import type { NodeSetup } from "./core/node-setup.ts";
 import { LOG_BOUNDS } from "./core/timing.ts";
-import { damaged, type DataDir, KEY_FILE, noNode, openDataDir } from "./storage/data-dir.ts";
+import { damaged, type DataDir, KEY_FILE, openDataDir } from "./storage/data-dir.ts";
 import { openDisk } from "./storage/disk.ts";
 import { nextDate } from "../compose/job/calendar.ts";
 import { followDisks } from "./disk-follower.ts";
@@ -31,29 +31,20 @@ import { engineFacts, followDocker } from "./docker-follower.ts";
 import { followSearch } from "./manager-search.ts";
 import { NodeLoop } from "./event-loop.ts";
 import { writeSecret } from "./storage/files.ts";
-import { hostPortOf, peerAddresses } from "./network/join-target.ts";
+import { enter, refuseWrongMode, type StartMode } from "./enter.ts";
 import { loadIdentityKey, nodeIdOf } from "./network/libp2p/identity.ts";
 import { createNetwork } from "./network/libp2p/libp2p.ts";
 import { LIMITS } from "./network/libp2p/network-limits.ts";
-import { formatToken, parseToken } from "./network/libp2p/token.ts";
 import { recordingCopy, refuseCopy } from "./recovery/old-copy.ts";
 import { recordingRemoval, refuseRemoved } from "./recovery/removed.ts";
 import { followAddresses, nodeFacts, ownAddresses } from "./machine/machine.ts";
 import type { Network } from "./core/ports/network.ts";
 import { refuseTakenPorts } from "./machine/ports.ts";
 import { readState } from "./storage/snapshot-transfer.ts";
-import {
-  type Disk,
-  type DiskImage,
-  EMPTY_DISK,
-  type Identity,
-  NO_WRITE,
-  afterWrite,
-} from "./core/ports/disk.ts";
+import type { Disk, Identity } from "./core/ports/disk.ts";
 import { usageMeter } from "./machine/usage.ts";
 import { orchVersion } from "./machine/version.ts";
 import { TraefikProvider } from "./inspection/traefik-provider.ts";
-import { newRange } from "./overlay/new-range.ts";
 import { Overlay } from "./overlay/overlay.ts";
 import { SealingKey } from "./secrets/sealing-key.ts";
 import { Vault } from "./secrets/vault.ts";
@@ -62,14 +53,6 @@ import { SocketRelay } from "./socket-relay/relay.ts";
 /** How long a manager that shuts down waits until another node has taken over. */
 const TRANSFER_MS = 2_000;
 const MANAGER_LOOK_MS = 250;
-
-/**
- * Whether the node creates a cluster, joins one, or continues in the cluster that it belongs to.
- */
-export type StartMode =
-  | { readonly kind: "init" }
-  | { readonly kind: "join"; readonly peer: string; readonly token: string }
-  | { readonly kind: "start" };
 
 /** A node that `prepareNode` has prepared. Other nodes cannot reach it before `start` is called. */
 export interface PreparedNode {
@@ -289,7 +272,9 @@ async function start(
 ): Promise<Apis> {
   const { dataDir, loop } = parts;
   for (const line of settings.corrections) parts.log(line);
-  const { network, backend } = await connect(settings, parts);
+  const memory = new AddressKeeper(parts);
+  closers.add(() => memory.close());
+  const { network, backend } = await connect(settings, parts, memory);
   closers.add(() => network.close());
   const docker = new DockerSockets({
     ...parts,
@@ -303,13 +288,17 @@ async function start(
   closers.add(() => api.close());
   const overlayBuilt = parts.overlay.start(loop);
   loop.start(network);
-  const search = { dataDir: dataDir.path, isNew: mode.kind === "join" };
+  const search = {
+    dataDir: dataDir.path,
+    isNew: mode.kind === "join",
+    worked: memory.saved.worked,
+  };
   closers.add(followSearch(loop.node, network, search, parts.log));
   backend.docker = docker;
   closers.add(parts.vault.awaitFirstKey());
   const stopFollowing = followAddresses(
     () => ownAddresses(settings, network.addresses()),
-    (addresses) => loop.deliver({ kind: "new-facts", facts: { addresses } }),
+    (addresses) => memory.setOwn(addresses),
     LIMITS.lookMs,
   );
   closers.add(stopFollowing);
@@ -367,63 +356,10 @@ async function identityKey(dataDir: DataDir, identity: Identity | null): Promise
   return key;
 }
 
-function refuseWrongMode(mode: StartMode, identity: Identity | null, dataDir: string): void {
-  if (mode.kind === "start" && identity === null) throw noNode(dataDir);
-  if (mode.kind !== "start" && identity !== null) {
-    throw new OrchError(
-      fault(
-        "already-initialized",
-        `${dataDir} already holds node ${identity.node} of cluster ${identity.clusterId}`,
-        "Run it with `orch node start`, or name another folder with --data-dir.",
-      ),
-    );
-  }
-}
-
-/**
- * Creates a cluster or joins one. In the mode `start` it changes nothing, because the node already
- * belongs to a cluster. Returns the new content of the disk, and the lines to show to a person.
- */
-async function enter(
-  mode: StartMode,
-  settings: NodeSettings,
-  { image, disk }: { readonly image: DiskImage; readonly disk: Disk },
-  newcomer: Newcomer,
-  sealingKey: SealingKey,
-): Promise<{ image: DiskImage; greeting: string[] }> {
-  if (mode.kind === "start") return { image, greeting: [] };
-  if (mode.kind === "join") {
-    const token = parseToken(mode.token);
-    if ("code" in token) throw new OrchError(token);
-    // An interrupted `init` in this folder may have left the key of another cluster.
-    await sealingKey.forget();
-    const identity = await joinCluster(await peerAddresses(mode.peer), token, newcomer);
-    await disk.write({ ...NO_WRITE, identity });
-    return { image: { ...image, identity }, greeting: [`  joined cluster ${identity.clusterId}`] };
-  }
-  const { facts } = newcomer;
-  const self = nodeIdOf(newcomer.key);
-  const clusterId = newClusterId();
-  const joinSecret = newSecret();
-  const overlayRange = await newRange(settings.overlayRange);
-  const cluster = { clusterId, joinSecret, memberSecret: newSecret(), overlayRange };
-  // Create the key first, so that a cluster never exists without it.
-  await sealingKey.create();
-  const write = bootstrap(cluster, self, facts, epochMs());
-  await disk.write(write);
-  const secret = new Uint8Array(Buffer.from(joinSecret, "base64url"));
-  const token = formatToken({ clusterId, secret });
-  const greeting = [
-    `  founded cluster ${clusterId}`,
-    `  add a machine:  orch node join ${hostPortOf(facts.addresses[0])}`,
-    `  join token:     ${token}`,
-  ];
-  return { image: afterWrite(EMPTY_DISK, write), greeting };
-}
-
 async function connect(
   settings: NodeSettings,
   { key, loop, identity, engines, disk, vault, log }: Parts,
+  memory: AddressKeeper,
 ): Promise<{ network: Network; backend: ClusterBackend }> {
   const { clusterId, memberSecret } = identity;
   // The network needs the backend to serve bulk streams, but the backend can only be created after
@@ -433,6 +369,7 @@ async function connect(
     key,
     listen: settings.listen,
     announce: settings.advertise,
+    memory,
     log,
     discover: settings.discovery ? clusterId : null,
     events: {
@@ -450,9 +387,11 @@ async function connect(
         backend ??= new ClusterBackend(loop, network, engines, disk, vault);
         return backend.serveChannel(from, request, input, signal);
       },
-      onJoin: (joiner, hello, joinSecret) =>
-        admit({ joiner, hello, joinSecret, memberSecret }, loop.node, (request, timeoutMs) =>
-          loop.request(request, timeoutMs),
+      onJoin: (joiner, hello, joinSecret, source) =>
+        admit(
+          { joiner, hello, joinSecret, memberSecret, source },
+          loop.node,
+          (request, timeoutMs) => loop.request(request, timeoutMs),
         ),
       onMemberQuery: (asker) => loop.knownMembersFor(asker),
       onKnownMembers: (by, list) => loop.onKnownMembers(by, list),

@@ -251,6 +251,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
     imports: [
       "lib/",
       "state/",
+      "node/enter.ts",
       "node/entrance.ts",
       "node/service/",
       "node/start.ts",
@@ -269,6 +270,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   "node/service/": { imports: ["lib/", "runtime/", "node/"] },
   "node/stop.ts": { imports: ["lib/", "node/storage/data-dir.ts"] },
   "node/rejoin.ts": { imports: ["lib/", "runtime/", "node/"] },
+  "node/enter.ts": { imports: ["lib/", "runtime/clock.ts", "node/"] },
   "node/join-again.ts": { imports: ["lib/", "node/"] },
   "node/manager-search.ts": {
     imports: ["node/machine/", "node/network/"],

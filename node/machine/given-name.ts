@@ -16,7 +16,7 @@ export async function nameNotice(dataDir: string, asked: string): Promise<string
   ]);
   const name = view?.name ?? local.name ?? asked;
   if (hasReplaced)
-    return `This machine was the node ${name} before, which is down. The new node takes its place, with its name and labels`;
+    return `This machine was the node ${name} before. The new node takes its place, with its name and labels`;
   const isNumbered = name.startsWith(asked) && /^-\d+$/.test(name.slice(asked.length));
   if (!isNumbered) return null;
   return `This node is named ${name}, because another node has the name ${asked}. To change that, run \`orch node rename ${name} NEW_NAME\`. If ${asked} is gone for good, \`orch node rm ${asked}\` frees its name`;

@@ -1,4 +1,5 @@
 import { connect } from "node:net";
+import { parseTcp } from "../../lib/tcp-address.ts";
 import { nodeId, type NodeId } from "../../state/ids.ts";
 
 /** Finds out who listens at an address, for people who must repair their network. */
@@ -25,11 +26,11 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 /** Connects to a multiaddr, and reads the greeting with which a node begins. Never rejects. */
-export function probeAddress(address: string, limitMs: number = PROBE_MS): Promise<Probed> {
-  const [, host, port] = /^\/(?:ip[46]|dns[46]?)\/([^/]+)\/tcp\/(\d+)/.exec(address) ?? [];
-  if (host === undefined || Number(port) > 65_535) return Promise.resolve(failed("not tested"));
+export function probeAddress(address: string): Promise<Probed> {
+  const parts = parseTcp(address);
+  if (parts === null) return Promise.resolve(failed("not tested"));
   const { promise, resolve } = Promise.withResolvers<Probed>();
-  const socket = connect({ host, port: Number(port) }).setEncoding("latin1");
+  const socket = connect({ host: parts.host, port: parts.port }).setEncoding("latin1");
   let heard = "";
   socket.on("data", (chunk: string) => {
     heard += chunk;
@@ -46,7 +47,7 @@ export function probeAddress(address: string, limitMs: number = PROBE_MS): Promi
     else resolve(heard === "" ? { kind: "silent" } : failed(OTHER_PROGRAM));
   };
   // If this process has stalled, the answer may be waiting. An immediate runs after it is read.
-  const timer = setTimeout(() => setImmediate(giveUp), limitMs);
+  const timer = setTimeout(() => setImmediate(giveUp), PROBE_MS);
   return promise.finally(() => {
     clearTimeout(timer);
     socket.destroy();
