@@ -12,7 +12,7 @@ import { DockerDriver } from "../docker/driver.ts";
 import type { Driver } from "../engine.ts";
 import { buildId } from "../installation.ts";
 import { PROCESS_LOG_BOUND, ProcessDriver } from "../process/driver.ts";
-import { bootId, isAlive } from "../process/shim.ts";
+import { bootId, isAlive, signalGroup } from "../process/shim.ts";
 import { WatchdogClient } from "./client.ts";
 import { type LeaseRecord, readWatchdog, writeLease } from "./file.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
@@ -95,6 +95,19 @@ describe.each(["process", "docker"])("a leased task with the %s driver", (name) 
     const begunMs = performance.now();
     await ended(bench);
     expect(performance.now() - begunMs).toBeGreaterThan(2_500);
+    expect(readFileSync(join(folder, "watchdog.log"), "utf8")).toContain(TASK);
+  });
+
+  test("is stopped although a new node has replaced the data folder", async () => {
+    const bench = await running(driver(), name === "docker" ? IMAGE : null);
+    const old = watchdog(docker());
+    old.update(guard(8_000));
+    await old.whenReady();
+    const leader = present(readWatchdog(folder), "it is ready");
+    closers.push(() => signalGroup(leader, "SIGKILL"));
+    rmSync(join(folder, "watchdog.pid"));
+    await writeLease(folder, { untilMs: machineUptimeMs() + 600_000, tasks: [], docker: null });
+    await ended(bench);
     expect(readFileSync(join(folder, "watchdog.log"), "utf8")).toContain(TASK);
   });
 });

@@ -7,7 +7,14 @@ import { DockerDriver } from "../docker/driver.ts";
 import { readRun } from "../process/run.ts";
 import { isAlive, type GroupLeader, signalGroup } from "../process/shim.ts";
 import type { LeasedTask } from "../worker/lease.ts";
-import { type LeaseRecord, readLease, readWatchdogs, removePid, writePid } from "./file.ts";
+import {
+  type LeaseRecord,
+  readLease,
+  readWatchdog,
+  readWatchdogs,
+  removePid,
+  writePid,
+} from "./file.ts";
 
 const LOOK_MS = 200;
 const RETRY_MS = 1_000;
@@ -47,6 +54,8 @@ class Watchdog {
   readonly #folder: string;
   readonly #log: (line: string) => void;
   #note: LeaseRecord = { untilMs: 0, tasks: [], docker: null };
+  /** The tasks of a node whose data folder was deleted. A new node's lease does not list them. */
+  #abandoned: readonly LeaseRecord[] = [];
   #busyAtMs: number = machineUptimeMs();
   readonly #ending: Set<TaskId> = new Set();
   /** The process groups of the tasks, including tasks whose folders have been removed since. */
@@ -71,21 +80,36 @@ class Watchdog {
    */
   check(): boolean {
     const now = machineUptimeMs();
-    // If the file is missing or damaged, keep the last record, because its tasks must still end.
-    this.#note = readLease(this.#folder) ?? this.#note;
-    const { tasks } = this.#note;
-    for (const leased of tasks) {
-      const leader = readRun(join(this.#folder, "tasks", leased.task))?.leader;
-      if (leader !== undefined) this.#leaders.set(leased.task, leader);
-      if (now < leased.untilMs + LAG_MS) this.#busyAtMs = now;
-      else this.#end(leased);
+    this.#read(now);
+    const known = new Set<TaskId>();
+    for (const note of [this.#note, ...this.#abandoned]) {
+      for (const leased of note.tasks) {
+        known.add(leased.task);
+        const leader = readRun(join(this.#folder, "tasks", leased.task))?.leader;
+        if (leader !== undefined) this.#leaders.set(leased.task, leader);
+        if (now < leased.untilMs + LAG_MS) this.#busyAtMs = now;
+        else this.#end(leased, note);
+      }
     }
-    const known = new Set(tasks.map(({ task }) => task));
     for (const task of this.#leaders.keys()) if (!known.has(task)) this.#leaders.delete(task);
     return now - this.#busyAtMs < IDLE_MS;
   }
 
-  #end(leased: LeasedTask): void {
+  #read(now: number): void {
+    const before = this.#note;
+    // If the file is missing or damaged, keep the last record, because its tasks must still end.
+    this.#note = readLease(this.#folder) ?? before;
+    const listed = new Set(this.#note.tasks.map(({ task }) => task));
+    const tasks = before.tasks.filter(({ task }) => !listed.has(task));
+    // In the folder of this watchdog's own node, a task leaves the list only when it has ended.
+    if (tasks.length > 0 && readWatchdog(this.#folder)?.pid !== process.pid)
+      this.#abandoned = [...this.#abandoned, { ...before, tasks }];
+    this.#abandoned = this.#abandoned.filter((note) =>
+      note.tasks.some(({ untilMs, graceMs }) => now < untilMs + graceMs + IDLE_MS),
+    );
+  }
+
+  #end(leased: LeasedTask, note: LeaseRecord): void {
     const { task } = leased;
     if (this.#ending.has(task)) return;
     this.#ending.add(task);
@@ -93,7 +117,7 @@ class Watchdog {
       this.#busyAtMs = machineUptimeMs();
       this.#log(line);
     };
-    void endTask(this.#leaders.get(task), this.#note, leased, say)
+    void endTask(this.#leaders.get(task), note, leased, say)
       .catch(this.#failed)
       .finally(() => this.#ending.delete(task));
   }
