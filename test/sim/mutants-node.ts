@@ -221,8 +221,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     rule: "decision 0034",
     name: "a removed node ends before its containers",
     file: "node/core/shutdown.ts",
-    find: "if (isIdle) {",
-    replace: "if (isIdle || now > 0) {",
+    find: "this.#removed ??= {",
+    replace: 'this.finish({ kind: "left" });\n    this.#removed ??= {',
   },
   {
     rule: 30,

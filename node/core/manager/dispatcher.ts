@@ -53,6 +53,11 @@ export class Dispatcher implements ManagerPart {
    * still leads.
    */
   #leases: LeaseRequest[] = [];
+  /**
+   * Each node's newest batch of reports for which the log had no room, oldest first. The worker
+   * would repeat it only after seconds, and might find the log full each time.
+   */
+  readonly #waitingReports: Map<NodeId, MessageOf<"session-reports">> = new Map();
 
   constructor(context: ManagerContext, parts: DispatcherParts, now: Millis) {
     this.#context = context;
@@ -65,6 +70,8 @@ export class Dispatcher implements ManagerPart {
     this.#lastTickMs = now;
     if (gapMs > STALL_MS) this.#parts.sessions.discountStall(gapMs, now);
     this.#endDrains(now);
+    for (const [from, message] of this.#waitingReports)
+      if (!this.#commit(from, message, now)) break;
     const leases = this.#leases;
     this.#leases = [];
     if (leases.length === 0) return;
@@ -171,14 +178,31 @@ export class Dispatcher implements ManagerPart {
   }
 
   reported(from: NodeId, message: MessageOf<"session-reports">, now: Millis): void {
+    if (this.#parts.sessions.heard(from, message.session, now)) this.#commit(from, message, now);
+  }
+
+  /** Proposes the news in a batch of reports. Returns false if the batch has to wait. */
+  #commit(from: NodeId, message: MessageOf<"session-reports">, now: Millis): boolean {
+    const { sessions, liveness } = this.#parts;
     const { session, batch, reports } = message;
-    const { proposals, sessions, liveness } = this.#parts;
-    if (!sessions.heard(from, session, now)) return;
-    // The node is about to be declared down, so its tasks will be lost before these reports could
+    // If the node is about to be declared down, its tasks will be lost before these reports could
     // be applied. The worker sends the reports again later.
-    if (liveness.isGoingDown(from)) return;
-    if (!sessions.takeBatch(from, batch)) return;
-    sessions.reported(from, reports);
+    const isCurrent =
+      sessions.sessionOf(from) === session &&
+      !liveness.isGoingDown(from) &&
+      sessions.takeBatch(from, batch);
+    if (isCurrent) sessions.reported(from, reports);
+    if (isCurrent && !this.#propose(from, message, now)) {
+      this.#waitingReports.set(from, message);
+      return false;
+    }
+    if (this.#waitingReports.get(from) === message) this.#waitingReports.delete(from);
+    return true;
+  }
+
+  /** Returns false if the log has no room now. */
+  #propose(from: NodeId, message: MessageOf<"session-reports">, now: Millis): boolean {
+    const { session, batch, reports } = message;
     const { state } = this.#context.replica;
     const changes = reports.filter((report) => {
       const task = state.tasks.get(report.task);
@@ -188,11 +212,13 @@ export class Dispatcher implements ManagerPart {
       this.#context.send(from, { kind: "session-reports-ack", session, batch });
     if (changes.length === 0) {
       acknowledge();
-      return;
+      return true;
     }
-    proposals.propose({ kind: "task-reports", node: from, reports: changes }, now, (outcome) => {
+    const command = { kind: "task-reports", node: from, reports: changes } as const;
+    const proposal = this.#parts.proposals.propose(command, now, (outcome) => {
       if (outcome !== null) acknowledge();
     });
+    return proposal.kind === "proposed" || proposal.reason !== "overloaded";
   }
 
   /**

@@ -1,0 +1,29 @@
+import { expect, test } from "vitest";
+import { bareStatus } from "../../../runtime/docker/last-statuses.ts";
+import { jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { NodeWorld } from "../../../test/fixtures/node-world.ts";
+import { TICK_MS } from "../timing.ts";
+
+test.each([300, 1_000, 2_500, 4_000])(
+  "reports that found the log full for %i ms are committed as soon as it has room",
+  (fullMs) => {
+    const { world, a: manager } = NodeWorld.founded();
+    const worker = world.join("b", manager, { mayVote: false });
+    world.pass(1_000);
+    manager.write(jobPut("j", serviceSpec("s", { replicas: 2 })), "job");
+    world.pass(5_000);
+    const { raft, state } = manager.node.replica;
+    const [{ id }] = state.tasksOfNode(worker.id);
+    const propose = raft.propose.bind(raft);
+
+    raft.propose = () => ({ kind: "refused", reason: "overloaded" });
+    const status = { ...bareStatus(id, "exited"), exitCode: 1, startedAtMs: world.now };
+    worker.deliver({ kind: "container", status });
+    world.pass(fullMs);
+    expect(state.tasks.get(id)).toMatchObject({ attempts: 1, exitCode: null });
+    raft.propose = propose;
+    world.pass(2 * TICK_MS);
+
+    expect(state.tasks.get(id).exitCode).toBe(1);
+  },
+);
