@@ -331,6 +331,13 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replace: "if (service.volumes.length >= 0) return NO_MOUNTS;",
   },
   {
+    rule: "decision 0054",
+    name: "a global task is placed on the first node",
+    file: "scheduler/placement/place.ts",
+    find: "const draft = this.#ownNodes.get(slot);",
+    replace: "const draft = this.#drafts[0];",
+  },
+  {
     rule: "decision 0032",
     name: "a container's end is noticed only by its event",
     file: "runtime/docker/last-statuses.ts",
