@@ -18,14 +18,31 @@ describe("the sections of an update", () => {
 
   it("are all there in a full update, also those without rows", () => {
     const tasks = { upsert: [], remove: [] };
-    expect(sectionsFor(nothingSent(), record(idle), cluster.state, true)).toEqual({ tasks });
-    expect(sectionsFor(nothingSent(), record(idle), cluster.state, false)).toBeNull();
+    expect(
+      sectionsFor(
+        nothingSent(),
+        record(idle),
+        { state: cluster.state, holdsStop: () => false },
+        true,
+      ),
+    ).toEqual({ tasks });
+    expect(
+      sectionsFor(
+        nothingSent(),
+        record(idle),
+        { state: cluster.state, holdsStop: () => false },
+        false,
+      ),
+    ).toBeNull();
   });
 
   it("replace the worker's rows in a full update, but a section that is left out changes nothing", () => {
     const worker = new Worker({ memory: null, leaseUntilMs: 0 });
     const busy = record(idle === "a" ? "b" : "a");
-    const all = present(sectionsFor(nothingSent(), busy, cluster.state, true), "it has a task");
+    const all = present(
+      sectionsFor(nothingSent(), busy, { state: cluster.state, holdsStop: () => false }, true),
+      "it has a task",
+    );
     applySections(worker, { full: true, ...all }, NOW);
     expect(worker.assignments.map((assignment) => assignment.task)).toEqual([task]);
     expect(applySections(worker, { full: true }, NOW)).toEqual([]);

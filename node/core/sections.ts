@@ -1,15 +1,11 @@
 import type { Millis } from "../../lib/millis.ts";
-import {
-  type AssignmentChange,
-  assignmentChange,
-  type SentAssignments,
-} from "../../runtime/worker/assignment.ts";
+import type { AssignmentChange } from "../../runtime/worker/assignment.ts";
 import type { Worker, WorkerOutput } from "../../runtime/worker/worker.ts";
-import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import { changeSchema, type SchemaOf } from "../../state/schemas/data.ts";
 import { taskIdSchema } from "../../state/schemas/ids.ts";
 import { assignmentSchema } from "../../state/schemas/task.ts";
+import { SentTasks, type Source } from "./sent-tasks.ts";
 
 /*
  * The tables of the replicated state from which workers receive rows. An `AssignmentUpdate` has a
@@ -30,7 +26,7 @@ import { assignmentSchema } from "../../state/schemas/task.ts";
  * remembers of earlier messages.
  */
 interface Sections {
-  readonly tasks: { readonly change: AssignmentChange; readonly sent: SentAssignments };
+  readonly tasks: { readonly change: AssignmentChange; readonly sent: SentTasks };
 }
 
 type Name = keyof Sections;
@@ -40,15 +36,12 @@ export type SectionChanges = { readonly [N in Name]?: Change<N> | undefined };
 /** What the manager has sent in one session since its last full update began. */
 export type SentSections = { readonly [N in Name]: Sections[N]["sent"] };
 
-/** The parts of the replicated state from which the sections are made. */
-export type Source = Pick<ClusterState, "tasksOfNode" | "volumes" | "serviceRecord" | "jobs">;
-
 interface Section<N extends Name> {
   /**
    * Returns the changes not yet sent to the node's worker, or null if there are none, and records
    * them in `sent`. The manager calls this after each event about the node or the whole cluster.
    */
-  readonly changeFor: (sent: SentSections[N], node: NodeRecord, state: Source) => Change<N> | null;
+  readonly changeFor: (sent: SentSections[N], node: NodeRecord, source: Source) => Change<N> | null;
   /** The value that stands for an empty section in a full update. */
   readonly noRows: Change<N>;
   /**
@@ -59,8 +52,7 @@ interface Section<N extends Name> {
 
 const SECTIONS: { readonly [N in Name]: Section<N> } = {
   tasks: {
-    changeFor: (sent, node, state) =>
-      assignmentChange(sent, node, state.tasksOfNode(node.id), state),
+    changeFor: (sent, node, source) => sent.take(node, source),
     noRows: { upsert: [], remove: [] },
     apply: (worker, change, full, now) => worker.assign({ full, ...change }, now),
   },
@@ -72,20 +64,20 @@ export const SECTION_SCHEMAS: { readonly [N in Name]: SchemaOf<Change<N> | undef
 };
 
 export function nothingSent(): SentSections {
-  return { tasks: new Map() };
+  return { tasks: new SentTasks() };
 }
 
 /** Returns the sections of a node's next update; null if the update would be empty. */
 export function sectionsFor(
   sent: SentSections,
   node: NodeRecord,
-  state: Source,
+  source: Source,
   full: boolean,
 ): SectionChanges | null {
   const next = <N extends Name>(
     { changeFor, noRows }: Section<N>,
     sentRows: SentSections[N],
-  ): Change<N> | undefined => changeFor(sentRows, node, state) ?? (full ? noRows : undefined);
+  ): Change<N> | undefined => changeFor(sentRows, node, source) ?? (full ? noRows : undefined);
   const changes: Required<SectionChanges> = { tasks: next(SECTIONS.tasks, sent.tasks) };
   return Object.values(changes).every((change) => change === undefined) ? null : changes;
 }

@@ -8,7 +8,8 @@ import type { Task, TaskReport } from "../../../state/task.ts";
 import type { Evidence } from "../failure-detector/down-deadline.ts";
 import type { AssignmentUpdate } from "../message.ts";
 import { type Drained, OverlayFeed } from "../overlay/feed.ts";
-import { nothingSent, sectionsFor, type SentSections, type Source } from "../sections.ts";
+import { nothingSent, sectionsFor, type SentSections } from "../sections.ts";
+import type { Source } from "../sent-tasks.ts";
 import { MEMBERS_PER_TURN, SESSION_BEAT_MS } from "../timing.ts";
 import { type CurrentMembers, MemberSection, type SentMembers } from "./member-section.ts";
 
@@ -39,6 +40,8 @@ interface WorkerSession {
   readonly members: SentMembers;
   /** The tasks that the worker reports as running or unseen, unless it was told to remove them. */
   readonly running: Map<TaskId, Pick<TaskReport, "healthy" | "pause">>;
+  /** Those of them that were reported since the last update, and have no assignment. */
+  readonly strays: Set<TaskId>;
   /**
    * The first update that was sent after the node was last declared down or ready. `livenessIndex`:
    * the log index of that declaration.
@@ -108,6 +111,7 @@ export class SessionTable {
       dirty: true,
       members: { revision: -1, baseRevision: opening.membersRevision, sentAtMs: 0 },
       running: repeated?.running ?? new Map(),
+      strays: new Set(),
       livenessUpdate: null,
       featureLevel: 0,
       isDamped: false,
@@ -124,8 +128,9 @@ export class SessionTable {
   }
 
   reported(node: NodeId, reports: readonly TaskReport[]): void {
-    const running = this.#sessions.get(node)?.running;
+    const { running, strays, sent } = this.#sessions.get(node) ?? {};
     for (const { task, state, pause, healthy } of reports) {
+      if (sent?.tasks.has(task) === false) strays?.add(task);
       if (state === "running" && (pause === null || pause === "unseen"))
         running?.set(task, { healthy, pause });
       else running?.delete(task);
@@ -303,17 +308,10 @@ export class SessionTable {
 
   /** The state as workers see it: a task that is being drained should still run. */
   #source(state: ClusterState): Source {
-    const shown = (task: Task): Task =>
-      this.overlay.isDraining(task.id) || this.overlay.waitsForPrimary(task)
-        ? { ...task, desired: "running" }
-        : task;
-    const { volumes, jobs } = state;
-    return {
-      volumes,
-      jobs,
-      serviceRecord: (job, service) => state.serviceRecord(job, service),
-      tasksOfNode: (node) => state.tasksOfNode(node).map(shown),
-    };
+    const { overlay } = this;
+    const holdsStop = (task: Task): boolean =>
+      overlay.isDraining(task.id) || overlay.waitsForPrimary(task);
+    return { state, holdsStop };
   }
 
   /** Returns the updates that are due now, and counts them as sent. */
@@ -386,9 +384,11 @@ export class SessionTable {
     if (newLiveness) {
       session.livenessUpdate = { livenessIndex: record.livenessIndex, seq: session.seq };
     }
-    for (const task of session.running.keys()) {
+    const removed = [...session.strays, ...(sections?.tasks?.remove ?? [])];
+    for (const task of full ? session.running.keys() : removed) {
       if (!session.sent.tasks.has(task)) session.running.delete(task);
     }
+    session.strays.clear();
     return {
       kind: "session-update",
       session: session.session,

@@ -1,16 +1,15 @@
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
-import { networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type {
   EndpointRow,
   OverlayUpdate,
   PeerRow,
   ServiceRow,
 } from "../../../state/overlay/rows.ts";
-import { isTerminal } from "../../../state/task.ts";
 import { OVERLAY_PAGE_CHARACTERS } from "../timing.ts";
 import type { ClusterRows, News } from "./cluster-rows.ts";
-import { type ChangedRow, EVERYWHERE, jobTopic, networkTopic, type TopicIndex } from "./topics.ts";
+import { NodeTopics } from "./node-topics.ts";
+import type { ChangedRow, TopicIndex } from "./topics.ts";
 
 /** The rows of one kind that a node has, and those that it has yet to get. */
 class SentRows<Key, Row> {
@@ -66,7 +65,7 @@ export class Subscription {
   readonly #peers: SentRows<NodeId, PeerRow>;
   readonly #services: SentRows<string, ServiceRow>;
   readonly #endpoints: SentRows<TaskId, EndpointRow>;
-  #topics: ReadonlySet<string> = new Set();
+  readonly #topics = new NodeTopics();
   #firstSeq = Infinity;
   #appliedSeq = 0;
   #hasMore = false;
@@ -101,7 +100,7 @@ export class Subscription {
   /** Returns the section for the update with the number `seq`, or null if there is no news. */
   take(state: ClusterState, seq: number, hasNewTasks: boolean): OverlayUpdate | null {
     const full = this.#firstSeq === Infinity;
-    if (full || hasNewTasks) this.#follow(topicsOn(this.#node, state));
+    if (full || hasNewTasks) this.#follow(state);
     if (!this.isDue) return null;
     if (full) this.#firstSeq = seq;
     const page = { seq, characters: 0 };
@@ -115,13 +114,9 @@ export class Subscription {
     return { full, hasMore: this.#hasMore, change };
   }
 
-  #follow(topics: ReadonlySet<string>): void {
-    const before = this.#topics;
-    this.#topics = topics;
-    for (const topic of [...before, ...topics]) {
-      if (before.has(topic) === topics.has(topic)) continue;
+  #follow(state: ClusterState): void {
+    for (const topic of this.#topics.refresh(state, this.#node))
       for (const rows of [this.#peers, this.#services, this.#endpoints]) rows.review(topic);
-    }
   }
 
   confirm(seq: number): void {
@@ -133,15 +128,4 @@ export class Subscription {
     const { due, seqs } = this.#endpoints;
     return due.has(task) || (seqs.get(task) ?? this.#firstSeq) > this.#appliedSeq;
   }
-}
-
-/** A process has no network of its own, and reaches all services of its job. */
-function topicsOn(node: NodeId, state: ClusterState): ReadonlySet<string> {
-  const topics = new Set([EVERYWHERE]);
-  for (const { spec, job, address, state: taskState } of state.tasksOfNode(node)) {
-    if (spec.overlay === undefined || isTerminal(taskState)) continue;
-    if (address === null) topics.add(jobTopic(job));
-    for (const network of networksOf(spec)) topics.add(networkTopic(networkKey(job, network)));
-  }
-  return topics;
 }
