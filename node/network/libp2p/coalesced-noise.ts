@@ -38,12 +38,6 @@ function whole(connection: MessageStream): MessageStream {
   return connection;
 }
 
-/**
- * The same error object is thrown every time. A new one would be slow, because it collects a stack
- * trace.
- */
-const NOT_ENOUGH = new RangeError("the length is not complete yet");
-
 /** A part of noise's encrypted connections that is missing from their TypeScript interface. */
 interface Decoding {
   readonly decoder: { lengthDecoder: (data: Uint8Array | Uint8ArrayList) => number };
@@ -51,17 +45,15 @@ interface Decoding {
 
 /**
  * Each time that data arrives, noise reads messages until the length of the next one is incomplete,
- * which throws an error. This function makes that error cheap.
+ * which throws an error. That is slow, so this function reports an empty message instead, for
+ * which noise waits until the length is complete.
  */
 function cheapEnd(secured: SecuredConnection): SecuredConnection {
   const { connection } = secured;
   if (!isDecoding(connection)) return secured;
   const { decoder } = connection;
   const decode = decoder.lengthDecoder;
-  decoder.lengthDecoder = (data) => {
-    if (data.byteLength < LENGTH_BYTES) throw NOT_ENOUGH;
-    return decode(data);
-  };
+  decoder.lengthDecoder = (data) => (data.byteLength < LENGTH_BYTES ? 0 : decode(data));
   return secured;
 }
 

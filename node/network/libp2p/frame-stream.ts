@@ -1,5 +1,6 @@
 import type { Stream } from "@libp2p/interface";
 import { Uint8ArrayList } from "uint8arraylist";
+import { allocate } from "../../../lib/byte-pool.ts";
 import { rareWindowUpdates } from "./coalesced-noise.ts";
 
 /**
@@ -107,8 +108,8 @@ export class FrameStream {
   }
 
   #append(type: number, payload: Uint8Array): void {
-    const head = new Uint8Array(HEAD_BYTES);
-    new DataView(head.buffer).setUint32(0, payload.byteLength + 1);
+    const head = allocate(HEAD_BYTES);
+    new DataView(head.buffer, head.byteOffset).setUint32(0, payload.byteLength + 1);
     head[4] = type;
     this.#out.append(head);
     if (payload.byteLength > 0) this.#out.append(payload);
