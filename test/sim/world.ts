@@ -316,7 +316,8 @@ export class SimWorld implements HostWorld {
     this.queue.after(this.#prng.between(0, 20_000), () => this.#remove(host.id));
     this.#grown += 1;
     const { name, addresses } = factsOf(this.#grown);
-    const facts = { ...host.facts, name };
+    // With its old name and address, the machine replaces its node, unless the operator is faster.
+    const facts = this.options.seed % 2 === 0 ? host.facts : { ...host.facts, name };
     // Sometimes the machine has another address now.
     const next = new SimHost(
       this,
