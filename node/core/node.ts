@@ -91,7 +91,7 @@ export class Node {
     this.#session = new SessionClient({
       raftId: identity.raftId,
       facts: setup.facts,
-      reports: () => this.#worker.reports(),
+      reports: () => this.#workerOutputs.reports(),
       clock: this.#clock,
       members: () => this.#memberSync.hash,
       send,

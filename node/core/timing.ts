@@ -185,6 +185,12 @@ export const KEEP_BYTES: number = 16 << 20;
 export const DISK_HUNG_MS = 30_000;
 
 /**
+ * If a disk write takes this long, the worker tells the manager what it safely can of the reports
+ * that wait for the write. Otherwise a task that has ended would be shown as running.
+ */
+export const REPORT_HOLD_MS = 5_000;
+
+/**
  * While a follower fetches a snapshot, a new one is due only after this many times
  * `snapshotEntries` or SNAPSHOT_BYTES. Otherwise the follower would have to start over each time.
  * If it must start over anyway, the number of entries doubles, so that a slow fetch ends at last.

@@ -2,11 +2,12 @@ import type { Millis } from "../../lib/millis.ts";
 import { assert } from "../../lib/assert.ts";
 import type { EngineStep } from "../../runtime/engine.ts";
 import type { Worker, WorkerOutput } from "../../runtime/worker/worker.ts";
-import type { TaskReport } from "../../state/task.ts";
+import { isTerminal, type TaskReport } from "../../state/task.ts";
 import type { Effect } from "./effect.ts";
 import { leaseNote } from "./operator-log.ts";
 import type { Replica, ReplicaOutput } from "./replica.ts";
 import type { SessionClient } from "./session-client.ts";
+import { REPORT_HOLD_MS } from "./timing.ts";
 
 export interface WorkerOutputsContext {
   readonly worker: Worker;
@@ -21,12 +22,14 @@ interface Held {
   readonly creates: readonly EngineStep[];
 }
 
+const UNSAVED = "its node cannot report on it, because the node's disk hangs";
+
 const NOTHING: Held = { reports: [], creates: [] };
 
 /**
  * Performs what the node's worker asks for. Two things wait until the checkpoint is durable:
  *
- * - Reports. Otherwise a restarted worker could have forgotten what it told the manager.
+ * - Reports. Otherwise a restarted worker could start a task again whose end it has reported.
  * - New containers. Otherwise a restarted worker could remember only the task that this one
  *   replaces, and run both.
  */
@@ -41,6 +44,9 @@ export class WorkerOutputs {
   #unsaved: Held | null = null;
   /** What waits for the write that is under way. */
   #saving: (Held & { readonly write: number }) | null = null;
+
+  /** How many of the held reports the manager has heard of, because the disk hangs. */
+  #hinted = 0;
 
   constructor(context: WorkerOutputsContext) {
     this.#context = context;
@@ -71,6 +77,21 @@ export class WorkerOutputs {
     if (this.#wakeAtMs !== null && now >= this.#wakeAtMs) {
       this.perform(this.#context.worker.tick(now));
     }
+    if (this.#context.replica.diskHungMs < REPORT_HOLD_MS) return;
+    const held = this.#heldReports();
+    this.#context.session.report(held.slice(this.#hinted).flatMap(withoutEnd), now);
+    this.#hinted = held.length;
+  }
+
+  /** The reports with which a session opens. An end that is not durable yet follows later. */
+  reports(): readonly TaskReport[] {
+    const held = new Set(this.#heldReports().map(({ task }) => task));
+    const isSure = ({ task, state }: TaskReport): boolean => !isTerminal(state) || !held.has(task);
+    return this.#context.worker.reports().filter(isSure);
+  }
+
+  #heldReports(): readonly TaskReport[] {
+    return [...(this.#saving?.reports ?? []), ...(this.#unsaved?.reports ?? [])];
   }
 
   /** Call this when a disk write begins. */
@@ -88,9 +109,18 @@ export class WorkerOutputs {
     const saved = this.#saving;
     if (saved?.write !== write) return;
     this.#saving = null;
+    this.#hinted = 0;
     for (const step of saved.creates) this.#context.effect({ kind: "engine", step });
     if (saved.reports.length > 0) this.#context.session.report(saved.reports, now);
   }
+}
+
+/** What a report may say before it is durable: a task that has ended is no longer seen running. */
+function withoutEnd(report: TaskReport): readonly TaskReport[] {
+  if (!isTerminal(report.state)) return [report];
+  if (report.attempts === 0) return [];
+  const unended = { ...report, state: "running", exitCode: null, finishedAtMs: null } as const;
+  return [{ ...unended, healthy: false, pause: "unseen", message: UNSAVED }];
 }
 
 function add(
