@@ -141,7 +141,9 @@ export class SimOverlay {
   }
 }
 
-function isSteady({ state, desired, pause, spec }: Task): boolean {
+function isSteady({ state, desired, pause, spec, trial }: Task): boolean {
+  // A trial does not end while its rollout is paused.
+  if (trial !== undefined) return false;
   if (spec.health !== null || spec.command?.[0] === "exit") return false;
   return state === "running" && desired === "running" && pause === null;
 }
