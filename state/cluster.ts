@@ -3,6 +3,7 @@ import type { ChangeReader } from "../lib/change-log.ts";
 import { type Fault, fault } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { RollingHash } from "../lib/rolling-hash.ts";
+import { utf8Bytes, utf8Text } from "../lib/utf8.ts";
 import type { Allocation } from "./allocation.ts";
 import {
   applyHoldRelease,
@@ -470,7 +471,7 @@ function dispatch(tables: Tables, command: Command, change: Change): Outcome {
 
 /** Returns the bytes of a log entry: JSON in UTF-8. */
 export function encodeEnvelope(envelope: Envelope): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(envelope));
+  return utf8Bytes(JSON.stringify(envelope));
 }
 
 /**
@@ -478,7 +479,7 @@ export function encodeEnvelope(envelope: Envelope): Uint8Array {
  * not know its command.
  */
 export function decodeEnvelope(bytes: Uint8Array): Envelope {
-  const value: unknown = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes));
+  const value: unknown = JSON.parse(utf8Text(bytes));
   if (isPatch(value))
     return { command: { kind: "hold-release" }, timeMs: 0, key: null, since: null, patch: value };
   assertEnvelope(value);
