@@ -106,12 +106,13 @@ function hasGivenUp({ state, exitCode, attempts, spec }: Task): boolean {
   return exitCode === 1 || (isKilled && attempts > (spec.restart.maxAttempts ?? Infinity));
 }
 
-/** Whether the task waits for a service whose health check never passes. */
+/** Whether the task waits for a service that is never healthy, or whose update is paused. */
 function waitsInVain({ released, spec }: Task, job: Job): boolean {
   if (released !== null) return false;
   return spec.dependsOn.some(({ service: name }) => {
     const service = job.spec.services.find((candidate) => candidate.name === name);
-    return service?.health?.test?.join(" ") === "CMD fail";
+    const isPaused = openRollout(job, name)?.state === "paused";
+    return isPaused || service?.health?.test?.join(" ") === "CMD fail";
   });
 }
 
