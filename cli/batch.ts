@@ -40,14 +40,30 @@ export function printSchedules({ services }: JobView, nowMs: number): void {
     if (runs.length === 0) continue;
     printTable(
       ["RUN", "STATE", "DUE", "TOOK", "TASKS"],
-      runs.map(({ number, state, dueAt, startedAt, finishedAt, tasks }) => [
+      runs.map(({ number, state, isUnknown, dueAt, startedAt, finishedAt, tasks }) => [
         String(number),
-        state,
+        isUnknown === true ? "unknown" : state,
         dueAt,
-        finishedAt === null ? "-" : formatAge(Date.parse(finishedAt) - Date.parse(startedAt)),
+        finishedAt === null || isUnknown === true
+          ? "-"
+          : formatAge(Date.parse(finishedAt) - Date.parse(startedAt)),
         tasks.join(" "),
       ]),
       (row) => (runs[row]?.state === "failed" ? "red" : null),
     );
   }
+}
+
+/**
+ * Returns the tasks that have started for the present work of the job's batch services: for the
+ * newest run of a schedule, and otherwise for the newest version of each slot.
+ */
+export function tasksOfBatchRuns(job: JobView, tasks: readonly TaskView[]): readonly TaskView[] {
+  const started = tasks.filter((task) => task.startedAt !== null && isBatchTask(job, task));
+  const slots = Map.groupBy(tasks, ({ slot }) => slot);
+  return started.filter(({ service, slot, version, createdAt }) => {
+    const schedule = job.services.find(({ name }) => name === service)?.schedule;
+    if (schedule === undefined) return slots.get(slot)?.every((each) => each.version <= version);
+    return createdAt >= (schedule.runs.find((run) => run.tasks.length > 0)?.startedAt ?? "");
+  });
 }

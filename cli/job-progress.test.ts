@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { jobView, taskView } from "../test/fixtures/views.ts";
 import { every } from "../test/fixtures/calendar.ts";
+import { tasksOfBatchRuns } from "./batch.ts";
 import { assess, changeLines, newestOfSlots } from "./job-progress.ts";
 
 test("a job runs when all its tasks run", () => {
@@ -114,4 +115,21 @@ test("the progress tells the old and the new task of a slot apart", () => {
     "hello.web.1 running on n1 (version 2, task b-0): on trial",
     "hello.web.2 running on n1",
   ]);
+});
+
+test("the wait for a job ends when an outcome is unknown", () => {
+  const job = jobView({ status: "degraded" }, { type: "batch", running: 0, unknown: 1 });
+  const task = taskView({ state: "unknown" });
+  expect(assess(job, [task])).toMatchObject({ failedTasks: [task], mayStillRun: true });
+});
+
+test("a batch run has all tasks of the newest version that have started", () => {
+  const tasks = [
+    taskView({ id: "earlier", version: 1, state: "complete" }),
+    taskView({ id: "first", version: 2, state: "complete" }),
+    taskView({ id: "refused", version: 2, state: "rejected", startedAt: null }),
+    taskView({ id: "second", version: 2, state: "stopped" }),
+  ];
+  const found = tasksOfBatchRuns(jobView({}, { type: "batch" }), tasks);
+  expect(found.map(({ id }) => id)).toEqual(["first", "second"]);
 });

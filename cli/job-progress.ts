@@ -13,7 +13,13 @@ export type Assessment =
   /**
    * The job will not run unless the user changes something. The messages of `failedTasks` say why.
    */
-  | { readonly kind: "failed"; readonly failedTasks: readonly TaskView[]; readonly reason: string };
+  | {
+      readonly kind: "failed";
+      readonly failedTasks: readonly TaskView[];
+      readonly reason: string;
+      /** Set if a node that is away may still do the work. */
+      readonly mayStillRun?: true;
+    };
 
 /** After a slot has failed this often, a further attempt will probably fail too. */
 const MAX_FAILURES = 3;
@@ -24,12 +30,17 @@ const MAX_FAILURES = 3;
  */
 export function assess(whole: JobView, allTasks: readonly TaskView[]): Assessment {
   const [job, tasks] = withoutSchedules(whole, allTasks);
-  const batch = job.services.find(({ failed = 0 }) => failed > 0);
+  const batch =
+    job.services.find(({ unknown = 0 }) => unknown > 0) ??
+    job.services.find(({ failed = 0 }) => failed > 0);
   if (batch !== undefined) {
     const failedTasks = newestOfSlots(tasks).filter(
       ({ service, state }) => service === batch.name && state !== "complete",
     );
-    return { kind: "failed", failedTasks, reason: `${batch.name} has failed` };
+    if (batch.unknown === undefined)
+      return { kind: "failed", failedTasks, reason: `${batch.name} has failed` };
+    const reason = `the outcome of ${batch.name} is unknown`;
+    return { kind: "failed", failedTasks, reason, mayStillRun: true };
   }
   // The cluster judges the new tasks of a rollout itself, and may still roll it back.
   const rollouts = rolloutProgress(job);

@@ -136,13 +136,17 @@ function startReport(name: string, wanted: boolean): Report {
 
 function failure(
   name: string,
-  { failedTasks, reason }: Assessment & { kind: "failed" },
+  { failedTasks, reason, mayStillRun }: Assessment & { kind: "failed" },
 ): OrchError {
+  const headline = `Job ${name} ${mayStillRun ? "is not known to be complete" : "does not run"}`;
+  const hint = mayStillRun
+    ? `\`orch ps ${name}\` shows the result when the node is back. If it is gone for good, run \`orch node rm\`, and the task counts as failed.`
+    : `\`orch logs ${name}\` shows its output, and \`orch events --job ${name}\` shows what happened. To stop the job, run \`orch stop ${name}\`.`;
   return new OrchError(
     fault(
       "cannot-place",
-      [`Job ${name} does not run: ${reason}`, ...failedTasks.slice(0, 10).map(taskLine)].join("\n"),
-      `\`orch logs ${name}\` shows its output, and \`orch events --job ${name}\` shows what happened. To stop the job, run \`orch stop ${name}\`.`,
+      [`${headline}: ${reason}`, ...failedTasks.slice(0, 10).map(taskLine)].join("\n"),
+      hint,
       {
         job: name,
         tasks: failedTasks.map(({ id, slot, state, message, exitCode }) => ({

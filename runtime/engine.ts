@@ -35,8 +35,11 @@ export type EngineStep =
       /** The event loop adds this if the container has an address in the overlay. */
       readonly attachment?: Attachment | undefined;
     }
-  /** Starts the container. It may have run and exited before. */
-  | { readonly kind: "start"; readonly task: TaskId }
+  /**
+   * Starts the container. It may have run and exited before. With `isOnce`, such a container stays
+   * as it is, and the step succeeds.
+   */
+  | { readonly kind: "start"; readonly task: TaskId; readonly isOnce?: true }
   /**
    * Asks the container to end, and kills it after `graceMs`. The step is done when the container
    * has exited or does not exist.

@@ -58,6 +58,8 @@ export interface PlacementRequest {
 /** The difference between the desired and the actual state of one service. */
 export interface ServiceDiff {
   readonly stops: { readonly task: Task; readonly reason: Reason }[];
+  /** Tasks with an unknown outcome that are given up, because they are in the way. */
+  readonly losses: Task[];
   /** Sorted by slot, but slots in their turn of a rollout and pending tasks come first. */
   readonly placements: PlacementRequest[];
   /** The slots that get the old version, because their turn in a rollout has not come. */
@@ -126,6 +128,8 @@ interface Stop {
   readonly reason: Reason;
   /** Whether the tasks must keep running until the tasks that depend on them have stopped. */
   readonly isHeld: boolean;
+  /** Whether the task's node is down, so that it cannot confirm a stop. */
+  readonly isAway: (task: Task) => boolean;
   readonly now: Millis;
 }
 
@@ -134,12 +138,14 @@ export function diffStopped(
   job: Job,
   service: string,
   slots: Slots,
-  { reason, isHeld, now }: Stop,
+  { reason, isHeld, isAway, now }: Stop,
 ): ServiceDiff {
   const diff = newDiff(NO_FAILED_NODES);
   const mayStart = job.stopped.includes(service);
   for (const tasks of surplus(slots, firstSlots(0))) {
     if (!isHeld) stopAll(diff, tasks, reason);
+    if (!isHeld)
+      diff.losses.push(...tasks.filter((task) => !isTerminal(task.state) && isAway(task)));
     // The record says that the service has completed, so that it does not run again if its job is
     // started again.
     const isSuccess = mayStart && tasks.at(-1)?.state === "complete";
@@ -152,6 +158,7 @@ export function diffStopped(
 export function newDiff(failed: FailedNodes): ServiceDiff {
   return {
     stops: [],
+    losses: [],
     placements: [],
     returns: [],
     forgets: [],

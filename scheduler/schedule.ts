@@ -4,6 +4,7 @@ import type { PlanAction } from "../state/command.ts";
 import { isUnknown } from "../state/engine.ts";
 import { taskId } from "../state/ids.ts";
 import type { Job } from "../state/job.ts";
+import { mayHaveBegun } from "../state/one-start.ts";
 import type { Reason } from "../state/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import type { Task } from "../state/task.ts";
@@ -179,6 +180,7 @@ class Pass {
     const planned = this.#actions.length + this.#later.length;
     if (diff.wakeAtMs !== null) this.#wakeAt(diff.wakeAtMs);
     for (const { task, reason } of diff.stops) this.#add({ kind: "stop", task: task.id, reason });
+    for (const task of diff.losses) this.#lose(task);
     if (service !== null && diff.placements.length + diff.failing.length > 0)
       this.#place(job, service, diff);
     if (service !== null && diff.isReplacing) this.#replace(job, service, diff, planned);
@@ -211,6 +213,8 @@ class Pass {
     const node = task.node === null ? undefined : this.#cache.lostEngines.get(task.node);
     if (node === undefined || !isUnknown(task, node)) return false;
     if (task.spec.partition === "at-most-one") return false;
+    const isWanted = job.spec.services.some(({ name }) => name === task.service);
+    if (mayHaveBegun(task) && isWanted && !job.stopped.includes(task.service)) return false;
     const isHeld = this.#hold?.down.has(node.id) === true;
     const patientMs =
       (node.engineLostAtMs ?? 0) +
@@ -235,6 +239,12 @@ class Pass {
     const request = { slot, pending: null, previous: task, rejections: 0, retryAtMs: 0 };
     this.#add(create(job, service, request, place));
     return true;
+  }
+
+  #lose({ id, node }: Task): void {
+    const record = node === null ? undefined : this.#state.nodes.get(node);
+    const code = record?.liveness === "down" ? "node-lost" : "engine-lost";
+    this.#add({ kind: "lose", task: id, reason: { code, nodeName: record?.name ?? "" } });
   }
 
   /** Releases waiting tasks whose dependencies are now ready. */

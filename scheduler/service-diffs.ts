@@ -32,6 +32,8 @@ export function* diffsOf(
   for (const name of job.stopped) wanted.delete(name);
   const hasEnded = (task: Task): boolean =>
     isUnknown(task, task.node === null ? undefined : state.nodes.get(task.node));
+  const isAway = ({ node }: Task): boolean =>
+    node !== null && state.nodes.get(node)?.liveness === "down";
   // Stops come first, because a new service may use the data of one that was removed.
   for (const [name, tasks] of slots) {
     if (wanted.has(name)) continue;
@@ -39,7 +41,7 @@ export function* diffsOf(
       ? { code: "service-stopped" }
       : { code: "service-removed", version: job.version };
     const isHeld = mustOutlast(job, name, slots, hasEnded);
-    const diff = diffStopped(job, name, tasks, { reason, isHeld, now });
+    const diff = diffStopped(job, name, tasks, { reason, isHeld, isAway, now });
     forgetRemoved(diff, job, null, tasks);
     yield [null, diff];
   }

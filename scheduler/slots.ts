@@ -6,6 +6,8 @@ import { isTerminal, type Task } from "../state/task.ts";
 import { isEmptying } from "../state/node-record.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import type { Reason } from "../state/reason.ts";
+import { hasUnknownOutcome } from "../state/one-start.ts";
+import { isAtWork } from "./batch/result.ts";
 import { isEligible } from "./placement/filter.ts";
 
 /** Slot numbers in rising order. There may be gaps between them. */
@@ -24,13 +26,9 @@ export function wantedSlots(state: ClusterState, job: Job, service: ServiceSpec)
 }
 
 /** Returns the slots whose tasks must complete for a run to be complete. */
-export function slotsOfRun(
-  state: ClusterState,
-  job: Job,
-  service: ServiceSpec,
-  { firstSlot, lastSlot }: Run,
-): SlotSet {
-  if (isGlobal(service)) return nodeSlots(state, job, service);
+export function slotsOfRun(state: ClusterState, job: Job, service: ServiceSpec, run: Run): SlotSet {
+  if (isGlobal(service)) return nodeSlots(state, job, service, run);
+  const { firstSlot, lastSlot } = run;
   return new Set(Array.from({ length: lastSlot - firstSlot + 1 }, (_, i) => firstSlot + i));
 }
 
@@ -42,9 +40,12 @@ export function surplusReason(service: ServiceSpec): Reason {
     : { code: "scaled-down", replicas: service.replicas };
 }
 
-function nodeSlots(state: ClusterState, job: Job, service: ServiceSpec): SlotSet {
+function nodeSlots(state: ClusterState, job: Job, service: ServiceSpec, run?: Run): SlotSet {
+  const isAwaited = (task: Task): boolean =>
+    hasUnknownOutcome(task, state.nodes) && isAtWork(job, task, run) && task.mustRestart !== true;
   const nodes = [...state.nodes.values()].filter((node) => {
-    if (node.liveness !== "ready") return false;
+    if (node.liveness !== "ready")
+      return state.tasksOfSlot(job.name, service.name, slotOfNode(node)).some(isAwaited);
     if (!isEmptying(node)) return isEligible(node, service);
     if (!isEligible({ ...node, leaving: false }, service)) return false;
     const own = state.tasksOfSlot(job.name, service.name, slotOfNode(node));

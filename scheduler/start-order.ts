@@ -3,6 +3,8 @@ import type { ClusterState } from "../state/cluster.ts";
 import { isUnknown } from "../state/engine.ts";
 import { type Job, retryVersion } from "../state/job.ts";
 import type { Reason } from "../state/reason.ts";
+import { startsOnce } from "../state/one-start.ts";
+import { resultOf } from "./batch/result.ts";
 import { wantedSlots } from "./slots.ts";
 import type { Dependency, ServiceSpec } from "../state/spec.ts";
 import type { Task } from "../state/task.ts";
@@ -93,7 +95,7 @@ function waitFor(
   // Most services restart without a limit, so their tasks never reach the state `failed`.
   if (!isRequired && missing !== null && missing.version >= version && hasJustFailed(missing))
     return null;
-  const trouble = missing === null ? "" : troubleOf(job, service, missing, condition);
+  const trouble = missing === null ? "" : troubleOf(state, job, service, missing, condition);
   return { ...wait, trouble, isPending: pending > 0 };
 }
 
@@ -120,12 +122,18 @@ function isReady(
 }
 
 function troubleOf(
+  state: ClusterState,
   job: Job,
   service: ServiceSpec,
   task: Task,
   condition: Dependency["condition"],
 ): string {
   const why = typeof task.message === "string" && task.message !== "" ? `: ${task.message}` : "";
+  if (startsOnce(task.spec) && task.isOverdue !== true) {
+    const result = resultOf(state, job, task, undefined);
+    if (result === "unknown") return "its outcome is unknown";
+    if (result === "failed") return `it has failed${why}`;
+  }
   const isRetried = task.version < retryVersion(job, task.service);
   if (task.state === "failed") return isRetried ? "" : `it has failed${why}`;
   if (task.isOverdue === true) return isRetried ? "" : "its deadline has passed";

@@ -20,10 +20,11 @@ export function hasDriver(
 }
 
 /**
- * Whether the task's state is unknown because its Docker engine has stopped answering. `node` is
- * the task's node.
+ * Whether the task's state is unknown because its Docker engine has stopped answering, or because
+ * its node is down. Only tasks that start once outlast that. `node` is the task's node.
  */
 export function isUnknown(task: Task, node: NodeRecord | undefined): boolean {
-  if (node === undefined || node.engineLostAtMs === null || isTerminal(task.state)) return false;
-  return neededDriver(task.spec) === "docker";
+  if (node === undefined || isTerminal(task.state)) return false;
+  if (node.liveness === "down") return true;
+  return node.engineLostAtMs !== null && neededDriver(task.spec) === "docker";
 }

@@ -2,6 +2,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { ERRORS, fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { Fault } from "../../lib/errors.ts";
 import type { JobView, LogLineView, TaskView } from "../../node/core/views/types.ts";
+import { tasksOfBatchRuns } from "../batch.ts";
 import { isOver, parseAnswer } from "../boundary.ts";
 import { ChangeWatch } from "../change-watch.ts";
 import { pathOf } from "../client.ts";
@@ -111,10 +112,10 @@ function readSince(text: string | undefined): Since | null {
 /**
  * Returns the target's active tasks, and those that have completed or failed. For a slot that waits
  * for a node, returns its previous task; the output of that task may be on a node that is down. If
- * all tasks have ended, returns the last task of each slot.
+ * all tasks have ended, returns the last task of each slot. Of a batch run, returns every task.
  */
 async function tasksOf(client: Client, target: Target): Promise<readonly TaskView[]> {
-  if (target.kind === "slot") return [await client.get<TaskView>(pathOf("tasks", target.slot))];
+  if (target.kind === "slot") return tasksOfSlot(client, target.slot);
   if (target.kind === "job-or-task") {
     const task = looksLikeTaskId(target.name)
       ? await client.find<TaskView>(pathOf("tasks", target.name))
@@ -152,9 +153,8 @@ async function tasksOf(client: Client, target: Target): Promise<readonly TaskVie
   const finished = newestOfSlots(all).filter(
     ({ service, state }) => wanted.has(service) && (state === "complete" || state === "failed"),
   );
-  const tasks = (live.length > 0 ? [...live, ...last, ...finished] : newestOfSlots(all)).toSorted(
-    bySlot,
-  );
+  const usual = live.length > 0 ? [...live, ...last, ...finished] : newestOfSlots(all);
+  const tasks = [...new Set([...tasksOfBatchRuns(view, all), ...usual])].toSorted(bySlot);
   if (tasks.length <= MAX_TASKS) return tasks;
   throw new OrchError(
     fault(
@@ -163,6 +163,20 @@ async function tasksOf(client: Client, target: Target): Promise<readonly TaskVie
       "Name a service, a slot or a task.",
     ),
   );
+}
+
+/** Returns the slot's current task, after the other tasks of its batch run. */
+async function tasksOfSlot(client: Client, slot: string): Promise<readonly TaskView[]> {
+  const current = await client.get<TaskView>(pathOf("tasks", slot));
+  if (current.previous === null) return [current];
+  const { job, service } = current;
+  const query = new URLSearchParams({ job, service, all: "true" });
+  const [view, all] = await Promise.all([
+    client.get<JobView>(pathOf("jobs", job)),
+    client.get<readonly TaskView[]>(`/v1/tasks?${query}`),
+  ]);
+  const others = tasksOfBatchRuns(view, all).filter(({ id }) => id !== current.id);
+  return [...others.filter((task) => task.slot === slot), current];
 }
 
 type TaskLine = SourceLine<TaskView>;

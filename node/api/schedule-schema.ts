@@ -5,6 +5,10 @@ import { runSchema, scheduleSchema } from "../../state/schemas/batch.ts";
 const time = z.iso.datetime();
 
 const run = runSchema.pick({ number: true, state: true }).extend({
+  isUnknown: z
+    .literal(true)
+    .optional()
+    .describe("The run counts as failed only until a node that is away brings its result"),
   dueAt: time,
   startedAt: time,
   finishedAt: time.nullable(),

@@ -153,6 +153,7 @@ export const serviceSchema: z.ZodType<ServiceView> = z.object({
   type: z.enum(["service", "system", "batch", "system-batch"]),
   schedule: scheduleViewSchema.optional(),
   failed: count.optional().describe("How many batch tasks have failed and are not tried again"),
+  unknown: count.optional().describe("How many batch tasks have an unknown outcome"),
   image: z.string().nullable(),
   partition: z
     .enum(["at-least-one", "at-most-one"])

@@ -1,6 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import { assert } from "../../lib/assert.ts";
-import type { EngineStep } from "../../runtime/engine.ts";
+import { fault } from "../../lib/errors.ts";
+import type { EngineStep, StepOutcome } from "../../runtime/engine.ts";
 import type { Worker, WorkerOutput } from "../../runtime/worker/worker.ts";
 import { isTerminal, type TaskReport } from "../../state/task.ts";
 import type { Effect } from "./effect.ts";
@@ -19,19 +20,25 @@ export interface WorkerOutputsContext {
 /** What waits until a checkpoint is durable. */
 interface Held {
   readonly reports: readonly TaskReport[];
-  readonly creates: readonly EngineStep[];
+  readonly steps: readonly EngineStep[];
 }
 
 const UNSAVED = "its node cannot report on it, because the node's disk hangs";
 
-const NOTHING: Held = { reports: [], creates: [] };
+const NOTHING: Held = { reports: [], steps: [] };
+
+const TOO_LATE: StepOutcome = {
+  kind: "failed",
+  fault: fault("engine-unavailable", "The lease ran out while the node wrote to its disk", ""),
+};
 
 /**
- * Performs what the node's worker asks for. Two things wait until the checkpoint is durable:
+ * Performs what the node's worker asks for. Three things wait until the checkpoint is durable:
  *
  * - Reports. Otherwise a restarted worker could start a task again whose end it has reported.
  * - New containers. Otherwise a restarted worker could remember only the task that this one
  *   replaces, and run both.
+ * - The start of a task that starts once. Otherwise a restarted worker could start it again.
  */
 export class WorkerOutputs {
   readonly #context: WorkerOutputsContext;
@@ -65,12 +72,12 @@ export class WorkerOutputs {
       this.#unsaved ??= NOTHING;
     }
     assert(output.reports.length === 0 || this.#unsaved !== null, "a checkpoint has all reports");
-    const creates = output.steps.filter(({ kind }) => kind === "create");
-    for (const step of output.steps) if (step.kind !== "create") effect({ kind: "engine", step });
-    if (this.#unsaved !== null) this.#unsaved = add(this.#unsaved, output.reports, creates);
+    const steps = output.steps.filter(mustWait);
+    for (const step of output.steps) if (!mustWait(step)) effect({ kind: "engine", step });
+    if (this.#unsaved !== null) this.#unsaved = add(this.#unsaved, output.reports, steps);
     else if (this.#saving !== null)
-      this.#saving = { ...this.#saving, ...add(this.#saving, [], creates) };
-    else for (const step of creates) effect({ kind: "engine", step });
+      this.#saving = { ...this.#saving, ...add(this.#saving, [], steps) };
+    else for (const step of steps) effect({ kind: "engine", step });
   }
 
   tick(now: Millis): void {
@@ -110,8 +117,13 @@ export class WorkerOutputs {
     if (saved?.write !== write) return;
     this.#saving = null;
     this.#hinted = 0;
-    for (const step of saved.creates) this.#context.effect({ kind: "engine", step });
-    if (saved.reports.length > 0) this.#context.session.report(saved.reports, now);
+    const { worker, session, effect } = this.#context;
+    for (const step of saved.steps) {
+      if (step.kind !== "start" || worker.mayStart(step.task, now))
+        effect({ kind: "engine", step });
+      else this.perform(worker.stepDone(step.task, "start", TOO_LATE, now));
+    }
+    if (saved.reports.length > 0) session.report(saved.reports, now);
   }
 }
 
@@ -123,10 +135,14 @@ function withoutEnd(report: TaskReport): readonly TaskReport[] {
   return [{ ...unended, healthy: false, pause: "unseen", message: UNSAVED }];
 }
 
+function mustWait(step: EngineStep): boolean {
+  return step.kind === "create" || (step.kind === "start" && step.isOnce === true);
+}
+
 function add(
-  { reports, creates }: Held,
+  { reports, steps }: Held,
   moreReports: readonly TaskReport[],
-  moreCreates: readonly EngineStep[],
+  moreSteps: readonly EngineStep[],
 ): Held {
-  return { reports: [...reports, ...moreReports], creates: [...creates, ...moreCreates] };
+  return { reports: [...reports, ...moreReports], steps: [...steps, ...moreSteps] };
 }

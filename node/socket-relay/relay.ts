@@ -94,9 +94,12 @@ export class SocketRelay {
     await this.#run();
     this.#renewal.tend(log);
     const isUnmarked = (task: TaskId): boolean => !existsSync(this.#markOf(task));
-    if (!wanted.some(isUnmarked)) return;
+    // A task that starts once goes on without the socket, because a new one would repeat its work.
+    const kept = new Set(users.flatMap(({ task, startsOnce }) => (startsOnce ? task : [])));
+    const stale = wanted.filter((task) => isUnmarked(task) && !kept.has(task));
+    if (stale.length === 0) return;
     // Only running containers are measured. The others get the new socket when they start.
-    for (const { task } of await engines.measure(wanted.filter(isUnmarked))) {
+    for (const { task } of await engines.measure(stale)) {
       if (!isUnmarked(task)) continue;
       log(`Task ${task} must be replaced, because the relay of its Docker socket has ended`);
       const command = { kind: "task-restart", task, cause: "relay-ended" } as const;

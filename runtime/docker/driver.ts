@@ -248,7 +248,7 @@ export class DockerDriver implements Driver {
         await this.#create(step);
         break;
       case "start":
-        await this.#start(step.task);
+        await this.#start(step.task, step.isOnce === true);
         break;
       case "stop":
         await this.#stop(step, step.graceMs);
@@ -307,13 +307,14 @@ export class DockerDriver implements Driver {
     this.#survey.report(bareStatus(spec.task, "created"));
   }
 
-  async #start(task: TaskId): Promise<void> {
+  async #start(task: TaskId, isOnce: boolean): Promise<void> {
     await this.#record();
     const isThere = await this.#withContainer({ task }, async (container) => {
       const start = (abortSignal: AbortSignal): Promise<unknown> =>
         container.start({ abortSignal });
       const before = this.#survey.statuses.get(task);
-      const isNew = await this.#ignoring(304, start, CALL_MS * 4);
+      const isDue = !isOnce || (await this.#inspect(container.id, task))?.state !== "exited";
+      const isNew = isDue && (await this.#ignoring(304, start, CALL_MS * 4));
       if (isNew) void this.#hooks.afterStart(task, container);
       await this.#survey.started(container.id, task, before);
     });

@@ -195,7 +195,7 @@ export class MemoryEngine implements Engine {
       case "create":
         return answer(this.#create(step.spec));
       case "start":
-        return answer(this.#start(step.task));
+        return answer(this.#start(step.task, step.isOnce === true));
       case "stop":
         return this.#stop(step.task, step.graceMs, () => answer(null));
       case "remove":
@@ -237,10 +237,11 @@ export class MemoryEngine implements Engine {
     return null;
   }
 
-  #start(task: TaskId): Fault | null {
+  #start(task: TaskId, isOnce: boolean): Fault | null {
     const container = this.#machine.containers.get(task);
     if (container === undefined) return notCreated(task);
     if (container.status.state === "running") return null;
+    if (isOnce && container.status.state === "exited") return null;
     const refusal = this.#refusal(container);
     if (refusal !== null) return refusal;
     container.run += 1;

@@ -218,7 +218,7 @@ export class ProcessDriver implements Driver {
         this.#create(step.spec, step.sources ?? []);
         break;
       case "start":
-        await this.#start(step.task);
+        await this.#start(step.task, step.isOnce === true);
         break;
       case "stop":
         if (step.isLeftover) await this.#endOther(step.task, step.graceMs);
@@ -241,13 +241,13 @@ export class ProcessDriver implements Driver {
     this.#tasks.set(spec.task, this.#fresh(spec.task, folder, stored));
   }
 
-  async #start(id: TaskId): Promise<void> {
+  async #start(id: TaskId, isOnce: boolean): Promise<void> {
     const task = this.#tasks.get(id);
     // A loss of power may have cut the spec short. Once the task is gone, it is created anew.
     if (task?.spec === null) await this.#remove(id);
     if (task === undefined || task.spec === null) throw new OrchError(notCreated(id));
     this.#settleIfDead(task);
-    if (task.status.state === "running") return;
+    if (task.status.state === "running" || (isOnce && task.status.state === "exited")) return;
     await refuseTakenPorts(task.spec.slot, task.spec.ports);
     const launch = launchOf(task.spec, task.folder);
     // This happens at each start, because a reboot deletes the copies.

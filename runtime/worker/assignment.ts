@@ -3,6 +3,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { slotName } from "../../state/ids.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
+import { startsOnce } from "../../state/one-start.ts";
 import { withHostname } from "../../state/overlay/hostname.ts";
 import { ingressHost, mainPort } from "../../state/overlay/membership.ts";
 import { deviceVariables, withDeviceIds } from "./devices.ts";
@@ -80,6 +81,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
     leased: spec.partition === "at-most-one",
     isOrdered: spec.dependsOn.length > 0,
     released: task.released,
+    ...(startsOnce(spec) && { startsOnce: true }),
   };
 }
 

@@ -1,5 +1,5 @@
 import type { Millis } from "../../lib/millis.ts";
-import { isTerminal } from "../../state/task.ts";
+import { isTerminal, type TaskReport } from "../../state/task.ts";
 import type { ContainerStatus } from "../engine.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { healthOf, withHealth } from "./health.ts";
@@ -50,7 +50,8 @@ export function recordStart(
 export const ORDER_WAIT_MS = 60_000;
 
 const LEASE_EXPIRED =
-  "stopped because its node lost contact with the manager and its lease expired; it restarts when the node is connected again";
+  "stopped because its node lost contact with the manager and its lease expired";
+const RESTARTS_LATER = "it restarts when the node is connected again";
 
 const INTERRUPTED = "interrupted: its engine or its machine has stopped it";
 
@@ -77,8 +78,12 @@ export function endAttempt(task: WorkerTask, end: EndedAttempt, now: Millis): vo
   const judged = withHealth(task, end, now);
   if (assignment === null || report.state === "stopping") return;
   if (task.isStoppedByLease && assignment.desired === "running") {
-    const { exitCode } = end;
-    updateReport(task, { healthy: false, pause: "restart", exitCode, message: LEASE_EXPIRED });
+    const { exitCode, finishedAtMs } = end;
+    const next: Partial<TaskReport> =
+      assignment.startsOnce === true
+        ? { state: "failed", healthy: null, pause: null, message: LEASE_EXPIRED, finishedAtMs }
+        : { healthy: false, pause: "restart", message: `${LEASE_EXPIRED}; ${RESTARTS_LATER}` };
+    updateReport(task, { ...next, exitCode });
     return;
   }
   settleEnd(task, assignment, judged, now);

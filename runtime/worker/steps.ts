@@ -1,10 +1,12 @@
 import { assert } from "../../lib/assert.ts";
 import type { Fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
+import { isTerminal } from "../../state/task.ts";
 import type { StepOutcome } from "../engine.ts";
 import { endAttempt, endUnassigned, hasRun, isFailingAfter, recordStart } from "./attempt.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { rememberEnd } from "./observation.ts";
+import { mayHaveStarted } from "./one-start.ts";
 import { backOffMs } from "./restart.ts";
 import type { Goal, StepKind, WorkerTask } from "./task.ts";
 import { advance, updateReport, endBackOff, goalOf, backOff } from "./task.ts";
@@ -151,6 +153,9 @@ function failStep(task: WorkerTask, kind: StepKind, reason: Fault, now: Millis):
     if (refused) return attemptRefused(task, reason, now);
   }
   if (kind === "start") {
+    // The container may have run, even if it is gone by now.
+    if (!refused && task.assignment?.startsOnce === true && !isTerminal(task.report.state))
+      updateReport(task, { startedAtMs: task.report.startedAtMs ?? task.startBeganAtMs });
     // The event stream has already reported what happened, so this answer adds nothing.
     if (task.isStartObserved || task.container === "absent") return;
     if (refused) {
@@ -187,7 +192,7 @@ function attemptRefused(task: WorkerTask, reason: Fault, now: Millis): void {
   task.retries = 0;
   if (!wantsContainer(goalOf(task))) return;
   const attempts = task.report.attempts + 1;
-  if (!hasRun(task)) {
+  if (!hasRun(task) && !mayHaveStarted(task)) {
     const message = withHint(reason.message, reason);
     updateReport(task, { state: "rejected", attempts, message, finishedAtMs: now });
     return;

@@ -227,7 +227,11 @@ export function newTask(
     id,
     assignment,
     job: assignment?.container.job ?? "",
-    report,
+    // The earlier process may have started the container. The time of that start is not known.
+    report:
+      assignment?.startsOnce === true && report.state === "starting"
+        ? { ...report, startedAtMs: report.startedAtMs ?? 0 }
+        : report,
     changed: false,
     pendingRemoval: false,
     graceMs: assignment?.container.stopGraceMs ?? UNASSIGNED_GRACE_MS,

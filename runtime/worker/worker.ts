@@ -15,6 +15,7 @@ import type { StepKind, WorkerTask } from "./task.ts";
 import { onListedAsCreated, onNotListed, onStatus } from "./observation.ts";
 import { applyAssignment, markForRemoval, completeStop, beginStep, endStep } from "./steps.ts";
 import { STEPS, endBackOff, goalOf, newTask } from "./task.ts";
+import { refuseSecondStart } from "./one-start.ts";
 import { imagesFirst, onPullProgress } from "./pulls.ts";
 
 const UNCHECKED = "nobody has seen its container since its node started";
@@ -212,6 +213,11 @@ export class Worker {
     return this.#tasks.get(id)?.assignment?.desired === "running";
   }
 
+  /** Whether the lease still allows a start that had to wait. */
+  mayStart(id: TaskId, now: Millis): boolean {
+    return this.#lease.mayStart(present(this.#tasks.get(id), "a task with a step is kept"), now);
+  }
+
   /** Starts the steps whose waiting time is over. */
   tick(now: Millis): WorkerOutput {
     return this.#settle(now);
@@ -346,6 +352,7 @@ export class Worker {
     let wakeAtMs = this.#lease.endsAtMs(active);
     for (const task of this.#listed ? active : []) {
       if (task.step !== null) continue;
+      refuseSecondStart(task, now);
       const kind = STEPS[goalOf(task)][task.container];
       if (kind === null) {
         this.#finish(task, now);
@@ -399,6 +406,7 @@ export class Worker {
     }
     const of = task.isLeftover ? { task: task.id, isLeftover: true as const } : { task: task.id };
     if (kind === "stop") return { kind, ...of, graceMs: task.graceMs };
+    if (kind === "start" && task.assignment?.startsOnce) return { kind, ...of, isOnce: true };
     return { kind, ...of };
   }
 

@@ -67,8 +67,9 @@ test("a global job runs on a new node, but not again on a node that was away for
 });
 
 test.each([100, 99_000])("a deadline covers lost and pending tasks (%d)", (cpuMilli) => {
+  const restart = { condition: "on-failure", delayMs: 0, maxAttempts: 1, windowMs: 0 } as const;
   const reservations = { cpuMilli, memoryMib: 0, diskMib: 0 };
-  const cluster = new Batch({ deadlineMs: 10_000, reservations });
+  const cluster = new Batch({ deadlineMs: 10_000, reservations, restart });
   cluster.after(6);
   cluster.liveness(cluster.task("j", "work", 1).node?.slice(3) ?? "a", "down");
   cluster.after(3);

@@ -1,7 +1,10 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Job } from "../../state/job.ts";
+import { hasUnknownOutcome } from "../../state/one-start.ts";
 import type { Reason } from "../../state/reason.ts";
+import { isLive } from "../../state/rollout.ts";
+import { cannotOverlap } from "../../state/schemas/kind-rules.ts";
 import { isGlobal, slotOfNode } from "../../state/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
@@ -17,9 +20,13 @@ import {
   type ServiceDiff,
 } from "../reconcile.ts";
 import { surplusReason, wantedSlots } from "../slots.ts";
-import { isAtWork, resultOf } from "./result.ts";
+import { belongsToLostRun } from "./lost-runs.ts";
+import { isAtWork, resultOf, taskAtWork } from "./result.ts";
 
-/** Compares a batch service with the tasks in its slots. A slot never has two tasks at once. */
+/**
+ * Compares a batch service with the tasks in its slots. A slot has two tasks at once only if the
+ * outcome of the earlier one was unknown.
+ */
 export function reconcileBatch(
   state: ClusterState,
   job: Job,
@@ -32,25 +39,34 @@ export function reconcileBatch(
   const wanted = wantedSlots(state, job, service);
   const timetable = state.timetable(job.name, service.name);
   const open = openRuns(timetable);
-  let room = roomOf(service, slots);
+  const runs = timetable?.runs ?? [];
+  const goesOn = (task: Task): boolean => belongsToLostRun(job, task, runs);
+  const isUnknown = (task: Task): boolean => hasUnknownOutcome(task, state.nodes);
+  let room = roomOf(service, slots, (task) => !isUnknown(task) && !goesOn(task));
   for (const slot of wanted) {
     const work = { job, version, run: runOfSlot(open, service, slot), now };
     const tasks = slots.get(slot) ?? [];
     const unfinished = tasks.filter((task) => !isTerminal(task.state));
-    if (unfinished.length === 0 && room > 0 && resultOf(job, tasks.at(-1), work.run) === null) {
+    const isDue = resultOf(state, job, taskAtWork(job, tasks, work.run), work.run) === null;
+    const rivals = unfinished.filter((task) => isInTheWay(state, service, task, goesOn(task)));
+    if (rivals.length === 0 && room > 0 && isDue) {
       fillSlot(diff, work, slot, tasks);
       room--;
     }
-    for (const task of unfinished) if (task.desired === "running") watch(diff, work, task);
+    for (const task of isDue ? rivals : []) makeWay(state, diff, service, task, goesOn(task));
+    // A pending task of this run must not be placed beside one that has come back.
+    const isHeld = rivals.some(goesOn);
+    for (const task of unfinished.filter((each) => isLive(each) && !goesOn(each)))
+      watch(diff, work, task, isHeld);
   }
   // A node that is away must not do its work again when it returns.
   const members = new Set(isGlobal(service) ? [...state.nodes.values()].map(slotOfNode) : []);
   for (const [slot, tasks] of slots) {
-    for (const task of wanted.has(slot) ? [] : tasks) {
-      if (task.desired === "running" && !isTerminal(task.state))
-        diff.stops.push({ task, reason: surplusReason(service) });
+    for (const task of tasks.filter(isLive)) {
+      if (goesOn(task)) watchDeadline(diff, task, now);
+      else if (!wanted.has(slot)) diff.stops.push({ task, reason: surplusReason(service) });
     }
-    if (timetable !== undefined) forgetRuns(diff, tasks, timetable.runs, now);
+    if (timetable !== undefined) forgetRuns(diff, tasks, runs, now);
     else
       collectHistory(
         diff,
@@ -62,15 +78,52 @@ export function reconcileBatch(
   return diff;
 }
 
+/** Whether the slot gets no other task until this one has ended. `goesOn`: its run was lost. */
+function isInTheWay(
+  state: ClusterState,
+  service: ServiceSpec,
+  task: Task,
+  goesOn: boolean,
+): boolean {
+  if (service.partition === "at-most-one") return true;
+  if (!isLive(task)) return !hasUnknownOutcome(task, state.nodes);
+  // At feature level 1, a plan cannot add a task beside one that should run.
+  if (!goesOn || state.featureLevel < 2) return true;
+  return cannotOverlap(service) && !hasUnknownOutcome(task, state.nodes);
+}
+
+/** Frees a slot from a task with an unknown outcome, or from a lost run that is replaced. */
+function makeWay(
+  state: ClusterState,
+  diff: ServiceDiff,
+  service: ServiceSpec,
+  task: Task,
+  goesOn: boolean,
+): void {
+  const isDown = task.node !== null && state.nodes.get(task.node)?.liveness === "down";
+  if (!hasUnknownOutcome(task, state.nodes)) {
+    if (goesOn && service.schedule?.overlap === "replace")
+      diff.stops.push({ task, reason: { code: "run-ended" } });
+  } else if (isDown || task.spec.partition === "at-least-one") {
+    if (goesOn || !isLive(task)) diff.losses.push(task);
+  }
+}
+
+function watchDeadline(diff: ServiceDiff, task: Task, now: Millis): void {
+  if (task.deadlineAtMs === undefined) return;
+  if (now >= task.deadlineAtMs) diff.stops.push({ task, reason: { code: "overdue" } });
+  else wakeAt(diff, task.deadlineAtMs);
+}
+
 /** How many more tasks the service may have. A task that is stopping still counts. */
 function roomOf(
   { maxConcurrent }: ServiceSpec,
   slots: ReadonlyMap<number, readonly Task[]>,
+  counts: (task: Task) => boolean,
 ): number {
   if (maxConcurrent === undefined) return Infinity;
-  return (
-    maxConcurrent - [...slots.values()].flat().filter(({ state }) => !isTerminal(state)).length
-  );
+  const unfinished = [...slots.values()].flat().filter(({ state }) => !isTerminal(state));
+  return maxConcurrent - unfinished.filter(counts).length;
 }
 
 interface Work {
@@ -97,7 +150,7 @@ function fillSlot(
   else diff.placements.push(request);
 }
 
-function watch(diff: ServiceDiff, work: Work, task: Task): void {
+function watch(diff: ServiceDiff, work: Work, task: Task, isHeld: boolean): void {
   const reason = stopReason(work, task);
   if (reason !== null) {
     diff.stops.push({ task, reason });
@@ -105,6 +158,7 @@ function watch(diff: ServiceDiff, work: Work, task: Task): void {
   }
   const { slot, rejections, deadlineAtMs } = task;
   if (deadlineAtMs !== undefined) wakeAt(diff, deadlineAtMs);
+  if (isHeld) return;
   if (task.state === "pending")
     diff.placements.push({ slot, pending: task, previous: null, rejections, retryAtMs: 0 });
   // A task that has started stays, because it would get all its retries again on another node.

@@ -1,4 +1,6 @@
+import type { ClusterState } from "../../state/cluster.ts";
 import { type Job, retryVersion } from "../../state/job.ts";
+import { hasLostOutcome, hasUnknownOutcome, startsOnce } from "../../state/one-start.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
 import type { Run } from "../../state/timetable.ts";
 
@@ -9,19 +11,43 @@ export function isAtWork(job: Job, task: Task, run: Run | undefined): boolean {
   return task.run === run.number && task.createdAtMs >= run.startedAtMs;
 }
 
-/** Returns how the work of a batch slot has ended, by its newest task. Null if it has not. */
+/** Returns the newest of a slot's tasks that does the slot's present work, or that of the run. */
+export function taskAtWork(
+  job: Job,
+  tasks: readonly Task[],
+  run: Run | undefined,
+): Task | undefined {
+  return tasks.findLast((task) => isAtWork(job, task, run));
+}
+
+/**
+ * Returns how the work of a batch slot has ended, by its newest task. Null if it has not. `unknown`
+ * may still turn into any other result.
+ */
 export function resultOf(
+  { nodes }: ClusterState,
   job: Job,
   task: Task | undefined,
   run: Run | undefined,
-): "complete" | "failed" | null {
-  if (task === undefined || !isTerminal(task.state) || !isAtWork(job, task, run)) return null;
-  if (task.mustRestart === true) return null;
+): "complete" | "failed" | "unknown" | null {
+  if (task === undefined || !isAtWork(job, task, run) || task.mustRestart === true) return null;
+  if (hasUnknownOutcome(task, nodes)) return "unknown";
+  if (!isTerminal(task.state)) return null;
   if (task.state === "complete") return "complete";
-  // A new version of the job tries failed work again. With a schedule, the next run does that.
-  if (run === undefined && task.version < retryVersion(job, task.service)) return null;
-  if (task.state === "stopped" && task.preempted !== undefined) return null;
   const wasInterrupted = task.state === "stopped" && task.startedAtMs !== null;
-  if (wasInterrupted && task.spec.restart.condition === "none") return "failed";
+  const hasUsedItsStart =
+    hasLostOutcome(task, nodes) ||
+    (startsOnce(task.spec) && (wasInterrupted || task.state === "failed"));
+  // A new version of the job tries failed work again. With a schedule, the next run does that.
+  const isRetried = run === undefined && task.version < retryVersion(job, task.service);
+  if (hasUsedItsStart) return isRetried && isAskedAgain(job, task) ? null : "failed";
+  if (isRetried || (task.state === "stopped" && task.preempted !== undefined)) return null;
   return task.state === "failed" || task.isOverdue === true ? "failed" : null;
+}
+
+/** Whether the job has changed since the failure. An earlier change asks for no second start. */
+function isAskedAgain({ updatedAtMs }: Job, { state, desired, finishedAtMs }: Task): boolean {
+  // The end time of such a task says when its node went down, and not when it failed.
+  if (state === "lost" && desired === "running") return false;
+  return updatedAtMs >= (finishedAtMs ?? 0);
 }

@@ -6,7 +6,8 @@ import type { Job } from "../../state/job.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { type CronSchedule, openRuns, type Run, type Timetable } from "../../state/timetable.ts";
 import { slotsOfRun } from "../slots.ts";
-import { resultOf } from "./result.ts";
+import { runState, tasksOfRun } from "./lost-runs.ts";
+import { resultOf, taskAtWork } from "./result.ts";
 
 /**
  * Returns the first date after `afterDateMs` at which a schedule is due, or null if there is none.
@@ -58,14 +59,21 @@ function advance(scheduled: Scheduled): PlanAction | Millis | null {
     service: service.name,
     ...empty,
   };
-  const step = retime(scheduled, old) ?? endRun(scheduled, old) ?? beginRun(scheduled, old);
+  const step =
+    retime(scheduled, old) ??
+    endRun(scheduled, old) ??
+    reviseRun(scheduled, old) ??
+    beginRun(scheduled, old);
   if (step === null) {
     const dueMs = old.nextDateMs === null ? now : old.nextDateMs - state.dateOffsetMs;
     return dueMs > now ? Math.min(dueMs, now + DATE_CHECK_MS) : null;
   }
   const [changes, message] = step;
   const all = changes.runs ?? old.runs;
-  const dropped = all.filter((run) => run.state !== "running").slice(0, -schedule.history);
+  const dropped = all
+    .filter((run) => run.state !== "running")
+    .slice(0, -schedule.history)
+    .filter((run) => !isOpen(scheduled, run));
   const runs = all.filter((run) => !dropped.includes(run));
   const timetable = { ...old, ...changes, runs, revision: old.revision + 1 };
   return { kind: "timetable", timetable, jobIndex: job.modifiedIndex, message };
@@ -94,10 +102,16 @@ function retime(
 
 function endRun({ state, job, service, now }: Scheduled, old: Timetable): Step | null {
   for (const run of openRuns(old)) {
-    const results = [...slotsOfRun(state, job, service, run)].map((slot) =>
-      resultOf(job, state.tasksOfSlot(job.name, service.name, slot).at(-1), run),
-    );
+    const results = [...slotsOfRun(state, job, service, run)].map((slot) => {
+      const tasks = state.tasksOfSlot(job.name, service.name, slot);
+      return resultOf(state, job, taskAtWork(job, tasks, run), run);
+    });
     if (results.includes(null)) continue;
+    if (results.includes("unknown"))
+      return [
+        { runs: ended(old, [run], "failed", now) },
+        `run ${run.number} has an unknown outcome`,
+      ];
     const hasFailed = results.length === 0 || results.includes("failed");
     const runs = ended(old, [run], hasFailed ? "failed" : "complete", now);
     return [{ runs }, `run ${run.number} ${hasFailed ? "has failed" : "is complete"}`];
@@ -105,10 +119,27 @@ function endRun({ state, job, service, now }: Scheduled, old: Timetable): Step |
   return null;
 }
 
-function beginRun(
-  { state, service, schedule, calendar, now }: Scheduled,
-  old: Timetable,
-): Step | null {
+/** Completes a lost run whose results have come, or opens it again if a user restarts its task. */
+function reviseRun({ state, job, service, now }: Scheduled, old: Timetable): Step | null {
+  for (const run of old.runs.filter((each) => each.state === "failed")) {
+    if (runState(state, job, service, run) === "complete")
+      return [{ runs: ended(old, [run], "complete", now) }, `run ${run.number} is complete`];
+    const isRestarted = tasksOfRun(state, job, service, run).some(
+      ({ mustRestart, slot }) => mustRestart && slotsOfRun(state, job, service, run).has(slot),
+    );
+    if (isRestarted && run === old.runs.at(-1))
+      return [{ runs: ended(old, [run], "running", null) }, `run ${run.number} goes on`];
+  }
+  return null;
+}
+
+/** Whether tasks of the run may still be at work. */
+function isOpen({ state, job, service }: Scheduled, run: Run): boolean {
+  return ["running", "unknown"].includes(runState(state, job, service, run));
+}
+
+function beginRun(scheduled: Scheduled, old: Timetable): Step | null {
+  const { state, service, schedule, calendar, now } = scheduled;
   const dateMs = now + state.dateOffsetMs;
   const dueDateMs = old.nextDateMs;
   const open = openRuns(old);
@@ -125,7 +156,8 @@ function beginRun(
     return skip(dateMs - MISSED_MS, "the cluster had no manager then");
   if (overlap !== "replace" && open.length >= (overlap === "allow" ? MAX_OPEN_RUNS : 1))
     return skip(dateMs, `run ${open[0]?.number} has not ended`);
-  const firstSlot = firstFree(overlap === "allow" ? open : [], service.replicas);
+  const busy = overlap === "allow" ? old.runs.filter((run) => isOpen(scheduled, run)) : [];
+  const firstSlot = firstFree(busy, service.replicas);
   const run: Run = {
     number: (last?.number ?? 0) + 1,
     state: "running",
@@ -152,7 +184,7 @@ function ended(
   { runs }: Timetable,
   which: readonly Run[],
   state: Run["state"],
-  finishedAtMs: Millis,
+  finishedAtMs: Millis | null,
 ): readonly Run[] {
   return runs.map((run) => (which.includes(run) ? { ...run, state, finishedAtMs } : run));
 }

@@ -17,6 +17,7 @@ import { withSubnet } from "./addresses.ts";
 import { knownVolumes } from "./found-volumes.ts";
 import { stopTask } from "./jobs.ts";
 import { naming, rename } from "./node-names.ts";
+import { awaitOutcome, isIrreplaceable } from "./one-start.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { reinstate } from "./reinstate.ts";
 import { adoptData, releaseEngineId, updateData } from "./volumes.ts";
@@ -68,6 +69,9 @@ export function applyAdmit(
     old === undefined ? "joined" : `joined again under a new raft id (it was ${old.raftId})`;
   const place = replaced === undefined ? "" : " in place of the node that its machine was before";
   tables.putNode(node, change, `${node.name} ${message}${place}`);
+  // The node no longer knows which tasks it has started.
+  for (const task of tables.tasks.ofNode(node.id).filter((each) => isIrreplaceable(tables, each)))
+    endUnobserved(tables, task, "orphaned", `its node ${node.name} has joined again`, change);
   adoptData(tables, node, change);
   return CHANGED;
 }
@@ -211,7 +215,7 @@ const FLAP_RESET_MS = 600_000;
 
 /**
  * Marks a node as ready or down. When a node goes down, all its tasks that have not ended become
- * lost, because nobody can see whether they still run.
+ * lost, because nobody can see whether they still run. Irreplaceable tasks wait for it instead.
  */
 export function applyLiveness(
   tables: Tables,
@@ -234,6 +238,10 @@ export function applyLiveness(
   }
   for (const task of tables.tasks.ofNode(node.id)) {
     if (isTerminal(task.state)) continue;
+    if (isIrreplaceable(tables, task)) {
+      awaitOutcome(tables, task, node, change);
+      continue;
+    }
     const stopping = task.desired === "stopped" ? " before it had confirmed the stop" : "";
     endUnobserved(tables, task, "lost", `its node ${node.name} went down${stopping}`, change);
   }

@@ -21,6 +21,7 @@ import { isTerminal } from "../task.ts";
 import { taskAddress } from "./addresses.ts";
 import { finishRemoval } from "./job-removal.ts";
 import { stopTask } from "./jobs.ts";
+import { outlastsRun } from "./one-start.ts";
 import { dataElsewhere, recordData, updateData, usedVolumes } from "./volumes.ts";
 import {
   hasOldVersion,
@@ -184,7 +185,7 @@ function versionFor(
   const last = slot.at(-1);
   if ((last?.id ?? null) !== action.previous || last?.currentIndex === change.index) return null;
   if (action.isSuccessor === undefined)
-    return slot.some((task) => isLive(task) && !isSuccessor(task))
+    return slot.some((task) => isLive(task) && !isSuccessor(task) && !outlastsRun(tables, task))
       ? null
       : versionAfter(job, service, last);
   if (last === undefined || !isLive(last) || action.node === null || slot.some(isSuccessor))
@@ -239,7 +240,9 @@ function isDisplaced(tables: Tables, task: Task, reason: Reason): boolean {
 
 function lose(tables: Tables, task: Task, reason: Reason, change: Change): boolean {
   const node = task.node === null ? undefined : tables.nodes.rows.get(task.node);
-  if (!isUnknown(task, node) || task.spec.partition === "at-most-one") return false;
+  if (!isUnknown(task, node)) return false;
+  // Only the lease of a node that is down is sure to expire.
+  if (task.spec.partition === "at-most-one" && node?.liveness !== "down") return false;
   const end = { finishedAtMs: change.timeMs, modifiedIndex: change.index };
   const lost: Task = {
     ...task,

@@ -36,7 +36,7 @@ function isOnEachNode(service: Kinded | undefined): boolean {
 }
 
 function ownProblem(service: Kinded): string | null {
-  const { type, schedule, deadlineMs, volumes } = service;
+  const { type, schedule, deadlineMs } = service;
   if (isOnEachNode(service) && service.replicas !== 1)
     return "a global service has one task on each node, so it cannot have a number of replicas";
   if (!type.endsWith("batch")) {
@@ -46,12 +46,16 @@ function ownProblem(service: Kinded): string | null {
   }
   if (service.restart.condition === "any")
     return "a batch service must not be restarted after it succeeds";
-  const isSingle =
-    isOnEachNode(service) ||
-    service.partition === "at-most-one" ||
-    service.options.containerName !== undefined ||
-    volumes.some(({ readOnly, shared }) => readOnly === false && shared === false);
-  return schedule?.overlap === "allow" && isSingle
+  return schedule?.overlap === "allow" && (isOnEachNode(service) || cannotOverlap(service))
     ? "runs cannot overlap if the service is global or at-most-one, has a container_name, or writes to a volume that is not shared"
     : null;
+}
+
+/** Whether two tasks of one slot would get in each other's way. */
+export function cannotOverlap({ partition, options, volumes }: Kinded): boolean {
+  return (
+    partition === "at-most-one" ||
+    options.containerName !== undefined ||
+    volumes.some(({ readOnly, shared }) => readOnly === false && shared === false)
+  );
 }

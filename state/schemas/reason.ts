@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { countSchema, taskIdSchema } from "./ids.ts";
+import { since } from "./levels.ts";
 import { protocolSchema } from "./service.ts";
 
 /** How many nodes this filter excludes. */
@@ -159,6 +160,8 @@ export const reasonSchema = z.discriminatedUnion("code", [
   }),
   /** The task was given up because the Docker engine of its node has stopped answering. */
   z.object({ code: z.literal("engine-lost"), nodeName: z.string() }),
+  /** The task with an unknown outcome was given up, because its slot or service cannot wait. */
+  since(2, z.object({ code: z.literal("node-lost"), nodeName: z.string() })),
   /** The task was told to stop because it fails on this node, and another node can run it. */
   z.object({ code: z.literal("failing"), nodeName: z.string() }),
   /** The task was told to stop because the service has changed in this `version` of the job. */

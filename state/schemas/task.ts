@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
+import { since } from "./levels.ts";
 import { ipv4Schema } from "./overlay.ts";
 import { claimSchema, grantSchema } from "./device.ts";
 import { messageSchema, reasonSchema } from "./reason.ts";
@@ -229,4 +230,6 @@ export const assignmentSchema = z.object({
   /** Whether the service depends on others. If so, the task starts only when it was released. */
   isOrdered: z.boolean(),
   released: releasedSchema,
+  /** Set if the container must never start a second time: batch work without retries. */
+  startsOnce: since(2, z.literal(true).optional()),
 });

@@ -276,6 +276,18 @@ export function engineSuite(setup: EngineSetup): void {
       expect(last.exitCode).toBe(4);
     });
 
+    test("starts a container with `isOnce` only if it has never run", async () => {
+      const task = newTask();
+      await bench.does({
+        kind: "create",
+        spec: specOf(setup, task, { command: commands.exit(4, 200) }),
+      });
+      await bench.does({ kind: "start", task, isOnce: true });
+      const { startedAtMs } = await bench.hears(task, ["running", "exited"]);
+      await bench.does({ kind: "start", task, isOnce: true });
+      expect(await bench.status(task)).toMatchObject({ state: "exited", startedAtMs });
+    });
+
     test("reports the start before the exit, even if a container exits at once", async () => {
       const tasks = Array.from({ length: 5 }, newTask);
       for (const task of tasks)

@@ -1,21 +1,23 @@
 import type { Prng } from "../../lib/prng.ts";
+import { shownState } from "../../node/core/views/one-start.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
-import { isGlobal, slotOfNode } from "../../state/slots.ts";
+import { isBatch, isGlobal, slotOfNode } from "../../state/slots.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
-import { isTerminal } from "../../state/task.ts";
+import { isTerminal, type Task } from "../../state/task.ts";
 import { every } from "../fixtures/calendar.ts";
 import { serviceSpec } from "../fixtures/cluster.ts";
 import type { SimHost } from "./host.ts";
 import { Violation } from "./violation.ts";
 
-/** The job with a global service, a batch service and a schedule. */
+/** The job with a global service, batch services with and without retries, and a schedule. */
 export const KINDS = "kinds";
 
 export function withKinds(prng: Prng): JobSpec {
   const restart = { condition: "any", delayMs: 500, maxAttempts: null, windowMs: 5000 } as const;
-  const environment = { STAMP: String(prng.uint32()) };
+  const stamp = prng.uint32();
+  const environment = { STAMP: String(stamp) };
   const base = { image: "sim", command: ["run"], stopGraceMs: 1000, environment, restart };
   const batch = (): Partial<ServiceSpec> => ({
     ...base,
@@ -27,10 +29,24 @@ export function withKinds(prng: Prng): JobSpec {
   const overlap = prng.pick(["skip", "wait", "replace"] as const);
   const work = batch();
   const isLimited = work.type === "batch" && overlap !== "skip";
+  const once: Partial<ServiceSpec> = {
+    restart: { ...restart, condition: "none" },
+    partition: stamp % 5 === 0 ? "at-most-one" : "at-least-one",
+  };
   const services = [
     serviceSpec("agent", { ...base, type: "system" }),
     serviceSpec("work", { ...work, ...(isLimited && { replicas: 3, maxConcurrent: 2 }) }),
-    serviceSpec("cron", { ...batch(), schedule: every(6, { overlap }) }),
+    serviceSpec("cron", {
+      ...batch(),
+      schedule: every(6, { overlap }),
+      ...(stamp % 2 === 0 && once),
+    }),
+    serviceSpec("invoice", {
+      ...work,
+      ...once,
+      deadlineMs: 30_000,
+      ...(work.type === "batch" && { replicas: 3 }),
+    }),
   ];
   return { name: KINDS, services };
 }
@@ -51,14 +67,27 @@ export function slotsToFill(
 /** Returns what the batch services still have to do in a healed cluster, or null. */
 export function unfinishedWork(state: ClusterState): string | null {
   const job = state.jobs.get(KINDS);
-  const work = job?.spec.services.find(({ name }) => name === "work");
-  if (job === undefined || work === undefined || job.stopped.length > 0) return null;
-  for (const slot of slotsToFill(state, job, work)) {
-    const task = state.tasksOfSlot(KINDS, "work", slot).at(-1);
-    if (task?.state !== "complete" && task?.isOverdue !== true) return `work ${slot} is not done`;
+  if (job === undefined || job.stopped.length > 0) return null;
+  for (const service of job.spec.services.filter(isBatch)) {
+    for (const slot of slotsToFill(state, job, service)) {
+      const task = state.tasksOfSlot(KINDS, service.name, slot).at(-1);
+      if (task === undefined || !isDone(task)) return `${service.name} ${slot} is not done`;
+    }
   }
+  // All nodes are back, so each outcome must be known.
+  const unknown = state.tasksOfJob(KINDS).find((task) => shownState(state, task) === "unknown");
+  if (unknown !== undefined) return `the outcome of ${unknown.id} is still unknown`;
   const lastMs = state.timetable(KINDS, "cron")?.runs.at(-1)?.startedAtMs ?? job.updatedAtMs;
   return state.timeMs - Math.max(lastMs, job.updatedAtMs) > 60_000 ? "the schedule is stuck" : null;
+}
+
+/** Work without retries may also end in any way that has used up its one start. */
+function isDone({ state, spec, isOverdue, startedAtMs }: Task): boolean {
+  if (state === "complete" || isOverdue === true) return true;
+  if (spec.restart.condition !== "none") return false;
+  return state === "stopped"
+    ? startedAtMs !== null
+    : ["failed", "lost", "orphaned"].includes(state);
 }
 
 /** Checks that no date begins two runs, and that global tasks are on the nodes of their slots. */
@@ -70,9 +99,11 @@ export function checkKinds(hosts: ReadonlyMap<NodeId, SimHost>): void {
     if (new Set(runs.map(({ dueDateMs }) => dueDateMs)).size < runs.length)
       throw new Violation("runs begin once", JSON.stringify(runs));
     checkConcurrency(state);
-    for (const { id, spec, slot, node } of state.tasksOfJob(KINDS)) {
+    for (const { id, spec, slot, node, finishedAtMs } of state.tasksOfJob(KINDS)) {
       const record = node === null ? undefined : state.nodes.get(node);
-      if (isGlobal(spec) && record !== undefined && slotOfNode(record) !== slot)
+      // A node that was removed and has joined again has a new slot. Its ended tasks keep the old.
+      if (record === undefined || (finishedAtMs ?? Infinity) <= record.joinedAtMs) continue;
+      if (isGlobal(spec) && slotOfNode(record) !== slot)
         throw new Violation("one for each node", `${id} of slot ${slot} is on ${node}`);
     }
   }

@@ -386,4 +386,11 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     find: "room--;",
     replace: "",
   },
+  {
+    rule: "decision 0067",
+    name: "work without retries is replaced when its node is lost",
+    file: "state/one-start.ts",
+    find: "return startsOnce(spec) && node !== null && released !== null;",
+    replace: "return startsOnce(spec) && node !== null && released === -1;",
+  },
 ];

@@ -1,5 +1,6 @@
-import type { NodeId } from "../../state/ids.ts";
+import type { NodeId, TaskId } from "../../state/ids.ts";
 import type { SimHost } from "./host.ts";
+import { KINDS } from "./kinds.ts";
 import { Violation } from "./violation.ts";
 import { ONCE } from "./workload.ts";
 
@@ -18,6 +19,42 @@ export function checkOnce(hosts: ReadonlyMap<NodeId, SimHost>): void {
         throw new Violation("at most once", `${spec.slot} runs as ${other} and as ${here}`);
       }
       running.set(spec.slot, here);
+    }
+  }
+}
+
+/** Counts on the machines how often batch work without retries starts. */
+export class StartCount {
+  /** The work of each task: its slot, with its run or else with the version of its job. */
+  readonly #works: Map<TaskId, string | null> = new Map();
+  /** The first start of each work. */
+  readonly #starts: Map<string, string> = new Map();
+
+  check(hosts: ReadonlyMap<NodeId, SimHost>): void {
+    for (const host of hosts.values()) this.#learn(host);
+    for (const { machineName, machine } of hosts.values()) {
+      for (const { spec, status } of machine.containers.values()) {
+        const work = this.#works.get(spec.task) ?? null;
+        if (work === null || status.startedAtMs === null) continue;
+        const start = `${spec.task} on ${machineName} at ${status.startedAtMs}`;
+        const first = this.#starts.get(work) ?? start;
+        this.#starts.set(work, first);
+        if (first !== start)
+          throw new Violation("one start", `${work} has started as ${first}, and as ${start}`);
+      }
+    }
+  }
+
+  #learn({ node }: SimHost): void {
+    if (node?.isManager !== true) return;
+    const { state } = node.replica;
+    for (const { id, spec, service, slot, run, version } of state.tasksOfJob(KINDS)) {
+      if (this.#works.has(id) || spec.restart.condition !== "none") continue;
+      // Runs count from 1 again in a job that was removed.
+      const since = state.jobs.get(KINDS)?.createdAtMs;
+      const which = run === undefined ? `version ${version}` : `run ${run} since ${since}`;
+      // At feature level 1, workers are not told which tasks start once.
+      this.#works.set(id, state.featureLevel < 2 ? null : `${service}.${slot} of ${which}`);
     }
   }
 }

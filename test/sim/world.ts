@@ -22,7 +22,7 @@ import { NO_WRITE } from "../../node/core/ports/disk.ts";
 import { SimNetwork } from "./network.ts";
 import type { SimOptions } from "./options.ts";
 import { convergence } from "./convergence.ts";
-import { checkOnce } from "./once.ts";
+import { checkOnce, StartCount } from "./once.ts";
 import { DataCheck, oldData } from "./data-check.ts";
 import { HealthWatch } from "./health-check.ts";
 import { Registers } from "./registers.ts";
@@ -74,6 +74,7 @@ export class SimWorld implements HostWorld {
   #joins = 0;
   #trace = 0;
   readonly #data: DataCheck = new DataCheck();
+  readonly #starts: StartCount = new StartCount();
   readonly #health: HealthWatch = new HealthWatch();
   #events = 0;
 
@@ -143,6 +144,7 @@ export class SimWorld implements HostWorld {
     this.#health.handled(host, effects, this.hosts, this.queue.nowMs);
     if (inputs.some(({ kind }) => kind === "tick" || kind === "container")) {
       checkOnce(this.hosts);
+      this.#starts.check(this.hosts);
       this.#data.check(this.hosts);
     }
     if (!this.faultsOn) return;

@@ -14,6 +14,7 @@ import { isTerminal } from "../../../state/task.ts";
 import { dateOf } from "./date.ts";
 import { endedText, hasEndedService } from "./ended.ts";
 import { lossRules } from "./maintenance.ts";
+import { outcomeText, shownState } from "./one-start.ts";
 import { messageText } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
 import type { JobView, ServiceView } from "./types.ts";
@@ -30,6 +31,8 @@ interface Tally {
   outdated: number;
   /** Slots whose task has failed and is not replaced, or waits for a service that has failed. */
   failed: number;
+  /** Slots whose batch work may have begun on a node that is away. */
+  unknown: number;
   /** Slots whose first task is starting. */
   starting: number;
   /** Slots that don't run and whose newest or previous task was rejected, lost or orphaned. */
@@ -78,7 +81,7 @@ export function jobView(state: ClusterState, job: Job): JobView {
     total.complete += tally.complete;
     total.failed += tally.failed;
     total.starting += tally.starting;
-    total.troubled += tally.troubled;
+    total.troubled += tally.troubled + tally.unknown;
     // The condition `none` says that the service is meant to run only once.
     hasGap ||= tally.ended.length > 0 && service.restart.condition !== "none";
   }
@@ -134,6 +137,7 @@ function tallyOf(
     ended: [],
     outdated: 0,
     failed: 0,
+    unknown: 0,
     starting: 0,
     troubled: 0,
     stopping: 0,
@@ -142,7 +146,7 @@ function tallyOf(
   };
   for (const slot of wanted) {
     const tasks = slots.get(slot) ?? [];
-    const { task, hasFailed } = workOf(state, job, service, tasks.at(-1));
+    const { task, result } = workOf(state, job, service, tasks);
     const isLost = task !== undefined && isUnknown(task, nodeOf(state, task));
     const isSeen = task?.state === "running" && task.pause === null && !isLost;
     if (isSeen && task.version < version) tally.outdated += 1;
@@ -151,7 +155,8 @@ function tallyOf(
     if (isSeen && task.healthy !== false) tally.healthy += 1;
     else if (task?.state === "complete" && service.restart.condition !== "any") tally.complete += 1;
     else {
-      if (hasFailed || isBlocked(state, task)) tally.failed += 1;
+      if (result === "unknown") tally.unknown += 1;
+      else if (result === "failed" || isBlocked(state, task)) tally.failed += 1;
       else if (task !== undefined && isFirstStart(task)) tally.starting += 1;
       else if (tasks.slice(-2).some(wasReplaced) || isLost) tally.troubled += 1;
       if (tally.trouble === "") tally.trouble = troubleOf(state, slot, task);
@@ -187,6 +192,8 @@ function nodeOf(state: ClusterState, { node }: Task): NodeRecord | undefined {
 function troubleOf(state: ClusterState, slot: number, task: Task | undefined): string {
   if (task === undefined) return `slot ${slot} is waiting for the scheduler`;
   const node = nodeOf(state, task);
+  const outcome = outcomeText(state, task);
+  if (outcome !== null) return `slot ${slot} is ${shownState(state, task)}: ${outcome}`;
   if (isUnknown(task, node))
     return `slot ${slot} is unknown: the Docker engine of ${node?.name ?? "its node"} has stopped answering`;
   const message = messageText(taskMessage(state, task), state);
@@ -216,6 +223,7 @@ function serviceView(
     complete: tally.complete,
     ...(tally.ended.length > 0 && { ended: tally.ended.length }),
     ...(isBatch(service) ? { failed: tally.failed } : {}),
+    ...(tally.unknown > 0 && { unknown: tally.unknown }),
     outdated: tally.outdated,
     desired,
     message: [messageOf(tally, desired, stopped), unobservedText(state, tally.unobserved)]
@@ -246,6 +254,7 @@ function messageOf(tally: Tally, desired: number, stopped: boolean): string {
   if (missing === tally.complete && ended !== undefined)
     return `${tally.ended.length} of ${desired} ${endedText(ended)}`;
   if (missing === tally.complete) return `${missing} of ${desired} complete`;
+  if (tally.unknown > 0) return `${tally.unknown} of ${desired} unknown; ${tally.trouble}`;
   const idle = desired - tally.running - tally.complete;
   if (idle > 0) return `${idle} of ${desired} not running; ${tally.trouble}`;
   return `${missing - tally.complete} of ${desired} not healthy; ${tally.trouble}`;

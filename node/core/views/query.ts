@@ -6,6 +6,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { type Config, type ConfigKind, contentBytes } from "../../../state/config.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { isUnknown } from "../../../state/engine.ts";
+import { mayHaveBegun } from "../../../state/one-start.ts";
 import { slotName, taskId } from "../../../state/ids.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
@@ -29,6 +30,7 @@ import { drainView, rebalanceView } from "./maintenance.ts";
 import { findPath } from "./path.ts";
 import { answerPlan } from "./plan.ts";
 import { messageText, reasonView } from "./reason.ts";
+import { shownState } from "./one-start.ts";
 import { taskMessage } from "./task-message.ts";
 import { whyNotView } from "./why-not.ts";
 import { slotOf, whyView } from "./why.ts";
@@ -282,7 +284,7 @@ export function taskView(state: ClusterState, task: Task): TaskView {
     slot: slotName(task.job, task.service, task.slot),
     node: task.node,
     nodeName: node?.name ?? null,
-    state: isUnknown(task, node) ? "unknown" : task.state,
+    state: shownState(state, task),
     desired: task.desired,
     healthy: isUnknown(task, node) ? null : task.healthy,
     pause: task.pause,
@@ -296,9 +298,10 @@ export function taskView(state: ClusterState, task: Task): TaskView {
     })),
     devices: grantViews(task),
     exitCode: task.exitCode,
-    message: isUnknown(task, node)
-      ? `the Docker engine of ${node?.name ?? "its node"} has stopped answering`
-      : messageText(message, state),
+    message:
+      isUnknown(task, node) && !mayHaveBegun(task)
+        ? `the Docker engine of ${node?.name ?? "its node"} has stopped answering`
+        : messageText(message, state),
     reason: reasonView(message, state),
     previous: task.previous,
     version: task.version,

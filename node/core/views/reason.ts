@@ -65,6 +65,8 @@ function sentence(reason: Reason, source: ClusterDate): string {
       return `gets room on ${reason.nodeName} when ${reason.waitsFor === "batch" ? "batch tasks" : "tasks with a lower priority"} have ended there`;
     case "engine-lost":
       return `given up: the Docker engine of ${reason.nodeName} has stopped answering`;
+    case "node-lost":
+      return `given up: its node ${reason.nodeName} is down`;
     case "failing":
       return `told to stop: it fails again and again on ${reason.nodeName}, so another node runs it`;
     case "outdated":
@@ -129,7 +131,9 @@ function dataElsewhere({
 }: Extract<Reason, { readonly code: "data-elsewhere" }>): string {
   const place = `its volume ${volume} is on ${nodeName}`;
   const giveUp = `if the data is lost, run \`orch volume forget ${volume}\``;
-  if (exclusion === null) return `${place}, which is no longer a member; ${giveUp}`;
+  // A reinstalled machine has the name of the node that it replaced.
+  if (exclusion === null)
+    return `its volume ${volume} is on the former node ${nodeName}, which is no longer a member; after \`orch volume forget ${volume}\`, the task starts on a member that has a volume of this name, or else with an empty one`;
   const cause = causeOf(exclusion);
   const isGone = exclusion.filter === "down" || exclusion.filter === "leaving";
   return isGone ? `${place}, which ${cause}; ${giveUp}` : `${place}, which ${cause}`;

@@ -1,6 +1,8 @@
 export interface RunView {
   readonly number: number;
   readonly state: "running" | "complete" | "failed" | "replaced" | "stopped";
+  /** Set if the run counts as failed only until a node that is away brings its result. */
+  readonly isUnknown?: true | undefined;
   readonly dueAt: string;
   readonly startedAt: string;
   readonly finishedAt: string | null;

@@ -1,4 +1,5 @@
 import { isoTime } from "../../../lib/time.ts";
+import { runState } from "../../../scheduler/batch/lost-runs.ts";
 import { isAtWork, resultOf } from "../../../scheduler/batch/result.ts";
 import { timingOf } from "../../../scheduler/batch/timetable.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
@@ -8,7 +9,7 @@ import { isTerminal, type Task } from "../../../state/task.ts";
 import { openRuns, runOfSlot } from "../../../state/timetable.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { dateOf, dateOrNull } from "./date.ts";
-import type { ScheduleView } from "./schedule-types.ts";
+import type { RunView, ScheduleView } from "./schedule-types.ts";
 import type { ServiceView } from "./types.ts";
 
 const TASKS_NAMED = 10;
@@ -26,7 +27,8 @@ export function withKind(
   if (schedule === null)
     return isIdle && isGlobal(service) ? { ...own, message: "no ready node matches it" } : own;
   const last = schedule.runs.find((run) => run.state !== "running");
-  const failure = last?.state === "failed" ? `run ${last.number} has failed; ` : "";
+  const end = last?.isUnknown === true ? "has an unknown outcome" : "has failed";
+  const failure = last?.state === "failed" ? `run ${last.number} ${end}; ` : "";
   const next = schedule.nextAt === null ? "no run is due" : `next run at ${schedule.nextAt}`;
   return { ...own, schedule, message: view.message || `${failure}${next}` };
 }
@@ -42,12 +44,14 @@ export function workOf(
   state: ClusterState,
   job: Job,
   service: ServiceSpec,
-  task: Task | undefined,
-): { readonly task: Task | undefined; readonly hasFailed: boolean } {
-  if (!isBatch(service) || task === undefined) return { task, hasFailed: task?.state === "failed" };
+  tasks: readonly Task[],
+): { readonly task: Task | undefined; readonly result: ReturnType<typeof resultOf> } {
+  const task = tasks.at(-1);
+  if (!isBatch(service) || task === undefined)
+    return { task, result: task?.state === "failed" ? "failed" : null };
   const run = runOfSlot(openRuns(state.timetable(job.name, service.name)), service, task.slot);
   const isEarlier = isTerminal(task.state) && !isAtWork(job, task, run);
-  return { task: isEarlier ? undefined : task, hasFailed: resultOf(job, task, run) === "failed" };
+  return { task: isEarlier ? undefined : task, result: resultOf(state, job, task, run) };
 }
 
 function scheduleView(state: ClusterState, job: Job, service: ServiceSpec): ScheduleView | null {
@@ -58,10 +62,9 @@ function scheduleView(state: ClusterState, job: Job, service: ServiceSpec): Sche
   const tasks = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])].flat();
   const runs = (timetable?.runs ?? []).toReversed().map((run) => ({
     number: run.number,
-    state: run.state,
     dueAt: isoTime(run.dueDateMs),
     startedAt: dateOf(run.startedAtMs, state),
-    finishedAt: dateOrNull(run.finishedAtMs, state),
+    ...endOf(runState(state, job, service, run), dateOrNull(run.finishedAtMs, state)),
     tasks: tasks
       .filter((task) => isAtWork(job, task, run))
       .slice(0, TASKS_NAMED)
@@ -69,4 +72,13 @@ function scheduleView(state: ClusterState, job: Job, service: ServiceSpec): Sche
   }));
   const nextAt = nextMs === null ? null : isoTime(nextMs);
   return { cron, timeZone, overlap, missed, nextAt, skipped: timetable?.skipped ?? 0, runs };
+}
+
+/** Clients of earlier releases know no state `unknown`, so such a run stays `failed` for them. */
+function endOf(
+  state: ReturnType<typeof runState>,
+  finishedAt: string | null,
+): Pick<RunView, "state" | "isUnknown" | "finishedAt"> {
+  if (state === "unknown") return { state: "failed", isUnknown: true, finishedAt };
+  return { state, finishedAt: state === "running" ? null : finishedAt };
 }

@@ -5,12 +5,15 @@ import { claimOf } from "../../../state/priority.ts";
 import type { Task } from "../../../state/task.ts";
 import { isUp } from "../../../state/rollout.ts";
 import { endedText, hasEndedService } from "./ended.ts";
+import { outcomeText } from "./one-start.ts";
 
 /**
  * Returns why a task is in its state. The task's record has a message only if its worker or the
  * scheduler wrote one. Otherwise the reason is derived from the state of other tasks.
  */
 export function taskMessage(state: ClusterState, task: Task): TaskMessage {
+  const outcome = outcomeText(state, task);
+  if (outcome !== null) return outcome;
   if (task.isOverdue === true && task.state !== "complete") return { code: "overdue" };
   if (task.preempted !== undefined && task.state !== "complete")
     return { code: "preempted", by: task.preempted.by };

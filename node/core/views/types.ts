@@ -114,6 +114,8 @@ export interface ServiceView {
   readonly schedule?: ScheduleView | undefined;
   /** Only for a batch service: how many tasks have failed and are not tried again. */
   readonly failed?: number | undefined;
+  /** How many batch tasks have an unknown outcome. Absent if there are none. */
+  readonly unknown?: number | undefined;
   readonly image: string | null;
   readonly partition: "at-least-one" | "at-most-one";
   readonly whenLost: LossRuleView;

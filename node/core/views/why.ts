@@ -3,6 +3,7 @@ import { slotName } from "../../../state/ids.ts";
 import type { Decision, Tie } from "../../../state/reason.ts";
 import type { Task } from "../../../state/task.ts";
 import { explainsEmptySlot } from "./empty-slot.ts";
+import { outcomeText, shownState } from "./one-start.ts";
 import { causeOf, messageText } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
 import type { ScoreView, WhyView } from "./why-types.ts";
@@ -29,9 +30,10 @@ const ADVANTAGES: Readonly<Record<string, string>> = {
 /** Explains where a task is or why it is pending, and how it has ended if its slot is empty now. */
 export function whyView(state: ClusterState, task: Task): WhyView {
   const view = placementView(state, task);
-  if (task.node === null || !explainsEmptySlot(state, task)) return view;
+  const isExplained = explainsEmptySlot(state, task) || outcomeText(state, task) !== null;
+  if (task.node === null || !isExplained) return view;
   const why = messageText(taskMessage(state, task), state);
-  const end = `It is ${task.state} now${why === "" ? "" : `: ${why.replace(/\.$/u, "")}`}`;
+  const end = `It is ${shownState(state, task)} now${why === "" ? "" : `: ${why.replace(/\.$/u, "")}`}`;
   return { ...view, message: `${view.message}. ${end}` };
 }
 

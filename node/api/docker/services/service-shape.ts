@@ -3,6 +3,7 @@ import type { ClusterState } from "../../../../state/cluster.ts";
 import { ingressHost } from "../../../../state/overlay/membership.ts";
 import { isIngress } from "../../../../state/overlay/networks.ts";
 import { isOutdated, type Rollout } from "../../../../state/rollout.ts";
+import { hasUnknownOutcome } from "../../../../state/one-start.ts";
 import { isBatch } from "../../../../state/slots.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { dateOf } from "../../../core/views/date.ts";
@@ -126,8 +127,9 @@ export function serviceStatus(scene: Scene, service: ServiceEntry): object {
     spec.type === "system-batch"
       ? [...wanted].filter((slot) => !doneSlots.has(slot)).length
       : Math.min(wanted.size, spec.maxConcurrent ?? Infinity);
+  const known = tasks.filter((task) => !hasUnknownOutcome(task, scene.state.nodes));
   return {
-    RunningTasks: tasks.filter((task) => swarmState(task) === "running").length,
+    RunningTasks: known.filter((task) => swarmState(task) === "running").length,
     DesiredTasks: isStopped(service) ? 0 : desired,
     CompletedTasks: doneSlots.size,
   };

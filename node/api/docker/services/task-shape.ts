@@ -1,10 +1,12 @@
 import { nodePorts } from "../../../../state/allocation.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
+import { hasLostOutcome } from "../../../../state/one-start.ts";
 import { isProxied } from "../../../../state/overlay/traefik/labels.ts";
 import { isBatch } from "../../../../state/slots.ts";
 import { shownSlot } from "../../../../state/swarm/identity.ts";
 import { isTerminal, type Task, type TaskState } from "../../../../state/task.ts";
 import { dateOf } from "../../../core/views/date.ts";
+import { outcomeText } from "../../../core/views/one-start.ts";
 import { messageText } from "../../../core/views/reason.ts";
 import { taskMessage } from "../../../core/views/task-message.ts";
 import type { ServiceEntry } from "../catalog.ts";
@@ -91,7 +93,9 @@ export function showTask(scene: Scene, { id, task, service, desired }: TaskEntry
 }
 
 function statusOf(state: ClusterState, task: Task): object {
-  const shown = swarmState(task);
+  // Swarm has no word for an unknown outcome. `Err` explains it.
+  const unseen = hasLostOutcome(task, state.nodes) ? "failed" : "orphaned";
+  const shown = outcomeText(state, task) === null ? swarmState(task) : unseen;
   const reason = messageText(taskMessage(state, task), state);
   const error = errorOf(task, shown, reason);
   const isUsual = reason === "" || error !== "" || shown === "running" || isTerminal(task.state);

@@ -1,0 +1,24 @@
+import type { NodeRecord } from "../node-record.ts";
+import { mayHaveBegun } from "../one-start.ts";
+import type { Change, Tables } from "../tables.ts";
+import { isTerminal, type Task } from "../task.ts";
+import { openRuns, timetableKey } from "../timetable.ts";
+
+/** Whether the task has not ended, and no other task may do its work. False at feature level 1. */
+export function isIrreplaceable(tables: Tables, task: Task): boolean {
+  return tables.cluster.featureLevel >= 2 && mayHaveBegun(task) && !isTerminal(task.state);
+}
+
+/** Keeps an irreplaceable task whose node went down, so that the node can still report on it. */
+export function awaitOutcome(tables: Tables, task: Task, node: NodeRecord, change: Change): void {
+  const message = `its outcome is unknown, because its node ${node.name} went down`;
+  // The worker's next report differs from this message, so its return causes an event too.
+  tables.putTask({ ...task, message, modifiedIndex: change.index }, change, message);
+}
+
+/** Whether the task goes on although its run has ended. Later runs may use its slot meanwhile. */
+export function outlastsRun(tables: Tables, task: Task): boolean {
+  if (task.run === undefined || !isIrreplaceable(tables, task)) return false;
+  const timetable = tables.timetables.rows.get(timetableKey(task.job, task.service));
+  return !openRuns(timetable).some(({ number }) => number === task.run);
+}
