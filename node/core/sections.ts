@@ -85,9 +85,10 @@ export function sectionsFor(
 /** Applies the sections of an update to a worker. */
 export function applySections(
   worker: Worker,
-  update: SectionChanges & { readonly full: boolean },
+  update: SectionChanges & { readonly full: boolean; readonly featureLevel?: number },
   now: Millis,
 ): readonly WorkerOutput[] {
+  worker.featureLevel = update.featureLevel ?? 0;
   const apply = <N extends Name>(
     section: Section<N>,
     change: Change<N> | undefined,

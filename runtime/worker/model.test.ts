@@ -107,6 +107,8 @@ class World {
 
   take(output: WorkerOutput): void {
     if (output.checkpoint !== null) this.memory = output.checkpoint;
+    // Each process begins with a whole checkpoint, and goes on with changes.
+    this.worker.featureLevel = 2;
     this.wakeAtMs = output.wakeAtMs;
     for (const report of output.reports) {
       const before = this.reported.get(report.task);
@@ -438,8 +440,8 @@ test("after any sequence of faults, states only move forward and everything that
       world.settle();
       expect(world.problems()).toEqual([]);
       // The checkpoint on disk must contain the same state as the worker.
-      expect(world.memory?.reports ?? []).toEqual(world.worker.reports());
-      expect(world.memory?.assignments ?? []).toEqual(world.worker.assignments);
+      expect(new Set(world.memory?.reports)).toEqual(new Set(world.worker.reports()));
+      expect(new Set(world.memory?.assignments)).toEqual(new Set(world.worker.assignments));
       expect(new Map(world.worker.reports().map((report) => [report.task, report]))).toEqual(
         new Map([...world.reported].filter(([task]) => world.wanted.has(task))),
       );

@@ -10,7 +10,7 @@ import { requiringData, writeSameData } from "./data.ts";
 import { StartPlaces } from "./start-places.ts";
 import type { OtherContainer } from "../owner.ts";
 import { type LeaseGuard, WorkerLease } from "./lease.ts";
-import type { Assignment, WorkerCheckpoint } from "./checkpoint.ts";
+import { type Assignment, withChange, type WorkerCheckpoint } from "./checkpoint.ts";
 import type { StepKind, WorkerTask } from "./task.ts";
 import { onListedAsCreated, onNotListed, onStatus } from "./observation.ts";
 import { applyAssignment, markForRemoval, completeStop, beginStep, endStep } from "./steps.ts";
@@ -19,6 +19,9 @@ import { refuseSecondStart } from "./one-start.ts";
 import { imagesFirst, onPullProgress } from "./pulls.ts";
 
 const UNCHECKED = "nobody has seen its container since its node started";
+
+/** A whole checkpoint follows after this many changes for each task. It lets go of the changes. */
+const CHANGES_PER_TASK = 4;
 
 /** What the node must do after it has called a method of the worker. */
 export interface WorkerOutput {
@@ -72,7 +75,12 @@ export class Worker {
   #hasFullSet = false;
   /** Whether reports were sent before the containers were listed. They must be sent again. */
   #hasSentUnchecked = false;
-  #checkpointChanged = false;
+  /** The tasks whose part of the checkpoint has changed. */
+  readonly #unsaved = new Set<TaskId>();
+  /** The last checkpoint, and how many more changes may follow before the next whole one. */
+  #saved: { readonly checkpoint: WorkerCheckpoint; readonly changesLeft: number } | null = null;
+  /** As the manager last said. Before level 2, a disk must get whole checkpoints. */
+  featureLevel = 0;
   readonly #lease: WorkerLease;
 
   /**
@@ -164,7 +172,7 @@ export class Worker {
     for (const id of remove) {
       const task = this.#wake(id);
       if (task === undefined || task.pendingRemoval) continue;
-      if (task.assignment !== null) this.#checkpointChanged = true;
+      if (task.assignment !== null) this.#unsaved.add(id);
       markForRemoval(task);
     }
     return this.#settle(now);
@@ -327,7 +335,7 @@ export class Worker {
       const isNews = current.desired !== assignment.desired || released > (current.released ?? -1);
       if (!isNews || current.desired === "stopped") return;
     }
-    this.#checkpointChanged = true;
+    this.#unsaved.add(assignment.task);
     // A task keeps its first assignment, because its container was created from it. A later one may
     // differ, for example if the node was renamed or the manager runs another version.
     const kept =
@@ -395,7 +403,7 @@ export class Worker {
     if (!forgotten) return;
     this.#tasks.delete(task.id);
     this.#active.delete(task.id);
-    if (task.leased) this.#checkpointChanged = true;
+    if (task.leased) this.#unsaved.add(task.id);
   }
 
   #begin(task: WorkerTask, kind: StepKind, now: Millis): EngineStep {
@@ -417,19 +425,31 @@ export class Worker {
       task.changed = false;
       if (task.assignment === null) continue;
       reports.push(task.report);
-      this.#checkpointChanged = true;
+      this.#unsaved.add(task.id);
     }
     return reports;
   }
 
   #changedCheckpoint(): WorkerCheckpoint | null {
-    if (!this.#checkpointChanged) return null;
-    this.#checkpointChanged = false;
+    if (this.#unsaved.size === 0) return null;
     const ending = this.#activeTasks()
       .filter(({ leased, assignment }) => leased && assignment === null)
       .map(({ id, graceMs }) => ({ task: id, graceMs }));
-    const reports = this.#assigned().map((task) => task.report);
-    return { assignments: this.assignments, reports, ending };
+    const saved = this.featureLevel >= 2 && this.#saved?.changesLeft !== 0 ? this.#saved : null;
+    const tasks = saved === null ? [...this.#tasks.values()] : this.#tasks.inOrder(this.#unsaved);
+    const assignments = tasks.flatMap(({ assignment }) => assignment ?? []);
+    const reports = tasks.flatMap(({ assignment, report }) => (assignment === null ? [] : report));
+    const removed = [...this.#unsaved].filter((id) => !this.#tasks.get(id)?.assignment);
+    const part = { assignments, reports, ending };
+    this.#unsaved.clear();
+    this.#saved =
+      saved === null
+        ? { checkpoint: part, changesLeft: CHANGES_PER_TASK * tasks.length }
+        : {
+            checkpoint: withChange(saved.checkpoint, { ...part, removed }),
+            changesLeft: saved.changesLeft - 1,
+          };
+    return this.#saved.checkpoint;
   }
 }
 
