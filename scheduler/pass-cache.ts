@@ -1,6 +1,7 @@
 import { present } from "../lib/assert.ts";
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
+import { same } from "../state/equal.ts";
 import type { NodeId } from "../state/ids.ts";
 import type { Job } from "../state/job.ts";
 import { isEmptying, type NodeRecord } from "../state/node-record.ts";
@@ -111,10 +112,11 @@ export class PassCache {
   }
 
   #followNodes(state: ClusterState): void {
-    for (const node of new Set([...this.#nodes.keys(), ...state.nodes.keys()])) {
-      if (this.#nodes.get(node) === state.nodes.get(node)) continue;
-      for (const { job } of state.tasksOfNode(node)) this.#reopen(job);
-    }
+    const changed = [...new Set([...this.#nodes.keys(), ...state.nodes.keys()])].filter(
+      (node) => !isAlike(this.#nodes.get(node), state.nodes.get(node)),
+    );
+    if (changed.length === 0) return;
+    for (const node of changed) for (const { job } of state.tasksOfNode(node)) this.#reopen(job);
     for (const { name } of state.jobs.where(globalOfJob, "global")) this.#reopen(name);
     // Their times may depend on the mass-failure hold.
     for (const job of this.#timed.keys()) this.#reopen(job);
@@ -147,6 +149,12 @@ export class PassCache {
     this.#pool ??= new NodePool(state, busy);
     return this.#pool;
   }
+}
+
+/** A node's volumes change with each new one, and matter only to a task that needs a node. */
+function isAlike(a: NodeRecord | undefined, b: NodeRecord | undefined): boolean {
+  const ignored = { volumes: null, ignoredVolumes: null, modifiedIndex: null };
+  return a === b || same({ ...a, ...ignored }, { ...b, ...ignored });
 }
 
 function othersOf({ holdReleasedIndex, dateOffsetMs }: ClusterState): string {

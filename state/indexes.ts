@@ -31,3 +31,7 @@ export function dataOfTask({ job, spec, state }: Task): readonly string[] {
 export function nameOfVolume({ name }: VolumeRecord): readonly string[] {
   return [name];
 }
+
+export function nodeOfVolume({ node }: VolumeRecord): readonly string[] {
+  return [node];
+}

@@ -5,7 +5,7 @@ import { filesOfPrevious } from "../service-record.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
 
-/* The state keeps a version of a config or secret as long as a job, its history or a task names it. */
+/* A version of a config or secret stays as long as a job, its history or a task names it. */
 
 const KINDS: readonly ConfigKind[] = ["config", "secret"];
 
