@@ -1,6 +1,6 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { SnapshotPolicy } from "./snapshot-policy.ts";
+import { type Follower, SnapshotPolicy } from "./snapshot-policy.ts";
 import { RAFT_BOUNDS, SNAPSHOT_PATIENCE } from "./timing.ts";
 
 const BOUNDS = { snapshotEntries: 100, keepEntries: 10, raft: RAFT_BOUNDS };
@@ -11,14 +11,14 @@ class Leader {
   appliedIndex = 1_000;
   base = 990;
   snapshot = { index: 1_000 };
-  follower = { state: "snapshot", match: 0, next: 1_001, isActive: true };
+  follower: Follower = { state: "snapshot", match: 0, next: 1_001, isActive: true };
   fetchedSteps = 0;
 
   followers = () => [2];
   progressOf = () => this.follower;
-  startOfLast = (last, count) => Math.max(this.base, last - count);
+  startOfLast = (last: number, count: number) => Math.max(this.base, last - count);
 
-  step({ fetchSteps, entriesPerStep }) {
+  step({ fetchSteps, entriesPerStep }: { fetchSteps: number; entriesPerStep: number }) {
     this.appliedIndex += 1;
     this.policy.applied(1);
     this.#follow(fetchSteps, entriesPerStep);
@@ -28,7 +28,7 @@ class Leader {
     this.base = Math.max(this.base, this.policy.keepAfter(this, this.appliedIndex));
   }
 
-  #follow(fetchSteps, entriesPerStep) {
+  #follow(fetchSteps: number, entriesPerStep: number) {
     const { follower } = this;
     const isCutOff = follower.state === "replicate" && follower.match < this.base;
     const isReplaced = follower.state === "snapshot" && follower.next <= this.snapshot.index;
@@ -64,7 +64,7 @@ test.each([
   { who: "is away", isActive: false, most: 110 },
 ])("the log stays limited beside a follower that $who", ({ isActive, most }) => {
   const leader = new Leader();
-  const stuck = { state: "replicate", match: 1_000, next: 1_001, isActive };
+  const stuck: Follower = { state: "replicate", match: 1_000, next: 1_001, isActive };
   leader.progressOf = () => stuck;
   let longest = 0;
   for (let i = 0; i < 5_000; i++) {

@@ -1,3 +1,4 @@
+import type { Progress } from "../../consensus/progress.ts";
 import type { Raft } from "../../consensus/raft.ts";
 import {
   KEEP_BYTES,
@@ -8,8 +9,12 @@ import {
   SNAPSHOT_RATIO,
 } from "./timing.ts";
 
-type Log = Pick<Raft, "appliedIndex" | "snapshot" | "startOfLast" | "followers" | "progressOf">;
-type Follower = NonNullable<ReturnType<Log["progressOf"]>>;
+export type Follower = Pick<Progress, "state" | "match" | "next" | "isActive">;
+
+interface Log extends Pick<Raft, "appliedIndex" | "startOfLast" | "followers"> {
+  readonly snapshot: { readonly index: number } | null;
+  progressOf(id: number): Follower | undefined;
+}
 
 /**
  * Decides when a node takes a snapshot, and which entries it keeps afterwards. The log stays

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { present } from "../../lib/assert.ts";
 import { jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { NodeWorld } from "../../test/fixtures/node-world.ts";
 import { REPORT_HOLD_MS } from "./timing.ts";
@@ -11,10 +12,10 @@ function stoppedOnHungDisk() {
   manager.write(jobPut("j", serviceSpec("s", { replicas: 2 })), "job");
   world.pass(5_000);
   const { state } = manager.node.replica;
-  const [{ id }] = state.tasksOfNode(worker.id);
+  const id = present(state.tasksOfNode(worker.id)[0], "the worker has a task").id;
   worker.isSlow = true;
   manager.write({ kind: "task-stop", task: id }, "stop");
-  world.until("the end", () => worker.machine.containers.get(id).status.state === "exited");
+  world.until("the end", () => worker.machine.containers.get(id)?.status.state === "exited");
   const mend = () => {
     worker.isSlow = false;
     worker.sync();
@@ -36,7 +37,7 @@ test("a new session reports no end that the worker could forget", () => {
   worker.deliver({ kind: "peer-lost", peer: manager.id });
   world.pass(2_000);
   expect(worker.node.manager).toBe(manager.id);
-  expect(task().state).toBe("running");
+  expect(task()?.state).toBe("running");
   mend();
-  expect(task().state).toBe("stopped");
+  expect(task()?.state).toBe("stopped");
 });

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { present } from "../../../lib/assert.ts";
 import { bareStatus } from "../../../runtime/docker/last-statuses.ts";
 import { jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { NodeWorld } from "../../../test/fixtures/node-world.ts";
@@ -13,7 +14,7 @@ test.each([300, 1_000, 2_500, 4_000])(
     manager.write(jobPut("j", serviceSpec("s", { replicas: 2 })), "job");
     world.pass(5_000);
     const { raft, state } = manager.node.replica;
-    const [{ id }] = state.tasksOfNode(worker.id);
+    const id = present(state.tasksOfNode(worker.id)[0], "the worker has a task").id;
     const propose = raft.propose.bind(raft);
 
     raft.propose = () => ({ kind: "refused", reason: "overloaded" });
@@ -24,6 +25,6 @@ test.each([300, 1_000, 2_500, 4_000])(
     raft.propose = propose;
     world.pass(2 * TICK_MS);
 
-    expect(state.tasks.get(id).exitCode).toBe(1);
+    expect(state.tasks.get(id)?.exitCode).toBe(1);
   },
 );
