@@ -9,23 +9,18 @@ interface Learned {
   doubtMs: number;
 }
 
-export interface LearnedLimits {
-  readonly upgradeMs: number;
-  readonly unconfirmedMs: number;
-}
-
 /**
  * The addresses at which members have reached this node, although its machine does not have them.
  * A member vouches for an address while its stream lasts, and tests it again for the next stream.
  * No I/O: time is an argument.
  */
 export class LearnedAddresses {
-  readonly #limits: LearnedLimits;
+  readonly #unconfirmedMs: number;
   readonly #learned: Map<string, Learned> = new Map();
 
   /** `saved`: the addresses from before a restart. They must be confirmed again. */
-  constructor(saved: readonly string[], limits: LearnedLimits) {
-    this.#limits = limits;
+  constructor(saved: readonly string[], unconfirmedMs: number) {
+    this.#unconfirmedMs = unconfirmedMs;
     for (const address of saved.slice(0, MAX_LEARNED))
       this.#learned.set(address, { witnesses: new Map(), doubtMs: 0 });
   }
@@ -51,16 +46,14 @@ export class LearnedAddresses {
    * Lets `passedMs` pass. `streams`: when the stream to each connected member was opened. Returns
    * whether `all` has changed.
    */
-  tick(streams: ReadonlyMap<NodeId, number>, passedMs: number, nowMs: number): boolean {
-    const { upgradeMs, unconfirmedMs } = this.#limits;
+  tick(streams: ReadonlyMap<NodeId, number>, passedMs: number): boolean {
     const before = this.#learned.size;
     for (const [address, learned] of this.#learned) {
-      // A member may reach this node a moment before it opens its stream.
       for (const [peer, atMs] of learned.witnesses)
-        if ((streams.get(peer) ?? nowMs) > atMs + upgradeMs) learned.witnesses.delete(peer);
+        if ((streams.get(peer) ?? Infinity) > atMs) learned.witnesses.delete(peer);
       // A node that is cut off learns nothing about its addresses.
       if (learned.witnesses.size === 0 && streams.size > 0) learned.doubtMs += passedMs;
-      if (learned.doubtMs >= unconfirmedMs) this.#learned.delete(address);
+      if (learned.doubtMs >= this.#unconfirmedMs) this.#learned.delete(address);
     }
     return this.#learned.size !== before;
   }

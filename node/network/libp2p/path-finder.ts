@@ -75,6 +75,8 @@ export class PathFinder {
   readonly #book: AddressBook;
   readonly #learned: LearnedAddresses;
   readonly #sightings: Map<NodeId, Sighting> = new Map();
+  /** The learned address through which each inbound connection has come. */
+  readonly #entrances: WeakMap<Connection, string> = new WeakMap();
   readonly #searches: WeakMap<PeerStream, Search> = new WeakMap();
   readonly #testing: Set<NodeId> = new Set();
   readonly #closing: AbortController = new AbortController();
@@ -83,7 +85,7 @@ export class PathFinder {
   constructor(init: PathFinderInit) {
     this.#init = init;
     this.#book = new AddressBook(init.memory.saved.worked);
-    this.#learned = new LearnedAddresses(init.memory.saved.learned, init.limits);
+    this.#learned = new LearnedAddresses(init.memory.saved.learned, init.limits.unconfirmedMs);
     this.#ticker = setInterval(() => this.#tick(), init.limits.tickMs);
   }
 
@@ -108,6 +110,7 @@ export class PathFinder {
     // The member has dialled, so it sees this node at the address that it dialled.
     const dialled = remoteAddress(observedAddr?.toString() ?? "");
     if (dialled === null || this.#init.own().includes(dialled)) return;
+    this.#entrances.set(connection, dialled);
     if (this.#learned.reached(dialled, peer, atMs)) this.#changed();
   }
 
@@ -126,12 +129,16 @@ export class PathFinder {
     const nowMs = performance.now();
     const streams = new Map<NodeId, number>();
     for (const peerStream of connections().inUse()) {
-      streams.set(peerStream.peer, peerStream.openedAtMs);
+      const { peer, connection, openedAtMs } = peerStream;
+      streams.set(peer, openedAtMs);
+      // The stream may be younger than what identify has said about its connection.
+      const entrance = this.#entrances.get(connection);
+      if (entrance !== undefined && this.#learned.reached(entrance, peer, nowMs)) this.#changed();
       this.#search(peerStream, nowMs);
     }
     for (const [peer, { atMs }] of this.#sightings)
       if (!streams.has(peer) && nowMs - atMs > limits.upgradeMs) this.#sightings.delete(peer);
-    if (this.#learned.tick(streams, limits.tickMs, nowMs)) this.#changed();
+    if (this.#learned.tick(streams, limits.tickMs)) this.#changed();
   }
 
   #search(peerStream: PeerStream, nowMs: number): void {
