@@ -8,6 +8,7 @@ import { openRuns } from "../../state/timetable.ts";
 import { lacksGpu } from "./devices.ts";
 import { slotsToFill, unfinishedWork } from "./kinds.ts";
 import type { Job } from "../../state/job.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/task.ts";
 import type { SimHost } from "./host.ts";
 import { PRIMARY_SLOT, primariesOf } from "../../state/sidecar.ts";
@@ -106,6 +107,11 @@ function hasGivenUp({ state, exitCode, attempts, spec }: Task): boolean {
   return exitCode === 1 || (isKilled && attempts > (spec.restart.maxAttempts ?? Infinity));
 }
 
+/** Whether the tasks of this spec never start, or end again and again. */
+function cannotLast({ image, command, health }: ServiceSpec): boolean {
+  return image === "missing" || command?.[0] === "exit" || health?.test?.[1] === "fail";
+}
+
 /** Whether the task waits for a service that is never healthy, or whose update is paused. */
 function waitsInVain({ released, spec }: Task, job: Job): boolean {
   if (released !== null) return false;
@@ -146,8 +152,7 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
   for (const job of state.jobs.values()) {
     if (job.removing) return `${job.name} is still being removed`;
     for (const service of job.spec.services) {
-      const isUnhealthy = service.health?.test?.[1] === "fail";
-      const fails = service.image === "missing" || service.command?.[0] === "exit" || isUnhealthy;
+      const fails = cannotLast(service);
       // Such a service may have a slot or a dependency that never becomes ready.
       const mayWait = service.dependsOn.length + service.volumes.length > 0;
       const isRolling = openRollout(job, service.name)?.state === "running";
@@ -160,7 +165,10 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
         if (newest !== undefined && hasGivenUp(newest)) continue;
         if (newest !== undefined && (lacksData(newest) || waitsInVain(newest, job))) continue;
         if (lacksGpu(state, newest)) continue;
-        if (count !== 1 && !fails) return `${name} runs ${count} times`;
+        // A paused update leaves a slot its old version.
+        const isPaused = openRollout(job, service.name)?.state === "paused";
+        const oldFails = isPaused && newest !== undefined && cannotLast(newest.spec);
+        if (count !== 1 && !fails && !oldFails) return `${name} runs ${count} times`;
         if (count > 1) return `${name} runs ${count} times`;
         running.delete(name);
       }
