@@ -89,3 +89,16 @@ test("a stopped node is rescued through a member that it has never heard of", as
   expect(await startAnew("second", "join", third.listen)).toMatchObject({ code: 0 });
   await expect.poll(second).toMatchObject({ id, status: "ready", labels: { a: "b" } });
 });
+
+test("a reinstalled machine says that it has taken its old place", async () => {
+  const [address = ""] = (await ask<NodeView>("first", "/v1/nodes/o"))?.addresses ?? [];
+  await node("third", "stop");
+  rmSync(join(folder, "third"), { recursive: true });
+  const flags = ["--name", "o", "--listen", address, "--api", ownAddresses().api, "--no-vote"];
+  expect(
+    await node("third", "join", firstAt, ...flags, "--driver", "process", "--detach"),
+  ).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining("This machine was the node o before"),
+  });
+});
