@@ -89,6 +89,7 @@ test("a machine joins from outside through a member that does not manage", long,
   await join(three, two, publicHost(two));
   await threeVoters(machines.all);
   for (const machine of [one, two]) await reaches(three, publicHost(machine));
+  await expect.poll(() => recorded(three, one), patient).toEqual(["10.0.0.11", publicHost(one)]);
 });
 
 test("two machines leave their private network while it fails, and return", long, async () => {
