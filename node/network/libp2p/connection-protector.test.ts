@@ -128,6 +128,11 @@ describe("a node that was removed while it was away", () => {
     expect(removed).toEqual([7]);
   });
 
+  test("learns it although the join secret has stayed the same", async () => {
+    const replaced = { ...renewed, raftId: 7 };
+    expect(await dialledBy(replaced, isListener, () => true)).toEqual([nodeIdOf(listenerKey)]);
+  });
+
   test("does not believe it from a node that it does not know", async () => {
     expect(
       await dialledBy(

@@ -161,10 +161,15 @@ export class ConnectionProtector implements Libp2pProtector {
       listener: this.#self,
       listenerNonce,
     };
-    const proven = isOurs ? await verify(said, { by: "dialer", ...context }, verifier) : null;
+    const dialed = { by: "dialer", ...context } as const;
+    // A node that a reinstalled machine has replaced still has the current join secret.
+    const isRemoved =
+      isOurs &&
+      !verifier.isMember(said.node) &&
+      provesMembership(said, dialed, credentials) &&
+      this.#isRemoved(said.raftId);
+    const proven = isOurs && !isRemoved ? await verify(said, dialed, verifier) : null;
     if (proven === null) {
-      const isFormer = isOurs && provesMembership(said, { by: "dialer", ...context }, credentials);
-      const isRemoved = isFormer && this.#isRemoved(said.raftId);
       const refusal = isRemoved ? "removed" : isOurs ? "token-refused" : "wrong-cluster";
       const why = isRemoved
         ? proofJson(await prove(this.#init.key, credentials, { by: "remover", ...context }))
