@@ -9,8 +9,10 @@ export function lossRuleLines({ services }: JobView): readonly string[] {
   );
 }
 
-function ruleText({ whenLost: { rule, afterMs } }: ServiceView): string {
+function ruleText({ type, whenLost: { rule, afterMs } }: ServiceView): string {
   if (rule === "waits-for-data") return "wait for it, because it has their data";
+  if (rule === "not-replaced" && type === "batch")
+    return "are not replaced, because they have no retries";
   if (rule === "not-replaced") return "are not replaced, because each node has its own";
   return afterMs === 0 ? "move at once" : `move after ${Math.ceil(afterMs / 1_000)} s`;
 }

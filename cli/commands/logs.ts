@@ -57,7 +57,17 @@ export async function logs(context: CommandContext, text: string, flags: LogFlag
   });
   await printer.printAll(mergeByTime(streams));
   // Report missing output at the end, because the output can be many pages long.
-  for (const reason of missing) noteMissing(reason);
+  for (const reason of missing) {
+    const { id, slot } = reason.task;
+    if (!wasReplaced(reason.task, tasks)) noteMissing(reason);
+    else note(`The output of ${slot} (task ${id}) was lost with its node.`);
+  }
+}
+
+/** Whether another of the tasks has done the work of a lost one. Its output then has the result. */
+function wasReplaced({ id, slot, state }: TaskView, tasks: readonly TaskView[]): boolean {
+  const isLost = state === "lost" || state === "orphaned";
+  return isLost && tasks.some((other) => other.slot === slot && other.id !== id);
 }
 
 /** A task whose output could not be read, or only in part. */
