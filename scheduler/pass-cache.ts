@@ -102,7 +102,7 @@ export class PassCache {
   #follow(state: ClusterState): void {
     const isSame = state === this.#state && othersOf(state) === this.#others;
     const changed = isSame ? state.jobChanges.since(this.#seenJobChanges) : null;
-    for (const job of changed ?? state.jobs.keys()) if (job !== null) this.#reopen(job);
+    for (const job of changed ?? state.jobs.keys()) this.#reopen(job);
     if (state !== this.#state || state.nodeChanges !== this.#nodeChanges) {
       if (changed !== null) this.#followNodes(state);
       this.#readNodes(state);

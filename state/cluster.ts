@@ -190,8 +190,8 @@ export class ClusterState {
     return new ClusterState(this.#tables.copy());
   }
 
-  /** The jobs whose records or tasks have changed in this process. Null follows a removal. */
-  get jobChanges(): ChangeReader<string | null> {
+  /** The jobs whose records or tasks have changed in this process. */
+  get jobChanges(): ChangeReader<string> {
     return this.#tables.jobChanges;
   }
 

@@ -77,16 +77,6 @@ export class JobHistory {
     return this.#table.rows;
   }
 
-  /** Yields the services of all versions that have configs or secrets. */
-  *withFiles(): Generator<{ readonly job: string; readonly spec: ServiceSpec }> {
-    for (const { job, versions } of this.#table.rows.values()) {
-      const specs = new Set<ServiceSpec>();
-      for (const { services } of versions)
-        for (const spec of services) if (spec.files.length > 0) specs.add(spec);
-      for (const spec of specs) yield { job, spec };
-    }
-  }
-
   /** Saves a copy of the tables the work of adding up all sizes. */
   copySizeFrom(other: JobHistory): void {
     this.#bytes = other.#total();

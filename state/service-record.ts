@@ -71,12 +71,6 @@ export class ServiceRecords {
     return this.#table.rows;
   }
 
-  /** Yields the previous specs that have configs or secrets. */
-  *withFiles(): Generator<{ readonly job: string; readonly spec: ServiceSpec }> {
-    for (const { job, previous: spec } of this.#table.rows.values())
-      if (spec !== null && spec.files.length > 0) yield { job, spec };
-  }
-
   /** Records that `old` has become `job`. With `only`, no other service counts as changed. */
   follow(old: Job | undefined, job: Job, only: string | null, change: Change): SwarmEvent[] {
     const left = new Map(servicesOf(old).map((spec) => [spec.name, { job: old ?? job, spec }]));

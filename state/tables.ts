@@ -152,7 +152,7 @@ export class Tables {
     dateOffsetMs: 0,
   };
   /** The jobs whose records or tasks have changed in this process. */
-  readonly jobChanges: ChangeLog<string | null> = new ChangeLog(20_000);
+  readonly jobChanges: ChangeLog<string> = new ChangeLog(20_000);
   readonly #sections: Section[] = [];
   // Snapshots contain the tables in this order, because a row must come after the rows that it
   // refers to.
@@ -301,7 +301,6 @@ export class Tables {
     this.jobs.remove(job.name);
     if (this.history.remove(job.name).some(hasFiles)) this.#mayHaveUnused = true;
     this.jobChanges.add(job.name);
-    this.jobChanges.add(null);
     this.cluster.jobFloor = Math.max(this.cluster.jobFloor, job.version);
     const message = `its last version was ${job.version}`;
     change.events.push({ ...blank(change, "job"), job: job.name, to: "removed", message });

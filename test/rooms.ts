@@ -103,8 +103,14 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   },
   "node/core/": { imports: CORE },
   "node/storage/": {
-    imports: ["lib/", "consensus/", "state/", "node/core/ports/disk.ts"],
-    types: ["node/core/ports/network.ts", "runtime/worker/checkpoint.ts"],
+    imports: [
+      "lib/",
+      "consensus/",
+      "state/",
+      "node/core/ports/disk.ts",
+      "runtime/worker/checkpoint.ts",
+    ],
+    types: ["node/core/ports/network.ts"],
   },
   "node/network/": {
     imports: ["lib/", "consensus/wire.ts", "state/", "node/core/sections.ts"],

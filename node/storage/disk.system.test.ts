@@ -166,7 +166,7 @@ describe("the data folder", () => {
     const path = await usedFolder();
     const file = join(path, "log", readdirSync(join(path, "log")).toSorted()[0] ?? "");
     const bytes = readFileSync(file);
-    bytes.writeUInt32LE(2, 8);
+    bytes.writeUInt32LE(3, 8);
     writeFileSync(file, bytes);
     expect((await faultAt(path)).code).toBe("data-damaged");
     bytes.writeUInt32LE(crc32(bytes.subarray(0, 48)), 48);

@@ -2,6 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { SnapshotId, SnapshotMeta } from "../../consensus/snapshot.ts";
 import { assert } from "../../lib/assert.ts";
+import { changesBetween } from "../../runtime/worker/checkpoint.ts";
 import type {
   Disk,
   DiskImage,
@@ -153,8 +154,12 @@ class LogDisk implements Disk {
     const next = stateAfter(this.#state, record);
     assert(typeof next !== "string", typeof next === "string" ? next : "");
     const kept = carriedAfter(this.#kept, write);
+    const workerChanges = write.worker && changesBetween(this.#kept.worker, write.worker);
+    const isShort = workerChanges !== null && segments.takesChanges;
+    const encoded = encodeRecord(isShort ? { ...record, worker: null, workerChanges } : record);
+    if (workerChanges !== null && encoded.bytes > LARGE_RECORD_BYTES) segments.allowChanges();
     const segment = await segments
-      .append(encodeRecord(record), () => encodeRecord(beginningOf(record, begin, next, kept)))
+      .append(encoded, () => encodeRecord(beginningOf(record, begin, next, kept)))
       .catch((error: unknown) => {
         throw unwritable(dir.path, "cannot write to the log", error);
       });
@@ -176,6 +181,9 @@ class LogDisk implements Disk {
     return work;
   }
 }
+
+/** A smaller checkpoint is written whole, because that takes hardly longer than its change. */
+const LARGE_RECORD_BYTES = 64 * 1024;
 
 function closed(): Error {
   return new Error("The disk is closed");

@@ -49,7 +49,10 @@ export const SECTOR_BYTES = 512;
 /** Where a record's payload begins in its first sector. */
 export const FRAME_HEAD_BYTES = 24;
 
-const FORMAT = 1;
+/** A segment of format 2 may have changes of the worker's checkpoint, which 0.1.0 cannot read. */
+export type SegmentFormat = 1 | 2;
+
+const FORMAT = 2;
 const SEGMENT_MAGIC = Buffer.from("orch-wal");
 const SEGMENT_HEAD_BYTES = 52;
 const RECORD_MAGIC = 0x6c_61_77_6f;
@@ -70,10 +73,10 @@ export function placeOf(logId: string, number: number): number {
 }
 
 /** Writes the first sector of a segment. */
-export function putSegmentHead(into: Buffer, head: SegmentHead): void {
+export function putSegmentHead(into: Buffer, head: SegmentHead, format: SegmentFormat = 1): void {
   into.fill(0, 0, SECTOR_BYTES);
   SEGMENT_MAGIC.copy(into);
-  into.writeUInt32LE(FORMAT, 8);
+  into.writeUInt32LE(format, 8);
   into.writeUInt32LE(head.chain, 12);
   into.write(head.logId, 16, LOG_ID_BYTES, "hex");
   into.writeBigUInt64LE(BigInt(head.number), 32);
@@ -181,7 +184,7 @@ function checkHead(
   }
   if (!isIntact || !isZero(bytes, SEGMENT_HEAD_BYTES, SECTOR_BYTES))
     throw new Damage("its head fails its checksum");
-  if (format !== FORMAT) throw new Damage("its format is unknown");
+  if (format === 0) throw new Damage("its format is unknown");
   const head: SegmentHead = {
     logId: bytes.toString("hex", 16, 16 + LOG_ID_BYTES),
     number: Number(bytes.readBigUInt64LE(32)),

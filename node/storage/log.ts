@@ -1,5 +1,6 @@
 import type { Entry, HardState } from "../../consensus/message.ts";
 import { type LogBase, WHOLE_LOG } from "../../consensus/snapshot.ts";
+import { withChange } from "../../runtime/worker/checkpoint.ts";
 import { EMPTY_DISK } from "../core/ports/disk.ts";
 import type { DiskImage, DiskWrite } from "../core/ports/disk.ts";
 import { Damage, isSameMeta } from "./records.ts";
@@ -168,6 +169,11 @@ export class Replay {
     if (first !== undefined) this.#entries.length = first - next.base.index - 1;
     for (const entry of entries) this.#entries.push(entry);
     this.#kept = carriedAfter(this.#kept, record);
+    for (const change of record.workerChanges ?? []) {
+      const { worker } = this.#kept;
+      if (worker === null) throw new Damage("a change of the checkpoint has none before it");
+      this.#kept = { ...this.#kept, worker: withChange(worker, change) };
+    }
   }
 
   /** Returns the result of all records. Throws Damage if there were none or an entry is missing. */

@@ -1,7 +1,7 @@
 import { crc32 } from "node:zlib";
 import type { Entry, EntryKind, HardState } from "../../consensus/message.ts";
 import type { LogBase, SnapshotMeta } from "../../consensus/snapshot.ts";
-import type { WorkerCheckpoint } from "../../runtime/worker/checkpoint.ts";
+import type { CheckpointChange, WorkerCheckpoint } from "../../runtime/worker/checkpoint.ts";
 import type { DiskStart, DiskTally, Identity, SeenDisk, SnapshotSum } from "../core/ports/disk.ts";
 
 /**
@@ -22,6 +22,7 @@ import type { DiskStart, DiskTally, Identity, SeenDisk, SnapshotSum } from "../c
  *     8 starts       JSON
  *     9 tally        number of the write u64, then for each log holder whose disk was seen:
  *                    raft id u64, start u64, write u64
+ *    10 changes      JSON: changes of the worker's checkpoint; only in a segment of format 2
  */
 export interface DiskRecord {
   /**
@@ -36,6 +37,8 @@ export interface DiskRecord {
   /** The marker of the snapshot that the compaction names. */
   readonly marker: Marker | null;
   readonly worker: WorkerCheckpoint | null;
+  /** Instead of `worker`: how it differs from the one in the records before. */
+  readonly workerChanges?: readonly CheckpointChange[];
   readonly starts: readonly DiskStart[] | null;
   readonly tally: DiskTally | null;
   readonly entries: readonly Entry[];
@@ -97,6 +100,7 @@ const COMPACTION = 6;
 const ENTRIES = 7;
 const STARTS = 8;
 const TALLY = 9;
+const WORKER_CHANGES = 10;
 
 const PART_BYTES = 8;
 const INTEGER_BYTES = 8;
@@ -120,6 +124,8 @@ export function encodeRecord(record: DiskRecord): EncodedRecord {
   const texts: (readonly [kind: number, text: Buffer])[] = [];
   if (identity !== null) texts.push([IDENTITY, Buffer.from(JSON.stringify(identity))]);
   if (worker !== null) texts.push([WORKER, Buffer.from(JSON.stringify(worker))]);
+  if (record.workerChanges !== undefined)
+    texts.push([WORKER_CHANGES, Buffer.from(JSON.stringify(record.workerChanges))]);
   if (marker !== null) texts.push([MARKER, Buffer.from(textOfMarker(marker))]);
   if (starts !== null) texts.push([STARTS, Buffer.from(JSON.stringify(starts))]);
   if (tally !== null) numbers.push([TALLY, integersOf(tally)]);
@@ -156,7 +162,7 @@ export function decodeRecord(bytes: Buffer): DiskRecord {
     const kind = bytes.readUInt32LE(at);
     const end = at + PART_BYTES + bytes.readUInt32LE(at + 4);
     if (end > bytes.length) throw new Damage("a record is cut off");
-    if (kind < BEGIN || kind > TALLY || parts.has(kind))
+    if (kind < BEGIN || kind > WORKER_CHANGES || parts.has(kind))
       throw new Damage("a record holds a part of an unknown kind");
     parts.set(kind, bytes.subarray(at + PART_BYTES, end));
     at = end;
@@ -164,7 +170,9 @@ export function decodeRecord(bytes: Buffer): DiskRecord {
   const begin = numbersOf(parts.get(BEGIN));
   const hard = numbersOf(parts.get(HARD_STATE));
   const compaction = numbersOf(parts.get(COMPACTION));
+  const workerChanges = jsonOf("a change of the checkpoint", parts.get(WORKER_CHANGES), isChanges);
   return {
+    ...(workerChanges && { workerChanges }),
     begin: begin && { base: { index: begin[0], term: begin[1] }, last: begin[2] },
     identity: jsonOf("the identity", parts.get(IDENTITY), isIdentity),
     hardState: hard && { term: hard[0], vote: hard[1], commit: hard[2] },
@@ -238,6 +246,10 @@ export function isWorkerCheckpoint(value: unknown): value is WorkerCheckpoint {
     "reports" in value &&
     "ending" in value
   );
+}
+
+function isChanges(value: unknown): value is readonly CheckpointChange[] {
+  return Array.isArray(value) && value.every(isWorkerCheckpoint);
 }
 
 function isStarts(value: unknown): value is readonly DiskStart[] {

@@ -19,6 +19,7 @@ import {
   scanSegment,
   sealFrame,
   SECTOR_BYTES,
+  type SegmentFormat,
 } from "./frames.ts";
 import { Damage, decodeRecord, encodeRecord } from "./records.ts";
 import type { DiskRecord, EncodedRecord } from "./records.ts";
@@ -181,6 +182,9 @@ export class Segments {
   /** The numbers of the existing segments, up to the current one. */
   readonly #numbers: number[];
   #removing: Promise<void> = Promise.resolve();
+  /** The format of a segment that an earlier process has begun counts as 1. */
+  #format: SegmentFormat = 1;
+  #nextFormat: SegmentFormat = 1;
   #keepsAll = false;
   #isEnding = false;
 
@@ -205,6 +209,16 @@ export class Segments {
     this.#numbers = tail.numbers.filter((number) => number <= tail.number);
     this.#fd = this.#open(tail.number);
     this.#blank = tail.blankBytes === null ? this.#prepare() : Promise.resolve(tail.blankBytes);
+  }
+
+  /** Whether the next record may have changes of the worker's checkpoint. */
+  get takesChanges(): boolean {
+    return this.#format === 2;
+  }
+
+  /** Makes `takesChanges` true from the next segment on. */
+  allowChanges(): void {
+    this.#nextFormat = 2;
   }
 
   /**
@@ -273,6 +287,7 @@ export class Segments {
     this.#place = placeOf(this.#logId, number);
     this.#bytes = bytes;
     this.#isClosed = false;
+    this.#format = this.#nextFormat;
     this.#at = SECTOR_BYTES;
     await this.#write(0, record);
     this.#blank = this.#prepare();
@@ -288,7 +303,7 @@ export class Segments {
     const bytes = this.#room(end);
     if (headBytes > 0) {
       const head = { number: this.#number, chain: this.#chain, bytes: this.#bytes };
-      putSegmentHead(bytes, { logId: this.#logId, ...head });
+      putSegmentHead(bytes, { logId: this.#logId, ...head }, this.#format);
     }
     const frame = bytes.subarray(headBytes);
     record.put(frame, FRAME_HEAD_BYTES);

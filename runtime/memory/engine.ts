@@ -295,6 +295,7 @@ export class MemoryEngine implements Engine {
         },
       );
     }
+    if (spec.ports.every(({ isIngress }) => isIngress === true)) return null;
     for (const other of this.#machine.containers.values()) {
       if (other.status.state !== "running") continue;
       const taken = spec.ports.find(

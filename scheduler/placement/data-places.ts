@@ -1,5 +1,6 @@
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
+import { nameOfVolume } from "../../state/indexes.ts";
 import type { Job } from "../../state/job.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
@@ -32,8 +33,8 @@ export class DataPlaces {
   readonly #planned = new Map<string, DataPlace>();
   readonly #groups = new Map<Job, ReadonlyMap<string, DataGroup>>();
   readonly #holders = new Map<string, readonly NodeRecord[]>();
-  /** The names of the data on each node. Null until a slot needs a node for new data. */
-  #onNodes: Map<NodeId, Set<string>> | null = null;
+  /** The nodes that have data of each name. A name is looked up when a slot first needs it. */
+  readonly #nodesWith = new Map<string, Set<NodeId>>();
 
   constructor(state: ClusterState) {
     this.#state = state;
@@ -98,21 +99,20 @@ export class DataPlaces {
 
   /** Whether the node has data with this name, which then belongs to some slot. */
   hasData(node: NodeId, name: string): boolean {
-    return this.#namesOnNodes().get(node)?.has(name) ?? false;
+    return this.#nodesOf(name).has(node);
   }
 
   /** Whether more than one node has data with this name. Nodes that were removed count too. */
   isSpread(name: string): boolean {
-    return [...this.#namesOnNodes().values()].filter((names) => names.has(name)).length > 1;
+    return this.#nodesOf(name).size > 1;
   }
 
-  #namesOnNodes(): ReadonlyMap<NodeId, ReadonlySet<string>> {
-    if (this.#onNodes === null) {
-      this.#onNodes = new Map();
-      for (const record of this.#state.volumes.values()) this.#note(record.node, record.name);
-      for (const place of this.#planned.values()) this.#note(place.node, place.volume);
-    }
-    return this.#onNodes;
+  #nodesOf(name: string): Set<NodeId> {
+    const nodes =
+      this.#nodesWith.get(name) ??
+      new Set(this.#state.volumes.where(nameOfVolume, name).map(({ node }) => node));
+    this.#nodesWith.set(name, nodes);
+    return nodes;
   }
 
   /** Returns the nodes whose engines have a volume of this name that belongs to no slot yet. */
@@ -133,13 +133,7 @@ export class DataPlaces {
       nodeName,
       isUsed: false,
     });
-    if (this.#onNodes !== null) this.#note(node, mount.name);
-  }
-
-  #note(node: NodeId, name: string): void {
-    const names = this.#onNodes?.get(node);
-    if (names === undefined) this.#onNodes?.set(node, new Set([name]));
-    else names.add(name);
+    this.#nodesOf(mount.name).add(node);
   }
 }
 

@@ -2,6 +2,7 @@ import { ChangeLog } from "../../lib/change-log.ts";
 import { NOTHING_ALLOCATED, portKey } from "../../state/allocation.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
+import type { Job } from "../../state/job.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import { ingressPorts } from "../../state/overlay/membership.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
@@ -34,7 +35,6 @@ export class NodePool implements RankedNodes, DraftOwner {
   readonly #planned = new Set<number>();
   #busy: BusyNodes;
   #seenAllocations: number;
-  #ingress: ReadonlySet<string> | null = null;
 
   constructor(state: ClusterState, busy: BusyNodes) {
     this.#busy = busy;
@@ -62,7 +62,6 @@ export class NodePool implements RankedNodes, DraftOwner {
     this.gpuMix = this.#state.gpuMix;
     this.#followAllocations(busy);
     // Any job may have published a port, which no node can then choose.
-    this.#ingress = null;
     for (const [key, { service }] of this.#rankings)
       if (needsPortChoice(service)) this.#rankings.delete(key);
   }
@@ -134,15 +133,15 @@ export class NodePool implements RankedNodes, DraftOwner {
   }
 
   isIngress(key: string): boolean {
-    if (this.#ingress === null) {
-      const services = [...this.#state.jobs.values()].flatMap(({ spec }) => spec.services);
-      this.#ingress = new Set(services.flatMap(ingressPorts).map(portKey));
-    }
-    return this.#ingress.has(key);
+    return this.#state.jobs.hasAny(ingressOf, key);
   }
 
   #draft(record: NodeRecord, index: number, busy: BusyNodes): NodeDraft {
     const load = busy.get(record.id) ?? NO_LOAD;
     return new NodeDraft(record, this.#state.allocated(record.id), { owner: this, index, load });
   }
+}
+
+function ingressOf({ spec }: Job): readonly string[] {
+  return spec.services.flatMap(ingressPorts).map(portKey);
 }

@@ -59,6 +59,14 @@ function hasPriority({ priority }: ServiceSpec): boolean {
   return priority !== undefined;
 }
 
+function prioritiesOf({ spec }: Job): readonly string[] {
+  return spec.services.map((service) => String(priorityOf(service)));
+}
+
+function batchOf({ spec }: Job): readonly string[] {
+  return spec.services.some(isBatch) ? ["batch"] : [];
+}
+
 interface Claimant extends Waiting {
   readonly job: Job;
   readonly mayPreempt: boolean;
@@ -91,9 +99,8 @@ class ClaimPlanner implements Claims {
   /** Returns the tasks that may have a claim, in the order in which they choose. */
   claimants(): readonly Claimant[] {
     const { jobs, tasks, pendingTasks } = this.#state;
-    const services = [...jobs.values()].flatMap(({ spec }) => spec.services);
-    const lowest = services.reduce((least, each) => Math.min(least, priorityOf(each)), Infinity);
-    const hasBatch = services.some(isBatch);
+    const lowest = Math.min(...jobs.terms(prioritiesOf).map(Number));
+    const hasBatch = jobs.hasAny(batchOf, "batch");
     const found: Claimant[] = [];
     for (const task of pendingTasks.values()) {
       const job = jobs.get(task.job);

@@ -3,6 +3,7 @@ import type { CommandOf } from "../command.ts";
 import type { NodeId } from "../ids.ts";
 import { edited } from "../maintenance.ts";
 import { isOwnName, type NodeRecord } from "../node-record.ts";
+import { nodeOfVolume } from "../indexes.ts";
 import type { Outcome } from "../outcome.ts";
 import type { Change, Tables } from "../tables.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
@@ -47,9 +48,7 @@ export function rename(
   const node = declaredName === name ? { ...rest, name } : { ...rest, name, declaredName };
   tables.putNode(edited(node, change), change, `${old.name} was renamed to ${name}`);
   // A restore tells machines with the same engine id apart by the name in these records.
-  for (const record of tables.volumes.rows.values()) {
-    if (record.node === old.id)
-      tables.putVolume({ ...record, nodeName: name, modifiedIndex: change.index }, change, null);
-  }
+  for (const record of tables.volumes.rows.where(nodeOfVolume, old.id))
+    tables.putVolume({ ...record, nodeName: name, modifiedIndex: change.index }, change, null);
   return CHANGED;
 }

@@ -1,15 +1,12 @@
 import { type Fault, fault } from "../../lib/errors.ts";
-import { checkConfig, type Config, configBytes, configKey, type ConfigKind } from "../config.ts";
+import { checkConfig, type Config, configKey, type ConfigKind } from "../config.ts";
 import type { JobContent, JobSpec, ServiceFile, ServiceSpec } from "../spec.ts";
-import type { Change, Tables } from "../tables.ts";
-import { isTerminal } from "../task.ts";
+import type { Tables } from "../tables.ts";
 
 /*
  * A service names the exact version of each config and secret that its tasks have. The state keeps
  * these versions as long as a job, its history or a task names them.
  */
-
-const KINDS: readonly ConfigKind[] = ["config", "secret"];
 
 /** A new version of a config or secret that comes with a job. */
 export interface NewVersion extends JobContent {
@@ -117,137 +114,4 @@ function missing(
     ? `Create it with \`orch ${kind} set ${name} FILE\`, then repeat this.`
     : "Run the job again with its Compose file, which has the content.";
   return fault("not-found", message, hint, { job, service, [kind]: name });
-}
-
-/**
- * Removes the versions that no job and no task uses any longer. The newest version stays, unless it
- * came with a job.
- */
-export function dropUnused(tables: Tables, change: Change): void {
-  for (const kind of KINDS) settleRemoved(tables, kind, change);
-  const candidates = KINDS.flatMap((kind) =>
-    [...tables.configsOf(kind).rows.values()]
-      .filter(({ job, older }) => job !== null || older.length > 0)
-      .map((config) => ({ kind, config })),
-  );
-  if (candidates.length === 0) return;
-  const used = usedVersions([...specsOf(tables), ...earlierSpecs(tables)]);
-  for (const { kind, config } of candidates) {
-    const versions = used.get(`${kind} ${configKey(config.job, config.name)}`);
-    const older = config.older.filter(({ version }) => versions?.has(version) === true);
-    if (config.job !== null && versions === undefined) tables.removeConfig(kind, config, change);
-    else if (older.length < config.older.length)
-      tables.putConfig(kind, { ...config, older }, change, null);
-  }
-}
-
-/** Ends the removals that have waited for an update. A rollback brings the content back. */
-function settleRemoved(tables: Tables, kind: ConfigKind, change: Change): void {
-  for (const config of tables.configsOf(kind).rows.values()) {
-    if (config.isRemoved !== true) continue;
-    const { isRemoved: _dropped, ...back } = { ...config, modifiedIndex: change.index };
-    if (servicesWith(tables, kind, config.name).length > 0)
-      tables.putConfig(kind, back, change, "is back, because a rollback needs it");
-    else if (!isNeededByUpdate(tables, kind, config.name))
-      tables.removeConfig(kind, config, change);
-  }
-}
-
-/** The size of the contents that the state keeps only for earlier versions of jobs. */
-export function historyOnlyBytes(tables: Tables): number {
-  const used = usedVersions(specsOf(tables));
-  let bytes = 0;
-  for (const kind of KINDS) {
-    for (const [key, config] of tables.configsOf(kind).rows) {
-      for (const { version, data } of config.job === null
-        ? config.older
-        : [...config.older, config])
-        if (used.get(`${kind} ${key}`)?.has(version) !== true) bytes += configBytes(data);
-    }
-  }
-  return bytes;
-}
-
-/** Whether a version in the history of any job has the config or secret with this name. */
-export function isInHistory(tables: Tables, kind: ConfigKind, name: string): boolean {
-  return usedVersions(earlierSpecs(tables)).has(`${kind} ${name}`);
-}
-
-/** The specs with files to which a rollback of a job or of one service can return. */
-function earlierSpecs(tables: Tables): { readonly job: string; readonly spec: ServiceSpec }[] {
-  return [...tables.history.withFiles(), ...tables.serviceRecords.withFiles()];
-}
-
-/** The versions that these services use, by the kind and key of the config or secret. */
-function usedVersions(
-  specs: Iterable<{ readonly job: string; readonly spec: ServiceSpec }>,
-): ReadonlyMap<string, ReadonlySet<number>> {
-  const used = new Map<string, Set<number>>();
-  for (const { job, spec } of specs) {
-    for (const file of spec.files) {
-      const key = `${file.kind} ${keyOfFile(job, file)}`;
-      const versions = used.get(key) ?? new Set();
-      used.set(key, versions.add(file.version));
-    }
-  }
-  return used;
-}
-
-function uses({ files }: ServiceSpec, kind: ConfigKind, name: string): boolean {
-  return files.some((file) => file.external && file.kind === kind && file.name === name);
-}
-
-/** Returns the services whose present spec has the config or secret of this name. */
-export function servicesWith(
-  tables: Tables,
-  kind: ConfigKind,
-  name: string,
-): readonly { readonly job: string; readonly spec: ServiceSpec }[] {
-  return [...tables.jobs.rows.values()].flatMap(({ name: job, spec: { services }, removing }) =>
-    removing
-      ? []
-      : services.filter((spec) => uses(spec, kind, name)).map((spec) => ({ job, spec })),
-  );
-}
-
-/** Whether a rollback, or a task that was not told to stop, may need this config or secret. */
-export function isNeededByUpdate(tables: Tables, kind: ConfigKind, name: string): boolean {
-  return [...tables.jobs.rows.values()].some(({ name: job, rollouts = [], removing }) => {
-    const tasks = tables.tasks
-      .ofJob(job)
-      .filter(
-        ({ desired, state }) => desired === "running" && (!isTerminal(state) || state === "lost"),
-      );
-    const earlier = [...tasks, ...rollouts.flatMap(({ from }) => from ?? [])];
-    return !removing && earlier.some(({ spec }) => uses(spec, kind, name));
-  });
-}
-
-/** Returns a job that uses the config or secret with this name, or null if there is none. */
-export function userOf(tables: Tables, kind: ConfigKind, name: string): string | null {
-  for (const { job, spec } of specsOf(tables)) if (uses(spec, kind, name)) return job;
-  return null;
-}
-
-/**
- * Yields the service specs of jobs and tasks, if they have files. Skips ended tasks, except lost
- * tasks, which may still run. Thousands of tasks share one spec.
- */
-function* specsOf(tables: Tables): Generator<{ readonly job: string; readonly spec: ServiceSpec }> {
-  // After a snapshot, two jobs can share a spec, although each has its own configs.
-  const seen = new Map<ServiceSpec, string>();
-  for (const { name, spec } of tables.jobs.rows.values()) {
-    for (const service of spec.services) {
-      seen.set(service, name);
-      if (service.files.length > 0) yield { job: name, spec: service };
-    }
-  }
-  for (const { name, rollouts = [] } of tables.jobs.rows.values())
-    for (const { from } of rollouts) if (from !== null) yield { job: name, spec: from.spec };
-  for (const { job, spec, state } of tables.tasks.all.values()) {
-    if (spec.files.length === 0 || seen.get(spec) === job) continue;
-    if (isTerminal(state) && state !== "lost") continue;
-    seen.set(spec, job);
-    yield { job, spec };
-  }
 }

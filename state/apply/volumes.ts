@@ -2,6 +2,7 @@ import { fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import type { NodeId } from "../ids.ts";
+import { dataOfTask, nameOfVolume, nodeOfVolume } from "../indexes.ts";
 import type { NodeRecord } from "../node-record.ts";
 import type { Outcome } from "../outcome.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
@@ -136,8 +137,7 @@ export function applyVolumeForget(
   { volume, slot }: CommandOf<"volume-forget">,
   change: Change,
 ): Outcome {
-  const all = [...tables.volumes.rows.values()];
-  const named = all.filter(({ name }) => name === volume);
+  const named = tables.volumes.rows.where(nameOfVolume, volume);
   const records = named.filter((record) => slot === null || record.slot === slot);
   if (records.length === 0) {
     // A task also waits for a found volume that has no record yet.
@@ -146,7 +146,7 @@ export function applyVolumeForget(
     );
     for (const { id } of holders) ignoreVolume(tables, id, volume, change);
     if (holders.length > 0) return CHANGED;
-    const names = new Set(all.map(({ name }) => name));
+    const names = new Set([...tables.volumes.rows.values()].flatMap(nameOfVolume));
     const message =
       named.length === 0
         ? `The cluster has no record of a volume "${volume}"`
@@ -184,9 +184,9 @@ export function applyVolumeGone(
 
 /** Returns the task that uses the data now, if there is one. */
 export function userOf(tables: Tables, record: VolumeRecord): Task | undefined {
-  return tables.tasks
-    .ofNode(record.node)
-    .find((task) => !isTerminal(task.state) && usesData(task, record));
+  return tables.tasks.all
+    .where(dataOfTask, record.name)
+    .find((task) => task.node === record.node && usesData(task, record));
 }
 
 /**
@@ -219,8 +219,7 @@ export function releaseEngineId(tables: Tables, node: NodeRecord, change: Change
   const hasJoinedSince = ({ joinedAtMs }: NodeRecord): boolean =>
     node.liveness === "down" && joinedAtMs >= node.livenessAtMs;
   const heir = others.find(hasJoinedSince);
-  for (const record of tables.volumes.rows.values()) {
-    if (record.node !== node.id) continue;
+  for (const record of tables.volumes.rows.where(nodeOfVolume, node.id)) {
     if (heir !== undefined && others.length === 1) {
       inherit(tables, record, heir, change);
       continue;

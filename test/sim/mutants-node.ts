@@ -305,9 +305,9 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0039",
     name: "a version of a config is dropped while tasks use it",
-    file: "state/apply/pins.ts",
-    find: "of tables.tasks.all.values()",
-    replace: "of [...tables.tasks.all.values()].slice(0, 0)",
+    file: "state/apply/config-use.ts",
+    find: " || tasks.all.hasAny(filesOfTask, term)",
+    replace: "",
   },
   {
     rule: 45,

@@ -1,6 +1,7 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
+import type { Job } from "../../../state/job.ts";
 import type { OverlayUpdate } from "../../../state/overlay/rows.ts";
 import { isProxied } from "../../../state/overlay/traefik/labels.ts";
 import { PRIMARY_SLOT } from "../../../state/sidecar.ts";
@@ -140,10 +141,11 @@ export class OverlayFeed {
 
 /** Any service with the Docker API counts, because Traefik may read it through a socket proxy. */
 function proxyDrainMs({ jobs }: ClusterState): number {
-  const hasReader = [...jobs.values()].some(({ spec }) =>
-    spec.services.some(({ dockerApi }) => dockerApi !== undefined),
-  );
-  return hasReader ? SWARM_PROXY_DRAIN_MS : PROXY_DRAIN_MS;
+  return jobs.hasAny(readersOf, "reader") ? SWARM_PROXY_DRAIN_MS : PROXY_DRAIN_MS;
+}
+
+function readersOf({ spec }: Job): readonly string[] {
+  return spec.services.some(({ dockerApi }) => dockerApi !== undefined) ? ["reader"] : [];
 }
 
 /** The running tasks that use the network of this task, and were not told to stop before it. */
@@ -151,8 +153,8 @@ function sidecarsOf(primary: Task, state: ClusterState): readonly TaskId[] {
   const { job, service, slot, node, modifiedIndex } = primary;
   if (slot !== PRIMARY_SLOT || node === null) return [];
   return state
-    .tasksOfNode(node)
-    .filter((task) => task.job === job && task.state === "running")
+    .tasksOfJob(job)
+    .filter((task) => task.node === node && task.state === "running")
     .filter(({ spec }) => spec.options.networkMode === `service:${service}`)
     .filter((task) => task.desired === "running" || task.modifiedIndex >= modifiedIndex)
     .map(({ id }) => id);

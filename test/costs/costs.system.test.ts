@@ -1,0 +1,61 @@
+import { expect, test } from "vitest";
+import { ENDPOINTS } from "../../node/api/docker/endpoints.ts";
+import { ROUTES } from "../../node/api/routes.ts";
+import { RecentEvents } from "../../node/core/recent-events.ts";
+import { Bench } from "./bench.ts";
+import { EVERYTHING, STATELESS, storyOf } from "./samples.ts";
+import { countVisits } from "./visits.ts";
+
+/*
+ * A request about one thing costs the same in any cluster. Both clusters here have the same nodes,
+ * because placing a task may look at each node. A request about a node may look at its tasks.
+ *
+ * This is a system test only to get a process of its own: counting slows a process down for good.
+ */
+
+/** How many other jobs, volumes, configs, secrets and networks a cluster has. */
+const SMALL = 10;
+const LARGE = 100;
+/** One scan of any table exceeds this. */
+const TOLERANCE = (LARGE - SMALL) * 0.8;
+
+/** The removal of a job looks at all recent events, but a node keeps only a fixed number. */
+const EVENTS = [RecentEvents.prototype, "add"] as const;
+
+/** Returns the visits of each request in each of two rounds. */
+async function visitsBeside(others: number): Promise<ReadonlyMap<string, readonly number[]>> {
+  const bench = new Bench(others);
+  const visits = new Map<string, readonly number[]>();
+  for (const round of [1, 2]) {
+    bench.addNode(`own${round}`);
+    for (const { route, what, sample } of storyOf(bench, round)) {
+      const name = `${route} ${what}`.trim();
+      const request = sample();
+      const count = await countVisits(() => bench.send(route, request), EVENTS);
+      visits.set(name, [...(visits.get(name) ?? []), count]);
+    }
+  }
+  return visits;
+}
+
+test("each route has a sample request, or is known to need none", () => {
+  const routes = [
+    ...ROUTES.map(({ id }) => id),
+    ...ENDPOINTS.map(({ method, path }) => `${method} ${path}`),
+  ];
+  const sampled = new Set(storyOf(new Bench(0), 1).map(({ route }) => route));
+  expect([...sampled, ...EVERYTHING, ...STATELESS].toSorted()).toEqual(routes.toSorted());
+});
+
+test("a request about one thing visits no more records in a larger cluster", async () => {
+  // Work that a process does only once would hide growth if the small cluster paid for it.
+  const large = await visitsBeside(LARGE);
+  const small = await visitsBeside(SMALL);
+  const grown = [...small].flatMap(([request, few]) => {
+    const many = large.get(request) ?? [];
+    // One round may do work that is rare, such as building an index.
+    const grows = few.every((count, round) => (many[round] ?? Infinity) - count > TOLERANCE);
+    return grows ? `${request}: ${few.at(-1)} and ${many.at(-1)} visits` : [];
+  });
+  expect(grown).toEqual([]);
+});
