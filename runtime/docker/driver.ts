@@ -347,6 +347,7 @@ export class DockerDriver implements Driver {
       if (isRemoved) this.#survey.ids.delete(task);
       else await this.#untilGone(task);
     });
+    this.#survey.unlistedIds.delete(task);
     this.#networks.sweepSoon();
   }
 
@@ -370,8 +371,11 @@ export class DockerDriver implements Driver {
   ): Promise<boolean> {
     const known = (isLeftover ? this.#survey.otherIds : this.#survey.ids).get(task);
     if (known !== undefined && (await this.#isUsed(known, use))) return true;
-    const found = isLeftover ? null : await this.#lookUp(task);
-    return found !== null && (await this.#isUsed(found, use));
+    if (isLeftover) return false;
+    const found = (await this.#lookUp(task)) ?? this.#survey.unlistedIds.get(task);
+    if (found !== undefined && (await this.#isUsed(found, use))) return true;
+    this.#survey.unlistedIds.delete(task);
+    return false;
   }
 
   /** Calls `use` with a container. Returns false if the container does not exist. */

@@ -38,6 +38,8 @@ export class Survey {
   readonly statuses: LastStatuses = new LastStatuses();
   /** The ids of the containers, as far as they are known. Some may no longer exist. */
   readonly ids: Map<TaskId, string> = new Map();
+  /** The ids of containers that count as gone only because a list has left them out. */
+  readonly unlistedIds: Map<TaskId, string> = new Map();
   /** The ids of the containers that other nodes of the cluster created, as last listed. */
   readonly otherIds: Map<TaskId, string> = new Map();
   /** Why the last list has failed. Null if it has not. */
@@ -169,6 +171,7 @@ export class Survey {
         if (inspection === "failed") {
           failures += 1;
           this.#uninspected.add(task);
+          if (id !== undefined && !own.has(task)) this.unlistedIds.set(task, id);
         } else this.#uninspected.delete(task);
         const status = this.statuses.resolve(doubt, inspection, Date.now());
         if (

@@ -79,6 +79,7 @@ function onRunning(task: WorkerTask, status: ContainerStatus, now: Millis): void
   if (hasEnded(task, startedAtMs)) return;
   if (task.step === "stop") return;
   if (task.step === "start") task.isStartObserved = true;
+  task.mayLinger = false;
   task.newestStartMs = startedAtMs;
   if (task.startBeganAtMs === null) task.foundAtMs ??= now;
   noteId(task, status);
@@ -182,6 +183,9 @@ function onRemoved(
 ): void {
   // While the container is being created, wait for the engine's answer instead.
   if (task.step === "create") return;
+  // A removal that names no run comes from a list.
+  if ((status?.startedAtMs ?? null) === null && (mayRun(task) || task.step === "start"))
+    task.mayLinger = true;
   if (status !== null && task.container === "running") {
     const { startedAtMs } = status;
     // This event is out of date. It is about an earlier container, whose run has already ended.

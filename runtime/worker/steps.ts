@@ -125,6 +125,7 @@ export function endStep(task: WorkerTask, kind: StepKind, outcome: StepOutcome, 
     case "start":
       return completeStart(task, now);
     case "stop":
+      task.mayLinger = false;
       if (task.container !== "absent") task.container = "exited";
       // A late event may still say that this run is healthy.
       rememberEnd(task, { startedAtMs: task.newestStartMs, finishedAtMs: null });
@@ -167,7 +168,8 @@ function failStep(task: WorkerTask, kind: StepKind, reason: Fault, now: Millis):
     updateReport(task, { startedAtMs: task.report.startedAtMs ?? task.startBeganAtMs });
   }
   // The container was removed while it was being stopped, so the attempt is over.
-  if (kind === "stop" && task.container === "absent") return endUnassigned(task, now);
+  if (kind === "stop" && task.container === "absent" && !task.mayLinger)
+    return endUnassigned(task, now);
   const isUrgent = task.leased && kind === "stop";
   const retryMs = backOffMs(FIRST_RETRY_MS, task.retries, MAX_RETRY_MS);
   backOff(task, isUrgent ? LEASED_RETRY_MS : retryMs, now);

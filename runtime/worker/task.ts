@@ -100,6 +100,12 @@ export const STEPS: Readonly<Record<Goal, Readonly<Record<Container, StepKind | 
   },
 };
 
+/** Returns the next step for the task, or null if it has reached its goal. */
+export function nextStep(task: WorkerTask): StepKind | null {
+  const steps = STEPS[goalOf(task)];
+  return task.mayLinger && steps.unknown === "stop" ? "stop" : steps[task.container];
+}
+
 /** The stop grace of a container whose assignment is not known. */
 export const UNASSIGNED_GRACE_MS = 10_000;
 
@@ -149,6 +155,11 @@ export interface WorkerTask {
    */
   unhealthy: Unhealthy | null;
   container: Container;
+  /**
+   * Whether the container may still run, although a list has left it out. Lists can be wrong, so
+   * only an answered stop, or seeing it run, clears this.
+   */
+  mayLinger: boolean;
   /** The step that the engine is carrying out. Null if there is none. */
   step: StepKind | null;
   /** When the pull of this step was first reported, and when it may be reported again. */
@@ -243,6 +254,7 @@ export function newTask(
     healthySinceMs: null,
     unhealthy: null,
     container: running ? "running" : "absent",
+    mayLinger: false,
     step: null,
     pull: null,
     startBeganAtMs: null,

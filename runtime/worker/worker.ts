@@ -14,7 +14,7 @@ import { type Assignment, withChange, type WorkerCheckpoint } from "./checkpoint
 import type { StepKind, WorkerTask } from "./task.ts";
 import { onListedAsCreated, onNotListed, onStatus } from "./observation.ts";
 import { applyAssignment, markForRemoval, completeStop, beginStep, endStep } from "./steps.ts";
-import { STEPS, endBackOff, goalOf, newTask } from "./task.ts";
+import { endBackOff, goalOf, newTask, nextStep } from "./task.ts";
 import { refuseSecondStart } from "./one-start.ts";
 import { imagesFirst, onPullProgress } from "./pulls.ts";
 
@@ -361,7 +361,7 @@ export class Worker {
     for (const task of this.#listed ? active : []) {
       if (task.step !== null) continue;
       refuseSecondStart(task, now);
-      const kind = STEPS[goalOf(task)][task.container];
+      const kind = nextStep(task);
       if (kind === null) {
         this.#finish(task, now);
       } else if (isWaiting(task, now)) {
@@ -455,12 +455,14 @@ export class Worker {
 
 /** Whether only a call that names the task can change it. The lease changes without such a call. */
 function isAtRest(task: WorkerTask): boolean {
-  const needsStep = task.step !== null || STEPS[goalOf(task)][task.container] !== null;
+  const needsStep = task.step !== null || nextStep(task) !== null;
   return !needsStep && !task.leased && !task.lacksLease;
 }
 
 /** Whether the task is no longer wanted, but its container may still run. */
-function isEnding({ pendingRemoval, assignment, container }: WorkerTask): boolean {
+function isEnding(task: WorkerTask): boolean {
+  const { pendingRemoval, assignment, container } = task;
+  if (task.mayLinger && nextStep(task) === "stop") return true;
   const mayRun = container === "running" || container === "unknown";
   return mayRun && (pendingRemoval || assignment?.desired === "stopped");
 }

@@ -1,0 +1,39 @@
+import { describe, expect, test } from "vitest";
+import { taskId } from "../../state/ids.ts";
+import { assignment, NEVER, unavailable, WorkerBench } from "../../test/fixtures/worker-bench.ts";
+
+const STOPPED = assignment({ desired: "stopped" });
+const FILES = { kind: "bind", source: "/f", target: "/f", readOnly: false, shared: false } as const;
+const container = { ...STOPPED.container, volumes: [FILES] };
+const NEXT = assignment({ task: taskId("b-0"), container: { ...container, task: taskId("b-0") } });
+
+describe.each<[string, (bench: WorkerBench) => WorkerBench]>([
+  ["a list", (bench) => bench.after(20_000).list()],
+  ["the first list of a new process", (bench) => bench.reborn().list()],
+  ["a survey whose inspection fails", (bench) => bench.after(20_000).seen("gone")],
+])("a container that is missing from %s may still run", (_, miss) => {
+  /** Lets the creation of another container fail, if the worker tries it. */
+  function missed(): WorkerBench {
+    const bench = miss(new WorkerBench().running());
+    return bench.steps.includes("create") ? bench.ended("create", unavailable) : bench;
+  }
+
+  test("so its task is reported as stopped only after the engine has answered a stop", () => {
+    const bench = missed().assign(STOPPED);
+    expect(bench.steps).toEqual(["stop"]);
+    expect(bench.ended("stop", unavailable).steps).toEqual([]);
+    expect(bench.report.state).toBe("stopping");
+    expect(bench.after(5_000).ended("stop").report.state).toBe("stopped");
+  });
+
+  test("so it is stopped before the task that replaces it is created", () => {
+    expect(missed().full(NEXT).steps).toEqual(["stop"]);
+  });
+
+  test("so it is stopped when its task fails, before another task writes its data", () => {
+    const bench = miss(new WorkerBench().running({ restart: NEVER, container }));
+    expect([bench.report.state, ...bench.steps]).toEqual(["failed", "stop"]);
+    expect(bench.assign(NEXT).steps).toEqual([]);
+    expect(bench.ended("stop").steps).toEqual(["create"]);
+  });
+});
