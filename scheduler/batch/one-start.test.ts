@@ -71,6 +71,7 @@ describe.each([1, 2])("at feature level %i", (level) => {
       cluster.after(100_000);
       expect(cluster.shown.state).toBe("unknown");
       expect(cluster.view.services[0]).toMatchObject({ unknown: 1, failed: 0 });
+      expect(cluster.view.services[0]?.whenLost.rule).toBe("not-replaced");
       const why = whyView(cluster.state, cluster.task("j", "work", 1)).message;
       expect(why).toContain(`\`orch task restart ${cluster.first.id}\` runs it again`);
       cluster.put("j", cluster.service, serviceSpec("other"));

@@ -51,6 +51,27 @@ export function withKinds(prng: Prng): JobSpec {
   return { name: KINDS, services };
 }
 
+/** The job whose work has no retries. No user changes it, so its tasks meet many faults. */
+export const BILLING = "billing";
+
+export function withBilling(prng: Prng): JobSpec {
+  const restart = { condition: "none", delayMs: 0, maxAttempts: null, windowMs: 5000 } as const;
+  const work = (mostMs: number): Partial<ServiceSpec> => ({
+    image: "sim",
+    command: ["exit", "0", "after", String(prng.between(mostMs / 4, mostMs))],
+    stopGraceMs: 1000,
+    partition: prng.chance(150) ? "at-most-one" : "at-least-one",
+    restart,
+  });
+  const schedule = every(6, { overlap: prng.pick(["skip", "wait", "replace"] as const) });
+  const services = [
+    serviceSpec("invoice", { ...work(20_000), type: "batch", replicas: 4 }),
+    serviceSpec("local", { ...work(20_000), type: "system-batch" }),
+    serviceSpec("cron", { ...work(8000), type: "batch", replicas: 2, schedule }),
+  ];
+  return { name: BILLING, services };
+}
+
 /** Returns the slots that a service without a schedule must fill in a healed cluster. */
 export function slotsToFill(
   state: ClusterState,
@@ -66,18 +87,22 @@ export function slotsToFill(
 
 /** Returns what the batch services still have to do in a healed cluster, or null. */
 export function unfinishedWork(state: ClusterState): string | null {
-  const job = state.jobs.get(KINDS);
+  return unfinishedIn(state, KINDS) ?? unfinishedIn(state, BILLING);
+}
+
+function unfinishedIn(state: ClusterState, name: string): string | null {
+  const job = state.jobs.get(name);
   if (job === undefined || job.stopped.length > 0) return null;
   for (const service of job.spec.services.filter(isBatch)) {
     for (const slot of slotsToFill(state, job, service)) {
-      const task = state.tasksOfSlot(KINDS, service.name, slot).at(-1);
+      const task = state.tasksOfSlot(name, service.name, slot).at(-1);
       if (task === undefined || !isDone(task)) return `${service.name} ${slot} is not done`;
     }
   }
   // All nodes are back, so each outcome must be known.
-  const unknown = state.tasksOfJob(KINDS).find((task) => shownState(state, task) === "unknown");
+  const unknown = state.tasksOfJob(name).find((task) => shownState(state, task) === "unknown");
   if (unknown !== undefined) return `the outcome of ${unknown.id} is still unknown`;
-  const lastMs = state.timetable(KINDS, "cron")?.runs.at(-1)?.startedAtMs ?? job.updatedAtMs;
+  const lastMs = state.timetable(name, "cron")?.runs.at(-1)?.startedAtMs ?? job.updatedAtMs;
   return state.timeMs - Math.max(lastMs, job.updatedAtMs) > 60_000 ? "the schedule is stuck" : null;
 }
 

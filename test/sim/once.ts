@@ -1,8 +1,10 @@
+import { Prng } from "../../lib/prng.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
 import type { SimHost } from "./host.ts";
-import { KINDS } from "./kinds.ts";
+import { BILLING, KINDS, withBilling } from "./kinds.ts";
 import { Violation } from "./violation.ts";
 import { ONCE } from "./workload.ts";
+import type { SimWorld } from "./world.ts";
 
 /**
  * Checks that no slot of an `at-most-one` service runs twice, on any machine, whether its node runs
@@ -20,6 +22,26 @@ export function checkOnce(hosts: ReadonlyMap<NodeId, SimHost>): void {
       }
       running.set(spec.slot, here);
     }
+  }
+}
+
+/** Submits the same work without retries several times, because a request may be lost. */
+export function submitBilling(world: SimWorld): void {
+  if (!world.options.hasKinds) return;
+  const prng = new Prng(world.options.seed ^ 0xb111);
+  const spec = withBilling(prng);
+  const command = {
+    kind: "job-put",
+    spec,
+    ifVersion: null,
+    origin: null,
+    isNameGuessed: false,
+  } as const;
+  for (let atMs = 3_000; atMs < world.options.safetyMs; atMs += 2_000) {
+    world.queue.after(atMs, () => {
+      const [host] = prng.shuffle(world.running());
+      host?.request({ kind: "write", key: `billing-${atMs}`, command }, 2_000, () => {});
+    });
   }
 }
 
@@ -48,13 +70,14 @@ export class StartCount {
   #learn({ node }: SimHost): void {
     if (node?.isManager !== true) return;
     const { state } = node.replica;
-    for (const { id, spec, service, slot, run, version } of state.tasksOfJob(KINDS)) {
+    const tasks = [KINDS, BILLING].flatMap((job) => state.tasksOfJob(job));
+    for (const { id, spec, job, service, slot, run, version } of tasks) {
       if (this.#works.has(id) || spec.restart.condition !== "none") continue;
       // Runs count from 1 again in a job that was removed.
-      const since = state.jobs.get(KINDS)?.createdAtMs;
+      const since = state.jobs.get(job)?.createdAtMs;
       const which = run === undefined ? `version ${version}` : `run ${run} since ${since}`;
       // At feature level 1, workers are not told which tasks start once.
-      this.#works.set(id, state.featureLevel < 2 ? null : `${service}.${slot} of ${which}`);
+      this.#works.set(id, state.featureLevel < 2 ? null : `${job}.${service}.${slot} of ${which}`);
     }
   }
 }

@@ -22,7 +22,7 @@ import { NO_WRITE } from "../../node/core/ports/disk.ts";
 import { SimNetwork } from "./network.ts";
 import type { SimOptions } from "./options.ts";
 import { convergence } from "./convergence.ts";
-import { checkOnce, StartCount } from "./once.ts";
+import { checkOnce, StartCount, submitBilling } from "./once.ts";
 import { DataCheck, oldData } from "./data-check.ts";
 import { HealthWatch } from "./health-check.ts";
 import { Registers } from "./registers.ts";
@@ -101,6 +101,7 @@ export class SimWorld implements HostWorld {
     this.#rare.begin();
     new ClockFaults(this, new Prng(this.options.seed ^ 0xc10c)).begin();
     troubleEngines(this);
+    submitBilling(this);
     this.#askLater();
     this.until(START_MS + this.options.safetyMs);
     this.#heal();

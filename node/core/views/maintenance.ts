@@ -14,6 +14,7 @@ import { replacementDelayMs } from "../../../state/lease.ts";
 import { mayReturnTo } from "../../../state/maintenance.ts";
 import { isEmptying, type NodeRecord } from "../../../state/node-record.ts";
 import { hasChangingSlots, isBatch, isGlobal } from "../../../state/slots.ts";
+import { startsOnce } from "../../../state/one-start.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import { isTerminal, type Task } from "../../../state/task.ts";
 import type { DrainTaskView, DrainView, LossRuleView, RebalanceView } from "./maintenance-types.ts";
@@ -91,7 +92,7 @@ function namesOf({ id, job, service, slot }: Task): Pick<DrainTaskView, "task" |
 export function lossRules(job: JobSpec): (service: ServiceSpec) => LossRuleView {
   const groups = dataGroups(job);
   return (service) => {
-    if (isGlobal(service)) return { rule: "not-replaced", afterMs: 0 };
+    if (isGlobal(service) || startsOnce(service)) return { rule: "not-replaced", afterMs: 0 };
     if ((groups.get(service.name)?.mounts.length ?? 0) > 0)
       return { rule: "waits-for-data", afterMs: 0 };
     const { partition, stopGraceMs, replaceAfterMs = 0 } = service;
