@@ -36,11 +36,17 @@ beforeAll(async () => {
 }, 240_000);
 
 test("a machine that lost its data folder is itself again, with the data in its engine", async () => {
-  await three.sh("orch node stop; rm -r orch");
+  await three.sh("orch node stop; mv orch old");
   await three.join(one);
   await whole("m3");
   expect(await one.sh("orch node label m3")).toBe("disk=ssd");
   await expect.poll(() => three.sh(`${IN_DB} cat /data/file`), SLOW).toBe("kept");
+}, 240_000);
+
+test("the replaced node learns that it was removed if its data folder returns", async () => {
+  const flags = "--data-dir old --listen 0.0.0.0:7410 --api 127.0.0.1:7411 --no-overlay";
+  expect(await three.attempt(`orch node start ${flags}`)).toMatchObject({ code: 77 });
+  await whole("m3");
 }, 240_000);
 
 test("after a whole reinstall, a service waits until a user gives up its data", async () => {
