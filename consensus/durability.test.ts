@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import {
+  NEW_DISK,
   RaftCluster,
   between,
   clusterOf,
@@ -119,19 +120,36 @@ describe("rule 1: a node writes to its disk before it sends messages that depend
     expect(cluster.drop(kinds("append-reply"))).toMatchObject([{ from: 2, index: 3 }]);
   });
 
-  it("the commit index is written together with new entries, so that a restarted node knows its membership", () => {
+  it("the commit index alone causes no write", () => {
+    const cluster = clusterOf(3);
+    cluster.elect(1);
+    cluster.propose(1, "a");
+    cluster.stabilize();
+    expect(cluster.node(2).disk.hardState.commit).toBeLessThan(3);
+    cluster.propose(1, "after");
+    cluster.stabilize();
+    expect(cluster.node(2).disk.hardState.commit).toBe(3);
+  });
+
+  it("a restarted node knows the membership that it has applied, without any later entry", () => {
     const cluster = clusterOf(3);
     cluster.elect(1);
     cluster.change(1, { op: "add-learner", id: 4 });
     cluster.stabilize();
-    // The commit index alone does not cause a write.
-    expect(cluster.node(2).disk.hardState.commit).toBeLessThan(3);
-    cluster.propose(1, "after");
-    cluster.stabilize();
-    // The newer commit index reaches the disk only together with the next entry.
-    expect(cluster.node(2).disk.hardState.commit).toBe(3);
     cluster.restart(2);
     expect(cluster.raft(2).membership.learners).toEqual([4]);
+  });
+
+  it("two new voters elect a leader after a restart, although the first node is gone", () => {
+    const cluster = clusterOf(1);
+    for (const id of [2, 3]) cluster.add(id, NEW_DISK);
+    cluster.elect(1);
+    cluster.change(1, ...voters(2, 3));
+    cluster.stabilize();
+    cluster.beat(1);
+    for (const id of [2, 3]) cluster.restart(id);
+    cluster.elect(2, 2, 3);
+    expect(cluster.raft(2).role).toBe("leader");
   });
 });
 

@@ -103,6 +103,8 @@ export class Raft {
   readonly #s: RaftState;
   /** The newest hard state that `ready` has returned. It is returned again only after a change. */
   #saved: HardState;
+  /** The index of the last applied entry that changed the membership. */
+  #changeIndex = 0;
   readonly #reads: ReadIndex;
 
   constructor(config: RaftSettings, prng: Prng, image: RaftImage) {
@@ -364,11 +366,13 @@ export class Raft {
     const hardState = { term: s.term, vote: s.vote, commit: s.log.committed };
     const saved = this.#saved;
     // A new commit index alone is not worth an fsync, because a restarted node can learn it again.
-    // It is written with the next change.
+    // It is written with the next change. A new membership is worth one: under the old membership,
+    // a quorum may need a node that is gone.
     const changed =
       hardState.term !== saved.term ||
       hardState.vote !== saved.vote ||
       compaction !== null ||
+      this.#changeIndex > saved.commit ||
       (entries.length > 0 && hardState.commit !== saved.commit);
     if (changed) this.#saved = hardState;
     const ready: Ready = {
@@ -423,6 +427,7 @@ export class Raft {
       entry.kind === "conf" ? applyChange(s.membership, decodeChange(entry.data)) : null;
     if (outcome?.kind === "changed") {
       s.membership = outcome.membership;
+      this.#changeIndex = entry.index;
       membershipChanged(s);
     }
     leaveJointWhenDue(s);
