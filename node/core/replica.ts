@@ -446,7 +446,8 @@ export class Replica {
       return { index, term, outcome: null, events: [], forgottenOn: [] };
     }
     const envelope = decodeEnvelope(entry.data);
-    if (envelope.patch) this.#policy.applied(SNAPSHOT_BYTES); // A snapshot is due: see decision 0061.
+    // A patch makes a snapshot due: see decision 0061.
+    if (envelope.patch) this.#policy.applied(SNAPSHOT_BYTES);
     const applied = this.#state.apply(index, envelope);
     this.raft.applied(entry);
     return { index, term, ...applied };

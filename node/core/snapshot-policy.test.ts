@@ -3,16 +3,18 @@ import { expect, test } from "vitest";
 import { type Follower, SnapshotPolicy } from "./snapshot-policy.ts";
 import { RAFT_BOUNDS, SNAPSHOT_PATIENCE } from "./timing.ts";
 
-const BOUNDS = { snapshotEntries: 100, keepEntries: 10, raft: RAFT_BOUNDS };
-
 /** A leader whose log grows by one entry in each step, and its only follower. */
 class Leader {
-  policy = new SnapshotPolicy(BOUNDS);
+  policy: SnapshotPolicy;
   appliedIndex = 1_000;
   base = 990;
   snapshot = { index: 1_000 };
   follower: Follower = { state: "snapshot", match: 0, next: 1_001, isActive: true };
   fetchedSteps = 0;
+
+  constructor(keepEntries: number) {
+    this.policy = new SnapshotPolicy({ snapshotEntries: 100, keepEntries, raft: RAFT_BOUNDS });
+  }
 
   followers = () => [2];
   progressOf = () => this.follower;
@@ -49,11 +51,11 @@ test("a follower that is faster than the writes catches up, however long its fet
     entriesPerStep: fc.integer({ min: 2, max: 20 }),
   });
   fc.assert(
-    fc.property(speeds, (speed) => {
-      const leader = new Leader();
+    fc.property(speeds, fc.constantFrom(0, 10, 4_000), (speed, keepEntries) => {
+      const leader = new Leader(keepEntries);
       for (let i = 0; i < 12_000; i++) leader.step(speed);
       expect(leader.follower.match).toBe(leader.appliedIndex);
-      expect(leader.appliedIndex - leader.base).toBeLessThanOrEqual(110);
+      expect(leader.appliedIndex - leader.base).toBeLessThanOrEqual(100 + keepEntries);
     }),
     { seed: 1, numRuns: 30 },
   );
@@ -63,7 +65,7 @@ test.each([
   { who: "answers but stores nothing", isActive: true, most: 100 * (SNAPSHOT_PATIENCE + 1) },
   { who: "is away", isActive: false, most: 110 },
 ])("the log stays limited beside a follower that $who", ({ isActive, most }) => {
-  const leader = new Leader();
+  const leader = new Leader(10);
   const stuck: Follower = { state: "replicate", match: 1_000, next: 1_001, isActive };
   leader.progressOf = () => stuck;
   let longest = 0;

@@ -76,11 +76,12 @@ export class SnapshotPolicy {
     const usual = log.startOfLast(index, keepEntries, KEEP_BYTES);
     const maxBytes = SNAPSHOT_BYTES * SNAPSHOT_PATIENCE;
     const oldest = log.startOfLast(index, snapshotEntries * this.#patience, maxBytes);
-    const needed = activeFollowers(log)
+    const followers = activeFollowers(log);
+    const needed = followers
       .filter((follower) => isFetching(follower) || endOf(follower) >= oldest)
       .map(endOf);
     const kept = Math.min(usual, ...needed);
-    if (kept === usual) this.#patience = SNAPSHOT_PATIENCE;
+    if (kept === usual && !followers.some(isFetching)) this.#patience = SNAPSHOT_PATIENCE;
     return kept;
   }
 
