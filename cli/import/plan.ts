@@ -1,7 +1,11 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import { listInWords } from "../../lib/words.ts";
-import type { References } from "../../node/api/docker/spec/references.ts";
+import {
+  NO_REFERENCES,
+  type References,
+  type ServiceReference,
+} from "../../node/api/docker/spec/references.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
 import { engineVolumeName, hostPath } from "../../state/volume.ts";
 import { type Place, placeData } from "./data.ts";
@@ -99,21 +103,27 @@ function planServices(
   machines: readonly Machine[],
   { discardsAnonymous }: Wish,
 ): Pick<Plan, "services" | "places"> {
-  const taken: References["services"][number][] = [];
+  const taken: ServiceReference[] = [];
+  const networks = [...new Map(swarm.networks.map((each) => [each.Name, each])).values()].map(
+    ({ Id, Name, Internal, Attachable }) => ({
+      id: Id,
+      name: Name,
+      settings: {
+        ...(Internal && { isInternal: true }),
+        ...(Attachable && { isAttachable: true }),
+      },
+    }),
+  );
   const references: References = {
-    networks: [...new Map(swarm.networks.map((each) => [each.Name, each])).values()].map(
-      ({ Id, Name, Internal, Attachable }) => ({
-        id: Id,
-        name: Name,
-        settings: {
-          ...(Internal && { isInternal: true }),
-          ...(Attachable && { isAttachable: true }),
-        },
-      }),
-    ),
-    configs: swarm.configs.map(({ ID, Spec }) => ({ id: ID, name: Spec.Name })),
-    secrets: swarm.secrets.map(({ ID, Spec }) => ({ id: ID, name: Spec.Name })),
-    services: taken,
+    networks: () => networks,
+    networkId: (name) =>
+      networks.find((each) => each.name === name)?.id ?? NO_REFERENCES.networkId(name),
+    files: (kind) =>
+      (kind === "config" ? swarm.configs : swarm.secrets).map(({ ID, Spec }) => ({
+        id: ID,
+        name: Spec.Name,
+      })),
+    services: () => taken,
   };
   const plans = swarm.services
     .toSorted((a, b) => (a.Spec.Name < b.Spec.Name ? -1 : 1))

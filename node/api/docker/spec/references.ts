@@ -31,7 +31,7 @@ export interface FileReference extends Reference {
   readonly job?: string | undefined;
 }
 
-interface ServiceReference {
+export interface ServiceReference {
   /** The name for Docker's tools. */
   readonly name: string;
   readonly job: string;
