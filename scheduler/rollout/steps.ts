@@ -22,7 +22,7 @@ import { isTerminal, type Task } from "../../state/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
 import { hasHostPort, startsFirst } from "../../state/update-order.ts";
 import type { Room } from "./room.ts";
-import { deadlineOf, failureOf, passesAt, startOf, type Terms } from "./trial.ts";
+import { deadlineOf, failureOf, passesAt, patienceMs, startOf, type Terms } from "./trial.ts";
 import { needsAddress } from "../../state/overlay/membership.ts";
 
 /** How long a rollout waits for room before it fails. Other tasks may just be stopping. */
@@ -259,6 +259,7 @@ class Replacements {
       return current.moving !== undefined && isLive(current);
     });
     let failure: RolloutFailure | null = null;
+    let isHeld = false;
     for (const slot of waiting.toSorted((a, b) => rank(a) - rank(b))) {
       if (turns >= parallelism) break;
       if (isIdle(slot.current) && (turns > 0 || failure !== null)) break;
@@ -267,19 +268,43 @@ class Replacements {
       if (begun === "full") return;
       if (begun === "stopped") healthy.delete(slot);
       if (typeof begun === "object") failure ??= begun;
+      else if (begun === "held") isHeld ||= this.#needsUpdate(slot);
       else if (begun !== "cannot") turns += 1;
     }
-    if (failure === null || turns > 0) return;
+    if (turns > 0) return;
     const sinceMs = Math.max(nextMs, this.#rollout?.startedAtMs ?? 0);
-    if (this.#isDue(sinceMs + ROOM_WAIT_MS)) this.#record(failure);
+    if (failure !== null) {
+      if (this.#isDue(sinceMs + ROOM_WAIT_MS)) this.#record(failure);
+    } else if (isHeld && this.#isDue(sinceMs + patienceMs(this.#context.service)))
+      this.#failHolder(this.#slots.filter((slot) => !excused.includes(slot)));
   }
 
-  /** Begins to replace the task of a slot. Returns a failure if an update fits on no node. */
+  /**
+   * Fails a slot that has the new version, but stays down, so that no other task may stop. Its task
+   * is not on trial, for example because it replaces one that was lost after it had passed.
+   */
+  #failHolder(slots: readonly Slot[]): void {
+    const { job, now } = this.#context;
+    for (const { current } of slots) {
+      if (counts(current) || isOutdated(job, current)) continue;
+      const { slot, message: detail, startedAtMs } = current;
+      const failure = failureOf(current, this.#terms, now);
+      if (failure !== null) return this.#record(failure);
+      // A task that has run before may just be coming back from a reboot.
+      if (isLive(current) && startedAtMs === null && this.#isDue(deadlineOf(current, this.#terms)))
+        return this.#record({ slot, cause: "deadline", detail });
+    }
+  }
+
+  /**
+   * Begins to replace the task of a slot. Returns a failure if an update fits on no node, and `held`
+   * if the promised healthy count forbids it.
+   */
   #begin(
     slot: Slot,
     promised: number,
     mayStop: boolean,
-  ): "started" | "stopped" | "soon" | "cannot" | "full" | RolloutFailure {
+  ): "started" | "stopped" | "soon" | "cannot" | "held" | "full" | RolloutFailure {
     const { job, service, room, add } = this.#context;
     const { current, successor, tasks } = slot;
     const stop = (): "stopped" | "full" => (this.#retire(current, promised) ? "stopped" : "full");
@@ -294,7 +319,7 @@ class Replacements {
     } else if (!isRetry && !this.#isDue(burstEndsAt(tasks, current))) return "soon";
     const { order } = this.#rules;
     const isStartFirst = startsFirst(job, current, spec, order);
-    if (!isStartFirst && !mayStop) return "cannot";
+    if (!isStartFirst && !mayStop) return "held";
     const place = room.place(current, spec);
     if (!("code" in place)) {
       if (!isUpdate && place.node === current.node) return "cannot";
@@ -306,7 +331,7 @@ class Replacements {
     const insists = isStartFirst && order !== null && !hasHostPort(spec);
     if (insists || !room.fitsInstead(current, spec, place))
       return { slot: current.slot, cause: "no-room", detail: place };
-    return mayStop ? stop() : "cannot";
+    return mayStop ? stop() : "held";
   }
 
   #retire({ id }: Task, promised: number): boolean {

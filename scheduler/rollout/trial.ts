@@ -42,9 +42,12 @@ export function startOf({ startedAtMs, createdAtMs }: Task): Millis {
 export function deadlineOf(task: Task, { service, wait }: Terms): Millis {
   const isStuck = wait !== null && (wait.isPending || wait.trouble !== "");
   if (task.released === null && task.node !== null && !isStuck) return Infinity;
-  const { progressDeadlineMs, health } = service;
-  const usualMs = PROGRESS_DEADLINE_MS + (health?.startPeriodMs ?? 0);
-  return (task.releasedAtMs ?? task.createdAtMs) + (progressDeadlineMs ?? usualMs);
+  return (task.releasedAtMs ?? task.createdAtMs) + patienceMs(service);
+}
+
+/** Returns the service's `progress_deadline`, or its default. */
+export function patienceMs({ progressDeadlineMs, health }: ServiceSpec): number {
+  return progressDeadlineMs ?? PROGRESS_DEADLINE_MS + (health?.startPeriodMs ?? 0);
 }
 
 /** Returns how a new task has failed, or null. The loss of its node is not its failure. */
