@@ -1,6 +1,13 @@
 import { describe, expect, test } from "vitest";
 import { taskId } from "../../state/ids.ts";
-import { assignment, NEVER, unavailable, WorkerBench } from "../../test/fixtures/worker-bench.ts";
+import {
+  assignment,
+  NEVER,
+  status,
+  T0,
+  unavailable,
+  WorkerBench,
+} from "../../test/fixtures/worker-bench.ts";
 
 const STOPPED = assignment({ desired: "stopped" });
 const FILES = { kind: "bind", source: "/f", target: "/f", readOnly: false, shared: false } as const;
@@ -36,4 +43,14 @@ describe.each<[string, (bench: WorkerBench) => WorkerBench]>([
     expect(bench.assign(NEXT).steps).toEqual([]);
     expect(bench.ended("stop").steps).toEqual(["create"]);
   });
+});
+
+test.each<[string, (bench: WorkerBench) => WorkerBench]>([
+  ["a list", (bench) => bench.list()],
+  ["a survey whose inspection fails", (bench) => bench.seen("gone")],
+])("a container that is missing from %s before any assignments came is stopped", (_, miss) => {
+  const found = new WorkerBench().list(status("running", { startedAtMs: T0 }));
+  const bench = miss(found.after(4_000)).full(NEXT);
+  expect(bench.steps).toEqual(["stop"]);
+  expect(bench.ended("stop").steps).toEqual(["create"]);
 });

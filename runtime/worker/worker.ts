@@ -399,7 +399,7 @@ export class Worker {
   #finish(task: WorkerTask, now: Millis): void {
     const goal = goalOf(task);
     if (goal === "stop") completeStop(task, now);
-    const forgotten = task.assignment === null && task.container === "absent";
+    const forgotten = task.assignment === null && task.container === "absent" && !task.mayLinger;
     if (!forgotten) return;
     this.#tasks.delete(task.id);
     this.#active.delete(task.id);
