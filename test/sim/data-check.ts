@@ -1,4 +1,4 @@
-import { type NodeId, nodeId } from "../../state/ids.ts";
+import { type NodeId, nodeId, type TaskId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
 import { checkFiles } from "./files-check.ts";
 import type { SimHost } from "./host.ts";
@@ -32,22 +32,30 @@ function oldHome(hosts: ReadonlyMap<NodeId, SimHost>): string | null {
 export class DataCheck {
   /** For each slot number, the name of the machine that has the data. */
   readonly #homes: Map<string, string> = new Map();
+  /** The pairs of tasks that began to run together while the node could not know of one of them. */
+  readonly #excused: Set<string> = new Set();
 
   check(hosts: ReadonlyMap<NodeId, SimHost>): void {
     checkFiles(hosts);
     for (const host of hosts.values()) checkDevices(host);
     checkKinds(hosts);
-    const running = new Map<string, string>();
-    for (const { machineName, machine } of hosts.values()) {
+    const running = new Map<string, readonly TaskId[]>();
+    for (const { machineName, machine, link } of hosts.values()) {
       for (const { spec, status } of machine.containers.values()) {
         if (spec.job !== DATA || status.state !== "running") continue;
-        const other = running.get(spec.slot);
+        const others = running.get(spec.slot) ?? [];
         // A service that only reads is updated start-first.
-        if (other !== undefined && spec.service !== "reader") {
+        for (const other of spec.service === "reader" ? [] : others) {
+          const pair = [spec.task, other].toSorted().join();
+          // orch cannot end a container that the engine leaves out of its list (decision 0032).
+          const isHidden = (task: TaskId): boolean =>
+            machine.containers.has(task) && link.hasAlwaysHidden(task);
+          if (isHidden(spec.task) || isHidden(other)) this.#excused.add(pair);
+          if (this.#excused.has(pair)) continue;
           const text = `${spec.task} and ${other} use the data of ${spec.slot} at the same time`;
           throw new Violation("data keeps its service", text);
         }
-        running.set(spec.slot, spec.task);
+        running.set(spec.slot, [...others, spec.task]);
         if (spec.slot.endsWith(".1") && !this.#homes.has("1"))
           this.#homes.set("1", oldHome(hosts) ?? machineName);
         this.#checkHome(spec.slot, spec.service === "reader", machineName);

@@ -34,6 +34,8 @@ export class EngineLink {
   #statuses = new LastStatuses();
   #isListed = false;
   #hasListedNothing = false;
+  /** The tasks that the node's process has found on its disk, created, or heard of from the engine. */
+  #known = new Set<TaskId>();
   /** The steps that wait for an engine that hangs. */
   readonly #held: Set<() => void> = new Set();
 
@@ -47,6 +49,7 @@ export class EngineLink {
     this.#statuses = new LastStatuses();
     this.#isListed = false;
     this.#held.clear();
+    this.#known = new Set(this.#host.node?.worker.assignments.map(({ task }) => task));
     this.#host.engine?.watch((status) => {
       const isHeard = this.state === "answers" && !this.lies.includes("sends no events");
       // The driver inspects the container after each event, except after its removal.
@@ -60,6 +63,7 @@ export class EngineLink {
   perform(step: EngineStep, done: (outcome: StepOutcome) => void): void {
     const task = step.kind === "create" ? step.spec.task : step.task;
     const before = this.#statuses.get(task);
+    this.#known.add(task);
     const run = (): void =>
       this.#host.engine?.perform(step, (outcome) => {
         if (outcome.kind === "done" && step.kind === "create")
@@ -101,6 +105,11 @@ export class EngineLink {
     return this.#hasListedNothing && this.#statuses.get(task) === undefined;
   }
 
+  /** Whether the engine hides a container of which the node's process has never known. */
+  hasAlwaysHidden(task: TaskId): boolean {
+    return this.hides(task) && !this.#known.has(task);
+  }
+
   /** Gives the core a list of the containers. */
   list(): void {
     this.#host.engine?.list((outcome) => {
@@ -108,6 +117,7 @@ export class EngineLink {
       this.#compare(outcome.statuses);
       this.#isListed = true;
       const statuses = [...this.#statuses.all().values()];
+      for (const { status } of outcome.others) this.#known.add(status.task);
       this.#host.deliver({ kind: "engine-listed", statuses, others: outcome.others });
     });
   }
@@ -130,6 +140,7 @@ export class EngineLink {
   #compare(truth: readonly ContainerStatus[]): void {
     this.#hasListedNothing = this.lies.includes("lists nothing");
     const shown = this.#hasListedNothing ? [] : truth;
+    for (const { task } of shown) this.#known.add(task);
     const list = shown.map(({ task, state, exitCode, health, isInterrupted }) =>
       Object.assign(
         bareStatus(task, state),
@@ -147,6 +158,7 @@ export class EngineLink {
   }
 
   #tell(status: ContainerStatus | null): void {
+    if (status !== null) this.#known.add(status.task);
     if (this.#isListed && status !== null && status.state !== "created")
       this.#host.deliver({ kind: "container", status });
   }
