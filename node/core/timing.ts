@@ -61,7 +61,7 @@ export const SESSION_ALONE_MS = 8_000;
  */
 export const SESSION_BROKEN_MS = 1_500;
 
-/** The shortest time between two updates of a worker's member list. */
+/** The shortest time between two updates of a worker's member list, unless it gets a task. */
 export const MEMBERS_MS = 100;
 
 /**

@@ -25,7 +25,8 @@ export interface SentMembers {
  * The `members` section of the updates for workers. Unlike other sections, it is a delta even in a
  * full update, based on the list that the worker had when it opened the session. If the manager
  * can't compute that delta, it sends the whole list. Between full updates, a worker gets changes at
- * most every MEMBERS_MS. Deltas and this rate limit keep the cost low with thousands of nodes.
+ * most every MEMBERS_MS, or with a task to run. Deltas and this rate limit keep the cost low with
+ * thousands of nodes.
  */
 export class MemberSection {
   #current: CurrentMembers | null = null;

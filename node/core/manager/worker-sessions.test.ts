@@ -347,6 +347,18 @@ describe("the updates of a session", () => {
     expect(bench.update()).toMatchObject({ members: WHOLE });
   });
 
+  it("never have a new task before the removal of a member that it may replace", () => {
+    const bench = new Bench();
+    bench.beat(bench.due().seq);
+    bench.revision += 1;
+    bench.change = { whole: false, upsert: [], gone: [idOf("c")] };
+    bench.cluster.put("other", serviceSpec("front"));
+    bench.cluster.settle();
+    bench.table.touch(A);
+    const tasks = { upsert: [{ desired: "running" }] };
+    expect(bench.update()).toMatchObject({ full: false, tasks, members: bench.change });
+  });
+
   it("are full until one is acknowledged", () => {
     const bench = new Bench();
     const { seq } = bench.due();

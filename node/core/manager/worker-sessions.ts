@@ -389,6 +389,11 @@ export class SessionTable {
       if (!session.sent.tasks.has(task)) session.running.delete(task);
     }
     session.strays.clear();
+    // A removed node may have left containers on the worker's machine. The worker must learn of the
+    // removal and end them before it starts a task that may use their data.
+    const startsTasks = sections?.tasks?.upsert.some(({ desired }) => desired === "running");
+    const hasMembers =
+      full || newMembers || (startsTasks === true && this.#members.isBehind(session.members));
     return {
       kind: "session-update",
       session: session.session,
@@ -399,7 +404,7 @@ export class SessionTable {
       joinSecret: state.joinSecret,
       ...sections,
       ...(overlay === null ? {} : { overlay }),
-      members: full || newMembers ? this.#members.changeFor(session.members, full, now) : null,
+      members: hasMembers ? this.#members.changeFor(session.members, full, now) : null,
     };
   }
 }
