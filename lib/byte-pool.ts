@@ -1,20 +1,27 @@
 const POOL_BYTES = 32 * 1024;
 const MAX_POOLED_BYTES = POOL_BYTES / 8;
 
-let pool = new ArrayBuffer(POOL_BYTES);
-let usedBytes = 0;
+/** Returns bytes that are all zero. No byte is handed out twice. */
+export type Allocate = (length: number) => Uint8Array;
 
 /**
- * Returns bytes that are all zero. Small arrays share a buffer, because a buffer of its own costs
- * more than encoding a log entry. No byte is handed out twice. An array keeps its whole buffer in
- * memory, so copy what must stay for long.
+ * Makes a pool whose small arrays share a buffer, because a buffer of its own costs more than
+ * encoding a log entry. An array keeps its whole buffer in memory, so arrays that stay for long
+ * need a pool of their own.
  */
-export function allocate(length: number): Uint8Array {
-  if (length > MAX_POOLED_BYTES) return new Uint8Array(length);
-  if (usedBytes + length > POOL_BYTES) {
-    pool = new ArrayBuffer(POOL_BYTES);
-    usedBytes = 0;
-  }
-  usedBytes += length;
-  return new Uint8Array(pool, usedBytes - length, length);
+export function bytePool(): Allocate {
+  let pool = new ArrayBuffer(POOL_BYTES);
+  let usedBytes = 0;
+  return (length) => {
+    if (length > MAX_POOLED_BYTES) return new Uint8Array(length);
+    if (usedBytes + length > POOL_BYTES) {
+      pool = new ArrayBuffer(POOL_BYTES);
+      usedBytes = 0;
+    }
+    usedBytes += length;
+    return new Uint8Array(pool, usedBytes - length, length);
+  };
 }
+
+/** The pool for bytes that are sent or written, and then dropped. */
+export const allocate: Allocate = bytePool();

@@ -6,7 +6,7 @@ it("texts of any length keep their bytes while later texts share the pool", () =
   const unit = fc.constantFrom("a", "plain text ", "é", "€", "😀", "\uD800");
   const text = fc.tuple(unit, fc.nat(5_000), unit).map(([a, count, b]) => a.repeat(count) + b);
   const property = fc.property(fc.array(text, { maxLength: 40, size: "max" }), (texts) => {
-    const encoded = texts.map(utf8Bytes);
+    const encoded = texts.map((each) => utf8Bytes(each));
     expect(encoded.map(utf8Text)).toEqual(texts.map((each) => each.toWellFormed()));
   });
   fc.assert(property, { seed: 1, numRuns: 30 });

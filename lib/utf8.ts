@@ -1,12 +1,12 @@
-import { allocate } from "./byte-pool.ts";
+import { type Allocate, allocate } from "./byte-pool.ts";
 
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { fatal: true });
 
-/** Returns a text in UTF-8. The result may share its buffer: see `allocate`. */
-export function utf8Bytes(text: string): Uint8Array {
+/** Returns a text in UTF-8. The result may share its buffer: see `bytePool`. */
+export function utf8Bytes(text: string, pool: Allocate = allocate): Uint8Array {
   // Most texts are ASCII, and have one byte for each character.
-  const bytes = allocate(text.length);
+  const bytes = pool(text.length);
   return ENCODER.encodeInto(text, bytes).read === text.length ? bytes : ENCODER.encode(text);
 }
 
