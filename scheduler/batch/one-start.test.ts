@@ -198,3 +198,24 @@ test("a node that joins again without its data does not get its work again", () 
   cluster.after(100);
   expect([cluster.shown.state, cluster.count]).toEqual(["failed", 1]);
 });
+
+test.each(["before", "after"])(
+  "the automatic rollback of an update that came %s the failure starts no work again",
+  (when) => {
+    const update = { order: "stop-first", failureAction: "rollback" } as const;
+    const web = serviceSpec("web", { update });
+    const cluster = new Billing(2, {}, web);
+    const fail = (task: Task) => cluster.report(task, "failed", { exitCode: 1, attempts: 1 });
+    cluster.report(cluster.task("j", "web", 1), "running");
+    if (when === "after") fail(cluster.first);
+    cluster.put("j", cluster.service, { ...web, image: "v2" });
+    cluster.after(1);
+    fail(cluster.task("j", "work", 1));
+    const { count } = cluster;
+    cluster.report(cluster.task("j", "web", 1), "stopped");
+    cluster.after(1);
+    fail(cluster.task("j", "web", 1));
+    cluster.after(10);
+    expect([cluster.state.jobs.get("j")?.version, cluster.count]).toEqual([3, count]);
+  },
+);

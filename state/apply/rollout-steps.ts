@@ -1,3 +1,4 @@
+import { startsOnce } from "../one-start.ts";
 import type { PlanAction } from "../command.ts";
 import { withoutMissing } from "../dependencies.ts";
 import type { Job } from "../job.ts";
@@ -137,9 +138,17 @@ function rollBack(
   const serviceVersions = { ...job.serviceVersions };
   for (const name of names) serviceVersions[name] = version;
   const times = { updatedAtMs: change.timeMs, modifiedIndex: change.index };
-  const next = { ...job, ...times, version, spec, serviceVersions };
+  const next = { ...withoutSecondStarts(tables, job), ...times, version, spec, serviceVersions };
   const started = startRollouts(tables, job, next, { kind: "rollback", failure }, change);
   const message = `version ${version} rolls ${failure.service} back to version ${from.version}, because slot ${failure.slot} has failed`;
   tables.putJob(started, change, null, message);
   return true;
+}
+
+/** Keeps a version that no user has asked for from starting work without retries again. */
+function withoutSecondStarts({ cluster }: Tables, job: Job): Job {
+  const once = job.spec.services.filter(startsOnce);
+  if (cluster.featureLevel < 2 || once.length === 0) return job;
+  const kept = once.map(({ name }) => [name, job.serviceVersions[name] ?? 0] as const);
+  return { ...job, retryVersions: { ...job.retryVersions, ...Object.fromEntries(kept) } };
 }
