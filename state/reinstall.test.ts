@@ -161,3 +161,15 @@ describe("an at-most-one task of the old node", () => {
     expect(cluster.state.nodes.has(OLD)).toBe(true);
   });
 });
+
+it.each(["ready", "down"] as const)(
+  "a public address tells a machine from a %s namesake with the same private address",
+  (liveness) => {
+    const addresses = [ADDRESS, "/ip4/203.0.113.9/tcp/7400"];
+    const cluster = withOld({ addresses: [ADDRESS] });
+    cluster.admitWith("b", { featureLevel: 2, name: "n3", addresses });
+    cluster.liveness("b", "down");
+    cluster.liveness("old", liveness);
+    expect(findPredecessor(cluster.state.nodes, n3({ addresses }))?.id).toBe(idOf("b"));
+  },
+);

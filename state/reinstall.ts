@@ -12,14 +12,20 @@ export function findPredecessor(
 ): NodeRecord | undefined {
   const members = [...nodes.values()];
   // Many machines may have the same address, for example on the bridge of a hypervisor.
-  const isOnlyOf = (node: NodeRecord, address: string): boolean =>
-    node.addresses.includes(address) &&
-    !members.some(
-      (other) => other !== node && other.liveness === "ready" && other.addresses.includes(address),
-    );
-  const found = members
-    .filter((node) => node.name === name || isOwnName(node, name))
-    .filter((node) => addresses.some((address) => isOnlyOf(node, address)));
+  const ownersAmong = (rivals: readonly NodeRecord[]): NodeRecord[] =>
+    members
+      .filter((node) => node.name === name || isOwnName(node, name))
+      .filter((node) =>
+        addresses.some(
+          (address) =>
+            node.addresses.includes(address) &&
+            !rivals.some((other) => other !== node && other.addresses.includes(address)),
+        ),
+      );
+  // An address that no other member has says more than one that is shared with a down member.
+  const sure = ownersAmong(members);
+  const found =
+    sure.length > 0 ? sure : ownersAmong(members.filter(({ liveness }) => liveness === "ready"));
   return found.find((node) => node.name === name) ?? found.at(-1);
 }
 

@@ -85,7 +85,7 @@ function replacedNode(
   if (node?.liveness !== "down") return undefined;
   // No lease ends such a task, so its slot waits until a user removes the node.
   const mayRunTwice = ({ state, spec, job, service }: Task): boolean =>
-    state === "lost" &&
+    (state === "lost" || !isTerminal(state)) &&
     (spec.partition !== "at-most-one" || node.engineLostAtMs !== null) &&
     tables.jobs.rows
       .get(job)
