@@ -130,7 +130,7 @@ export class WorkerOutputs {
 /** What a report may say before it is durable: a task that has ended is no longer seen running. */
 function withoutEnd(report: TaskReport): readonly TaskReport[] {
   if (!isTerminal(report.state)) return [report];
-  if (report.attempts === 0) return [];
+  if (report.state === "rejected" || report.attempts === 0) return [];
   const unended = { ...report, state: "running", exitCode: null, finishedAtMs: null } as const;
   return [{ ...unended, healthy: false, pause: "unseen", message: UNSAVED }];
 }
