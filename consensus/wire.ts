@@ -1,4 +1,4 @@
-import { allocate } from "../lib/byte-pool.ts";
+import { allocate, allocateForLog } from "../lib/byte-pool.ts";
 import { utf8Bytes, utf8Text } from "../lib/utf8.ts";
 import type { Entry, Message } from "./message.ts";
 
@@ -103,6 +103,13 @@ class Reader {
     this.#at += length;
     return this.#bytes.subarray(this.#at - length, this.#at);
   }
+  /** Copies the bytes, so that the log does not keep the frame in memory. */
+  kept(length: number): Uint8Array {
+    const raw = this.raw(length);
+    const copy = allocateForLog(length);
+    copy.set(raw);
+    return copy;
+  }
   end(): void {
     if (this.#at !== this.#bytes.length) throw new RangeError("The message is too long");
   }
@@ -202,7 +209,7 @@ function encodeBody(out: Writer, m: Message): void {
 
 /**
  * Returns null if the kind of message is unknown or a raft id is 0. Throws a RangeError if the
- * bytes are invalid in another way. Entries are views into the frame, so it must not change.
+ * bytes are invalid in another way.
  */
 export function decodeRaft(frame: Uint8Array): RaftFrame | null {
   const input = new Reader(frame);
@@ -271,7 +278,7 @@ function decodeAppend(input: Reader, header: { from: number; to: number; term: n
   for (let i = 0; i < count; i++) {
     const term = input.count();
     const kind = ENTRY_KINDS[input.u8()];
-    const data = input.raw(input.u32());
+    const data = input.kept(input.u32());
     if (kind === undefined || term < termBefore || term > header.term) {
       throw new RangeError("An entry has an unknown kind or an impossible term");
     }

@@ -9,7 +9,7 @@ export type Allocate = (length: number) => Uint8Array;
  * encoding a log entry. An array keeps its whole buffer in memory, so arrays that stay for long
  * need a pool of their own.
  */
-export function bytePool(): Allocate {
+function bytePool(): Allocate {
   let pool = new ArrayBuffer(POOL_BYTES);
   let usedBytes = 0;
   return (length) => {
@@ -25,3 +25,6 @@ export function bytePool(): Allocate {
 
 /** The pool for bytes that are sent or written, and then dropped. */
 export const allocate: Allocate = bytePool();
+
+/** The pool for the data of log entries. */
+export const allocateForLog: Allocate = bytePool();

@@ -3,7 +3,7 @@ import { type Allocate, allocate } from "./byte-pool.ts";
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder("utf-8", { fatal: true });
 
-/** Returns a text in UTF-8. The result may share its buffer: see `bytePool`. */
+/** Returns a text in UTF-8. The result may share its buffer: see byte-pool.ts. */
 export function utf8Bytes(text: string, pool: Allocate = allocate): Uint8Array {
   // Most texts are ASCII, and have one byte for each character.
   const bytes = pool(text.length);

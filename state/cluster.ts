@@ -3,7 +3,7 @@ import type { ChangeReader } from "../lib/change-log.ts";
 import { type Fault, fault } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { RollingHash } from "../lib/rolling-hash.ts";
-import { bytePool } from "../lib/byte-pool.ts";
+import { allocateForLog } from "../lib/byte-pool.ts";
 import { utf8Bytes, utf8Text } from "../lib/utf8.ts";
 import type { Allocation } from "./allocation.ts";
 import {
@@ -470,11 +470,9 @@ function dispatch(tables: Tables, command: Command, change: Change): Outcome {
   }
 }
 
-const ENTRY_POOL = bytePool();
-
 /** Returns the bytes of a log entry: JSON in UTF-8. */
 export function encodeEnvelope(envelope: Envelope): Uint8Array {
-  return utf8Bytes(JSON.stringify(envelope), ENTRY_POOL);
+  return utf8Bytes(JSON.stringify(envelope), allocateForLog);
 }
 
 /**
