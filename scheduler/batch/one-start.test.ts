@@ -219,3 +219,17 @@ test.each(["before", "after"])(
     expect([cluster.state.jobs.get("j")?.version, cluster.count]).toEqual([3, count]);
   },
 );
+
+test.each([
+  { kind: "job-stop", job: "j", service: "web" },
+  { kind: "service-remove", job: "j", service: "web", createdVersion: 1 },
+] as const)("a $kind of another service starts no failed work again", (command) => {
+  const cluster = new Billing(2, {}, serviceSpec("web"));
+  cluster.put("j", cluster.service, serviceSpec("web", { replicas: 2 }));
+  cluster.after(1);
+  cluster.report(cluster.first, "failed", { exitCode: 1, attempts: 1, finishedAtMs: cluster.now });
+  cluster.after(1);
+  expect(cluster.apply(command).kind).toBe("done");
+  cluster.after(10);
+  expect(cluster.count).toBe(1);
+});

@@ -15,6 +15,7 @@ import { checkModes } from "./mode-change.ts";
 import { isUnknown } from "../engine.ts";
 import { mustOutlast } from "../dependencies.ts";
 import { checkGuessedName } from "./guessed-name.ts";
+import { withoutSecondStarts } from "./one-start.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { type NewVersion, pinFiles } from "./pins.ts";
 import { settlePaths } from "./relative-paths.ts";
@@ -303,7 +304,8 @@ export function applyJobStop(
   if (stopped.length === job.stopped.length) {
     return { kind: "done", changed: false, version: job.version };
   }
-  const next: Job = { ...job, stopped, updatedAtMs: change.timeMs, modifiedIndex: change.index };
+  const times = { updatedAtMs: change.timeMs, modifiedIndex: change.index };
+  const next: Job = { ...withoutSecondStarts(tables, job), stopped, ...times };
   const message = service === null ? "stopped" : `service ${service} was stopped`;
   tables.putJob(next, change, service, message);
   const reason = `${service === null ? "its job" : "its service"} was stopped`;

@@ -1,5 +1,6 @@
+import type { Job } from "../job.ts";
 import type { NodeRecord } from "../node-record.ts";
-import { mayHaveBegun } from "../one-start.ts";
+import { mayHaveBegun, startsOnce } from "../one-start.ts";
 import type { Change, Tables } from "../tables.ts";
 import { isTerminal, type Task } from "../task.ts";
 import { openRuns, timetableKey } from "../timetable.ts";
@@ -21,4 +22,12 @@ export function outlastsRun(tables: Tables, task: Task): boolean {
   if (task.run === undefined || !isIrreplaceable(tables, task)) return false;
   const timetable = tables.timetables.rows.get(timetableKey(task.job, task.service));
   return !openRuns(timetable).some(({ number }) => number === task.run);
+}
+
+/** Prepares a job for a change that does not ask to start its work without retries again. */
+export function withoutSecondStarts({ cluster }: Tables, job: Job): Job {
+  const once = job.spec.services.filter(startsOnce);
+  if (cluster.featureLevel < 2 || once.length === 0) return job;
+  const kept = once.map(({ name }) => [name, job.serviceVersions[name] ?? 0] as const);
+  return { ...job, retryVersions: { ...job.retryVersions, ...Object.fromEntries(kept) } };
 }

@@ -1,4 +1,3 @@
-import { startsOnce } from "../one-start.ts";
 import type { PlanAction } from "../command.ts";
 import { withoutMissing } from "../dependencies.ts";
 import type { Job } from "../job.ts";
@@ -10,6 +9,7 @@ import type { Change, Tables } from "../tables.ts";
 import type { Task } from "../task.ts";
 import { joinOverlay } from "./job-overlay.ts";
 import { stopTask } from "./jobs.ts";
+import { withoutSecondStarts } from "./one-start.ts";
 import { startRollouts } from "./rollout-start.ts";
 import { checkSwarmNames } from "./swarm-names.ts";
 
@@ -143,12 +143,4 @@ function rollBack(
   const message = `version ${version} rolls ${failure.service} back to version ${from.version}, because slot ${failure.slot} has failed`;
   tables.putJob(started, change, null, message);
   return true;
-}
-
-/** Keeps a version that no user has asked for from starting work without retries again. */
-function withoutSecondStarts({ cluster }: Tables, job: Job): Job {
-  const once = job.spec.services.filter(startsOnce);
-  if (cluster.featureLevel < 2 || once.length === 0) return job;
-  const kept = once.map(({ name }) => [name, job.serviceVersions[name] ?? 0] as const);
-  return { ...job, retryVersions: { ...job.retryVersions, ...Object.fromEntries(kept) } };
 }

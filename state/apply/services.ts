@@ -19,6 +19,7 @@ import { checkScale, replicasOfStep } from "./job-verbs.ts";
 import { stopTask } from "./jobs.ts";
 import { checkModes } from "./mode-change.ts";
 import { checkExternal, missingNetwork } from "./networks.ts";
+import { withoutSecondStarts } from "./one-start.ts";
 import { refused } from "./outcomes.ts";
 import { pinFiles } from "./pins.ts";
 import { startRollouts } from "./rollout-start.ts";
@@ -118,7 +119,7 @@ function applyServiceRemove(
   const spec = { name: job, services };
   const problem = checkSpec(old, spec);
   if (problem !== null) return refused(problem);
-  const next = nextVersion(old, spec, name, change);
+  const next = nextVersion(withoutSecondStarts(tables, old), spec, name, change);
   const { version } = next;
   const rollouts = old.rollouts?.filter(({ service }) => service !== name) ?? [];
   const removed = removeTasks(tables, next, [name], change);
@@ -144,7 +145,7 @@ function putService(tables: Tables, draft: Draft, change: Change): Outcome {
   }
   const before = serviceIn(old.spec, name);
   const after = serviceIn(spec, name) ?? service;
-  const next = nextVersion(old, spec, name, change);
+  const next = nextVersion(withoutSecondStarts(tables, old), spec, name, change);
   const { version } = next;
   // As in Swarm, a task that has completed runs again after its service was scaled to 0.
   const isRevived =
