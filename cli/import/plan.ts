@@ -109,8 +109,8 @@ function planServices(
       id: Id,
       name: Name,
       settings: {
-        ...(Internal && { isInternal: true }),
-        ...(Attachable && { isAttachable: true }),
+        ...(Internal && { isInternal: true as const }),
+        ...(Attachable && { isAttachable: true as const }),
       },
     }),
   );

@@ -297,8 +297,8 @@ class Replacements {
   }
 
   /**
-   * Begins to replace the task of a slot. Returns a failure if an update fits on no node, and `held`
-   * if the promised healthy count forbids it.
+   * Begins to replace the task of a slot. Returns a failure if an update fits on no node, and
+   * `held` if the promised healthy count forbids it.
    */
   #begin(
     slot: Slot,

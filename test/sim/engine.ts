@@ -34,7 +34,7 @@ export class EngineLink {
   #statuses = new LastStatuses();
   #isListed = false;
   #hasListedNothing = false;
-  /** The tasks that the node's process has found on its disk, created, or heard of from the engine. */
+  /** The tasks that the node's process knows from its disk, its own steps or the engine. */
   #known = new Set<TaskId>();
   /** The steps that wait for an engine that hangs. */
   readonly #held: Set<() => void> = new Set();
