@@ -162,6 +162,12 @@ describe("an at-most-one task of the old node", () => {
   });
 });
 
+it("a number that a user gave is part of the name", () => {
+  const cluster = withOld({ name: "web-2" });
+  cluster.liveness("old", "down");
+  expect(findPredecessor(cluster.state.nodes, n3({ name: "web" }))).toBeUndefined();
+});
+
 it.each(["ready", "down"] as const)(
   "a public address tells a machine from a %s namesake with the same private address",
   (liveness) => {

@@ -1,4 +1,4 @@
-import { DEFAULT_DATACENTER, isOwnName, type NodeFacts, type NodeRecord } from "./node-record.ts";
+import { DEFAULT_DATACENTER, type NodeFacts, type NodeRecord } from "./node-record.ts";
 
 /* The rules for a machine that has lost its data folder and joins as a new node (decision 0066). */
 
@@ -14,7 +14,7 @@ export function findPredecessor(
   // Many machines may have the same address, for example on the bridge of a hypervisor.
   const ownersAmong = (rivals: readonly NodeRecord[]): NodeRecord[] =>
     members
-      .filter((node) => node.name === name || isOwnName(node, name))
+      .filter((node) => node.name === name || node.declaredName === name)
       .filter((node) =>
         addresses.some(
           (address) =>

@@ -2,7 +2,7 @@ import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import type { NodeId } from "../ids.ts";
 import { edited } from "../maintenance.ts";
-import { isOwnName, type NodeRecord } from "../node-record.ts";
+import type { NodeRecord } from "../node-record.ts";
 import { nodeOfVolume } from "../indexes.ts";
 import type { Outcome } from "../outcome.ts";
 import type { Change, Tables } from "../tables.ts";
@@ -18,13 +18,14 @@ export function naming(
   old: NodeRecord | undefined,
   wanted: string,
 ): Pick<NodeRecord, "name" | "declaredName"> {
-  if (tables.cluster.featureLevel >= 2 && old !== undefined && isOwnName(old, wanted)) {
+  const remembers = tables.cluster.featureLevel >= 2;
+  if (remembers && old !== undefined && (old.declaredName ?? old.name) === wanted) {
     const { name, declaredName } = old;
     return declaredName === undefined ? { name } : { name, declaredName };
   }
   let name = wanted;
   for (let n = 2; (tables.nodeNamed(name)?.id ?? node) !== node; n++) name = `${wanted}-${n}`;
-  return { name };
+  return remembers && name !== wanted ? { name, declaredName: wanted } : { name };
 }
 
 /** Gives a node another name. Refused if constraints or commands could mean another node by it. */

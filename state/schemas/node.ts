@@ -146,7 +146,7 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
   emptyByMs: countSchema.optional(),
   /** The labels and datacenter in the node's own settings. Absent if no user has changed them. */
   declared: nodeFactsSchema.pick({ labels: true, datacenter: true }).optional(),
-  /** The name that the node had by its own settings. Absent if no user has renamed the node. */
+  /** The name in the node's own settings, if the node was renamed or got a number. */
   declaredName: since(2, uniqueNodeNameSchema.optional()),
   /** The last change of the labels, the availability or the title. */
   edit: z.object({ index: countSchema, atMs: countSchema, title: nodeTitleSchema }).optional(),
