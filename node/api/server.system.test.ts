@@ -43,7 +43,7 @@ let server: ApiServer;
 let remote: Pool;
 
 beforeEach(async () => {
-  server = await ApiServer.start({ host: "127.0.0.1", port: 0 });
+  server = await ApiServer.start({ host: "127.0.0.1", port: 0 }, 2);
   remote = new Pool(server.api.addresses.url ?? "");
 });
 
@@ -104,6 +104,7 @@ test("every answer matches its schema in the document", async () => {
   const paths: Record<string, Example> = {
     getNetwork: { path: "/v1/networks/shop_default" },
     labelNode: { path: "/v1/nodes/a/labels", body: { labels: { disk: "ssd", old: null } } },
+    renameNode: { path: "/v1/nodes/a/rename", body: { name: "a" } },
     adoptVolume: { path: "/v1/nodes/a/volumes", body: { volume: "old", slot: 1, job: "shop" } },
     rebalance: { path: "/v1/rebalance", body: { tasks: [id] } },
     putJoinToken: { path: "/v1/nodes/token", body: { secret: "A".repeat(43) } },
