@@ -395,7 +395,8 @@ function hashOf(command: Command): number {
   // A repeated request is the same write, even if a tag has moved, another node takes it, or the
   // node that a join replaces is gone by now.
   const added = { images: undefined, caller: undefined, replaces: undefined };
-  hash.add(JSON.stringify({ ...command, ...added }));
+  const hasAdded = "images" in command || "caller" in command || "replaces" in command;
+  hash.add(JSON.stringify(hasAdded ? { ...command, ...added } : command));
   return hash.number();
 }
 

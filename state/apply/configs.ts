@@ -169,8 +169,8 @@ export function putVersion(
     job,
     version,
     data,
-    ...(labels === undefined ? {} : { labels }),
-    ...(firstVersion === undefined ? {} : { firstVersion }),
+    labels,
+    firstVersion,
     older:
       old === undefined || !keepsOld
         ? []

@@ -8,12 +8,12 @@ import type { Task } from "../task.ts";
  * containers have them in their labels.
  */
 
-const SEEDS = [0x811c9dc5, 0x9e3779b9, 0x7f4a7c15, 0x2545f491, 0x68e31da4];
+const SEEDS = Int32Array.of(0x811c9dc5, 0x9e3779b9, 0x7f4a7c15, 0x2545f491, 0x68e31da4);
 const DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz";
-/** The values of the places of a seed's digits. */
-const PLACES = [1_679_616, 46_656, 1_296, 36, 1];
-const PLACES_END = 60_466_176;
-const DIGITS_PER_SEED = PLACES.length;
+const DIGITS_PER_SEED = 5;
+/** The working space of `idOf`. */
+const hashes = new Int32Array(SEEDS.length);
+const digits = Array.from({ length: SEEDS.length * DIGITS_PER_SEED }, () => 0);
 
 export function swarmClusterId(clusterId: string): string {
   return idOf(`cluster ${clusterId}`);
@@ -63,25 +63,25 @@ function marked(kind: string, id: string): string {
 
 /**
  * Each seed gives the last digits of one hash. Every log holder runs this for each event, so it
- * avoids `toString(36)` and string iterators, which are slow.
+ * allocates only the result, and avoids `toString(36)` and string iterators, which are slow.
  */
 function idOf(text: string): string {
-  const points: number[] = [];
+  hashes.set(SEEDS);
   for (let at = 0; at < text.length; at++) {
     const point = text.codePointAt(at) ?? 0;
-    points.push(point);
     if (point > 0xffff) at++;
-  }
-  const digits: number[] = [];
-  for (const seed of SEEDS) {
-    let hash = seed | 0;
-    for (const point of points) {
-      hash = Math.imul(hash ^ point, 0x85ebca6b);
+    for (let seed = 0; seed < hashes.length; seed++) {
+      let hash = Math.imul((hashes[seed] ?? 0) ^ point, 0x85ebca6b);
       hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-      hash ^= hash >>> 16;
+      hashes[seed] = hash ^ (hash >>> 16);
     }
-    const rest = (hash >>> 0) % PLACES_END;
-    for (const place of PLACES) digits.push(DIGITS.charCodeAt(((rest / place) | 0) % 36));
+  }
+  for (let seed = 0; seed < hashes.length; seed++) {
+    let rest = (((hashes[seed] ?? 0) >>> 0) % DIGITS.length ** DIGITS_PER_SEED) | 0;
+    for (let place = DIGITS_PER_SEED - 1; place >= 0; place--) {
+      digits[seed * DIGITS_PER_SEED + place] = DIGITS.charCodeAt(rest % DIGITS.length);
+      rest = (rest / DIGITS.length) | 0;
+    }
   }
   return String.fromCharCode(...digits);
 }
