@@ -92,7 +92,7 @@ export class ReadIndex {
     return done;
   }
 
-  /** Followers that have answered this round, and no more of them than a quorum needs. */
+  /** Returns as few of the followers that answered this round as a quorum needs. */
   #smallestQuorum(round: number): ReadonlySet<RaftId> {
     const s = this.#s;
     const answered = [...s.progress].filter(([id, { context }]) => id !== s.id && context >= round);
