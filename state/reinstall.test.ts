@@ -179,3 +179,62 @@ it.each(["ready", "down"] as const)(
     expect(findPredecessor(cluster.state.nodes, n3({ addresses }))?.id).toBe(idOf("b"));
   },
 );
+
+const at = (host: string): string => `/ip4/${host}/tcp/7400`;
+
+describe("a machine behind NAT", () => {
+  const [inner, next, outer, far] = [ADDRESS, at("10.0.0.4"), at("203.0.113.3"), at("192.0.2.3")];
+
+  // `had`: the old node's addresses after its first session. `was`: its admission's guesses.
+  it.each([
+    { what: "1:1 NAT", had: [inner, outer], was: [outer], same: true },
+    { what: "1:1 NAT, after a join at level 1", had: [inner, outer], same: true },
+    { what: "1:1 NAT, after a private join", had: [inner, outer], was: [], same: true },
+    { what: "a private join", had: [inner, outer], was: [outer], guessed: [], same: true },
+    { what: "a router that forwards nothing", had: [inner], was: [outer], same: true },
+    { what: "nothing known of the outside", had: [inner], same: true },
+    { what: "a neighbour", had: [next, outer], was: [outer], same: false },
+    { what: "another provider", had: [inner, far], same: false },
+    { what: "another router that forwards nothing", had: [inner], was: [far], same: false },
+    { what: "a namesake in the cluster's own network", had: [inner], was: [], same: false },
+  ])("$what: $same", ({ had, was, guessed = [outer], same }) => {
+    const cluster = clusterAtLevel(2, "n1");
+    const facts = n3({ addresses: [...had, ...(was ?? [])] });
+    const guesses = was === undefined ? {} : { guessed: was };
+    cluster.apply({ kind: "node-admit", node: OLD, facts, joinSecret: "", ...guesses });
+    cluster.apply({ kind: "node-facts", node: OLD, facts: n3({ addresses: had }) });
+    const joining = n3({ addresses: [inner, ...guessed] });
+    expect(findPredecessor(cluster.state.nodes, joining, guessed)?.id).toBe(same ? OLD : undefined);
+  });
+
+  it.each([
+    ["itself", inner, OLD],
+    ["a neighbour", next, undefined],
+  ])("is %s if a ready node has its other address too", (_what, address, expected) => {
+    const cluster = withOld({ addresses: [BRIDGE, inner, outer] });
+    cluster.admitWith("n2", { featureLevel: 2, addresses: [BRIDGE, inner] });
+    const joining = n3({ addresses: [BRIDGE, address, outer] });
+    expect(findPredecessor(cluster.state.nodes, joining, [outer])?.id).toBe(expected);
+  });
+});
+
+it("a public address of its own tells a machine from a namesake at another provider", () => {
+  const { nodes } = withOld({ addresses: [ADDRESS, at("203.0.113.3")] }).state;
+  expect(findPredecessor(nodes, n3({ addresses: [ADDRESS, at("192.0.2.3")] }))).toBeUndefined();
+  expect(findPredecessor(nodes, n3({ addresses: [at("10.9.9.9"), at("203.0.113.3")] }))?.id).toBe(
+    OLD,
+  );
+});
+
+it("a node cannot write the fields that identify its machine", () => {
+  const forged = { ...n3(), guessed: 5, declaredName: "n1" };
+  const cluster = withOld(forged);
+  const before = cluster.state.nodes.get(OLD);
+  cluster.apply({ kind: "node-facts", node: OLD, facts: forged });
+  for (const record of [before, cluster.state.nodes.get(OLD)])
+    expect([record?.name, record?.guessed, record?.declaredName]).toEqual([
+      "n3",
+      undefined,
+      undefined,
+    ]);
+});

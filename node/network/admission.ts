@@ -72,10 +72,12 @@ export async function admit(
   const { facts: said, attempt } = parsed.data;
   // The node may be unable to dial the manager. With these guesses the manager can dial the node.
   // The node's first session replaces them.
-  const addresses = [...said.addresses, ...guessesFrom(source, said.addresses)];
+  const guessed = guessesFrom(source, said.addresses);
+  const addresses = [...said.addresses, ...guessed];
   const facts = { ...said, addresses: addresses.slice(0, MAX_ADDRESSES) };
   const proved = Buffer.from(joinSecret).toString("base64url");
-  const command = { kind: "node-admit", node: joiner, facts, joinSecret: proved } as const;
+  const plain = { kind: "node-admit", node: joiner, facts, joinSecret: proved } as const;
+  const command = node.featureLevel >= 2 ? { ...plain, guessed } : plain;
   const response = await request({ kind: "write", key: `join-${attempt}`, command }, ADMIT_MS);
   if (response.kind === "refused") throw new OrchError(response.fault);
   const members = node.memberList.members.filter(({ id }) => id !== joiner);

@@ -10,6 +10,7 @@ import type { NodeFacts, NodeRecord } from "../node-record.ts";
 import type { Outcome } from "../outcome.ts";
 import { whyNoOverlay } from "../overlay/membership.ts";
 import { inheritance } from "../reinstall.ts";
+import { nodeFactsSchema, nodeRecordSchema } from "../schemas/node.ts";
 import { slotOfNode } from "../slots.ts";
 import type { Change, Tables } from "../tables.ts";
 import { isTerminal, type Task } from "../task.ts";
@@ -31,7 +32,7 @@ export function applyAdmit(
   command: CommandOf<"node-admit">,
   change: Change,
 ): Outcome {
-  const { facts } = command;
+  const facts = bareFacts(tables, command.facts);
   if (command.joinSecret !== tables.cluster.joinSecret) return refused(secretFault());
   const problem = checkFacts(tables, facts);
   if (problem !== null) return refused(problem);
@@ -53,6 +54,7 @@ export function applyAdmit(
     // The node may join again while its engine is away. It is still the same engine.
     engineId: facts.engineId ?? old?.engineId ?? null,
     ...naming(tables, command.node, earlier, facts.name),
+    ...(command.guessed === undefined ? {} : { guessed: command.guessed }),
     id: command.node,
     raftId: tables.nextRaftId(),
     ...(old === undefined ? {} : { firstRaftId: slotOfNode(old) }),
@@ -74,6 +76,15 @@ export function applyAdmit(
     endUnobserved(tables, task, "orphaned", `its node ${node.name} has joined again`, change);
   adoptData(tables, node, change);
   return CHANGED;
+}
+
+/** Facts keep fields that this version does not know, so a node could fill in its own record. */
+function bareFacts(tables: Tables, facts: NodeFacts): NodeFacts {
+  if (tables.cluster.featureLevel < 2) return facts;
+  const bare = { ...facts };
+  for (const key of Object.keys(nodeRecordSchema.shape))
+    if (!Object.hasOwn(nodeFactsSchema.shape, key)) Reflect.deleteProperty(bare, key);
+  return bare;
 }
 
 /** Returns the node that an admission replaces, if it is still down and may be removed. */
@@ -156,12 +167,17 @@ export function applyFacts(
   // While its engine does not answer, a node cannot report the engine's id. Keep the old id, which
   // is still valid.
   const engineId = command.facts.engineId ?? old.engineId;
-  const facts = withSubnet(tables, old, { ...command.facts, ...names, engineId });
+  const facts = withSubnet(tables, old, {
+    ...bareFacts(tables, command.facts),
+    ...names,
+    engineId,
+  });
   const first = old.firstRaftId === undefined ? {} : { firstRaftId: old.firstRaftId };
   const lives = { ...first, liveness, livenessAtMs, livenessIndex, downs };
   const departure = { leaving, removing };
   const times = { ...engineLoss(old, facts, change), joinedAtMs, admittedIndex, modifiedIndex };
-  const kept = { ...knownVolumes(old, facts, change), ...userSettings(old, facts) };
+  const guessed = old.guessed === undefined ? {} : { guessed: old.guessed };
+  const kept = { ...knownVolumes(old, facts, change), ...userSettings(old, facts), ...guessed };
   const next: NodeRecord = { ...facts, ...kept, id, raftId, ...lives, ...departure, ...times };
   if (same(old, next)) return UNCHANGED;
   const message = describeOverlay(tables, old, next) ?? describeChange(old, next);

@@ -5,7 +5,7 @@ import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
 import { since } from "./levels.ts";
-import { labelChangeSchema, nodeFactsSchema, nodeTitleSchema } from "./node.ts";
+import { addressesSchema, labelChangeSchema, nodeFactsSchema, nodeTitleSchema } from "./node.ts";
 import { volumeRecordSchema } from "./volume.ts";
 import { timetableSchema } from "./batch.ts";
 import { claimSchema } from "./device.ts";
@@ -256,6 +256,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     node: nodeIdSchema,
     facts: nodeFactsSchema,
     joinSecret: text,
+    /** Those of the addresses in `facts` that were guessed from the source of the connection. */
+    guessed: since(2, addressesSchema.optional()),
     /** The node that ran on this machine before it was reinstalled. The manager sets this. */
     replaces: since(2, nodeIdSchema.optional()),
   }),

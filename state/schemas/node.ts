@@ -148,6 +148,8 @@ export const nodeRecordSchema = nodeFactsSchema.extend({
   declared: nodeFactsSchema.pick({ labels: true, datacenter: true }).optional(),
   /** The name in the node's own settings, if the node was renamed or got a number. */
   declaredName: since(2, uniqueNodeNameSchema.optional()),
+  /** The addresses that were guessed at the admission. Empty without NAT, and absent if unknown. */
+  guessed: since(2, addressesSchema.optional()),
   /** The last change of the labels, the availability or the title. */
   edit: z.object({ index: countSchema, atMs: countSchema, title: nodeTitleSchema }).optional(),
   /** What users have set or removed. The node's own settings cannot change it. */

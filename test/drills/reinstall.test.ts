@@ -1,5 +1,7 @@
 import { beforeAll, expect, test } from "vitest";
 import type { NodeView } from "../../node/core/views/types.ts";
+import { machinesIn, publicHost, TWO_PROVIDERS } from "../fixtures/layouts.ts";
+import type { Machine } from "../fixtures/machine.ts";
 import { IMAGE, server } from "../fixtures/machine-image.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 
@@ -76,3 +78,25 @@ test("a new name outlasts a restart, and the command names the services that nee
   await expect.poll(() => one.sh("orch node label store"), SLOW).toContain("restarted=yes");
   await whole("store");
 }, 240_000);
+
+/** The third machine has the private address of the first, and the second has another one. */
+test("behind 1:1 NAT, only the same machine takes over a name", async () => {
+  const { machines: hidden } = await machinesIn(TWO_PROVIDERS);
+  const [first, second, third] = [hidden.at(1), hidden.at(2), hidden.at(3)];
+  await second.sh("orch node init --detach");
+  const { token } = await second.get<{ token: string }>("/v1/nodes/token");
+  const command = `orch node join ${publicHost(second)} --name web --no-vote --detach --token -`;
+  const join = async (machine: Machine): Promise<string> => machine.sh(`${command} 2>&1`, token);
+  const web = (): Promise<NodeView> => second.get<NodeView>("/v1/nodes/web");
+  await join(third);
+  await second.sh("orch node label web disk=ssd");
+  const { id } = await web();
+  await third.sh("orch node stop; rm -r orch");
+
+  expect(await join(first)).toContain("is named web-2");
+  expect(await web()).toMatchObject({ id });
+
+  expect(await join(third)).toContain("This machine was the node web before");
+  await expect.poll(web, SLOW).toMatchObject({ status: "ready", labels: { disk: "ssd" } });
+  await second.run("shop", { services: { web: server(null, { deploy: { mode: "global" } }) } });
+}, 300_000);

@@ -17,7 +17,7 @@ export function admissionFor(
   now: Millis,
 ): Admit | null {
   if (state.featureLevel < 2 || state.nodes.has(plain.node)) return plain;
-  const predecessor = findPredecessor(state.nodes, plain.facts);
+  const predecessor = findPredecessor(state.nodes, plain.facts, plain.guessed);
   if (predecessor === undefined) return plain;
   const verdict = liveness.settle(predecessor, now);
   if (verdict === "open") return null;
