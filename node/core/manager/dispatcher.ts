@@ -142,7 +142,7 @@ export class Dispatcher implements ManagerPart {
     const inFlight = this.#factsInFlight.get(from) ?? 0;
     // A subnet may have become free since the node last asked for one.
     const lacksSubnet = facts.overlay?.kind === "on" && record.subnet === undefined;
-    if (inFlight > 0 || lacksSubnet || !sameFacts(record, facts)) {
+    if (inFlight > 0 || lacksSubnet || !sameFacts(record, facts, replica.state.featureLevel)) {
       const outcome = proposals.propose({ kind: "node-facts", node: from, facts }, now, () =>
         this.#factsInFlight.set(from, (this.#factsInFlight.get(from) ?? 0) - 1),
       );
