@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { LocalView, NodeView } from "../../node/core/views/types.ts";
 import { machinesIn, ONE_TO_ONE_NAT, publicHost } from "../fixtures/layouts.ts";
 import type { Machine } from "../fixtures/machine.ts";
@@ -71,3 +71,26 @@ test("a firewall that lets only the join through", async () => {
   await two.sh("nft delete table ip wall");
   await expect.poll(() => two.log("orch"), patient).toContain("has found its manager");
 }, 200_000);
+
+test("a new node behind NAT joins a cluster of the release 42d1f2c", async () => {
+  const old = `${await releaseFolder("42d1f2c")}/bin/orch`;
+  const { machines } = await machinesIn(ONE_TO_ONE_NAT);
+  const [one, two, three] = [machines.at(1), machines.at(2), machines.at(3)];
+  await one.sh(`${old} node init --detach --advertise ${publicHost(one)}:7400`);
+  const join = `node join ${publicHost(one)} --detach --token ${await tokenOf(one)}`;
+  await two.sh(`${old} ${join} --advertise ${publicHost(two)}:7400`);
+  await three.sh(`orch ${join}`);
+  const ids = await Promise.all(machines.all.map(async (each) => (await local(each)).id));
+  await expect
+    .poll(() => statuses(one), patient)
+    .toEqual(ids.map((id) => `${id} ready voter`).toSorted());
+  await three.run("shop", { services: { web: server(three, { ports: ["8080:80"] }) } });
+  for (const machine of machines.all) {
+    const page = (): Promise<string> => machines.client.fetch(`${publicHost(machine)}:8080`);
+    await expect.poll(page, patient).toContain("shop.web on m3");
+  }
+  await one.sh(`${old} node stop`);
+  const services = { idle: server(null, { deploy: { replicas: 0 } }) };
+  for (const machine of [two, three])
+    await vi.waitFor(() => machine.put(`after-${machine.name}`, { services }), patient);
+}, 400_000);
