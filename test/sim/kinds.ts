@@ -14,6 +14,9 @@ import { Violation } from "./violation.ts";
 /** The job with a global service, batch services with and without retries, and a schedule. */
 export const KINDS = "kinds";
 
+/** How often the schedule begins a run. It also does so in a healed cluster. */
+export const RUN_EVERY_S = 6;
+
 export function withKinds(prng: Prng): JobSpec {
   const restart = { condition: "any", delayMs: 500, maxAttempts: null, windowMs: 5000 } as const;
   const stamp = prng.uint32();
@@ -38,7 +41,7 @@ export function withKinds(prng: Prng): JobSpec {
     serviceSpec("work", { ...work, ...(isLimited && { replicas: 3, maxConcurrent: 2 }) }),
     serviceSpec("cron", {
       ...batch(),
-      schedule: every(6, { overlap }),
+      schedule: every(RUN_EVERY_S, { overlap }),
       ...(stamp % 2 === 0 && once),
     }),
     serviceSpec("invoice", {
@@ -63,7 +66,7 @@ export function withBilling(prng: Prng): JobSpec {
     partition: prng.chance(150) ? "at-most-one" : "at-least-one",
     restart,
   });
-  const schedule = every(6, { overlap: prng.pick(["skip", "wait", "replace"] as const) });
+  const schedule = every(RUN_EVERY_S, { overlap: prng.pick(["skip", "wait", "replace"] as const) });
   const services = [
     serviceSpec("invoice", { ...work(20_000), type: "batch", replicas: 4 }),
     serviceSpec("local", { ...work(20_000), type: "system-batch" }),

@@ -1,6 +1,7 @@
 import { Prng } from "../../lib/prng.ts";
 import { LOG_BOUNDS, RAFT_BOUNDS, REPLACE_AFTER_MS } from "../../node/core/timing.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
+import { RUN_EVERY_S } from "./kinds.ts";
 
 /** The options of a run. The seed determines all of them, and switches some faults off. */
 export interface SimOptions {
@@ -238,7 +239,31 @@ export function drawOptions(seed: number): SimOptions {
     losesFolder: seed % 3 === 0,
     removesJobs: prng.chance(500),
   };
-  return options.rareEveryMs === null ? options : slowDown(prng, options);
+  return carryingSchedules(options.rareEveryMs === null ? options : slowDown(prng, options));
+}
+
+/** A task of a run reports up to five states, each in an entry of about this size. */
+const REPORTS_PER_TASK = 5;
+const REPORT_BYTES = 400;
+
+/**
+ * Widens the limits of replication until they carry twice what the schedules write. A schedule can
+ * have a task on every node, and it never pauses. With less room, a learner would never catch up.
+ */
+function carryingSchedules(options: SimOptions): SimOptions {
+  if (!options.hasKinds) return options;
+  const { nodes, delayMs, syncMs, logBounds } = options;
+  // An entry travels, waits for the write in progress, is written, and its answer travels.
+  const tripMs = delayMs.low + delayMs.high + syncMs.low + syncMs.high;
+  // The other schedule has two tasks.
+  const entriesPerMs = ((nodes + 2) * REPORTS_PER_TASK) / (RUN_EVERY_S * 1000);
+  const entries = Math.ceil(2 * entriesPerMs * tripMs);
+  const raft = {
+    ...logBounds.raft,
+    maxInflight: Math.max(logBounds.raft.maxInflight, entries),
+    maxInflightBytes: Math.max(logBounds.raft.maxInflightBytes, entries * REPORT_BYTES),
+  };
+  return { ...options, logBounds: { ...logBounds, raft } };
 }
 
 /**

@@ -1,0 +1,12 @@
+import { expect, test } from "vitest";
+import { RUN_EVERY_S } from "./kinds.ts";
+import { drawOptions } from "./options.ts";
+
+test("every run lets a learner take more entries than a schedule on all nodes writes", () => {
+  const runs = Array.from({ length: 20_000 }, (_, seed) => drawOptions(seed));
+  const tooNarrow = runs.filter(({ hasKinds, nodes, delayMs, syncMs, logBounds }) => {
+    const tripS = (delayMs.low + delayMs.high + syncMs.high) / 1000;
+    return hasKinds && logBounds.raft.maxInflight / tripS <= (5 * nodes) / RUN_EVERY_S;
+  });
+  expect(tooNarrow.map(({ seed }) => seed)).toEqual([]);
+});
