@@ -41,3 +41,21 @@ test.each(["stop", "remove"] as const)(
     expect(machine.containers.size).toBe(0);
   },
 );
+
+test("a stop reaches a container that no list has shown", () => {
+  const machine = memoryMachine();
+  const owner = ownerOf("a");
+  const driver = new UnsteadyDriver(machine, owner);
+  const outcomes: string[] = [];
+  const note = (outcome: StepOutcome): void => void outcomes.push(outcome.kind);
+  const setup = { image: "nginx", commands: { forever: ["serve"] } };
+  driver.perform({ kind: "create", spec: specOf(setup, TASK) }, note);
+  driver.perform({ kind: "start", task: TASK }, note);
+  const engines = new Engines(owner.clusterId, [driver]);
+  for (const isAway of [true, false]) {
+    driver.isAway = isAway;
+    engines.perform({ kind: "stop", task: TASK, graceMs: 0 }, note);
+  }
+  expect(outcomes).toEqual(["done", "done", "failed", "done"]);
+  expect([...machine.containers.values()].map(({ status }) => status.state)).toEqual(["exited"]);
+});

@@ -46,6 +46,8 @@ export class Engines {
     const driver =
       step.kind === "create" ? this.#driverFor(step.spec.image) : this.#owner(step.task);
     if (driver === undefined) {
+      // A list may have left the container out, so any driver may have it.
+      if (step.kind === "stop") return performOnAll([...this.#drivers.values()], step, done);
       done(step.kind === "create" || step.kind === "start" ? refusal() : { kind: "done" });
       return;
     }
@@ -155,6 +157,18 @@ export class Engines {
   async close(): Promise<void> {
     await Promise.all([...this.#drivers.values()].map((driver) => driver.close()));
   }
+}
+
+/** Gives the step to one driver after the other, until one fails. */
+function performOnAll(
+  [first, ...rest]: readonly Driver[],
+  step: EngineStep,
+  done: (outcome: StepOutcome) => void,
+): void {
+  if (first === undefined) return done({ kind: "done" });
+  first.perform(step, (outcome) =>
+    outcome.kind === "done" ? performOnAll(rest, step, done) : done(outcome),
+  );
 }
 
 function refusal(): StepOutcome {
