@@ -1,7 +1,10 @@
-import { asksOf, GPU } from "../../state/devices.ts";
+import { asksOf, GPU, kindOf } from "../../state/devices.ts";
 import { WHOLE_MILLI } from "../../state/schemas/device.ts";
 import type { Options } from "../../state/spec.ts";
 import type { Task } from "../../state/task.ts";
+import type { ContainerSpec } from "../engine.ts";
+
+const RESOURCE = "DOCKER_RESOURCE_";
 
 /** Returns the options with requests that name exactly the GPUs that the task has got. */
 export function withDeviceIds(options: Options, { spec, devices }: Task): Options {
@@ -26,11 +29,35 @@ export function deviceVariables({ spec, devices }: Task): Readonly<Record<string
   for (const { kind, id, milli, ask } of devices ?? []) {
     const source = asksOf(spec)[ask]?.source;
     const value = id ?? String(milli / WHOLE_MILLI);
-    if (typeof source === "string") add(`DOCKER_RESOURCE_${source.toUpperCase()}`, value);
+    if (typeof source === "string") add(`${RESOURCE}${source.toUpperCase()}`, value);
     if (kind !== GPU) continue;
     // Many images set NVIDIA_VISIBLE_DEVICES to `all`, which would show them every GPU.
-    add(spec.image === null ? "CUDA_VISIBLE_DEVICES" : "NVIDIA_VISIBLE_DEVICES", value);
+    add(gpuVariable(spec.image), value);
     variables["ORCH_GPU_SHARE"] = String(milli / WHOLE_MILLI);
   }
   return variables;
+}
+
+/** Whether two containers of one node may have been given the same device. */
+export function useSameDevice(a: ContainerSpec, b: ContainerSpec): boolean {
+  const used = devicesOf(a);
+  return used.length > 0 && devicesOf(b).some((name) => used.includes(name));
+}
+
+/**
+ * Reads `deviceVariables` back. It names each GPU, but only the kind of other devices, because
+ * their variables do not tell an id from a count.
+ */
+function devicesOf({ environment, image }: ContainerSpec): readonly string[] {
+  const kinds = Object.keys(environment)
+    .filter((name) => name.startsWith(RESOURCE))
+    .map((name) => kindOf(name.slice(RESOURCE.length)))
+    .filter((kind) => kind !== GPU);
+  if ((environment["ORCH_GPU_SHARE"] ?? "0") === "0") return kinds;
+  const ids = environment[gpuVariable(image)]?.split(",") ?? [];
+  return [...kinds, ...ids.map((id) => `${GPU}=${id}`)];
+}
+
+function gpuVariable(image: string | null): string {
+  return image === null ? "CUDA_VISIBLE_DEVICES" : "NVIDIA_VISIBLE_DEVICES";
 }

@@ -54,3 +54,20 @@ test.each<[string, (bench: WorkerBench) => WorkerBench]>([
   expect(bench.steps).toEqual(["stop"]);
   expect(bench.ended("stop").steps).toEqual(["create"]);
 });
+
+describe.each<[string, (bench: WorkerBench) => WorkerBench]>([
+  ["preparing", (bench) => bench.list().assign(assignment())],
+  ["starting", (bench) => bench.list().assign(assignment()).ended("create")],
+  ["between two attempts", (bench) => bench.running().exits(1)],
+])("a task that was saved as %s, and is missing from the first list", (_, save) => {
+  test("is stopped before the task that replaces it is created", () => {
+    const bench = save(new WorkerBench()).reborn().full(NEXT).list();
+    expect(bench.steps).toEqual(["stop"]);
+    expect(bench.ended("stop").steps).toEqual(["create"]);
+  });
+});
+
+test("a leased task that was ending, and is missing from the first list, is stopped", () => {
+  const bench = new WorkerBench().granted(60_000).running({ leased: true }).remove();
+  expect(bench.reborn().list().steps).toEqual(["stop"]);
+});

@@ -57,12 +57,22 @@ export function onListedAsCreated(task: WorkerTask, now: Millis): void {
 
 /** Called when a list does not contain the container. */
 export function onNotListed(task: WorkerTask, isUnobserved: boolean, now: Millis): void {
+  if (isUnobserved && mayHaveBeenStarted(task)) task.mayLinger = true;
   if (task.step !== null || task.container === "absent") return;
   if (!steppedRecently(task, now)) onRemoved(task, null, isUnobserved, now);
   // The list may be too old to show the container. `uncertain` makes the worker create it again,
   // which is harmless, and then start it. A container that may run keeps its state, because the
   // task may have completed and must then not start again.
   else if (!mayRun(task)) task.container = "uncertain";
+}
+
+/**
+ * Whether an earlier process may have left the container running. A start does not wait for the
+ * disk, so the saved report may be one from before the start.
+ */
+function mayHaveBeenStarted({ report, leased, pendingRemoval }: WorkerTask): boolean {
+  if (leased && pendingRemoval) return true;
+  return report.state !== "assigned" && !isTerminal(report.state);
 }
 
 function mayRun(task: WorkerTask): boolean {

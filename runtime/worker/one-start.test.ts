@@ -44,7 +44,7 @@ test("after a kill between storing and starting, the engine decides whether to s
 
 test("a stop after such a kill tells the manager that the task may have started", () => {
   const stop = assignment({ ...ONCE, desired: "stopped" });
-  const { report } = starting().reborn().assign(stop).list();
+  const { report } = starting().reborn().assign(stop).list().ended("stop");
   expect(report).toMatchObject({ state: "stopped", startedAtMs: expect.any(Number) });
 });
 

@@ -37,6 +37,7 @@ export function applyAssignment(task: WorkerTask, assignment: Assignment, now: M
   const isStopped = task.assignment?.desired === "stopped" && assignment.desired === "running";
   task.assignment = isStopped ? { ...assignment, desired: "stopped" } : assignment;
   task.job = assignment.container.job;
+  task.spec = assignment.container;
   task.pendingRemoval = false;
   task.graceMs = assignment.container.stopGraceMs;
   task.leased = assignment.leased;

@@ -4,7 +4,7 @@ import { plain } from "../../lib/plain.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { TaskReport, TaskState } from "../../state/task.ts";
 import { MAX_MESSAGE_CHARACTERS, TRANSITIONS, isTerminal } from "../../state/task.ts";
-import type { ContainerStatus, EngineStep } from "../engine.ts";
+import type { ContainerSpec, ContainerStatus, EngineStep } from "../engine.ts";
 import type { Assignment } from "./checkpoint.ts";
 
 /**
@@ -125,6 +125,8 @@ export interface WorkerTask {
   assignment: Assignment | null;
   /** The job of the last assignment; empty if there was none. */
   job: string;
+  /** The container of the last assignment; null if there was none. */
+  spec: ContainerSpec | null;
   report: TaskReport;
   /** Whether the report has changed since it was last sent. */
   changed: boolean;
@@ -238,6 +240,7 @@ export function newTask(
     id,
     assignment,
     job: assignment?.container.job ?? "",
+    spec: assignment?.container ?? null,
     // The earlier process may have started the container. The time of that start is not known.
     report:
       assignment?.startsOnce === true && report.state === "starting"

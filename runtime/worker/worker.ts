@@ -6,7 +6,7 @@ import type { TaskReport } from "../../state/task.ts";
 import { isTerminal } from "../../state/task.ts";
 import type { ContainerStatus, EngineStep, StepOutcome } from "../engine.ts";
 import { hasRun } from "./attempt.ts";
-import { requiringData, writeSameData } from "./data.ts";
+import { requiringData } from "./data.ts";
 import { StartPlaces } from "./start-places.ts";
 import type { OtherContainer } from "../owner.ts";
 import { type LeaseGuard, WorkerLease } from "./lease.ts";
@@ -16,6 +16,7 @@ import { onListedAsCreated, onNotListed, onStatus } from "./observation.ts";
 import { applyAssignment, markForRemoval, completeStop, beginStep, endStep } from "./steps.ts";
 import { endBackOff, goalOf, newTask, nextStep } from "./task.ts";
 import { refuseSecondStart } from "./one-start.ts";
+import { isPredecessor, mustWait } from "./predecessors.ts";
 import { imagesFirst, onPullProgress } from "./pulls.ts";
 
 const UNCHECKED = "nobody has seen its container since its node started";
@@ -378,12 +379,13 @@ export class Worker {
     }
     const left = active.filter(({ id }) => this.#tasks.has(id));
     const places = new StartPlaces(left);
+    const predecessors = starts.length + creates.length > 0 ? left.filter(isPredecessor) : [];
     for (const task of starts) {
+      if (mustWait(task, "start", predecessors)) continue;
       if (places.take(task.job, "start")) steps.push(this.#begin(task, "start", now));
     }
-    const ending = creates.length > 0 ? left.filter(isEnding) : [];
     for (const task of imagesFirst(creates)) {
-      if (ending.some((other) => mustEndFirst(other, task))) continue;
+      if (mustWait(task, "create", predecessors)) continue;
       if (places.take(task.job, "create")) steps.push(this.#begin(task, "create", now));
     }
     const lease = this.#lease.changed(left);
@@ -456,33 +458,11 @@ export class Worker {
 /** Whether only a call that names the task can change it. The lease changes without such a call. */
 function isAtRest(task: WorkerTask): boolean {
   const needsStep = task.step !== null || nextStep(task) !== null;
-  return !needsStep && !task.leased && !task.lacksLease;
-}
-
-/** Whether the task is no longer wanted, but its container may still run. */
-function isEnding(task: WorkerTask): boolean {
-  const { pendingRemoval, assignment, container } = task;
-  if (task.mayLinger && nextStep(task) === "stop") return true;
-  const mayRun = container === "running" || container === "unknown";
-  return mayRun && (pendingRemoval || assignment?.desired === "stopped");
+  return !needsStep && !task.leased && !task.lacksLease && !isPredecessor(task);
 }
 
 function isWaiting(task: WorkerTask, now: Millis): boolean {
   if (task.waitUntilMs === null || task.waitUntilMs <= now) return false;
   task.waitUntilMs = Math.min(task.waitUntilMs, now + task.waitMs);
   return true;
-}
-
-/**
- * Whether an unwanted container must end before another is created. Normally it must, because the
- * manager already counts its port and memory as free. If the engine cannot end it, only its own job
- * waits, because that job may use the same data. Otherwise one stuck container would keep all jobs
- * from starting on this node.
- */
-function mustEndFirst(ending: WorkerTask, next: WorkerTask): boolean {
-  // The manager still counts the resources of a stopping task. So wait only if both tasks write the
-  // same data, as after a service is renamed.
-  if (ending.assignment !== null && next.assignment !== null)
-    return writeSameData(ending.assignment.container, next.assignment.container);
-  return ending.retries === 0 || ending.job === "" || ending.job === next.job;
 }

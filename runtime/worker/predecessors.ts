@@ -1,0 +1,40 @@
+import { isTerminal } from "../../state/task.ts";
+import { writeSameData } from "./data.ts";
+import { useSameDevice } from "./devices.ts";
+import { goalOf, nextStep, type WorkerTask } from "./task.ts";
+
+/** This file decides which containers must end before a task may be created or started. */
+
+/** Whether the container may still run, although no assignment asks for that. */
+export function isPredecessor(task: WorkerTask): boolean {
+  const { assignment, container } = task;
+  if (task.mayLinger && (assignment === null || nextStep(task) === "stop")) return true;
+  const mayRun = container === "running" || container === "unknown";
+  return mayRun && (assignment === null || assignment.desired === "stopped");
+}
+
+/** Whether the create or start of a task must wait for one of the node's predecessors. */
+export function mustWait(
+  task: WorkerTask,
+  step: "create" | "start",
+  predecessors: readonly WorkerTask[],
+): boolean {
+  if (task.report.attempts === 0) return predecessors.some((other) => mustEndFirst(other, task));
+  // A task that has run was given its resources long ago, and it must restart without a manager.
+  // Only a manager can decide about a container that has the goal `ignore`.
+  if (step === "start") return false;
+  return predecessors.some((other) => goalOf(other) !== "ignore" && mustEndFirst(other, task));
+}
+
+function mustEndFirst(ending: WorkerTask, next: WorkerTask): boolean {
+  const [old, wanted] = [ending.spec, next.spec];
+  // An unknown container may use anything.
+  if (old === null || wanted === null) return true;
+  if (writeSameData(old, wanted)) return true;
+  // The manager counts the resources of a task until the task has ended.
+  if (ending.assignment !== null)
+    return isTerminal(ending.report.state) && useSameDevice(old, wanted);
+  // The manager counts its port and memory as free. But if the engine cannot end the container, it
+  // must not keep all other jobs from starting on this node.
+  return ending.retries === 0 || old.job === wanted.job || useSameDevice(old, wanted);
+}
