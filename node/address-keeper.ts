@@ -38,7 +38,7 @@ export class AddressKeeper implements AddressMemory {
 
   constructor(parts: Parts) {
     this.#parts = parts;
-    this.saved = load(join(parts.dataDir.path, ADDRESSES_FILE));
+    this.saved = savedAddresses(parts.dataDir.path);
     this.#found = this.saved;
     this.#written = this.saved;
   }
@@ -88,9 +88,9 @@ export class AddressKeeper implements AddressMemory {
 }
 
 /** A missing or damaged file counts as empty, because the network finds the addresses again. */
-function load(path: string): FoundAddresses {
+export function savedAddresses(dataDir: string): FoundAddresses {
   try {
-    return Saved.parse(JSON.parse(readFileSync(path, "utf8")));
+    return Saved.parse(JSON.parse(readFileSync(join(dataDir, ADDRESSES_FILE), "utf8")));
   } catch {
     return { learned: [], worked: [] };
   }

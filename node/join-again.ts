@@ -1,9 +1,12 @@
 import { resolve } from "node:path";
 import { fault, faultOf, OrchError } from "../lib/errors.ts";
+import { savedAddresses } from "./address-keeper.ts";
 import { type Identity, type JoinAddress, NO_WRITE } from "./core/ports/disk.ts";
 import type { LocalView } from "./core/views/types.ts";
+import { restartDetached } from "./machine/detach.ts";
 import { askNode } from "./machine/readiness.ts";
 import { orchVersion } from "./machine/version.ts";
+import { AddressBook } from "./network/address-book.ts";
 import { probeAddress, whyNotMember } from "./network/address-probe.ts";
 import { hostPortOf, peerAddresses } from "./network/join-target.ts";
 import { parsePeer } from "./network/libp2p/address.ts";
@@ -41,7 +44,7 @@ export async function joinAgain(
   refuseOtherCluster(path, identity, target.token);
   const { found, failure } = await findNode(target.peer, identity);
   const isKnown = identity.peers.some(({ id }) => id === found?.id);
-  const hasOtherWay = !isKnown && (await reachesKnownMember(identity));
+  const hasOtherWay = !isKnown && (await reachesKnownMember(path, identity));
   if (found === null && !hasOtherWay) throw failure;
   if (isSearching) {
     const pid = await stopNode(path, "SIGUSR2");
@@ -50,12 +53,14 @@ export async function joinAgain(
   if (found === null) log(`${failure.message}. The node uses the addresses that it knows`);
   else if (isKnown) await remember(path, found);
   // Only a new admission tells the node about members that it has never heard of.
-  else if (!hasOtherWay) await readmit(settings, target, log);
+  else if (!hasOtherWay) await readmit(settings, target, isSearching, log);
 }
 
+/** A node that `hasRun` before the command runs again if the cluster does not admit it. */
 async function readmit(
   settings: NodeSettings,
   target: JoinTarget,
+  hasRun: boolean,
   log: (line: string) => void,
 ): Promise<void> {
   try {
@@ -63,8 +68,11 @@ async function readmit(
     log(`The cluster has admitted this node again. Its old log is in ${aside}`);
   } catch (error) {
     const reason = faultOf(error);
-    const hint = `${reason.hint} The node does not run now. \`orch node start\` runs it as before.`;
-    throw new OrchError({ ...reason, hint }, error);
+    const outcome =
+      hasRun && (await restartDetached(resolve(settings.dataDir)))
+        ? "The node runs as before, in the background."
+        : "The node does not run now. `orch node start` runs it as before.";
+    throw new OrchError({ ...reason, hint: `${reason.hint} ${outcome}` }, error);
   }
 }
 
@@ -112,9 +120,14 @@ async function findNode(
   return { found, failure: new OrchError(fault("unreachable", message, hint, { peer })) };
 }
 
-async function reachesKnownMember({ peers }: Identity): Promise<boolean> {
-  const answers = peers.flatMap(({ id, addresses }) =>
-    addresses.map(async (address) => {
+/** Whether another member answers at one of the addresses that the node dials when it starts. */
+async function reachesKnownMember(path: string, identity: Identity): Promise<boolean> {
+  const { node, joinAddress } = identity;
+  const { peers } = joinAddress === undefined ? identity : withAddress(identity, joinAddress);
+  const book = new AddressBook(savedAddresses(path).worked);
+  const others = peers.filter(({ id }) => id !== node);
+  const answers = others.flatMap(({ id, addresses }) =>
+    book.toDial(id, addresses).map(async (address) => {
       const probed = await probeAddress(address);
       return probed.kind === "node" && probed.id === id;
     }),

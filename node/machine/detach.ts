@@ -10,6 +10,7 @@ import { notReady, untilReady } from "./readiness.ts";
  * folder and serves its socket.
  */
 const SERVING = "serving";
+const RESTART_MS = 60_000;
 
 /**
  * Runs in the node. If another process started it in the background, tells that process that the
@@ -28,17 +29,7 @@ export function tellStarter(): void {
  */
 export async function startDetached(dataDir: string, words: readonly string[]): Promise<number> {
   const folder = resolve(dataDir);
-  mkdirSync(folder, { recursive: true, mode: 0o700 });
-  // The log is not in the folder itself, because a new data folder must be empty.
-  const logPath = `${folder}.log`;
-  const log = openSync(logPath, "a", 0o600);
-  const program = process.argv[1] ?? "";
-  const from = fstatSync(log).size;
-  const child = spawn(process.execPath, [...process.execArgv, program, ...words], {
-    detached: true,
-    stdio: ["ignore", log, log, "ipc"],
-  });
-  closeSync(log);
+  const { child, logPath, from } = spawnNode(folder, words);
   // An answer on the socket is not enough, because it may come from another node that uses the same
   // folder. So also wait for a message from the child.
   const heard: unknown[] = [];
@@ -62,6 +53,40 @@ export async function startDetached(dataDir: string, words: readonly string[]): 
   if (outcome === "alone") throw new OrchError(reason);
   const end = output.split("\n").slice(-10).join("\n");
   throw new OrchError({ ...reason, message: `${reason.message}. The end of its log:\n${end}` });
+}
+
+/**
+ * Starts the node of a folder in the background, with its stored settings. Returns whether it has
+ * come to serve its socket. Does not wait for a manager.
+ */
+export async function restartDetached(folder: string): Promise<boolean> {
+  const { child } = spawnNode(folder, ["start", "--data-dir", folder]);
+  const isServing = await new Promise<boolean>((done) => {
+    child.on("message", (said) => done(said === SERVING));
+    for (const end of ["exit", "error"]) child.on(end, () => done(false));
+    setTimeout(() => done(false), RESTART_MS).unref();
+  });
+  release(child);
+  return isServing;
+}
+
+/** `from`: where the output of this process begins in its log. */
+function spawnNode(
+  folder: string,
+  words: readonly string[],
+): { child: ChildProcess; logPath: string; from: number } {
+  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  // The log is not in the folder itself, because a new data folder must be empty.
+  const logPath = `${folder}.log`;
+  const log = openSync(logPath, "a", 0o600);
+  const program = process.argv[1] ?? "";
+  const from = fstatSync(log).size;
+  const child = spawn(process.execPath, [...process.execArgv, program, ...words], {
+    detached: true,
+    stdio: ["ignore", log, log, "ipc"],
+  });
+  closeSync(log);
+  return { child, logPath, from };
 }
 
 function release(child: ChildProcess): void {

@@ -1,12 +1,12 @@
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { ownAddresses } from "../test/fixtures/loopback.ts";
-import { orch, type OrchFinished } from "../test/fixtures/orch-process.ts";
-import type { NodeView } from "./core/views/types.ts";
-import { askNode } from "./machine/readiness.ts";
-import { stopProcess } from "./stop.ts";
+import { ownAddresses } from "../fixtures/loopback.ts";
+import { orch, type OrchFinished } from "../fixtures/orch-process.ts";
+import type { NodeView } from "../../node/core/views/types.ts";
+import { askNode } from "../../node/machine/readiness.ts";
+import { stopProcess } from "../../node/stop.ts";
 
 /* A node loses its cluster, which moves while the node is off. The tests run in order. */
 
@@ -79,13 +79,47 @@ test("a repeated join does not disturb a node that has a manager", async () => {
   });
 });
 
-test("a stopped node is rescued through a member that it has never heard of", async () => {
+test("a repeated join with a dead address uses one that has worked before", async () => {
+  const deadAt = firstAt;
+  await node("second", "stop");
+  await node("first", "stop");
+  firstAt = (await startAnew("first", "start")).listen;
+  // A node does not note loopback addresses by itself.
+  const address = `/ip4/${firstAt.replace(":", "/tcp/")}`;
+  const worked = [[(await ask<NodeView>("first", "/readyz"))?.id, [address]]];
+  writeFileSync(join(folder, "second/addresses.json"), JSON.stringify({ learned: [], worked }));
+  expect(await startAnew("second", "join", deadAt)).toMatchObject({ code: 0 });
+});
+
+test("a node that has dropped the number from its --name gets the shorter name", async () => {
+  const { id } = (await second()) ?? {};
+  for (const name of ["web-2", "web", "n"]) {
+    await node("second", "stop");
+    await node("second", "start", "--name", name, "--detach");
+    const view = (): Promise<unknown> => ask("first", `/v1/nodes/${id}`);
+    await expect.poll(view).toMatchObject({ name: name === "n" ? "n-2" : name });
+  }
+});
+
+test("a node is rescued through a member that it has never heard of, and outlives a refusal", async () => {
   const { id } = (await second()) ?? {};
   await node("second", "stop");
   await node("first", "stop");
   firstAt = (await startAnew("first", "start")).listen;
   const third = await startAnew("third", "join", firstAt, "--name", "o", "--no-vote");
   expect(third).toMatchObject({ code: 0, stderr: "" });
+  const waiting = startAnew("second", "start");
+  await expect.poll(() => ask("second", "/readyz")).toMatchObject({ manager: null });
+  await orch(["node", "token", "--rotate"], {
+    ORCH_HOST: `unix://${join(folder, "first/orch.sock")}`,
+  });
+  expect((await node("second", "join", third.listen, "--detach")).stderr).toMatch(
+    /Hint: .*current token.* The node runs as before/,
+  );
+  await waiting;
+  expect(await ask("second", "/readyz")).toMatchObject({ id, manager: null });
+
+  token = (await ask<{ token: string }>("first", "/v1/nodes/token"))?.token ?? "";
   expect(await startAnew("second", "join", third.listen)).toMatchObject({ code: 0 });
   await expect.poll(second).toMatchObject({ id, status: "ready", labels: { a: "b" } });
 });
