@@ -11,6 +11,7 @@ import type { Task } from "../task.ts";
 const SEEDS = Int32Array.of(0x811c9dc5, 0x9e3779b9, 0x7f4a7c15, 0x2545f491, 0x68e31da4);
 const DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz";
 const DIGITS_PER_SEED = 5;
+const VALUES_PER_SEED = 36 * 36 * 36 * 36 * 36;
 /** The working space of `idOf`. */
 const hashes = new Int32Array(SEEDS.length);
 const digits = Array.from({ length: SEEDS.length * DIGITS_PER_SEED }, () => 0);
@@ -77,7 +78,7 @@ function idOf(text: string): string {
     }
   }
   for (let seed = 0; seed < hashes.length; seed++) {
-    let rest = (((hashes[seed] ?? 0) >>> 0) % DIGITS.length ** DIGITS_PER_SEED) | 0;
+    let rest = (((hashes[seed] ?? 0) >>> 0) % VALUES_PER_SEED) | 0;
     for (let place = DIGITS_PER_SEED - 1; place >= 0; place--) {
       digits[seed * DIGITS_PER_SEED + place] = DIGITS.charCodeAt(rest % DIGITS.length);
       rest = (rest / DIGITS.length) | 0;
