@@ -1,6 +1,7 @@
 import { MAX_RUN_HISTORY } from "../../state/schemas/batch.ts";
 import { kindProblems } from "../../state/schemas/kind-rules.ts";
 import { MAX_DURATION_MS, MAX_REPLICAS, MAX_RESTARTS } from "../../state/schemas/service.ts";
+import { isBatch } from "../../state/slots.ts";
 import type { RestartPolicy, ServiceSpec } from "../../state/spec.ts";
 import { MODES } from "../document/limits.ts";
 import type { Reading } from "../document/problem.ts";
@@ -32,20 +33,23 @@ export const USUAL_RETRIES = 6;
 /** Finds a key of the service by its path. */
 type Find = (key: string, ...below: readonly string[]) => Field | undefined;
 
-/** Adds the service's kind: `deploy.mode`, and `type`, `schedule`, `deadline` and `retries`. */
-export function withKind(reading: Reading, fields: Fields, service: ServiceSpec): ServiceSpec {
-  const find: Find = (key, ...below) => {
+function finder(reading: Reading, fields: Fields): Find {
+  return (key, ...below) => {
     const field = below.reduce((above, name) => keyOf(reading, above, name), fields.get(key));
     return field === undefined || isNothing(field) ? undefined : field;
   };
-  const type = readType(reading, find);
-  if (type === "service" || type === "system") {
+}
+
+/** Adds what belongs to the service's type: `schedule`, `deadline` and `retries`. */
+export function withKind(reading: Reading, fields: Fields, service: ServiceSpec): ServiceSpec {
+  const find = finder(reading, fields);
+  if (!isBatch(service)) {
     for (const key of ["deadline", "retries", "max_concurrent"]) {
       const field = find("x-orch", key);
       const hint = "Write `mode: replicated-job` under deploy.";
       if (field !== undefined) refuse(reading, field, "is only for a service that completes", hint);
     }
-    return { ...service, type };
+    return service;
   }
   const schedule = find("x-orch", "schedule");
   const deadline = find("x-orch", "deadline");
@@ -54,7 +58,6 @@ export function withKind(reading: Reading, fields: Fields, service: ServiceSpec)
   const maxConcurrent = (most && readInteger(reading, most, { min: 1, max: MAX_REPLICAS })) ?? null;
   return {
     ...service,
-    type,
     ...(maxConcurrent === null ? {} : { maxConcurrent }),
     restart: readRetries(reading, find, service.restart),
     ...(schedule === undefined ? {} : { schedule: readSchedule(reading, schedule) }),
@@ -62,7 +65,9 @@ export function withKind(reading: Reading, fields: Fields, service: ServiceSpec)
   };
 }
 
-function readType(reading: Reading, find: Find): ServiceSpec["type"] {
+/** Reads the type from `deploy.mode`, `x-orch.type` and `x-orch.schedule`. */
+export function readType(reading: Reading, fields: Fields): ServiceSpec["type"] {
+  const find = finder(reading, fields);
   const modeField = find("deploy", "mode");
   const typeField = find("x-orch", "type");
   const mode = modeField && readChoice(reading, modeField, Object.values(MODES));

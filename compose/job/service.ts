@@ -1,4 +1,5 @@
 import { MAX_PORTS, MAX_VOLUMES } from "../../state/schemas/service.ts";
+import { isBatch } from "../../state/slots.ts";
 import type { Partition, ServiceSpec } from "../../state/spec.ts";
 import { DEFAULTS } from "../document/limits.ts";
 import { DEFAULT_RESTART, parseRestart, readDeploy } from "./deploy.ts";
@@ -11,7 +12,7 @@ import { OPTION_KEYS, readOptions } from "./options.ts";
 import type { MoveRules } from "./moves.ts";
 import type { Standing } from "./demand.ts";
 import { readPlacement } from "./placement.ts";
-import { withKind } from "./kind.ts";
+import { readType, withKind } from "./kind.ts";
 import { readPorts, type TakenPorts } from "./ports.ts";
 import { parseComposeDurationMs, parseSizeMib } from "./quantities.ts";
 import {
@@ -79,9 +80,10 @@ export function readService(
   });
   const isProcess = driver === "process";
   const { networkMode, networks } = readNetworks(reading, fields, scope.networks, isProcess);
+  const type = readType(reading, fields);
   const service: ServiceSpec = {
     name,
-    type: "service",
+    type,
     image,
     ...readPullPolicy(reading, fields),
     driver,
@@ -104,7 +106,7 @@ export function readService(
     limits: deploy.limits,
     ...deploy.rollouts,
     ...orch.progress,
-    restart: chooseRestart(reading, fields, deploy.restart),
+    restart: chooseRestart(reading, fields, deploy.restart, isBatch({ type })),
     ...readPlacement(reading, field, scope.datacenters),
     stopGraceMs:
       at("stop_grace_period", (value) => readParsed(reading, value, parseComposeDurationMs)) ??
@@ -220,17 +222,20 @@ function chooseDriver(
 
 /**
  * Chooses the restart policy as Docker does. A service with `deploy` counts as a Swarm service, and
- * always restarts. Any other counts as a Compose service, and restarts only after a failure.
+ * always restarts. Any other counts as a Compose service, and restarts only after a failure. Batch
+ * work obeys `restart: no` in both cases, because a second start may do harm.
  */
 function chooseRestart(
   reading: Reading,
   fields: Fields,
   policy: ServiceSpec["restart"] | null,
+  isBatchWork: boolean,
 ): ServiceSpec["restart"] {
   const field = fields.get("restart");
   const hasDeploy = fields.has("deploy");
   const restart = field === undefined ? null : readRestart(reading, field);
-  if (field !== undefined && policy === null && hasDeploy && restart?.condition === "none") {
+  const isIgnored = hasDeploy && !isBatchWork && restart?.condition === "none";
+  if (field !== undefined && policy === null && isIgnored) {
     const message = "restart: no has no effect on a service with deploy, as under Docker Swarm";
     const hint = "Write `restart_policy: {condition: none}` under deploy.";
     warn(reading, field, message, hint);
