@@ -14,9 +14,10 @@ export async function runningTasks(client: Client, text: string): Promise<readon
   const running = tasks.filter(({ state }) => state === "running").toSorted(bySlot);
   if (running.length > 0) return running;
   const [first] = tasks;
-  const why = first === undefined ? "" : `: ${first.slot} is ${first.state} ${first.message}`;
+  const reason = first === undefined || first.message === "" ? "" : ` (${first.message})`;
+  const why = first === undefined ? "" : `: ${first.slot} is ${first.state}${reason}`;
   const hint = `\`orch ps --all\` shows the states of all tasks.`;
-  throw new OrchError(fault("conflict", `${text} has no running task${why.trimEnd()}`, hint));
+  throw new OrchError(fault("conflict", `${text} has no running task${why}`, hint));
 }
 
 /** Returns the first running task of those that a user names: see `runningTasks`. */

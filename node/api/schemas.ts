@@ -205,7 +205,7 @@ export const taskSchema: z.ZodType<TaskView> = z.object({
   slot: z.string().describe("<job>.<service>.<n>"),
   node: z.string().nullable(),
   nodeName: z.string().nullable(),
-  state: z.enum(keysOf(TRANSITIONS)),
+  state: z.enum([...keysOf(TRANSITIONS), "unknown"]),
   desired: z.enum(["running", "stopped"]),
   healthy: z.boolean().nullable().describe("Null if the task has no health check"),
   pause: z

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { assert, present } from "../../lib/assert.ts";
+import { taskSchema } from "../../node/api/schemas.ts";
 import { jobView } from "../../node/core/views/job.ts";
 import { taskView } from "../../node/core/views/query.ts";
 import type { JobView, TaskView } from "../../node/core/views/types.ts";
@@ -50,7 +51,9 @@ class Billing extends TestCluster {
   }
 
   get shown(): TaskView {
-    return taskView(this.state, present(this.state.tasks.get(this.first.id), "it is kept"));
+    const task = present(this.state.tasks.get(this.first.id), "it is kept");
+    // The routes for logs, stats and exec read a task with this schema.
+    return taskSchema.parse(taskView(this.state, task));
   }
 
   get view(): JobView {

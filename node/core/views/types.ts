@@ -188,7 +188,7 @@ export interface TaskView {
   readonly slot: string;
   readonly node: string | null;
   readonly nodeName: string | null;
-  /** `unknown` if the engine that runs the task has stopped answering. */
+  /** `unknown` if the task's engine does not answer, or if its outcome is unknown. */
   readonly state: string;
   readonly desired: "running" | "stopped";
   /** Null if the task has no health check. */
