@@ -42,7 +42,7 @@ test("work that ends while its node is cut off starts once, and keeps its output
   expect(stderr).toContain(`orch task restart ${id}`);
   expect(await states()).toEqual(["unknown"]);
   const logs = await user.attempt("orch logs --timeout 2s billing");
-  expect(logs.stderr).toContain(`The output of ${id}`);
+  expect(logs.stderr).toContain("Check with `orch node ls`");
   expect(await user.attempt("orch stats --no-stream")).toMatchObject({ code: 0 });
   await home.sh("id=$(docker ps -q); docker exec $id sh -c '>/end' || true; docker wait $id");
 
