@@ -25,6 +25,7 @@ import { settleExit } from "./exit.ts";
 import type { StoredTask } from "./files.ts";
 import { refuseTakenPorts } from "./host-ports.ts";
 import { storedTaskOf, readHealth, readTask, readTasks, writeHealth, writeTask } from "./files.ts";
+import { readBegunAtMs, writeBegun } from "./files.ts";
 import { completeCheck } from "../health-check.ts";
 import { followHealth } from "./health.ts";
 import { describeOther, endOther, findOthers, type OtherTask } from "./others.ts";
@@ -246,6 +247,8 @@ export class ProcessDriver implements Driver {
     // A loss of power may have cut the spec short. Once the task is gone, it is created anew.
     if (task?.spec === null) await this.#remove(id);
     if (task === undefined || task.spec === null) throw new OrchError(notCreated(id));
+    // An earlier start may have worked, although the driver gave up waiting for it.
+    if (isOnce && task.leader === null && this.#adoptRun(task)) this.#listener(task.status);
     this.#settleIfDead(task);
     if (task.status.state === "running" || (isOnce && task.status.state === "exited")) return;
     await refuseTakenPorts(task.spec.slot, task.spec.ports);
@@ -257,6 +260,7 @@ export class ProcessDriver implements Driver {
     const { stopGraceMs } = task.spec;
     const { owner } = this.#options;
     const shim = { folder: task.folder, run, procs, owner, stopGraceMs };
+    if (isOnce) await writeBegun(task.folder);
     const child = await startShim({ ...shim, ...launch });
     const record = readRun(task.folder);
     if (record === null || record.run !== run) throw new OrchError(notStarted(task.folder));
@@ -394,8 +398,19 @@ export class ProcessDriver implements Driver {
   #adopt(id: TaskId): ProcessTask {
     const folder = this.#folder(id);
     const task = this.#fresh(id, folder, readTask(folder));
+    const atMs = this.#adoptRun(task) ? null : readBegunAtMs(folder);
+    if (atMs === null) return task;
+    // The task may have run, and a loss of power has then taken the record of that run.
+    const times = { startedAtMs: atMs, finishedAtMs: atMs };
+    task.status = { ...task.status, state: "exited", isInterrupted: true, ...times };
+    return task;
+  }
+
+  /** Takes over the run that the task's folder records. Returns false if there is none. */
+  #adoptRun(task: ProcessTask): boolean {
+    const { folder } = task;
     const record = readRun(folder);
-    if (record === null) return task;
+    if (record === null) return false;
     Object.assign(task, { run: record.run, leader: record.leader, adopted: true });
     task.status = { ...task.status, state: "running", startedAtMs: record.startedAtMs };
     if (isAlive(record.leader)) {
@@ -403,10 +418,10 @@ export class ProcessDriver implements Driver {
       const health = hasCheck ? readHealth(folder, record.run) : null;
       task.status = { ...task.status, health };
       this.#check(task);
-      return task;
+      return true;
     }
     task.status = { ...task.status, ...settleExit(task, "found") };
-    return task;
+    return true;
   }
 
   #tasksFolder(): string {

@@ -1,4 +1,5 @@
 import { mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { open, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { z } from "zod";
 import { present } from "../../lib/assert.ts";
@@ -17,6 +18,7 @@ import { accountOf, accountSchema, copiesFolder } from "./user.ts";
  * These are the files in a task's folder. A later process of the node needs them to adopt the task.
  *
  *   spec.json        how to start the task, written when it is created
+ *   begun            empty, and durable before the start of a task that starts once
  *   run              number, pid, boot id and start time of the last run, written by the shim
  *   exit             number, exit code and cause of the last run that ended, written by the shim
  *   health           number of the last run and what its health checks have shown
@@ -133,6 +135,26 @@ export function readTask(folder: string): StoredTask | null {
   } catch {
     return null;
   }
+}
+
+/** Records that the task may start from now on. Unlike `run`, this survives a loss of power. */
+export async function writeBegun(folder: string): Promise<void> {
+  const path = join(folder, "begun");
+  await writeFile(path, "", { mode: 0o600 });
+  for (const each of [path, folder]) {
+    const file = await open(each);
+    try {
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+  }
+}
+
+/** Returns when `writeBegun` was called, or null if it was not. */
+export function readBegunAtMs(folder: string): number | null {
+  const path = join(folder, "begun");
+  return readFileText(path) === null ? null : changedAtMs(path);
 }
 
 /** Returns the health of this run, as recorded before the node's last process ended. */
