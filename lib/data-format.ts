@@ -1,2 +1,13 @@
-/** The format of the data folders that this version of orch writes. */
-export const DATA_FORMAT = 2;
+/** The newest format of data folders that this version of orch reads and writes. */
+export const DATA_FORMAT = 3;
+
+/**
+ * The format of a new or migrated folder. The folder keeps it until its node writes at feature
+ * level 2, so that the node can go back to an older orch.
+ */
+export const STARTING_DATA_FORMAT = 2;
+
+/** The format that a folder needs before its node writes at this feature level. */
+export function dataFormatAt(featureLevel: number): number {
+  return featureLevel >= 2 ? 3 : STARTING_DATA_FORMAT;
+}

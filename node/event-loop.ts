@@ -389,7 +389,7 @@ export class NodeLoop {
    */
   #persist(effect: Extract<Effect, { kind: "persist" }>): void {
     const begunMs = performance.now();
-    this.#parts.disk.write(effect.data).then(
+    this.#parts.disk.write(effect.data, this.node.featureLevel).then(
       () => {
         this.diskWrites.add(performance.now() - begunMs);
         this.deliver({ kind: "persisted", write: effect.write });

@@ -15,9 +15,10 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { DATA_FORMAT } from "../../lib/data-format.ts";
+import { DATA_FORMAT, STARTING_DATA_FORMAT } from "../../lib/data-format.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { ErrorCode } from "../../lib/errors.ts";
+import { FORMAT_FILE, formatText, writeFormat } from "./format-file.ts";
 import { FIRST_RECORD } from "./log.ts";
 import { createSegments, segmentNumbers } from "./segments.ts";
 
@@ -55,6 +56,8 @@ export interface DataDir {
   readonly path: string;
   /** The random id of the log, in hex. Each segment contains this id. */
   readonly logId: string;
+  /** Gives the folder at least this format, durably. Rejects with OrchError data-unwritable. */
+  raiseFormat(format: number): Promise<void>;
   /** Unlocks the folder. May be called more than once. */
   release(): void;
 }
@@ -68,7 +71,6 @@ export const LOG_FOLDER = "log";
 /** The folder with the snapshots. */
 export const SNAPSHOT_FOLDER = "snapshots";
 
-const FORMAT_FILE = "format.json";
 export const LOCK_FILE = "lock";
 export const LOG_ID_FILE = "log.id";
 const NEW_LOG_FOLDER = "log-new";
@@ -126,13 +128,16 @@ export async function openDataDir(
     if (existsSync(join(path, DRAFT_FOLDER))) {
       trying(path, "cannot migrate it", () => finishMigration(path));
       const aside = join(path, FORMAT_1_FOLDER);
-      log?.(`Migrated the data folder to format ${DATA_FORMAT}. The old files are in ${aside}`);
+      log?.(
+        `Migrated the data folder to format ${STARTING_DATA_FORMAT}. The old files are in ${aside}`,
+      );
     }
-    const logId = checkWhole(path);
+    // An earlier process may have ended before its change of the format was durable.
+    trying(path, "cannot sync it", () => syncFolder(path));
+    const folder = unlocked(path, version);
     held.add(lock);
     return {
-      path,
-      logId,
+      ...folder,
       release: () => {
         if (held.delete(lock)) lock.close();
       },
@@ -159,7 +164,7 @@ async function beginMigration(
     rmSync(draft, { recursive: true, force: true });
     mkdirSync(draft, { mode: 0o700 });
     create(draft, [], version);
-    const changes = await convertFolder(unlocked(path), unlocked(draft));
+    const changes = await convertFolder(unlocked(path, version), unlocked(draft, version));
     // The files of an earlier migration are out of date if the user went back in the meantime.
     rmSync(aside, { recursive: true, force: true });
     mkdirSync(aside, { mode: 0o700 });
@@ -173,8 +178,16 @@ async function beginMigration(
 }
 
 /** A folder that the caller's lock already protects. */
-function unlocked(path: string): DataDir {
-  return { path, logId: checkWhole(path), release: () => undefined };
+function unlocked(path: string, version: string): DataDir {
+  let format = readFormat(path);
+  const raiseFormat = async (wanted: number): Promise<void> => {
+    if (wanted <= format) return;
+    await writeFormat(path, wanted, version).catch((error: unknown) => {
+      throw unwritable(path, `cannot write ${FORMAT_FILE}`, error);
+    });
+    format = wanted;
+  };
+  return { path, logId: checkWhole(path), raiseFormat, release: () => undefined };
 }
 
 /** Exchanges the old files for the converted ones. After a crash, it continues where it was. */
@@ -391,11 +404,7 @@ function create(path: string, names: readonly string[], version: string): void {
     createSegments(log, logId, FIRST_RECORD);
     syncFolder(log);
     writeDurably(path, LOG_ID_FILE, `${logId}\n`);
-    writeDurably(
-      path,
-      FORMAT_FILE,
-      `${JSON.stringify({ format: DATA_FORMAT, createdBy: `orch ${version}` })}\n`,
-    );
+    writeDurably(path, FORMAT_FILE, formatText(STARTING_DATA_FORMAT, version));
   } catch (error) {
     throw unwritable(path, "cannot create the log", error);
   }

@@ -41,6 +41,7 @@ import {
   EMPTY_DISK,
   NO_WRITE,
 } from "../core/ports/disk.ts";
+import { DATA_FORMAT } from "../../lib/data-format.ts";
 import { openDataDir } from "./data-dir.ts";
 
 const IDENTITY = {
@@ -178,7 +179,7 @@ describe("the data folder", () => {
     const path = await usedFolder();
     writeFileSync(
       join(path, "format.json"),
-      JSON.stringify({ format: 3, createdBy: "orch 9.0.0" }),
+      JSON.stringify({ format: DATA_FORMAT + 1, createdBy: "orch 9.0.0" }),
     );
     const refused = await faultAt(path);
     expect(refused.code).toBe("data-newer");

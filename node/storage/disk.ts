@@ -2,6 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { SnapshotId, SnapshotMeta } from "../../consensus/snapshot.ts";
 import { assert } from "../../lib/assert.ts";
+import { dataFormatAt } from "../../lib/data-format.ts";
 import { changesBetween } from "../../runtime/worker/checkpoint.ts";
 import type {
   Disk,
@@ -101,13 +102,17 @@ class LogDisk implements Disk {
     this.#removeDead();
   }
 
-  write(write: DiskWrite): Promise<void> {
+  write(write: DiskWrite, featureLevel?: number): Promise<void> {
     if (this.#closing !== null) return Promise.reject(closed());
     // Look for the snapshot now, not when this write's turn comes. It must already be durable when
     // `write` is called.
-    const { snapshots, failStop } = this.#parts;
+    const { dir, snapshots, failStop } = this.#parts;
     const saved = write.compaction === null ? null : snapshots.find(write.compaction.meta);
-    const done = this.#last.then(() => failStop.run(() => this.#commit(write, saved)));
+    const commit = async (): Promise<void> => {
+      if (featureLevel !== undefined) await dir.raiseFormat(dataFormatAt(featureLevel));
+      await this.#commit(write, saved);
+    };
+    const done = this.#last.then(() => failStop.run(commit));
     this.#last = done.catch(() => {});
     return done;
   }

@@ -278,7 +278,7 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
       expect(machine.log("node")).toMatch(/Stopping: SIGUSR2\n(.*keep.*\n)?$/);
       const { code, stdout, stderr } = await machine.attempt(`${released} node start`, "", 60);
       expect(code).not.toBe(0);
-      expect(stdout + stderr).toMatch(/feature level 2|a newer version/);
+      expect(stdout + stderr).toMatch(/feature level 2|newer orch/);
       await machine.startNode("start", newer);
       expect(await running()).toEqual(containers);
     },

@@ -214,9 +214,9 @@ describe("a node", () => {
         refused(1, /already holds node 12D3Koo\w+ of cluster \w+/u, /orch node start/u),
       );
       const newer = copy("newer");
-      writeFileSync(join(newer, "format.json"), '{"format":3,"createdBy":"orch 9.0.0"}');
+      writeFileSync(join(newer, "format.json"), '{"format":99,"createdBy":"orch 9.0.0"}');
       const old = await start(["start"], newer);
-      expect(old).toEqual(refused(1, /has format 3, made by orch 9\.0\.0/u, /newer orch/u));
+      expect(old).toEqual(refused(1, /has format 99, made by orch 9\.0\.0/u, /newer orch/u));
       // This test removes only the log. The tests of the disk also remove every other part.
       const half = copy("half");
       rmSync(join(half, "log"), { recursive: true });

@@ -184,8 +184,10 @@ export interface SnapshotDownload {
 export interface Disk {
   /**
    * Resolves when the write is synced. After a failure the process must end, and must never retry.
+   * With the cluster's `featureLevel`, the disk is first marked so that an orch that is too old for
+   * this level refuses it.
    */
-  write(write: DiskWrite): Promise<void>;
+  write(write: DiskWrite, featureLevel?: number): Promise<void>;
   /**
    * Makes a snapshot durable beside the log. It takes effect when the compaction of a later write
    * names it. The process can do other work between two chunks. Rejects as `write` does.
