@@ -1,7 +1,6 @@
 import type { Millis } from "../../lib/millis.ts";
 import { assert } from "../../lib/assert.ts";
-import { fault } from "../../lib/errors.ts";
-import type { EngineStep, StepOutcome } from "../../runtime/engine.ts";
+import type { EngineStep } from "../../runtime/engine.ts";
 import type { Worker, WorkerOutput } from "../../runtime/worker/worker.ts";
 import { isTerminal, type TaskReport } from "../../state/task.ts";
 import type { Effect } from "./effect.ts";
@@ -26,11 +25,6 @@ interface Held {
 const UNSAVED = "its node cannot report on it, because the node's disk hangs";
 
 const NOTHING: Held = { reports: [], steps: [] };
-
-const TOO_LATE: StepOutcome = {
-  kind: "failed",
-  fault: fault("engine-unavailable", "The lease ran out while the node wrote to its disk", ""),
-};
 
 /**
  * Performs what the node's worker asks for. Three things wait until the checkpoint is durable:
@@ -119,9 +113,9 @@ export class WorkerOutputs {
     this.#hinted = 0;
     const { worker, session, effect } = this.#context;
     for (const step of saved.steps) {
-      if (step.kind !== "start" || worker.mayStart(step.task, now))
-        effect({ kind: "engine", step });
-      else this.perform(worker.stepDone(step.task, "start", TOO_LATE, now));
+      const instead = step.kind === "start" ? worker.withdrawStart(step.task, now) : null;
+      if (instead === null) effect({ kind: "engine", step });
+      else this.perform(instead);
     }
     if (saved.reports.length > 0) session.report(saved.reports, now);
   }

@@ -222,9 +222,12 @@ export class Worker {
     return this.#tasks.get(id)?.assignment?.desired === "running";
   }
 
-  /** Whether the lease still allows a start that had to wait. */
-  mayStart(id: TaskId, now: Millis): boolean {
-    return this.#lease.mayStart(present(this.#tasks.get(id), "a task with a step is kept"), now);
+  /** Takes back a start that had to wait. Returns null if the goal and the lease still allow it. */
+  withdrawStart(id: TaskId, now: Millis): WorkerOutput | null {
+    const task = present(this.#wake(id), "a task with a step is kept");
+    if (goalOf(task) === "run" && this.#lease.mayStart(task, now)) return null;
+    task.step = null;
+    return this.#settle(now);
   }
 
   /** Starts the steps whose waiting time is over. */
