@@ -160,6 +160,18 @@ describe("an at-most-one task of the old node", () => {
     expect(replace(cluster)?.name).toBe("n3-2");
     expect(cluster.state.nodes.has(OLD)).toBe(true);
   });
+
+  it("prevents the replacement if it starts once, and so never becomes lost", () => {
+    const cluster = withOld();
+    const restart = { ...ONCE.restart, condition: "none" } as const;
+    cluster.put("shop", { ...ONCE, type: "batch", restart });
+    cluster.settle();
+    cluster.apply({ kind: "node-facts", node: OLD, facts: n3({ drivers: ["process"] }) });
+    cluster.liveness("old", "down");
+    expect(cluster.task("shop", "db", 1).state).toBe("running");
+    expect(replace(cluster)?.name).toBe("n3-2");
+    expect(cluster.task("shop", "db", 1)).toMatchObject({ state: "running", node: OLD });
+  });
 });
 
 it("a number that a user gave is part of the name", () => {
