@@ -92,6 +92,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
       "state/devices.ts",
       "state/names.ts",
       "state/sidecar.ts",
+      "state/slots.ts",
       "state/swarm/socket.ts",
       SCHEMAS,
     ],
