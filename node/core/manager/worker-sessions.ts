@@ -30,6 +30,11 @@ interface WorkerSession {
   /** The number of the last update that was sent. */
   seq: number;
   sentAtMs: Millis;
+  /**
+   * Since when the worker's next acknowledgement is due. An update that it cannot apply does not
+   * move this time. Otherwise steady updates would hide a lost one for ever.
+   */
+  awaitedSinceMs: Millis;
   /** The number of the last update that the worker has applied. */
   ackedSeq: number;
   /** The number of the newest batch of reports. */
@@ -105,6 +110,7 @@ export class SessionTable {
       firstSeq: Math.max(now, (known?.seq ?? 0) + 1),
       seq: 0,
       sentAtMs: now,
+      awaitedSinceMs: now,
       ackedSeq: 0,
       batch: repeated?.batch ?? 0,
       sent: nothingSent(),
@@ -218,9 +224,12 @@ export class SessionTable {
     const known = this.#sessions.get(node);
     if (known === undefined) return;
     if (usage !== null) known.usage = { usage, atMs: now };
-    known.ackedSeq = Math.max(known.ackedSeq, Math.min(seq, known.seq));
+    if (Math.min(seq, known.seq) > known.ackedSeq) {
+      known.ackedSeq = Math.min(seq, known.seq);
+      known.awaitedSinceMs = known.sentAtMs;
+    }
     // If an update was lost, the next one has to be full.
-    if (known.ackedSeq < known.seq && now - known.sentAtMs > 2 * SESSION_BEAT_MS) {
+    if (known.ackedSeq < known.seq && now - known.awaitedSinceMs > 2 * SESSION_BEAT_MS) {
       this.touch(node);
       known.firstSeq = known.seq + 1;
     }
@@ -381,6 +390,7 @@ export class SessionTable {
     session.featureLevel = state.featureLevel;
     session.seq = seq;
     session.sentAtMs = now;
+    if (full || !isUnacked) session.awaitedSinceMs = now;
     if (newLiveness) {
       session.livenessUpdate = { livenessIndex: record.livenessIndex, seq: session.seq };
     }
