@@ -169,8 +169,8 @@ export function putVersion(
     job,
     version,
     data,
-    labels,
-    firstVersion,
+    ...(labels === undefined ? {} : { labels }),
+    ...(firstVersion === undefined ? {} : { firstVersion }),
     older:
       old === undefined || !keepsOld
         ? []
