@@ -35,6 +35,7 @@ export function multiaddrOf(flag: "listen" | "advertise", word: string): string 
  */
 export function withPort(typed: string, listen: readonly string[]): string {
   const word = typed.trim();
+  if (word === "") return typed;
   const host = /^\[(.*)\]$/.exec(word)?.[1] ?? word;
   const isIpv6 = isIP(host) === 6;
   if (!isIpv6 && /[:/[]/.test(word)) return word;

@@ -176,6 +176,10 @@ describe("--advertise", () => {
       expect(settings).toMatchObject({ advertise: [address], explicit: { advertise: [stored] } });
   });
 
+  it.each(["", " "])("names the blank value '%s' as it was typed", (word) => {
+    expect(() => read({ advertise: [word] })).toThrow(`"${word}" is not a host`);
+  });
+
   it("takes the port on which other machines reach the node", () => {
     const flags = { advertise: ["host"], listen: ["127.0.0.1:1", "0.0.0.0:2"] };
     expect(read(flags).advertise).toEqual(["/dns/host/tcp/2"]);

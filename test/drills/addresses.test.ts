@@ -108,3 +108,16 @@ test("two machines leave their private network while it fails, and return", long
     expect(await one.sh("ss -Htn state established")).not.toContain(`${publicHost(two)}:`);
   }, patient);
 });
+
+test("a node says that members reach it elsewhere than it advertises", long, async () => {
+  const { machines } = await machinesIn(ONE_TO_ONE_NAT);
+  const [one, two] = [machines.at(1), machines.at(2)];
+  await one.startNode("init --advertise 203.0.113.99");
+  const { token } = await one.get<{ token: string }>("/v1/nodes/token");
+  await two.startNode(`join ${publicHost(one)} --token ${token} --advertise ${publicHost(two)}`);
+  await expect
+    .poll(() => one.log("node"), patient)
+    .toContain(`\`orch node start --advertise ${publicHost(one)}:7400\``);
+  await reaches(one, publicHost(two));
+  expect(two.log("node")).not.toContain("--advertise names");
+});

@@ -212,7 +212,11 @@ test("a node without a cluster, an unused port and another program count as unre
   await expect(join(addressOf(network))).rejects.toMatchObject({ fault: { code: "unreachable" } });
   expect(network.counters().nonMembersRefused).toBe(1);
   await expect(join("127.0.0.1:1")).rejects.toMatchObject({
-    fault: { code: "unreachable", message: expect.stringContaining("127.0.0.1:1") },
+    fault: {
+      code: "unreachable",
+      message: expect.stringContaining("127.0.0.1:1"),
+      hint: expect.stringContaining("--advertise"),
+    },
   });
   const other = createServer((socket) => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n"));
   other.listen(0, "127.0.0.1");

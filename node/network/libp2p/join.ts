@@ -156,7 +156,7 @@ function unreachable(peer: string, why: string, cause: unknown): OrchError {
     fault(
       "unreachable",
       `Cannot reach a node at ${peer}: ${why}`,
-      "Check that a node of the cluster runs there and that its port (7400/tcp unless --listen says otherwise) is open.",
+      "Check that a node of the cluster runs there and that its port (7400/tcp unless --listen says otherwise) is open. The address may also be wrong, even if `orch node init` printed it: orch cannot test what --advertise names.",
       { peer },
     ),
     cause,

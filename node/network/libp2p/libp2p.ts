@@ -183,12 +183,14 @@ class Libp2pNetwork implements Network {
     }, 1_000);
   }
 
-  #newPathFinder({ announce, memory = NO_MEMORY }: NetworkOptions): PathFinder {
+  #newPathFinder({ announce, log, memory = NO_MEMORY }: NetworkOptions): PathFinder {
     return new PathFinder({
       limits: this.#limits,
       memory,
       connections: () => this.#connections,
       own: () => [...announce, ...this.addresses()],
+      advertised: announce,
+      log,
       open: (peer, addresses, signal) =>
         this.#host.dial(dialable(peer, addresses), { signal, force: true }),
       hasBulk,

@@ -9,6 +9,7 @@ import {
   rotated,
   type Worked,
 } from "../address-book.ts";
+import { AdvertisedAddresses } from "../advertised-addresses.ts";
 import { LearnedAddresses } from "../learned-addresses.ts";
 import type { Connections } from "./connections.ts";
 import type { Limits } from "./network-limits.ts";
@@ -33,6 +34,8 @@ export interface PathFinderInit {
   readonly connections: () => Connections;
   /** The addresses on which this node listens, and those that it advertises. */
   readonly own: () => readonly string[];
+  readonly advertised: readonly string[];
+  readonly log: (line: string) => void;
   /** Opens one more connection to a member, at one of these addresses. */
   readonly open: (
     peer: NodeId,
@@ -74,6 +77,7 @@ export class PathFinder {
   readonly #init: PathFinderInit;
   readonly #book: AddressBook;
   readonly #learned: LearnedAddresses;
+  readonly #advertised: AdvertisedAddresses;
   readonly #sightings: Map<NodeId, Sighting> = new Map();
   /** The learned address through which each inbound connection has come. */
   readonly #entrances: WeakMap<Connection, string> = new WeakMap();
@@ -86,6 +90,7 @@ export class PathFinder {
     this.#init = init;
     this.#book = new AddressBook(init.memory.saved.worked);
     this.#learned = new LearnedAddresses(init.memory.saved.learned, init.limits.unconfirmedMs);
+    this.#advertised = new AdvertisedAddresses(init.advertised);
     this.#ticker = setInterval(() => this.#tick(), init.limits.tickMs);
   }
 
@@ -109,7 +114,11 @@ export class PathFinder {
     this.#sightings.set(peer, { source, own: listenAddrs.map(String), atMs });
     // The member has dialled, so it sees this node at the address that it dialled.
     const dialled = remoteAddress(observedAddr?.toString() ?? "");
-    if (dialled === null || this.#init.own().includes(dialled)) return;
+    if (dialled === null) return;
+    const isOwn = this.#init.own().includes(dialled);
+    const warning = this.#advertised.reached(dialled, isOwn);
+    if (warning !== null) this.#init.log(warning);
+    if (isOwn) return;
     this.#entrances.set(connection, dialled);
     if (this.#learned.reached(dialled, peer, atMs)) this.#changed();
   }
