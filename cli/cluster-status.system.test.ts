@@ -203,3 +203,9 @@ test("cluster status shows a mass-failure hold, and cluster release the number o
   const writes = seen.filter(({ method }) => method === "POST");
   expect(new Set(writes.map(({ headers }) => headers["idempotency-key"])).size).toBe(3);
 });
+
+test("a restarted node does not claim that it has never had a manager", async () => {
+  const host = await survivor({ ...LOCAL, managerAgeMs: null });
+  const { stderr } = await orch(["node", "ls", "--timeout", "1s"], { ORCH_HOST: host });
+  expect(stderr).toContain("It has not heard from a manager since it started.");
+});

@@ -40,7 +40,7 @@ async function readLocal<View>(client: Client, path: string, reason: OrchError):
     const view = await client.get<View>(`${path}?consistency=stale`, LOCAL_MS);
     const heard =
       managerAgeMs === null
-        ? "It has never heard from a manager"
+        ? "It has not heard from a manager since it started"
         : `It last heard from a manager ${formatAge(managerAgeMs)} ago`;
     note(`No manager answers. This is only what node ${name} knows. ${heard}.`);
     return view;

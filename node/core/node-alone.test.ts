@@ -87,6 +87,19 @@ it("without a manager, a node without the log shows which nodes it can't reach a
   expect(b.node.local().managerAgeMs).toBeGreaterThanOrEqual(PROBE_SILENT_MS);
 });
 
+it("a voter that has reached nobody since it started suspects the others", () => {
+  const { world, a } = NodeWorld.founded();
+  const [b, c] = [world.join("b", a), world.join("c", a)];
+  world.pass(30_000);
+  for (const other of [b, c]) other.isUp = false;
+  a.start();
+  world.pass(70_000);
+  const suspect = { role: "voter", status: "suspect", suspectedBy: [{ name: "a", how: "silent" }] };
+  expect(known(a, { kind: "nodes" })).toMatchObject([{ status: "ready" }, suspect, suspect]);
+  a.deliver({ kind: "peer-up", peer: b.id });
+  expect(known(a, { kind: "node", node: "b" })).toMatchObject({ status: "ready" });
+});
+
 it("shows the status of a node as unknown if it has no connection to it and does not watch it", () => {
   const { world, a, b } = withMember();
   for (let i = 0; i < 20; i++) world.join(`n${i}`, a, { mayVote: false });

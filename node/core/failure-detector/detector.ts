@@ -26,6 +26,7 @@ export interface ObserverTally {
 
 /** Observes other nodes, and collects the alerts of all observers if this node holds the log. */
 export class FailureDetector {
+  readonly startedAtMs: Millis;
   readonly #self: NodeId;
   readonly #memberList: MemberList;
   readonly #send: (to: NodeId, message: NodeMessage) => void;
@@ -52,6 +53,7 @@ export class FailureDetector {
     send: (to: NodeId, message: NodeMessage) => void,
     now: Millis,
   ) {
+    this.startedAtMs = now;
     this.#self = self;
     this.#memberList = memberList;
     this.#send = send;

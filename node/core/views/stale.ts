@@ -7,6 +7,7 @@ import type { Query, Response } from "../request.ts";
 import type { MemberList } from "../membership/member-list.ts";
 import type { ClusterClock } from "../cluster-clock.ts";
 import type { FailureDetector } from "../failure-detector/detector.ts";
+import { PROBE_SILENT_MS } from "../timing.ts";
 import { logView } from "./log.ts";
 import { knownNodeOf, knownNodes, type LocalKnowledge } from "./without-log.ts";
 import { answerQuery } from "./query.ts";
@@ -43,12 +44,13 @@ export function staleAnswer(query: Query, sources: StaleSources): Response {
     return { kind: "refused", fault: fault("no-manager", reason, hint) };
   }
   const { voters, outgoing, learners } = replica.membership;
+  const unreached = neverReached(sources);
   const result = answerQuery(replica.state, query, {
     manager,
     voters: new Set([...voters, ...outgoing]),
     learners: new Set(learners),
     usage: (node) => digests.usage(node),
-    suspectedBy: (node) => suspectedBy(node, sources),
+    suspectedBy: (node) => suspectedBy(node, unreached, sources),
     isUndialable: (node) => detector.isUndialable(node),
     rttMs: (node) => detector.rttMs(node),
     nowMs: now,
@@ -73,14 +75,24 @@ export function staleAnswer(query: Query, sources: StaleSources): Response {
  */
 function suspectedBy(
   node: NodeId,
+  unreached: ReadonlySet<NodeId>,
   { setup, detector, manager, now }: StaleSources,
 ): readonly Suspicion[] {
   const known = detector.suspicionsOf(node, now);
   const sinceMs = detector.lost.get(node);
   const self = setup.identity.node;
   const isSaid = known.some(({ observer }) => observer === self);
-  if (manager !== null || sinceMs === undefined || isSaid) return known;
-  return [...known, { observer: self, how: "reset", sinceMs }];
+  if (manager !== null || isSaid) return known;
+  if (sinceMs !== undefined) return [...known, { observer: self, how: "reset", sinceMs }];
+  if (!unreached.has(node)) return known;
+  return [...known, { observer: self, how: "silent", sinceMs: detector.startedAtMs }];
+}
+
+/** The members that this node dials in vain. A stream that has never opened does not break. */
+function neverReached({ memberList, detector, manager, now }: StaleSources): ReadonlySet<NodeId> {
+  if (manager !== null || now - detector.startedAtMs < PROBE_SILENT_MS) return new Set();
+  const dialled = memberList.effect().connect.map(({ id }) => id);
+  return new Set(dialled.filter((id) => !detector.isConnected(id)));
 }
 
 /** Answers a query on a node that has no copy of the state. Such a node knows only the nodes. */
