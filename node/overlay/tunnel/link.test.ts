@@ -130,3 +130,19 @@ test.each([
   }
   expect([searches, link.needsNewSession(bench.nowMs)]).toEqual([expected, false]);
 });
+
+test.each([
+  ["answers at its second turn", 2, false],
+  ["never answers", Infinity, true],
+])("a new peer with three addresses, whose public one %s", (_, turns, isReported) => {
+  const link = new Link(peerAt(0));
+  let [tries, wasReported] = [0, false];
+  for (let nowMs = 0; nowMs < 15_000; nowMs += TICK_MS) {
+    if (tickLinks([link], nowMs).length > 0 && tries >= turns) link.answered(nowMs);
+    link.foundOutside("public");
+    if (link.needsNewSession(nowMs) && link.dial(["a", "b", "public"], nowMs, 1) === "public")
+      tries += 1;
+    wasReported ||= link.isUnreachable;
+  }
+  expect(wasReported).toBe(isReported);
+});

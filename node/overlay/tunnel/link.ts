@@ -56,6 +56,8 @@ export class Link {
   #searches = 0;
   #searchAtMs = 0;
   #dials = 0;
+  /** How many endpoints took turns at the last dial. */
+  #endpoints = 0;
   #dialAtMs = 0;
   #measuredAtMs = -Infinity;
   #failedMeasures = 0;
@@ -174,7 +176,8 @@ export class Link {
     const isInDoubt = isFailing && !this.row.isDown && (this.isAliveOutside || heardAtMs >= 0);
     this.#doubtSinceMs = isInDoubt ? (this.#doubtSinceMs ?? nowMs) : null;
     const doubtMs = nowMs - (this.#doubtSinceMs ?? nowMs);
-    if (doubtMs < (this.isAliveOutside ? REPORT_MS.alive : REPORT_MS.unsure)) return;
+    const isSure = this.isAliveOutside && !this.#isStillTrying;
+    if (doubtMs < (isSure ? REPORT_MS.alive : REPORT_MS.unsure)) return;
     if (!this.isAliveOutside && heardAtMs < silentAtMs) return;
     // Each report costs a log entry, so a path that keeps failing is trusted later each time.
     const isRepeated = reportAgeMs < 2 * HOLD_MS.longest;
@@ -183,6 +186,14 @@ export class Link {
     this.#doubtSinceMs = null;
     this.#isBack = false;
     this.isUnreachable = true;
+  }
+
+  /**
+   * Whether a peer that has never answered still has endpoints to try. The first one gets a second
+   * turn, because a new peer may not have known this node's key at the first.
+   */
+  get #isStillTrying(): boolean {
+    return this.answeredAtMs < 0 && this.#endpoints > 1 && this.#dials <= this.#endpoints + 1;
   }
 
   needsNewSession(nowMs: number): boolean {
@@ -200,6 +211,7 @@ export class Link {
     const all = [...new Set([this.#outside ?? [], this.#proven ?? [], advertised].flat())];
     const endpoint = this.#better ?? all[this.#dials++ % all.length] ?? null;
     this.#better = null;
+    this.#endpoints = all.length;
     const waitMs = this.#dials < EARLY_DIALS ? DIAL_MS.early : DIAL_MS.late;
     this.#dialAtMs = nowMs + waitMs * (1 + chance / 2);
     this.#handshakeSeconds = 0;
