@@ -20,9 +20,14 @@ import { lastIdentity, openDisk } from "./storage/disk.ts";
 /** What a repeated `orch node join` does before it starts the node of its data folder. */
 
 const ASK_MS = 5_000;
+const NEEDS_TOKEN = {
+  message: "That node does not accept the join token in the data folder",
+  hint: "Print the current token with `orch node token` on that node. Then repeat this command with --token.",
+};
 
 export interface JoinTarget {
   readonly peer: string;
+  /** An empty string to use the secret in the data folder. */
   readonly token: string;
 }
 
@@ -54,6 +59,7 @@ export async function joinAgain(
   else if (isKnown) await remember(path, found);
   // Only a new admission tells the node about members that it has never heard of.
   else if (!hasOtherWay) await readmit(settings, target, isSearching, log);
+  else log(`The node stays in cluster ${identity.clusterId}, and uses the addresses that it knows`);
 }
 
 /** A node that `hasRun` before the command runs again if the cluster does not admit it. */
@@ -72,7 +78,9 @@ async function readmit(
       hasRun && (await restartDetached(resolve(settings.dataDir)))
         ? "The node runs as before, in the background."
         : "The node does not run now. `orch node start` runs it as before.";
-    throw new OrchError({ ...reason, hint: `${reason.hint} ${outcome}` }, error);
+    const needsToken = target.token === "" && reason.code === "token-refused";
+    const { message, hint } = needsToken ? NEEDS_TOKEN : reason;
+    throw new OrchError({ ...reason, message, hint: `${hint} ${outcome}` }, error);
   }
 }
 
@@ -80,8 +88,9 @@ export async function runsWithoutManager(dataDir: string): Promise<boolean> {
   return (await askNode<LocalView>(dataDir, "/readyz", ASK_MS))?.manager === null;
 }
 
-/** Throws OrchError unless the token is one of the node's cluster. An outdated one will do. */
+/** Throws OrchError unless the token is one of the node's cluster. An outdated one or none will do. */
 export function refuseOtherCluster(dataDir: string, identity: Identity, text: string): void {
+  if (text === "") return;
   const token = parseToken(text);
   if ("code" in token) throw new OrchError(token);
   if (token.clusterId === identity.clusterId) return;

@@ -8,7 +8,7 @@ import { plain, plainLines } from "../lib/plain.ts";
 import { suggest } from "../lib/suggest.ts";
 import { type Entrance, isRestart } from "./entrance.ts";
 import { startDetached, tellStarter } from "./machine/detach.ts";
-import { nameNotice } from "./machine/given-name.ts";
+import { nameNotice, newNameNotice } from "./machine/given-name.ts";
 import { askToken } from "./machine/prompt.ts";
 import { orchVersion } from "./machine/version.ts";
 import { isIgnorableNetworkError } from "./network/libp2p/ignorable-errors.ts";
@@ -147,6 +147,8 @@ async function run(asked: Entrance, command: Command): Promise<void> {
       );
   }
   const settings = settingsOf(command, isRestart(asked));
+  const tell = (show: (line: string) => void): Promise<void> =>
+    tellName(asked, settings, "name" in given(command), show);
   if (isRestart(asked)) {
     // Check this first, because everything below creates files, even in a wrong folder.
     const { requireNode } = await import("./storage/data-dir.ts");
@@ -159,33 +161,39 @@ async function run(asked: Entrance, command: Command): Promise<void> {
     const { refuseUnfit, startService } = await import("./service/install.ts");
     if (service !== true) await refuseUnfit(settings);
     await startService(settings, asked, service === true);
-    return tellName(asked, settings, say);
+    return tell(say);
   }
   // Scripts that run nodes in folders of their own, such as `orch dev`, need no hint.
   if (mayChoose && hasSystemd() && (isatty(2) || settings.dataDir === ROOT_DATA_DIR))
     process.stderr.write(
       "Hint: To start this node at every boot, run `orch node start --service` as root.\n",
     );
-  if (detach !== true) return runHere(asked, settings);
+  if (detach !== true) return runHere(asked, settings, () => tell(log));
   process.exitCode = await startDetached(
     settings.dataDir,
     process.argv.slice(2).filter((word) => word !== "--detach"),
   );
-  if (process.exitCode === 0) await tellName(asked, settings, say);
+  if (process.exitCode === 0) await tell(say);
 }
 
-/** Says if the name of a node that has just joined needs an explanation. */
+/** Says if the name of a node that has just joined, or was given --name, needs an explanation. */
 async function tellName(
   { kind }: Entrance,
   { dataDir, name }: NodeSettings,
+  isNamed: boolean,
   show: (line: string) => void,
 ): Promise<void> {
-  if (kind !== "join" && kind !== "rejoin") return;
-  const notice = await nameNotice(dataDir, name);
+  const hasJoined = kind === "join" || kind === "rejoin";
+  if (!hasJoined && (kind === "init" || !isNamed)) return;
+  const notice = await (hasJoined ? nameNotice : newNameNotice)(dataDir, name);
   if (notice !== null) show(notice);
 }
 
-async function runHere(asked: Entrance, settings: NodeSettings): Promise<void> {
+async function runHere(
+  asked: Entrance,
+  settings: NodeSettings,
+  onManaged?: () => Promise<void>,
+): Promise<void> {
   // The node starts other processes, which must not inherit the token.
   delete process.env["ORCH_JOIN_TOKEN"];
   // The operator's shell may point Docker's tools at this node, which is not an engine.
@@ -226,7 +234,7 @@ async function runHere(asked: Entrance, settings: NodeSettings): Promise<void> {
   // Node.js would write the cache only at a clean exit, which a machine that loses power never has.
   flushCompileCache();
   // A command that waits for this node tells the name itself.
-  if (!isAwaited) void node.untilManaged().then(() => tellName(asked, settings, log));
+  if (!isAwaited) void node.untilManaged().then(onManaged);
 }
 
 /** How long a node that has left still answers requests, so that clients learn that it has left. */
@@ -295,12 +303,15 @@ function program(): Command {
       .argument("<peer>", "any member: host[:7400], a multiaddr, or its API URL")
       .option(
         "--token <TOKEN>",
-        "the token from `orch node token` on any member (default: ask for it); - reads it from stdin (also ORCH_JOIN_TOKEN)",
+        "the token from `orch node token` on any member (default: ask for it, unless this machine is a member already); - reads it from stdin (also ORCH_JOIN_TOKEN)",
       )
       .option("--token-file <FILE>", "file with the token"),
   ).action(async (peer: string, _options: unknown, command: Command) => {
-    const token = await joinToken(command.opts<{ token?: string }>().token);
-    await run({ kind: await joinKind(command), peer, token }, command);
+    const kind = await joinKind(command);
+    const told = command.opts<{ token?: string }>().token ?? process.env["ORCH_JOIN_TOKEN"] ?? "";
+    // A member has the token in its folder, and may have no manager that could print it.
+    const token = kind === "join-again" ? told : await joinToken(told);
+    await run({ kind, peer, token }, command);
   });
   withSettings(
     root.command("start").description("run this machine's node again, from its data folder"),

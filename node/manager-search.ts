@@ -95,7 +95,7 @@ export function describeSearch(
   const details = findings.flatMap(linesOf).map((line) => `  ${line}`);
   const missing = findings.filter((finding) => !answers(finding));
   const repair = (whom: string): string =>
-    `Start the nodes that are off, and open their TCP ports in all firewalls. If this machine reaches ${whom} at another address, run \`orch node join ADDRESS --data-dir ${dataDir}\`.`;
+    `If a node is off, start it. Check that every firewall allows the TCP ports above. If this machine reaches ${whom} at another address, run \`orch node join ADDRESS --data-dir ${dataDir}\`.`;
   if (missing.length === findings.length) {
     const mayBeBusy = findings.some(({ tried }) =>
       tried.some(({ probed }) => probed.kind === "silent"),

@@ -1,10 +1,13 @@
 import { createInterface } from "node:readline";
+import { setTimeout as delay } from "node:timers/promises";
 import type { EventView, LocalView, NodeView } from "../core/views/types.ts";
 import { askNode, request } from "./readiness.ts";
 
-/** Tells the person who has joined a node what became of the name that it asked for. */
+/** Tells the person who has started a node what became of the name that it asked for. */
 
 const ASK_MS = 3_000;
+/** A node is ready a moment before the cluster has recorded its new name. */
+const RENAME = { looks: 10, pauseMs: 200 };
 
 /** Asks the node, which must be ready. Null if there is nothing to say, or the node cannot tell. */
 export async function nameNotice(dataDir: string, asked: string): Promise<string | null> {
@@ -17,8 +20,28 @@ export async function nameNotice(dataDir: string, asked: string): Promise<string
   const name = view?.name ?? local.name ?? asked;
   if (hasReplaced)
     return `This machine was the node ${name} before. The new node takes its place, with its name and labels`;
-  const isNumbered = name.startsWith(asked) && /^-\d+$/.test(name.slice(asked.length));
-  if (!isNumbered) return null;
+  return isNumbered(name, asked) ? numberedNotice(name, asked) : null;
+}
+
+/** Like `nameNotice`, for a member that was started again with `--name`. */
+export async function newNameNotice(dataDir: string, asked: string): Promise<string | null> {
+  const local = await askNode<LocalView>(dataDir, "/readyz", ASK_MS);
+  if (local?.id === undefined) return null;
+  for (let look = 0; look < RENAME.looks; look++) {
+    const holder = await askNode<NodeView>(dataDir, `/v1/nodes/${asked}`, ASK_MS);
+    if (holder?.name !== asked || holder.id === local.id) return null;
+    const { name = "" } = (await askNode<NodeView>(dataDir, `/v1/nodes/${local.id}`, ASK_MS)) ?? {};
+    if (isNumbered(name, asked)) return numberedNotice(name, asked);
+    await delay(RENAME.pauseMs);
+  }
+  return null;
+}
+
+function isNumbered(name: string, asked: string): boolean {
+  return name.startsWith(asked) && /^-\d+$/.test(name.slice(asked.length));
+}
+
+function numberedNotice(name: string, asked: string): string {
   return `This node is named ${name}, because another node has the name ${asked}. To change that, run \`orch node rename ${name} NEW_NAME\`. If ${asked} is gone for good, \`orch node rm ${asked}\` frees its name`;
 }
 

@@ -20,6 +20,10 @@ function node(dir: Dir, ...words: readonly string[]): Promise<OrchFinished> {
   return orch(["node", ...words, "--data-dir", join(folder, dir)], { ORCH_JOIN_TOKEN: token });
 }
 
+function withoutToken(dir: Dir, ...words: readonly string[]): Promise<OrchFinished> {
+  return orch(["node", ...words, "--data-dir", join(folder, dir)], { ORCH_JOIN_TOKEN: "" });
+}
+
 /** Starts a node at a new address, and returns that. */
 async function startAnew(dir: Dir, ...words: readonly string[]) {
   const { listen, api } = ownAddresses();
@@ -67,7 +71,7 @@ test("a node without a manager names the addresses, and a repeated join rescues 
   });
   expect(await ask("second", "/readyz")).toMatchObject({ id, ready: false });
 
-  expect(await node("second", "join", firstAt, "--detach")).toMatchObject({ code: 0 });
+  expect(await withoutToken("second", "join", firstAt, "--detach")).toMatchObject({ code: 0 });
   expect((await waiting).stderr).toMatch(/^This node reaches no member.*\n.*refused\nHint: /);
   await expect.poll(second).toMatchObject({ id, status: "ready", labels: { a: "b" } });
 });
@@ -95,7 +99,8 @@ test("a node that has dropped the number from its --name gets the shorter name",
   const { id } = (await second()) ?? {};
   for (const name of ["web-2", "web", "n"]) {
     await node("second", "stop");
-    await node("second", "start", "--name", name, "--detach");
+    const { stderr } = await node("second", "start", "--name", name, "--detach");
+    expect(stderr.match(/is named [\w-]+/)?.[0]).toBe(name === "n" ? "is named n-2" : undefined);
     const view = (): Promise<unknown> => ask("first", `/v1/nodes/${id}`);
     await expect.poll(view).toMatchObject({ name: name === "n" ? "n-2" : name });
   }
@@ -117,7 +122,10 @@ test("a node is rescued through a member that it has never heard of, and outlive
     /Hint: .*current token.* The node runs as before/,
   );
   await waiting;
-  expect(await ask("second", "/readyz")).toMatchObject({ id, manager: null });
+  expect((await withoutToken("second", "join", third.listen, "--detach")).stderr).toMatch(
+    /Hint: .*`orch node token`.* repeat this command with --token.* The node runs as before/,
+  );
+  await expect.poll(() => ask("second", "/readyz")).toMatchObject({ id, manager: null });
 
   token = (await ask<{ token: string }>("first", "/v1/nodes/token"))?.token ?? "";
   expect(await startAnew("second", "join", third.listen)).toMatchObject({ code: 0 });
