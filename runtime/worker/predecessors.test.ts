@@ -61,6 +61,15 @@ test("the GPU of a failed task is used only after its missing container was stop
   expect(bench.ended("stop").steps).toEqual(["create"]);
 });
 
+test("the GPU of a failed task is not used while somebody has started its container again", () => {
+  const container = containerWith(gpus("0"));
+  const bench = new WorkerBench().running({ restart: NEVER, container }).after(20_000);
+  bench.list(status("exited", { exitCode: 1, startedAtMs: T0, finishedAtMs: T0 + 1 }));
+  expect(bench.list(status("running", { startedAtMs: T0 + 2 })).steps).toEqual(["stop"]);
+  expect(bench.assign(nextWith(gpus("0"))).steps).toEqual([]);
+  expect(bench.ended("stop").steps).toEqual(["create"]);
+});
+
 test("a first start waits for a container that was found after the create began", () => {
   const bench = new WorkerBench().list().full(nextWith({})).list(RUNNING);
   expect(bench.steps).toEqual(["stop"]);

@@ -10,7 +10,7 @@ export function isPredecessor(task: WorkerTask): boolean {
   const { assignment, container } = task;
   if (task.mayLinger && (assignment === null || nextStep(task) === "stop")) return true;
   const mayRun = container === "running" || container === "unknown";
-  return mayRun && (assignment === null || assignment.desired === "stopped");
+  return mayRun && (assignment?.desired !== "running" || isTerminal(task.report.state));
 }
 
 /** Whether the create or start of a task must wait for one of the node's predecessors. */
