@@ -238,7 +238,8 @@ export class SimWorld implements HostWorld {
       this.#start(host);
     };
     const joinSecret = contact.node?.memberList.joinSecret ?? "";
-    const command = { kind: "node-admit", node: host.id, facts: host.facts, joinSecret } as const;
+    const plain = { kind: "node-admit", node: host.id, facts: host.facts, joinSecret } as const;
+    const command = (contact.node?.featureLevel ?? 1) >= 2 ? { ...plain, guessed: [] } : plain;
     this.#joins += 1;
     const key = `join-${host.id}-${this.#joins}`;
     contact.request({ kind: "write", key, command }, 5_000, settle);

@@ -7,7 +7,8 @@ import { SESSION_ALONE_MS } from "../timing.ts";
 
 const NEXT = idOf("next");
 const FACTS = nodeFacts("c", onMachine(3));
-const JOIN: UserCommand = { kind: "node-admit", node: NEXT, facts: FACTS, joinSecret: SECRET };
+const UNMARKED = { kind: "node-admit", node: NEXT, facts: FACTS, joinSecret: SECRET } as const;
+const JOIN: UserCommand = { ...UNMARKED, guessed: [] };
 
 interface Three {
   readonly world: NodeWorld;
@@ -95,7 +96,13 @@ describe("a machine that joins with the name and address of a member", () => {
   it("gets a number in a cluster that is not finalized", () => {
     const cluster = three(1);
     stop(cluster);
-    expect(ask(cluster)).toBe("c-2");
+    expect(ask(cluster, UNMARKED)).toBe("c-2");
+  });
+
+  it("gets a number if nobody has said which of its addresses were guessed", () => {
+    const cluster = three();
+    stop(cluster);
+    expect(ask(cluster, UNMARKED)).toBe("c-2");
   });
 });
 

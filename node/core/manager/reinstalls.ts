@@ -17,6 +17,8 @@ export function admissionFor(
   now: Millis,
 ): Admit | null {
   if (state.featureLevel < 2 || state.nodes.has(plain.node)) return plain;
+  // A member that has just started may not know the feature level, and then marks no guesses.
+  if (plain.guessed === undefined) return plain;
   const predecessor = findPredecessor(state.nodes, plain.facts, plain.guessed);
   if (predecessor === undefined) return plain;
   const verdict = liveness.settle(predecessor, now);
