@@ -88,7 +88,7 @@ export async function runsWithoutManager(dataDir: string): Promise<boolean> {
   return (await askNode<LocalView>(dataDir, "/readyz", ASK_MS))?.manager === null;
 }
 
-/** Throws OrchError unless the token is one of the node's cluster. An outdated one or none will do. */
+/** Throws OrchError if the token belongs to another cluster. An outdated one or none will do. */
 export function refuseOtherCluster(dataDir: string, identity: Identity, text: string): void {
   if (text === "") return;
   const token = parseToken(text);
