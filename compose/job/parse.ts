@@ -37,6 +37,8 @@ export interface DocumentOptions {
   readonly file: string;
   /** The job's name if the file has none. It is converted to a valid name first. */
   readonly defaultName: string;
+  /** The cluster's feature level. Without it, the file has its newest meaning. */
+  readonly featureLevel?: number | undefined;
 }
 
 export interface ParseOptions extends DocumentOptions {
@@ -94,6 +96,7 @@ export function parseDocument(
     datacenters: readDatacenters(reading, root) ?? [],
     moveRules: readMoveRules(reading, root),
     standing: readStanding(reading, root),
+    batchObeysRestart: options.featureLevel !== 1,
   };
   const name = readJobName(reading, root, fields.get("name"), options.defaultName);
   const services = fields.get("services");

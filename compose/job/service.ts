@@ -51,6 +51,8 @@ export interface JobScope {
   readonly datacenters: ServiceSpec["constraints"];
   readonly moveRules: MoveRules;
   readonly standing: Standing;
+  /** False at feature level 1, where a change of the restart policy would repeat completed work. */
+  readonly batchObeysRestart: boolean;
 }
 
 const KEYS: SectionKeys = {
@@ -81,6 +83,7 @@ export function readService(
   const isProcess = driver === "process";
   const { networkMode, networks } = readNetworks(reading, fields, scope.networks, isProcess);
   const type = readType(reading, fields);
+  const obeysRestart = scope.batchObeysRestart && isBatch({ type });
   const service: ServiceSpec = {
     name,
     type,
@@ -106,7 +109,7 @@ export function readService(
     limits: deploy.limits,
     ...deploy.rollouts,
     ...orch.progress,
-    restart: chooseRestart(reading, fields, deploy.restart, isBatch({ type })),
+    restart: chooseRestart(reading, fields, deploy.restart, obeysRestart),
     ...readPlacement(reading, field, scope.datacenters),
     stopGraceMs:
       at("stop_grace_period", (value) => readParsed(reading, value, parseComposeDurationMs)) ??
@@ -229,12 +232,12 @@ function chooseRestart(
   reading: Reading,
   fields: Fields,
   policy: ServiceSpec["restart"] | null,
-  isBatchWork: boolean,
+  obeysRestart: boolean,
 ): ServiceSpec["restart"] {
   const field = fields.get("restart");
   const hasDeploy = fields.has("deploy");
   const restart = field === undefined ? null : readRestart(reading, field);
-  const isIgnored = hasDeploy && !isBatchWork && restart?.condition === "none";
+  const isIgnored = hasDeploy && !obeysRestart && restart?.condition === "none";
   if (field !== undefined && policy === null && isIgnored) {
     const message = "restart: no has no effect on a service with deploy, as under Docker Swarm";
     const hint = "Write `restart_policy: {condition: none}` under deploy.";

@@ -10,6 +10,8 @@ import type { FedEvent } from "./event-feed.ts";
 
 /** What the HTTP API needs from its node. Every call works on every node of the cluster. */
 export interface Backend {
+  /** The cluster's feature level is at least this. */
+  readonly featureLevel: number;
   /**
    * Forwards a request to the manager. If another node becomes the manager meanwhile, forwards the
    * request to that node. If no answer arrives within `timeoutMs`, returns a fault: `no-manager` if

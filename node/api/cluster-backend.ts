@@ -176,6 +176,10 @@ export class ClusterBackend implements Backend {
     return this.#vault.seal(name, content);
   }
 
+  get featureLevel(): number {
+    return this.#local.node.featureLevel;
+  }
+
   local(): LocalView {
     return this.#local.node.local();
   }

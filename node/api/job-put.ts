@@ -22,7 +22,7 @@ export async function prepareJobPut(
   backend: Backend,
 ): Promise<{ readonly command: CommandOf<"job-put">; readonly warnings: readonly ProblemView[] }> {
   const name = params.name === "-" ? null : params.name;
-  const { warnings, contents: plain, ...job } = submissionOf(name, body);
+  const { warnings, contents: plain, ...job } = submissionOf(name, body, backend.featureLevel);
   const networking = await checkNetworking(job.spec, cluster);
   const contents = await sealContents(cluster, job.spec.name, plain);
   const resolution = await cluster.registries.resolve(job.spec, cluster.left());

@@ -16,6 +16,15 @@ test("the name in the URL comes before the name in the file and the default", ()
   expect(submissionOf(null, nameless).spec.name).toBe("folder");
 });
 
+test("batch work with deploy keeps the released restart policy until the cluster is finalized", () => {
+  const compose = "services: {work: {image: a, restart: 'no', deploy: {mode: replicated-job}}}";
+  const [before, after] = [1, 2].map((level) => submissionOf("a", { compose }, level));
+  expect(before?.spec.services[0]?.restart.condition).toBe("on-failure");
+  expect(before?.warnings).toHaveLength(1);
+  expect(after?.spec.services[0]?.restart.condition).toBe("none");
+  expect(after?.warnings).toEqual([]);
+});
+
 test("variables get their values from the body", () => {
   const compose = "services:\n  web:\n    image: nginx:${TAG}\n";
   const { spec } = submissionOf("a", { compose, environment: { TAG: "1.2" } });

@@ -96,7 +96,11 @@ interface SubmittedJob {
  * the file or spec. Throws OrchError `invalid`, whose `details.problems` lists every problem of the
  * file.
  */
-export function submissionOf(name: string | null, submission: JobSubmission | null): SubmittedJob {
+export function submissionOf(
+  name: string | null,
+  submission: JobSubmission | null,
+  featureLevel?: number,
+): SubmittedJob {
   const { spec, file } = submission ?? {};
   const origin = submission?.origin ?? null;
   if (spec !== undefined && spec !== null) {
@@ -106,7 +110,7 @@ export function submissionOf(name: string | null, submission: JobSubmission | nu
   const fileName = file ?? "compose.yaml";
   // The name in the URL takes precedence over the default name in the body.
   const defaultName = name ?? submission?.defaultName ?? "";
-  const outcome = parsed(submission ?? {}, { file: fileName, defaultName });
+  const outcome = parsed(submission ?? {}, { file: fileName, defaultName, featureLevel });
   if (outcome.kind === "invalid") throw new OrchError(invalidFault(fileName, outcome.problems));
   return {
     spec: { ...outcome.spec, name: name ?? outcome.spec.name },

@@ -236,3 +236,23 @@ test.each([
   cluster.after(10);
   expect(cluster.count).toBe(1);
 });
+
+describe("a change of the retries alone", () => {
+  const RETRIED = { ...NEVER, condition: "on-failure" } as const;
+
+  test.each([
+    ["complete", RETRIED, NEVER, 1],
+    ["complete", NEVER, RETRIED, 1],
+    ["running", RETRIED, NEVER, 1],
+    ["failed", NEVER, RETRIED, 2],
+  ] as const)("repeats only failed work (%s, %#)", (state, before, after, count) => {
+    const cluster = new Billing(2, { restart: before });
+    cluster.report(cluster.first, state);
+    cluster.after(100);
+    cluster.put("j", { ...cluster.service, restart: after });
+    cluster.after(100);
+    expect(cluster.count).toBe(count);
+    expect(cluster.shown).toMatchObject({ state, desired: "running" });
+    expect(cluster.state.jobs.get("j")?.spec.services[0]?.restart).toEqual(after);
+  });
+});

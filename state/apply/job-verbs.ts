@@ -56,7 +56,7 @@ export function applyJobVerb(tables: Tables, command: Verb, change: Change): Out
     version,
     spec,
     stopped,
-    serviceVersions: serviceVersions(old, spec, version, renewed),
+    serviceVersions: serviceVersions(tables, old, spec, version, renewed),
     updatedAtMs: change.timeMs,
     modifiedIndex: change.index,
   };

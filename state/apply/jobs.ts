@@ -23,6 +23,7 @@ import { restoreData } from "./volumes.ts";
 import { joinOverlay, portConflict, withoutOverlay } from "./job-overlay.ts";
 import { checkImages, pinImages } from "./images.ts";
 import { hasSameTasks } from "../service-change.ts";
+import { isBatch } from "../slots.ts";
 import { startRollouts } from "./rollout-start.ts";
 import { checkServiceSizes } from "./sizes.ts";
 import { checkStandalone, checkSwarmNames, withSwarmFields } from "./swarm-names.ts";
@@ -86,7 +87,7 @@ export function applyJobPut(
     stopped: [],
     removing: false,
     serviceVersions: {
-      ...serviceVersions(old, spec, version, old?.stopped ?? []),
+      ...serviceVersions(tables, old, spec, version, old?.stopped ?? []),
       ...Object.fromEntries(paused.map(({ service }) => [service, version])),
     },
     createdAtMs: old?.createdAtMs ?? change.timeMs,
@@ -184,11 +185,12 @@ function checkRestored(old: Job | undefined, command: CommandOf<"job-restore">):
 
 /**
  * Returns, for each service, the job version in which it last changed. Changes to the replica count
- * are ignored. So are changes to the labels, because the containers do not have them. A service
- * always counts as changed if it is in `renewed`, or if it depends on a changed service with
- * `restart: true`.
+ * are ignored. So are changes to the labels, because the containers do not have them, and to the
+ * retries of batch work, which must not repeat what is done. A service always counts as changed if
+ * it is in `renewed`, or if it depends on a changed service with `restart: true`.
  */
 export function serviceVersions(
+  { cluster }: Tables,
   old: Job | undefined,
   spec: JobSpec,
   version: number,
@@ -201,7 +203,8 @@ export function serviceVersions(
   const changed = new Set<string>();
   for (const service of spec.services) {
     const previous = before.get(service.name);
-    const isSame = previous !== undefined && hasSameTasks(service, previous);
+    const ignored = cluster.featureLevel >= 2 && isBatch(service) && { restart: service.restart };
+    const isSame = previous !== undefined && hasSameTasks(service, { ...previous, ...ignored });
     if (!isSame) changed.add(service.name);
   }
   // A set also visits the names that are added during the loop.
