@@ -1,5 +1,4 @@
 import { MAX_PORTS, MAX_VOLUMES } from "../../state/schemas/service.ts";
-import { isBatch } from "../../state/slots.ts";
 import type { Partition, ServiceSpec } from "../../state/spec.ts";
 import { DEFAULTS } from "../document/limits.ts";
 import { DEFAULT_RESTART, parseRestart, readDeploy } from "./deploy.ts";
@@ -51,8 +50,8 @@ export interface JobScope {
   readonly datacenters: ServiceSpec["constraints"];
   readonly moveRules: MoveRules;
   readonly standing: Standing;
-  /** False at feature level 1, where a change of the restart policy would repeat completed work. */
-  readonly batchObeysRestart: boolean;
+  /** Whether `restart: no` counts beside `deploy` for a service of this type. */
+  readonly obeysRestart: (type: ServiceSpec["type"]) => boolean;
 }
 
 const KEYS: SectionKeys = {
@@ -83,7 +82,6 @@ export function readService(
   const isProcess = driver === "process";
   const { networkMode, networks } = readNetworks(reading, fields, scope.networks, isProcess);
   const type = readType(reading, fields);
-  const obeysRestart = scope.batchObeysRestart && isBatch({ type });
   const service: ServiceSpec = {
     name,
     type,
@@ -109,7 +107,7 @@ export function readService(
     limits: deploy.limits,
     ...deploy.rollouts,
     ...orch.progress,
-    restart: chooseRestart(reading, fields, deploy.restart, obeysRestart),
+    restart: chooseRestart(reading, fields, deploy.restart, scope.obeysRestart(type)),
     ...readPlacement(reading, field, scope.datacenters),
     stopGraceMs:
       at("stop_grace_period", (value) => readParsed(reading, value, parseComposeDurationMs)) ??

@@ -5,11 +5,11 @@ import { NodeWorld } from "../../../test/fixtures/node-world.ts";
 import { SESSION_BEAT_MS } from "../timing.ts";
 
 /** A worker that gets a new task after each `gapMs`, and misses the first `lost` updates. */
-function busyWorker(gapMs, lost) {
+function busyWorker(gapMs: number, lost: number) {
   const { world, a: manager } = NodeWorld.founded(2);
   const worker = world.join("b", manager, { mayVote: false });
   world.pass(3_000);
-  const updates = [];
+  const updates: { full: boolean }[] = [];
   world.lose = ({ to, message }) =>
     to === worker.id && message.kind === "session-update" && updates.push(message) <= lost;
   const jobs = Math.ceil((5 * SESSION_BEAT_MS) / gapMs);
