@@ -1,3 +1,4 @@
+import { isBatch } from "../../state/slots.ts";
 import { isServiceName, jobNameFrom, SERVICE_NAME_RULE } from "../../state/names.ts";
 import { problemOf } from "../../state/schemas/data.ts";
 import { MAX_SERVICES } from "../../state/schemas/job.ts";
@@ -96,7 +97,8 @@ export function parseDocument(
     datacenters: readDatacenters(reading, root) ?? [],
     moveRules: readMoveRules(reading, root),
     standing: readStanding(reading, root),
-    batchObeysRestart: options.featureLevel !== 1,
+    // At feature level 1, a change of the restart policy would repeat completed work.
+    obeysRestart: (type) => isBatch({ type }) && options.featureLevel !== 1,
   };
   const name = readJobName(reading, root, fields.get("name"), options.defaultName);
   const services = fields.get("services");
