@@ -1,8 +1,8 @@
-import { isBatch } from "../../state/slots.ts";
 import { isServiceName, jobNameFrom, SERVICE_NAME_RULE } from "../../state/names.ts";
 import { problemOf } from "../../state/schemas/data.ts";
 import { MAX_SERVICES } from "../../state/schemas/job.ts";
 import { serviceSchema } from "../../state/schemas/service.ts";
+import { isBatch } from "../../state/slots.ts";
 import type { JobContent, JobSpec, ServiceSpec } from "../../state/spec.ts";
 import { NO_FILES } from "../document/files.ts";
 import { loadDocument } from "../document/load.ts";

@@ -215,16 +215,20 @@ export class Drills {
     }
   }
 
-  /** Tries to write through the node. Returns false if no write succeeds in time. */
+  /** Tries to write a new entry through the node. Returns false if none succeeds in time. */
   #write(asked: SimHost): boolean {
     const world = this.#world;
     const before = this.#registers.acknowledged;
     const deadlineMs = world.queue.nowMs + FAILOVER_MS;
-    while (this.#registers.acknowledged === before && world.queue.nowMs < deadlineMs) {
+    // A repeated request is acknowledged without an entry.
+    const applied = (): number => asked.node?.replica.raft.appliedIndex ?? 0;
+    const indexBefore = applied();
+    const isDone = (): boolean => this.#registers.acknowledged > before && applied() > indexBefore;
+    while (!isDone() && world.queue.nowMs < deadlineMs) {
       this.#ask([asked]);
       world.until(world.queue.nowMs + ASK_EVERY_MS);
     }
-    return this.#registers.acknowledged > before;
+    return isDone();
   }
 
   #ask(hosts: readonly SimHost[]): void {
