@@ -16,6 +16,9 @@ export const SURVEY_MS = 4_000;
  */
 const RUNS_KEPT = 20;
 
+/** For how many tasks without a container the runs are remembered. */
+const REMOVED_KEPT = 1_000;
+
 /** The answer to a question about one container. Null means that it does not exist. */
 export type Inspection = ContainerStatus | null | "failed";
 
@@ -76,30 +79,34 @@ export function asStarted(status: ContainerStatus): ContainerStatus {
  */
 export class LastStatuses {
   readonly #last = new Map<TaskId, ContainerStatus>();
-  /** The start times of the runs before the last one. */
+  /**
+   * The start times of the runs before the last one. They outlast their container, because an
+   * engine that is restored from a backup shows it again, and the worker ignores an ended run.
+   */
   readonly #earlier = new Map<TaskId, (number | null)[]>();
+  /** The tasks whose container is gone, oldest first. */
+  readonly #removed = new Set<TaskId>();
 
   /** Remembers a status. Returns whether it is newer than the last one. */
   update(status: ContainerStatus): boolean {
     const { task, startedAtMs } = status;
     const last = this.#last.get(task);
     if (status.state === "gone") {
-      this.#last.delete(task);
-      this.#earlier.delete(task);
+      if (last !== undefined) this.#remove(last);
       return last !== undefined;
     }
-    const earlier = this.#earlier.get(task) ?? [];
     if (last?.startedAtMs === startedAtMs) {
       // A run never returns to `starting`, so such a status is late.
       const isSame =
         last.state === status.state &&
         (last.health === status.health || (last.health !== null && status.health === "starting"));
       if (isSame || last.state === "exited") return false;
-    } else if (last !== undefined) {
+    } else if (last !== undefined && last.startedAtMs !== null) {
       // The times of two runs are not compared, because the engine's clock may have been set back.
-      if (startedAtMs === null || earlier.includes(startedAtMs)) return false;
-      this.#earlier.set(task, [...earlier, last.startedAtMs].slice(-RUNS_KEPT));
+      if (startedAtMs === null || this.#earlier.get(task)?.includes(startedAtMs)) return false;
+      this.#rememberRun(last);
     }
+    this.#removed.delete(task);
     this.#last.set(task, status);
     return true;
   }
@@ -158,6 +165,20 @@ export class LastStatuses {
     if (this.#last.get(task)?.startedAtMs !== before?.startedAtMs) return null;
     // The image may have a health check. The next list shows whether it has.
     return this.#take({ ...bareStatus(task, "running"), health: "starting", startedAtMs: now });
+  }
+
+  #rememberRun({ task, startedAtMs }: ContainerStatus): void {
+    this.#earlier.set(task, [...(this.#earlier.get(task) ?? []), startedAtMs].slice(-RUNS_KEPT));
+  }
+
+  #remove(last: ContainerStatus): void {
+    this.#rememberRun(last);
+    this.#last.delete(last.task);
+    this.#removed.add(last.task);
+    const [oldest] = this.#removed;
+    if (oldest === undefined || this.#removed.size <= REMOVED_KEPT) return;
+    this.#removed.delete(oldest);
+    this.#earlier.delete(oldest);
   }
 
   #take(status: ContainerStatus): ContainerStatus | null {
