@@ -306,8 +306,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     rule: "decision 0039",
     name: "a version of a config is dropped while tasks use it",
     file: "state/apply/config-use.ts",
-    find: " || tasks.all.hasAny(filesOfTask, term)",
-    replace: "",
+    find: "isInUse(tables, term) || isKept(tables, term)",
+    replace: "tables.jobs.rows.hasAny(filesOfJob, term)",
   },
   {
     rule: 45,
