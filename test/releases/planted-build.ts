@@ -24,7 +24,7 @@ const ADDITIONS: readonly Addition[] = [
   ["compose/job/sections.ts", '    "progress_deadline",', '"motto",'],
   [
     "compose/job/service.ts",
-    '    type: "service",',
+    "    name,\n    type,",
     '...(fields.get("x-orch")?.tree.entries?.has("motto") && { motto: "service" }),',
   ],
   ["state/schemas/task.ts", "have the values in this order.\n", FIELD],
