@@ -24,6 +24,8 @@ export class HealthWatch {
   readonly #unhealthy: Map<string, number> = new Map();
   /** The times of the last starts of each container. */
   readonly #starts: Map<string, readonly number[]> = new Map();
+  /** The tasks that a manager has released. It may crash before another node has applied that. */
+  readonly #released: Set<string> = new Set();
 
   /** When the health of all containers is looked at again. */
   #nextLookMs = 0;
@@ -39,13 +41,15 @@ export class HealthWatch {
       this.#nextLookMs = nowMs + LOOK_MS;
       this.#look(hosts, nowMs);
     }
+    const tasks = host.node?.isManager === true ? host.node.replica.state.tasksOfJob(ORDER) : [];
+    for (const { id, released } of tasks) if (released !== null) this.#released.add(id);
     for (const effect of effects) {
       if (effect.kind !== "engine" || effect.step.kind !== "start") continue;
       const container = host.machine.containers.get(effect.step.task);
       if (container?.spec.job !== ORDER) continue;
       const { task, service } = container.spec;
-      // When a start is repeated, the only node that knew of the release may have crashed.
-      if (service === "web" && !this.#starts.has(task)) checkReleased(hosts, task);
+      const isKnown = this.#released.has(task) || this.#starts.has(task);
+      if (service === "web" && !isKnown) checkReleased(hosts, task);
       this.#countStart(task, nowMs);
     }
   }
