@@ -13,7 +13,7 @@ export const DEFAULT_DATACENTER = "dc1";
 /**
  * Whether a node had the name `wanted` in its own settings. The cluster may have added a number to
  * make the name unique, and a user may have renamed the node since. At feature level 1 the record
- * does not say who added a number, so any number is taken for the cluster's.
+ * does not say who added a number, so this function assumes that the cluster did.
  */
 export function isOwnName(
   { name, declaredName = name }: Pick<NodeRecord, "name" | "declaredName">,

@@ -31,8 +31,8 @@ interface WorkerSession {
   seq: number;
   sentAtMs: Millis;
   /**
-   * Since when the worker's next acknowledgement is due. An update that it cannot apply does not
-   * move this time. Otherwise steady updates would hide a lost one for ever.
+   * Since when the manager waits for the next acknowledgement. Further partial updates do not
+   * restart this wait, because a steady flow of them would hide a lost update for ever.
    */
   awaitedSinceMs: Millis;
   /** The number of the last update that the worker has applied. */
