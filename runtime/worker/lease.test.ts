@@ -120,6 +120,23 @@ describe("a leased task", () => {
     expect(bench.steps).toEqual(["stop"]);
   });
 
+  // The data folder may have gone back to a copy from before the task was told to stop.
+  it.each([
+    ["is gone", []],
+    ["has ended", [status("exited", { exitCode: 143, startedAtMs: T0, finishedAtMs: T0 })]],
+    ["never started", [status("created")]],
+  ])("is not started under the lease of an earlier process if its container %s", (_, found) => {
+    const bench = leased()
+      .reborn(T0 + LEASE_MS)
+      .list(...found);
+    for (let waitedMs = 0; waitedMs < LEASE_START_MS - 500; waitedMs += 500) {
+      for (const step of bench.steps) if (step !== "start") bench.ended(step);
+      expect(bench.steps).not.toContain("start");
+      bench.after(500);
+    }
+    expect(bench.granted(2 * LEASE_MS).steps).toEqual(["start"]);
+  });
+
   it("is stopped immediately by a process without a lease", () => {
     const bench = leased().reborn(0);
     bench.list(status("running", { startedAtMs: T0 }));

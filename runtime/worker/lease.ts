@@ -24,6 +24,8 @@ export interface LeaseGuard {
 /** The lease of the worker's node. It decides which tasks may run and which must stop. */
 export class WorkerLease {
   #untilMs: Millis;
+  /** When the newest lease that this process asked for expires, or 0 if it has got none. */
+  #grantedUntilMs: Millis = 0;
   /** The last result of `changed` as JSON. It shows whether the next result is different. */
   #lastGuard = "";
 
@@ -36,6 +38,7 @@ export class WorkerLease {
 
   renew(untilMs: Millis): void {
     this.#untilMs = Math.max(this.#untilMs, untilMs);
+    this.#grantedUntilMs = Math.max(this.#grantedUntilMs, untilMs);
   }
 
   /**
@@ -57,9 +60,12 @@ export class WorkerLease {
     }
   }
 
-  /** Whether enough of the lease is left to start the task. */
+  /**
+   * Whether enough of the lease is left to start the task. The lease of an earlier process allows
+   * no start, because the assignments on the disk may be older than that lease.
+   */
   mayStart(task: WorkerTask, now: Millis): boolean {
-    return !task.leased || now + LEASE_START_MS <= this.#untilMs;
+    return !task.leased || now + LEASE_START_MS <= this.#grantedUntilMs;
   }
 
   /**
