@@ -130,7 +130,7 @@ describe("a leased task", () => {
       .reborn(T0 + LEASE_MS)
       .list(...found);
     for (let waitedMs = 0; waitedMs < LEASE_START_MS - 500; waitedMs += 500) {
-      for (const step of bench.steps) if (step !== "start") bench.ended(step);
+      if (bench.steps.includes("create")) bench.ended("create");
       expect(bench.steps).not.toContain("start");
       bench.after(500);
     }
