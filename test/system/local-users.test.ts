@@ -157,7 +157,8 @@ describe("the greeting of a new cluster", () => {
     const words = [...command.split(" "), "--detach", ...late.flags];
     const shown = await atTerminal(words, printed);
     leftovers.push(...processesWith(late.dataDir).map(({ pid }) => pid));
-    expect(shown).toMatch(/Join token.*: \r\norch runs as process/);
+    expect(shown).toMatch(/Join token.*: \r\n(?:.*\r\n)*orch runs as process/);
+    expect(shown).not.toContain(printed);
   });
 });
 
