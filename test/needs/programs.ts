@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { delimiter, resolve } from "node:path";
 import { attempt } from "../fixtures/switch.ts";
 
-/** The programs that tests need, each with its Debian package. Only this file calls apt. */
+/** The programs that tests need, each with its Debian package. Only this file installs any. */
 
 /** `npm test` installs these before it starts. They include those of the drills in .ci/run. */
 const USUAL = {

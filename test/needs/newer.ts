@@ -1,0 +1,73 @@
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync } from "node:fs";
+import { userInfo } from "node:os";
+import { join } from "node:path";
+import { MissingNeed, need } from "./need.ts";
+import { pathOf } from "./programs.ts";
+
+/** Programs that are newer than the machine's own. Nothing is installed outside the cache. */
+
+/** Delete this folder to get newer versions. */
+const CACHE = join(userInfo().homedir, ".cache/orch-test");
+const FETCH_MS = 600_000;
+
+/** Asks the machine's own Debian archive for another suite, with lists of its own. */
+const UNPACK_DOCKER = `
+  . /etc/os-release
+  archive=$(apt-get indextargets --no-release-info --format '$(RELEASE) $(REPO_URI)' |
+    sed -n "s/^$VERSION_CODENAME //p" | head -n 1)
+  keys=/usr/share/keyrings/debian-archive-keyring.gpg
+  mkdir -p apt/lists/partial apt/parts bin
+  echo "deb [signed-by=$keys] $archive testing main" >apt/sources.list
+  get() {
+    apt-get -qq -o "Dir::Etc::SourceList=$PWD/apt/sources.list" -o Acquire::Languages=none \\
+      -o "Dir::Etc::SourceParts=$PWD/apt/parts" -o "Dir::State::Lists=$PWD/apt/lists" \\
+      -o "Dir::Cache=$PWD/apt" -o APT::Sandbox::User=root "$@"
+  }
+  get update
+  get download docker.io containerd
+  for package in *.deb; do dpkg-deb --extract "$package" apt/files; done
+  mv apt/files/usr/sbin/docker* apt/files/usr/bin/containerd* bin/
+  rm -r apt *.deb
+  bin/dockerd --version`;
+
+const UNPACK_CLIENT = `
+  micromamba create -qy -p "$PWD/conda" --override-channels -c conda-forge docker-cli=29
+  mkdir bin
+  cp conda/bin/docker bin/
+  rm -r conda
+  bin/docker --version`;
+
+/**
+ * Returns a folder for the front of PATH, with `dockerd` and `containerd` of Debian's suite
+ * `testing`. They work with the machine's own `runc`.
+ */
+export function newestDockerFolder(): string {
+  need("dockerd", "dpkg-deb");
+  return cached("dockerd", UNPACK_DOCKER, "Needs the Docker engine of Debian's suite testing.");
+}
+
+/** Returns the path of the client of Docker 29, which Debian does not have. */
+export function docker29Client(): string {
+  const lack = "Needs the client of Docker 29 from conda-forge.";
+  if (!existsSync(join(CACHE, "docker-29")) && pathOf("micromamba") === null)
+    throw new MissingNeed(`${lack} Install micromamba.`);
+  return join(cached("docker-29", UNPACK_CLIENT, lack), "docker");
+}
+
+/** Runs `script` once, in an empty folder. Returns the folder `bin` that the script has made. */
+function cached(name: string, script: string, lack: string): string {
+  const folder = join(CACHE, name);
+  if (existsSync(folder)) return folder;
+  mkdirSync(CACHE, { recursive: true });
+  process.stderr.write(`Fetching ${name} for the tests into ${folder}\n`);
+  // Another test file may have fetched it while this one waited for the lock.
+  const once = `[ ! -e "$1" ] || exit 0
+    rm -rf draft; mkdir draft; (cd draft; ${script})
+    mv draft/bin "$1"; rm -r draft`;
+  const options = { cwd: CACHE, encoding: "utf8", timeout: FETCH_MS } as const;
+  const done = spawnSync("flock", ["lock", "sh", "-ec", once, "sh", name], options);
+  if (done.status === 0) return folder;
+  const reason = done.error?.message ?? done.stderr.trim().split("\n").at(-1);
+  throw new MissingNeed(`${lack} Fetching it failed: ${reason}`);
+}
