@@ -37,7 +37,9 @@ const CASES: [string, string[] | null][] = [
   ["db DB. db.shop shop_db postgres db.shop_default", ["db"]],
   ["tasks.db tasks.shop_db tasks.db.shop tasks.postgres", ["db1", "db2"]],
   ["1.db 1.db.shop shop-db-1 shop_db_1 pg-1 shop_db.1.abc shop_db.1.abc.shop_default", ["db1"]],
-  ["3.db 4.db 6.db 9.db shop-db-3 tasks.api.v2", []],
+  ["3.db shop-db-3", ["db3"]],
+  ["4.db", ["db4"]],
+  ["6.db 9.db tasks.api.v2", []],
   ["api.v2 api.v2.shop", ["api"]],
   ["cache", ["cache1"]],
   ["db.other other_db", ["other-db"]],
@@ -62,6 +64,35 @@ test("a starting caller also finds itself and the tasks that are not healthy yet
   const caller = task("shop.db", "db7", { slot: 7, state: "waiting" });
   const found = namesAfter([...ROWS, caller]).resolve(caller, "tasks.db");
   expect(found).toEqual(["db1", "db2", "db3", "db7"]);
+});
+
+test.each(["db", "db.shop", "shop_db", "postgres", "db.shop_default"])(
+  "a task finds itself first under the name %s of its service, and not the task that it replaces",
+  (name) => {
+    const caller = task("shop.db", "new", { slot: 2, state: "waiting" });
+    const names = namesAfter([...ROWS, caller]);
+    expect(names.resolve(caller, name)).toEqual(["new", "db1", "db3"]);
+    for (const own of ["2.db", "shop-db-2"]) expect(names.resolve(caller, own)).toEqual(["new"]);
+    expect(names.resolve(web, name)).toEqual(["db"]);
+  },
+);
+
+test("a task finds itself first under a name that it shares with another service", () => {
+  const caller = task("other.mail", "mail1", { networks: ["shared"] });
+  expect(namesAfter([...ROWS, caller]).resolve(caller, "pool")).toEqual(["mail1", "other-db"]);
+});
+
+test.for([
+  [["serving", "unready"], ["0"], ["0"]],
+  [["draining", "unready"], ["1"], ["1"]],
+  [["draining", "waiting"], ["0"], ["0"]],
+  [["waiting"], [], ["0"]],
+] as const)("a healthy caller finds tasks of one slot that are %j", ([states, ofAll, ofSlot]) => {
+  const tasks = states.map((state, n) => task("shop.cache", `${n}`, { state, hostname: `h${n}` }));
+  const names = namesAfter([web, service("shop.cache", "cache", { isDnsrr: true }), ...tasks]);
+  for (const name of ["cache", "tasks.cache"]) expect(names.resolve(web, name)).toEqual(ofAll);
+  for (const name of ["1.cache", "shop-cache-1"]) expect(names.resolve(web, name)).toEqual(ofSlot);
+  for (const { address } of tasks) expect(names.resolve(web, `h${address}`)).toEqual([address]);
 });
 
 test.each(["db", "db2", "other-db"])("the name of the address %s leads back to it", (address) => {

@@ -2,7 +2,7 @@ import type { NodeId } from "../ids.ts";
 import type { Changed, Directory } from "./directory.ts";
 import { RowIndex } from "./row-index.ts";
 import type { EndpointRow, ServiceRow } from "./rows.ts";
-import { isStarting, targetsOf, unreadyOf } from "./targets.ts";
+import { innerTargetsOf, inState, isStarting } from "./targets.ts";
 
 /** The name by which a container reaches its own node. */
 export const OWN_NODE_NAME = "orch.internal";
@@ -44,7 +44,8 @@ export class Names {
 
   /**
    * Returns the addresses of a name, or null if the overlay has no such name for this caller. The
-   * list is empty if the name stands for tasks and none of them serves.
+   * list is empty if the name stands for tasks and none of them runs. If the name is one of the
+   * caller's own, its address comes first, because a server binds to the first address.
    */
   resolve(caller: EndpointRow, asked: string): readonly string[] | null {
     const name = asked.toLowerCase().replace(/\.$/, "");
@@ -78,36 +79,63 @@ export class Names {
   }
 
   #asService(caller: EndpointRow, name: string): readonly Meaning[] {
-    return visible(this.#services, caller, name).map(({ job, key, isDnsrr, address }) => ({
-      job,
-      addresses: () =>
-        isDnsrr ? this.#choose(caller, this.#directory.endpointsOf(key)) : [address],
+    const isOwn = ({ key }: ServiceRow): boolean => key === caller.service;
+    const services = visible(this.#services, caller, name);
+    return [...services.filter(isOwn), ...services.filter((row) => !isOwn(row))].map((row) => ({
+      job: row.job,
+      addresses: () => {
+        if (!isOwn(row) && !row.isDnsrr) return [row.address];
+        const tasks = this.#directory.endpointsOf(row.key);
+        return isOwn(row) ? this.#ownFirst(caller, tasks) : this.#choose(caller, tasks);
+      },
     }));
   }
 
   #asTask(caller: EndpointRow, name: string): readonly Meaning[] {
     const byJob = Map.groupBy(visible(this.#tasks, caller, name), ({ job }) => job);
-    return [...byJob].map(([job, rows]) => ({ job, addresses: () => this.#choose(caller, rows) }));
+    return [...byJob].map(([job, rows]) => ({ job, addresses: () => this.#named(caller, rows) }));
   }
 
   #asTasksOfService(caller: EndpointRow, name: string): readonly Meaning[] {
     const [, which, service] = /^(tasks|[1-9]\d*)\.(.+)$/.exec(name) ?? [];
     if (service === undefined) return [];
-    const isMeant = ({ slot }: EndpointRow): boolean => which === "tasks" || which === `${slot}`;
     return visible(this.#services, caller, service).map(({ job, key }) => ({
       job,
-      addresses: () => this.#choose(caller, this.#directory.endpointsOf(key).filter(isMeant)),
+      addresses: () => {
+        const rows = this.#directory.endpointsOf(key);
+        if (which !== "tasks") {
+          const inSlot = rows.filter(({ slot }) => which === `${slot}`);
+          return this.#named(caller, inSlot);
+        }
+        const others = this.#choose(caller, rows).filter((each) => each !== caller.address);
+        return key === caller.service ? [...others, caller.address] : others;
+      },
     }));
+  }
+
+  /** For a name that singles out a task. Several have it while one replaces another. */
+  #named(caller: EndpointRow, rows: readonly EndpointRow[]): readonly string[] {
+    if (rows.some(({ task }) => task === caller.task)) return this.#ownFirst(caller, rows);
+    const running = this.#choose(caller, rows);
+    if (running.length > 0) return running;
+    // A new member can ask to be called back before this node learns that it runs.
+    return inState("waiting", rows, this.#silent)
+      .filter((row) => sharesNetwork(caller, row))
+      .map(({ address }) => address);
+  }
+
+  /** Leaves out the other tasks of the caller's slot, because some servers bind to all addresses. */
+  #ownFirst(caller: EndpointRow, rows: readonly EndpointRow[]): readonly string[] {
+    const others = rows.filter((row) => row.service !== caller.service || row.slot !== caller.slot);
+    // The caller counts, so that the others are a last resort only if it is not ready either.
+    return [caller.address, ...this.#choose(caller, [caller, ...others])];
   }
 
   #choose(caller: EndpointRow, tasks: readonly EndpointRow[]): readonly string[] {
     const rows = tasks.filter((row) => sharesNetwork(caller, row));
-    const unready = isStarting(caller) ? unreadyOf(rows) : [];
-    return [
-      ...targetsOf(rows, this.#silent),
-      ...unready.filter(({ node }) => !this.#silent.has(node)),
-      ...rows.filter(({ task }) => task === caller.task),
-    ].map(({ address }) => address);
+    // The members of a database cluster become healthy only after they have found each other.
+    const starting = isStarting(caller) ? inState("unready", rows, this.#silent) : [];
+    return [...innerTargetsOf(rows, this.#silent), ...starting].map(({ address }) => address);
   }
 }
 

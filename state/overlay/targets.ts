@@ -21,11 +21,28 @@ export function targetsOf(
 }
 
 /**
- * The tasks that only a starting caller reaches. The members of a database cluster become healthy
- * only after they have found each other, and some health checks call their own service by name.
+ * Like `targetsOf`, for callers inside the overlay. If no task is ready, they reach those that
+ * start or stop, as under Compose. A task may need a call to become healthy, or to end cleanly.
  */
-export function unreadyOf(endpoints: readonly EndpointRow[]): readonly EndpointRow[] {
-  return endpoints.filter(({ state }) => state === "unready").toSorted(byTask);
+export function innerTargetsOf(
+  endpoints: readonly EndpointRow[],
+  silent: ReadonlySet<NodeId>,
+): readonly EndpointRow[] {
+  const ready = targetsOf(endpoints, silent);
+  if (ready.length > 0) return ready;
+  const unready = inState("unready", endpoints, silent);
+  return unready.length > 0 ? unready : inState("draining", endpoints, silent);
+}
+
+/** The tasks in one state whose nodes answer, sorted by their ids. */
+export function inState(
+  wanted: EndpointRow["state"],
+  endpoints: readonly EndpointRow[],
+  silent: ReadonlySet<NodeId>,
+): readonly EndpointRow[] {
+  return endpoints
+    .filter(({ state, node }) => state === wanted && !silent.has(node))
+    .toSorted(byTask);
 }
 
 /** Whether a caller is not healthy yet. The report that a container runs comes after its start. */

@@ -168,7 +168,9 @@ export class NameServer {
     // A mail server often has its public domain as an alias, and still needs that domain's records.
     const isForAddress = ["A", "AAAA", "ANY", "CNAME"].includes(type);
     if (!isForAddress && name.includes(".") && !caller.isInternal) return null;
-    const records = (["A", "ANY"].includes(type) ? rotated(addresses) : []).map((data): Answer => ({
+    const own = addresses[0] === caller.address ? [caller.address] : [];
+    const ordered = [...own, ...rotated(addresses.slice(own.length))];
+    const records = (["A", "ANY"].includes(type) ? ordered : []).map((data): Answer => ({
       type: "A",
       name,
       ttl: TTL_SECONDS,

@@ -4,7 +4,7 @@ import { nodeId, taskId } from "../../../state/ids.ts";
 import { subnetAt, USUAL_RANGE as range } from "../../../state/overlay/addresses.ts";
 import { Directory } from "../../../state/overlay/directory.ts";
 import type { EndpointRow, OverlayChange, ServiceRow } from "../../../state/overlay/rows.ts";
-import { targetsOf } from "../../../state/overlay/targets.ts";
+import { innerTargetsOf, targetsOf } from "../../../state/overlay/targets.ts";
 import { Elements, type Local } from "./elements.ts";
 
 const [HERE, THERE] = [nodeId("here"), nodeId("there")];
@@ -79,7 +79,8 @@ test("after any changes, the kernel leads to the right tasks and allows only sha
       expect(kernel.size).toBe(new Elements(SITE, directory, local).store.take().added.length);
       for (const { key, address, ports } of services) {
         const targets = targetsOf(directory.endpointsOf(key), local.silent);
-        expect(valuesOf(`targets ${address}`)).toEqual(targets.map((row) => row.address));
+        const inner = innerTargetsOf(directory.endpointsOf(key), local.silent);
+        expect(valuesOf(`targets ${address}`)).toEqual(inner.map((row) => row.address));
         if (ports.length === 0) continue;
         const hasNear = targets.some(({ node }) => node === HERE);
         const used = targets.filter(
@@ -108,13 +109,14 @@ test("one change among 5,000 services writes one element", () => {
   const numbers = Array.from({ length: 5_000 }, (_, n) => n);
   const directory = new Directory();
   const endpoints = numbers.map((n) => endpoint(n, { service: `j.s${n}`, node: THERE }));
-  directory.apply(rows(numbers.map(service), endpoints), true);
+  const sibling = endpoint(5_000, { service: "j.s7", node: THERE });
+  directory.apply(rows(numbers.map(service), [...endpoints, sibling]), true);
   const elements = new Elements(SITE, directory, CALM);
   elements.store.take();
   const change = rows([], [endpoint(7, { service: "j.s7", state: "draining" })]);
   const retired = elements.update(directory.apply(change, false), CALM);
   expect(retired).toEqual([{ address: "task-7", mayAnswer: true }]);
-  expect(elements.store.take()).toEqual({ removed: [["targets", "service-7 . 0"]], added: [] });
+  expect(elements.store.take()).toEqual({ removed: [["targets", "service-7 . 1"]], added: [] });
 });
 
 test.for([
@@ -134,3 +136,19 @@ test.for([
     expect(store.has("port_targets", "tcp . 80 . 0")).toBe(leads);
   },
 );
+
+test.for([
+  [["unready", "draining", "serving"], "task-5"],
+  [["unready", "draining", "unknown"], "task-5"],
+  [["waiting", "draining", "unready"], "task-5"],
+  [["waiting", "draining"], "task-3"],
+  [["waiting"], undefined],
+] as const)("the address of a service whose tasks are %j leads to %s", ([states, wanted]) => {
+  const directory = new Directory();
+  const tasks = states.map((state, n) => endpoint(2 * n + 1, { state }));
+  directory.apply(rows([service(1)], tasks), true);
+  const { added } = new Elements(SITE, directory, CALM).store.take();
+  expect(added.filter(([set]) => set === "targets")).toEqual(
+    wanted === undefined ? [] : [["targets", "service-1 . 0", wanted]],
+  );
+});

@@ -9,7 +9,7 @@ import {
   type PeerRow,
   portName,
 } from "../../../state/overlay/rows.ts";
-import { isStarting, targetsOf, unreadyOf } from "../../../state/overlay/targets.ts";
+import { innerTargetsOf, targetsOf } from "../../../state/overlay/targets.ts";
 import type { Site } from "../site.ts";
 import { type Element, ElementStore } from "./element-store.ts";
 import { Groups } from "./groups.ts";
@@ -105,7 +105,6 @@ export class Elements {
       this.#groups.setCaller(after, true);
       elements.push(["hairpins", `${address} . ${address}`]);
       if (!after.isInternal) elements.push(["outbound", address]);
-      if (isStarting(after)) elements.push(["starting", address]);
     }
     this.store.put(`task ${after.task}`, elements);
   }
@@ -115,14 +114,17 @@ export class Elements {
     const service = this.#directory.services.get(key);
     const endpoints = service === undefined ? [] : this.#directory.endpointsOf(key);
     const ready = targetsOf(endpoints, silent);
-    const targets = this.#share(ready.length > 0 ? ready : unreadyOf(endpoints));
-    const set = ready.length > 0 ? "targets" : "unready";
+    const targets = this.#share(ready.length > 0 ? ready : innerTargetsOf(endpoints, silent));
     const held = service?.ports.filter((port) => this.#local.heldPorts.has(portName(port))) ?? [];
     const taken = service?.takenPorts?.filter((port) => isTakenOn(port, this.#site.node)) ?? [];
     // While no task serves, the other program keeps the connections to a taken port.
     const ports = ready.length > 0 ? [...held, ...taken] : held;
     this.store.put(`service ${key}`, [
-      ...targets.map(({ address }, i): Element => [set, `${service?.address} . ${i}`, address]),
+      ...targets.map(({ address }, i): Element => [
+        "targets",
+        `${service?.address} . ${i}`,
+        address,
+      ]),
       ...ports.flatMap((port) => this.#ofPort(port, endpoints)),
     ]);
     const kept = new Set(targets.map(({ task }) => task));

@@ -18,15 +18,12 @@ const LOOKUPS_PER_SECOND = 5_000;
 export const SETS = {
   /** The tasks of each service address, numbered from 0. */
   targets: ["inet", "map", "ipv4_addr . mark : ipv4_addr"],
-  /** The same for starting callers, if the service has no other task. */
-  unready: ["inet", "map", "ipv4_addr . mark : ipv4_addr"],
   port_targets: ["inet", "map", "inet_proto . inet_service . mark : ipv4_addr . inet_service"],
   ports: ["inet", "set", "inet_proto . inet_service"],
   /** Tasks with the same networks form a group. A task that is dead has none. */
   groups: ["inet", "map", "ipv4_addr : mark"],
   /** The groups that each task of this node may call. */
   allowed: ["inet", "set", "ipv4_addr . mark"],
-  starting: ["inet", "set", "ipv4_addr"],
   /** The tasks of this node that may leave the overlay. */
   outbound: ["inet", "set", "ipv4_addr"],
   /** The address of each task of this node, twice. */
@@ -157,11 +154,9 @@ function translation(words: Words): string {
   const toPort = "dnat ip to meta l4proto . th dport . ct mark map @port_targets";
   return `
     chain to_target { ${draws("dnat ip to ip daddr . ct mark map @targets")}; }
-    chain to_unready { ${draws("dnat ip to ip daddr . ct mark map @unready")}; }
     chain to_port { ${draws(`meta l4proto { tcp, udp } ${toPort}`)}; }
     chain destinations {
       ip daddr ${services} jump to_target
-      ip daddr ${services} ip saddr @starting jump to_unready
       ${published} jump to_port
     }
     chain arriving {
