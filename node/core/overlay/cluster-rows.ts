@@ -1,6 +1,7 @@
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
+import { portsOfJob } from "../../../state/indexes.ts";
 import type { StateEvent } from "../../../state/outcome.ts";
 import { type Changed, Directory } from "../../../state/overlay/directory.ts";
 import { internalKeys } from "../../../state/overlay/networks.ts";
@@ -46,6 +47,8 @@ export class ClusterRows {
   readonly #tasks: Set<TaskId> = new Set();
   /** The keys of each job's service rows. */
   readonly #keys: Map<string, readonly string[]> = new Map();
+  /** The jobs whose stopped services may still answer ports, which any other job can claim. */
+  readonly #stoppingWithPorts: Set<string> = new Set();
   /** The keys of the internal networks, by the job that declares them, and all together. */
   readonly #declared: Map<string, readonly string[]> = new Map();
   #internal: ReadonlySet<string> = new Set();
@@ -77,6 +80,28 @@ export class ClusterRows {
       if (networks.some((key) => changed.has(key))) this.#tasks.add(task);
   }
 
+  /** The jobs with stopped services whose rows may have changed, although their records have not. */
+  *#stoppingJobs(state: ClusterState): Iterable<string> {
+    if (this.#jobs.size > 0) yield* this.#stoppingWithPorts;
+    for (const id of this.#tasks) {
+      const job = (state.tasks.get(id) ?? this.directory.endpoints.get(id))?.job;
+      if (job !== undefined && state.jobs.get(job)?.stopped[0] !== undefined) yield job;
+    }
+  }
+
+  #serviceRows(state: ClusterState, name: string): readonly ServiceRow[] {
+    const job = state.jobs.get(name);
+    const rows = serviceRows(job, state);
+    const keys = rows.map(({ key }) => key);
+    if (keys.length === 0) this.#keys.delete(name);
+    else this.#keys.set(name, keys);
+    const isStopping = rows.some((row) => job?.stopped.includes(row.name));
+    if (job !== undefined && isStopping && portsOfJob(job).length > 0)
+      this.#stoppingWithPorts.add(name);
+    else this.#stoppingWithPorts.delete(name);
+    return rows;
+  }
+
   /** Brings the directory up to date. Returns null if nothing has happened. */
   refresh(state: ClusterState): News | null {
     const { directory } = this;
@@ -87,25 +112,18 @@ export class ClusterRows {
     if (this.#nodes.size + this.#jobs.size + this.#tasks.size === 0) return null;
     const [nodes, jobs] = [[...this.#nodes], [...this.#jobs]];
     this.#followInternal(state, jobs);
-    const oldKeys = jobs.flatMap((job) => this.#keys.get(job) ?? []);
-    const services = jobs.flatMap((job) => {
-      const rows = serviceRows(state.jobs.get(job));
-      if (rows.length === 0) this.#keys.delete(job);
-      else
-        this.#keys.set(
-          job,
-          rows.map(({ key }) => key),
-        );
-      return rows;
-    });
+    const keysOf = (job: string): readonly string[] => this.#keys.get(job) ?? [];
+    const known = [
+      ...nodes.flatMap((node) => directory.endpointsOn(node)),
+      ...jobs.flatMap(keysOf).flatMap((key) => directory.endpointsOf(key)),
+    ];
+    const renewed = [...new Set([...jobs, ...this.#stoppingJobs(state)])];
+    const oldKeys = renewed.flatMap(keysOf);
+    const services = renewed.flatMap((job) => this.#serviceRows(state, job));
     // The row of a lost task also depends on its node and its job.
     const related = [
       ...nodes.flatMap((node) => state.tasksOfNode(node)),
       ...jobs.flatMap((job) => (this.#keys.has(job) ? state.tasksOfJob(job) : [])),
-    ];
-    const known = [
-      ...nodes.flatMap((node) => directory.endpointsOn(node)),
-      ...oldKeys.flatMap((key) => directory.endpointsOf(key)),
     ];
     for (const { id, address } of related) if (address !== null) this.#tasks.add(id);
     for (const { task } of known) this.#tasks.add(task);

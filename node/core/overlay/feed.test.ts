@@ -345,3 +345,31 @@ test("an update keeps the old tasks for a while, if a node that knows them is lo
   cluster.settle();
   expect(images()).toEqual(new Set(["nginx:2"]));
 });
+
+function needs(service: string): Pick<ServiceSpec, "dependsOn"> {
+  return { dependsOn: [{ service, condition: "started", isRequired: true, restarts: false }] };
+}
+
+test.for<Command>([
+  { kind: "job-stop", job: "j", service: null },
+  { kind: "job-remove", job: "j", force: true },
+])("after $kind, a service has its row until its dependents and its tasks have ended", (stop) => {
+  const { cluster, sessions, task } = running({ ports: PORTS });
+  cluster.put("j", on("a", "web", { ports: PORTS }), on("b", "app", needs("web")));
+  cluster.settle();
+  const row = (): unknown => {
+    sessions.sync();
+    return sessions.rows(A).services.get("j.web");
+  };
+  cluster.apply(stop);
+  expect(row()).toMatchObject({ ports: PORTS });
+  expect(sessions.rows(B).endpoints.get(task)?.state).toBe("serving");
+  cluster.put("k", on("c", "web", { ports: PORTS }));
+  expect(row()).toMatchObject({ ports: [] });
+  cluster.report(cluster.task("j", "app", 1), "stopped");
+  cluster.pass();
+  expect(row()).toBeDefined();
+  expect(sessions.rows(A).endpoints.get(task)?.state).toBe("draining");
+  cluster.report(cluster.task("j", "web", 1), "stopped");
+  expect(row()).toBeUndefined();
+});

@@ -72,8 +72,9 @@ export class OverlayFeed {
 
   /** Whether a proxy may know the task's address, and has another task to turn to. */
   #isProxied({ job, service, healthy }: Task, state: ClusterState): boolean {
-    if (!this.rows.directory.services.has(`${job}.${service}`)) return false;
-    const spec = state.jobs.get(job)?.spec.services.find(({ name }) => name === service);
+    const record = state.jobs.get(job);
+    if (record === undefined || record.stopped.includes(service)) return false;
+    const spec = record.spec.services.find(({ name }) => name === service);
     if (healthy === false || spec === undefined || !isProxied(spec)) return false;
     const siblings = this.rows.directory.endpointsOf(`${job}.${service}`);
     return siblings.some((row) => row.state === "serving");

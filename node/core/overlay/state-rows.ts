@@ -1,6 +1,8 @@
 import { fillTemplates } from "../../../state/swarm/templates.ts";
+import { portKey } from "../../../state/allocation.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { isUnknown } from "../../../state/engine.ts";
+import { portsOfJob } from "../../../state/indexes.ts";
 import type { Job } from "../../../state/job.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
 import { carries, ingressPorts } from "../../../state/overlay/membership.ts";
@@ -8,7 +10,7 @@ import { mayStillServe } from "../../../state/lost-task.ts";
 import { takenPorts } from "../../../state/overlay/handover.ts";
 import { withHostname } from "../../../state/overlay/hostname.ts";
 import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networks.ts";
-import type { EndpointRow, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
+import type { EndpointRow, IngressPort, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { swarmIdentity, swarmTaskName } from "../../../state/swarm/identity.ts";
 import { isTerminal, type Task } from "../../../state/task.ts";
 
@@ -22,14 +24,23 @@ export function peerRow(node: NodeRecord | undefined): PeerRow | null {
   return { node: id, name, subnet, publicKey, port, addresses, isDown, unreachable };
 }
 
-/** A stopped service has no row, so its names and ports are free. */
-export function serviceRows(job: Job | undefined): readonly ServiceRow[] {
+/**
+ * A stopped service keeps its row until its tasks have ended, because the services that depend on
+ * it stop first, and may have last words for it.
+ */
+export function serviceRows(job: Job | undefined, cluster: ClusterState): readonly ServiceRow[] {
   const stopped = new Set(job?.stopped);
   return (job?.spec.services ?? []).flatMap((service) => {
     const { name } = service;
     const address = service.overlay?.address ?? null;
-    if (job === undefined || address === null || stopped.has(name)) return [];
+    if (job === undefined || address === null) return [];
+    const left = stopped.has(name) ? liveTasks(cluster, job.name, name) : null;
+    if (left?.length === 0) return [];
     const taken = takenPorts(service);
+    const isHeld = left?.some(({ desired }) => desired === "running") === true;
+    const ports = (taken?.length === 0 ? [] : ingressPorts(service)).filter(
+      (port) => left === null || (isHeld && isUnclaimed(port, cluster)),
+    );
     return {
       key: `${job.name}.${name}`,
       job: job.name,
@@ -40,10 +51,20 @@ export function serviceRows(job: Job | undefined): readonly ServiceRow[] {
         key: networkKey(job.name, network),
         aliases: aliasesIn(network, service),
       })),
-      ports: taken?.length === 0 ? [] : ingressPorts(service),
-      ...(taken !== null && { takenPorts: taken }),
+      ports,
+      ...(taken !== null && left === null && { takenPorts: taken }),
     };
   });
+}
+
+function liveTasks(cluster: ClusterState, job: string, service: string): readonly Task[] {
+  const slots = cluster.slotsOfJob(job).get(service)?.values() ?? [];
+  return [...slots].flat().filter(({ address, state }) => address !== null && !isTerminal(state));
+}
+
+/** A stop frees a port for other jobs at once. So its service keeps it only if none of them asks. */
+function isUnclaimed(port: IngressPort, { jobs }: ClusterState): boolean {
+  return jobs.where(portsOfJob, portKey(port)).length === 1;
 }
 
 /** `internal`: the keys of the networks that any job declares as internal. */
