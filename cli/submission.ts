@@ -1,8 +1,8 @@
 import { basename, dirname, join, resolve } from "node:path";
-import { text as readAll } from "node:stream/consumers";
+import { buffer as readAll } from "node:stream/consumers";
 import { documentData, type DocumentData } from "../compose/document/data.ts";
 import { withEnvFiles } from "../compose/document/dotenv.ts";
-import { readText } from "../compose/document/files.ts";
+import { readEnvText, readText, textFrom } from "../compose/document/files.ts";
 import { MAX_FILE_BYTES } from "../compose/document/limits.ts";
 import { loadDocument, type MainFile } from "../compose/document/load.ts";
 import {
@@ -138,7 +138,7 @@ function userVariables(envFiles: readonly string[], folder: string, reading: Rea
   const paths =
     envFiles.length > 0 ? envFiles.map((file) => resolve(file)) : [join(folder, ".env")];
   const texts = paths.flatMap((path) => {
-    const read = readText(MACHINE_FILES, path, MAX_FILE_BYTES);
+    const read = readEnvText(MACHINE_FILES, path, reading);
     if (read.kind === "text") return [{ name: nameOf(path), text: read.text }];
     // Like Docker Compose, ignore a folder with this name.
     const isFile = read.kind !== "missing" && MACHINE_FILES.read(path, 0).kind === "file";
@@ -163,12 +163,15 @@ function projectName(variables: Variables): string | null {
 }
 
 async function readMain(file: string): Promise<MainFile> {
-  if (file === "-") return { name: "stdin", path: null, text: await readAll(process.stdin) };
-  const path = resolve(file);
-  const read = readText(MACHINE_FILES, path, MAX_FILE_BYTES);
-  if (read.kind === "text") return { name: nameOf(path), path, text: read.text };
+  const path = file === "-" ? null : resolve(file);
+  const read =
+    path === null
+      ? textFrom(await readAll(process.stdin), "stdin")
+      : readText(MACHINE_FILES, path, MAX_FILE_BYTES);
+  if (read.kind === "text")
+    return { name: path === null ? "stdin" : nameOf(path), path, text: read.text };
   const hint = "Name a Compose file. To run an image without a file, use `orch run --image IMAGE`.";
-  throw new OrchError(fault("usage", capitalized(read.message), hint));
+  throw new OrchError(fault("usage", capitalized(read.message), read.hint || hint));
 }
 
 function capitalized(sentence: string): string {

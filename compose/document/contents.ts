@@ -1,4 +1,5 @@
-import { readBytes, textOf, type Files } from "./files.ts";
+import { textOf } from "./encoding.ts";
+import { readBytes, type Files } from "./files.ts";
 import { MAX_CONTENT_BYTES } from "./limits.ts";
 import type { Reading } from "./problem.ts";
 import { textTree, withEntries, type MapEntry, type Tree } from "./tree.ts";

@@ -1,7 +1,6 @@
 import { parseEnvFile, parseRawEnvFile, type EnvSetting } from "./dotenv.ts";
-import { MAX_FILE_BYTES } from "./limits.ts";
 import type { Reading } from "./problem.ts";
-import { readText, type Files } from "./files.ts";
+import { readEnvText, type Files } from "./files.ts";
 import { valueText } from "./scalar.ts";
 import { settingsOf } from "./settings.ts";
 import {
@@ -108,7 +107,7 @@ function readEnvFile(
   }
   const required = valueAt(item, "required");
   const isOptional = required?.kind === "scalar" && valueText(required) === "false";
-  const text = readText(files, file.value, MAX_FILE_BYTES);
+  const text = readEnvText(files, file.value, reading);
   if (text.kind === "missing" && isOptional) return none;
   if (text.kind !== "text") {
     reading.problems.add(path, file.at, text.message, text.hint);

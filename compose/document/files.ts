@@ -1,3 +1,7 @@
+import { decodeText } from "./encoding.ts";
+import { MAX_FILE_BYTES } from "./limits.ts";
+import type { Reading } from "./problem.ts";
+
 /** The loader's access to the machine that has the Compose files. */
 export interface Files {
   /** The home folder of the user, which `~` stands for. */
@@ -37,15 +41,17 @@ export function readBytes(
 ): Extract<FileContent, { kind: "file" }> | FileProblem {
   const content = files.read(path, maxBytes);
   const name = files.nameOf(path);
-  if (content.kind === "missing")
-    return { kind: "missing", message: `the file ${name} does not exist`, hint: "" };
+  if (content.kind === "missing") {
+    const hint = name.includes("\\") ? "A backslash separates no folders on Linux. Write /." : "";
+    return { kind: "missing", message: `the file ${name} does not exist`, hint };
+  }
   if (content.kind === "unreadable") {
     const hint = files === NO_FILES ? "Send the file with `orch run`, which reads them." : "";
     return { kind: "unreadable", message: `cannot read ${name}: ${content.reason}`, hint };
   }
   if (content.bytes.length <= maxBytes) return content;
   const message = `the file ${name} is larger than ${String(maxBytes)} bytes`;
-  return { kind: "unreadable", message, hint: "" };
+  return { kind: "unreadable", message, hint: "Split it into several files." };
 }
 
 /** Reads a text file. On failure, returns a problem with the reason. */
@@ -55,19 +61,49 @@ export function readText(
   maxBytes: number,
 ): { readonly kind: "text"; readonly text: string } | FileProblem {
   const content = readBytes(files, path, maxBytes);
-  if (content.kind !== "file") return content;
-  const text = textOf(content.bytes);
-  if (text !== null) return { kind: "text", text };
-  const message = `the file ${files.nameOf(path)} is not a text in UTF-8`;
-  return { kind: "unreadable", message, hint: "Save it as UTF-8." };
+  return content.kind === "file"
+    ? textFrom(content.bytes, `the file ${files.nameOf(path)}`)
+    : content;
 }
 
-/** Returns the bytes as text, or null if they are no UTF-8 text or have NUL characters. */
-export function textOf(bytes: Uint8Array): string | null {
-  try {
-    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-    return text.includes("\0") ? null : text;
-  } catch {
-    return null;
+/** Decodes UTF-8 or UTF-16, as Docker Compose does for YAML. `what` names the input in messages. */
+export function textFrom(
+  bytes: Uint8Array,
+  what: string,
+): { readonly kind: "text"; readonly text: string } | FileProblem {
+  const decoded = decodeText(bytes);
+  if (decoded === null) return notText(what);
+  const [line] = decoded.guessedLines;
+  return line === undefined
+    ? { kind: "text", text: decoded.text }
+    : notText(`line ${String(line)} of ${what}`);
+}
+
+/** Like `readText`, but also accepts Windows-1252. Warns if that is more than a comment. */
+export function readEnvText(
+  files: Files,
+  path: string,
+  reading: Reading,
+): { readonly kind: "text"; readonly text: string } | FileProblem {
+  const content = readBytes(files, path, MAX_FILE_BYTES);
+  if (content.kind !== "file") return content;
+  const file = files.nameOf(path);
+  const decoded = decodeText(content.bytes);
+  if (decoded === null) return notText(`the file ${file}`);
+  // A carriage return ends a line only in a file without line feeds. Elsewhere it is part of a value.
+  const text = decoded.text.includes("\n") ? decoded.text : decoded.text.replaceAll("\r", "\n");
+  const lines = decoded.text.split("\n");
+  const line = decoded.guessedLines.find((each) => !COMMENT.test(lines[each - 1] ?? ""));
+  if (line !== undefined) {
+    const message = "this line is not UTF-8, so it is read as Windows-1252";
+    reading.warnings.add("", { file, line, column: 1 }, message, UTF8_HINT);
   }
+  return { kind: "text", text };
+}
+
+const COMMENT = /^\s*#[^\r]*\r?$/;
+const UTF8_HINT = "Save it as UTF-8.";
+
+function notText(what: string): FileProblem {
+  return { kind: "unreadable", message: `${what} is not a text in UTF-8`, hint: UTF8_HINT };
 }

@@ -14,6 +14,7 @@ import { valueOf, type Variables } from "./variables.ts";
 import { parseTrees } from "./yaml-tree.ts";
 import type { Base } from "./paths.ts";
 import { withSeccomp } from "./seccomp.ts";
+import { checkWindowsPaths } from "./windows-paths.ts";
 
 /** A Compose file that the user named. */
 export interface MainFile {
@@ -69,7 +70,9 @@ export function loadDocument(options: LoadOptions, reading: Reading): Tree | nul
   if (reading.problems.isTooLarge) return null;
   const active = (valueOf(variables, "COMPOSE_PROFILES") ?? "").split(",");
   const chosen = withProfiles(settled(merged, reading), active, reading);
-  const document = withoutNotes(finished(chosen, base, { variables, files, reading }));
+  const sources = { variables, files, reading };
+  checkWindowsPaths(chosen, sources);
+  const document = withoutNotes(finished(chosen, base, sources));
   if (expandedSize(document) <= MAX_EXPANDED_CHARACTERS) return document;
   const message = `the merged files have more than ${String(MAX_EXPANDED_CHARACTERS)} characters`;
   reading.problems.addTooLarge(document.at, message);

@@ -1,7 +1,7 @@
 import { posix } from "node:path";
 import { withEnvFiles } from "./dotenv.ts";
 import { withOuterValues } from "./environment.ts";
-import { readText, type Files } from "./files.ts";
+import { readEnvText, readText, type Files } from "./files.ts";
 import { Extender } from "./extends.ts";
 import { MAX_EXPANDED_CHARACTERS, MAX_FILE_BYTES, MAX_FILES } from "./limits.ts";
 import { ROOT } from "./merge-rules.ts";
@@ -167,7 +167,7 @@ export class PartReader {
     const paths = envFiles.length === 0 ? [posix.join(folder, ".env")] : envFiles;
     const found = paths.flatMap((file) => {
       const path = typeof file === "string" ? file : file.source;
-      const text = readText(this.#files, path, MAX_FILE_BYTES);
+      const text = readEnvText(this.#files, path, this.#reading);
       if (text.kind === "text") return [{ name: this.#files.nameOf(path), text: text.text }];
       if (typeof file !== "string")
         this.#reading.problems.add(keyPath, file.at, text.message, text.hint);

@@ -1,5 +1,11 @@
 import { posix } from "node:path";
-import { isRelativePath, splitMount, type ShortMount } from "./mount.ts";
+import {
+  isRelativePath,
+  noteUnknownOptions,
+  PROPAGATIONS,
+  splitMount,
+  type ShortMount,
+} from "./mount.ts";
 import type { Reading } from "./problem.ts";
 import {
   quote,
@@ -10,6 +16,7 @@ import {
   type ScalarTree,
   type Tree,
 } from "./tree.ts";
+import { isWindowsPath, WINDOWS_HINT, windowsMessage } from "./windows-paths.ts";
 
 /** From where the relative paths of a file start. */
 export interface Base {
@@ -108,8 +115,12 @@ class Resolver {
     const written = tree.value;
     if (written === "" || written.startsWith("/")) return tree;
     if (this.#base === null) {
-      const hint = "Write an absolute path, or send the file with `orch run`.";
-      const message = `${quote(written)} is relative, but the file came without its folder`;
+      const [message, hint] = isWindowsPath(written)
+        ? [windowsMessage(written), WINDOWS_HINT]
+        : [
+            `${quote(written)} is relative, but the file came without its folder`,
+            "Write an absolute path, or send the file with `orch run`.",
+          ];
       this.#reading.problems.addUnreadable(path, tree.at, message, hint);
       return tree;
     }
@@ -117,10 +128,6 @@ class Resolver {
     return { ...tree, value: absolute, source: absolute, relative: written };
   }
 }
-
-const PROPAGATIONS = ["private", "rprivate", "shared", "rshared", "slave", "rslave"];
-/** Docker Compose accepts these too, but they mean nothing for a folder of a Linux machine. */
-const IGNORED = ["rw", "nocopy", "cached", "delegated", "consistent"];
 
 /** Writes a mount of a folder or file in the long notation. */
 function longMount(
@@ -135,12 +142,9 @@ function longMount(
   for (const option of mount.options) {
     if (option === "ro") isReadOnly = true;
     else if (option === "z" || option === "Z") bind.set("selinux", option);
-    else if (PROPAGATIONS.includes(option)) bind.set("propagation", option);
-    else if (!IGNORED.includes(option)) {
-      const hint = `Valid options: ro, rw, z, Z, ${PROPAGATIONS.join(", ")}.`;
-      reading.problems.add(path, at, `unknown option ${quote(option)}`, hint);
-    }
+    else if (PROPAGATIONS.some((mode) => mode === option)) bind.set("propagation", option);
   }
+  noteUnknownOptions(mount.options, { path, at }, reading);
   const scalar = (value: string | boolean): ScalarTree => ({
     ...textTree(String(value), at),
     value,

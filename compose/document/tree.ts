@@ -1,3 +1,4 @@
+import { withVisible } from "./invisible.ts";
 import type { Position } from "./problem.ts";
 
 /** A value of a Compose file. Every part of it has its position in its file. */
@@ -95,9 +96,8 @@ const SHOWN_CHARACTERS = 60;
 
 /** Quotes a user's text for a message, on one line, and cuts it if it is long. */
 export function quote(text: string): string {
-  return JSON.stringify(
-    text.length > SHOWN_CHARACTERS ? `${text.slice(0, SHOWN_CHARACTERS)}…` : text,
-  );
+  const shown = text.length > SHOWN_CHARACTERS ? `${text.slice(0, SHOWN_CHARACTERS)}…` : text;
+  return JSON.stringify(withVisible(shown));
 }
 
 /** Describes a value for messages like "must be a map, not a list". */

@@ -1,5 +1,6 @@
-import { Composer, isAlias, isMap, isScalar, isSeq, Lexer, LineCounter, Parser } from "yaml";
-import type { CST, Document, Pair, ParsedNode, Scalar, YAMLError, YAMLMap } from "yaml";
+import { Composer, isAlias, isMap, isScalar, isSeq, Lexer, LineCounter, Parser, visit } from "yaml";
+import type { CST, Document, Pair, ParsedNode, Scalar, YAMLMap } from "yaml";
+import { hasInvisible, invisibleName, misplacedIn } from "./invisible.ts";
 import {
   MAX_DEPTH,
   MAX_DIRECTIVES,
@@ -20,7 +21,9 @@ import { emptyTree, joinPath, quote, textTree, type MapEntry, type Tree } from "
  * limits in limits.ts. Returns null if the text cannot be parsed. Even if it returns trees, there
  * can be problems in `reading`.
  */
-export function parseTrees(text: string, file: string, reading: Reading): readonly Tree[] | null {
+export function parseTrees(saved: string, file: string, reading: Reading): readonly Tree[] | null {
+  // In YAML a carriage return alone ends a line too, but the parser does not know that.
+  const text = saved.replaceAll(/\r(?!\n)/g, "\n");
   const start: Position = { file, line: 1, column: 1 };
   const { problems } = reading;
   if (text.length > MAX_FILE_BYTES || Buffer.byteLength(text) > MAX_FILE_BYTES) {
@@ -39,8 +42,7 @@ export function parseTrees(text: string, file: string, reading: Reading): readon
     return null;
   }
   const before = problems.size;
-  for (const { errors, warnings } of parsed.documents)
-    noteSyntax(reading, text, lines, [...errors, ...warnings]);
+  for (const document of parsed.documents) noteSyntax(reading, text, lines, document);
   if (problems.size > before) return null;
   return parsed.documents.map(({ contents }) =>
     contents === null ? emptyTree(start) : new TreeBuilder(reading, lines).build(contents, ""),
@@ -57,20 +59,41 @@ interface Lines {
  * Adds the syntax errors as problems. After the first error, the parser reports every further token
  * as unexpected. Those later errors are left out.
  */
-function noteSyntax(
-  reading: Reading,
-  text: string,
-  lines: Lines,
-  errors: readonly YAMLError[],
-): void {
+function noteSyntax(reading: Reading, text: string, lines: Lines, document: Document): void {
   // The parser knows no tags, so TreeBuilder reads them.
-  const relevant = errors.filter(({ code }) => code !== "TAG_RESOLVE_FAILED");
-  for (const [index, { code, pos, message }] of relevant.entries()) {
+  const errors = [...document.errors, ...document.warnings].filter(
+    ({ code }) => code !== "TAG_RESOLVE_FAILED",
+  );
+  const invisible = firstInvisible(text, document);
+  if (invisible !== null) {
+    const at = positionAt(lines, invisible);
+    const message = `YAML reads the ${invisibleName(text.charAt(invisible))} here as a letter`;
+    const hint = "Replace it with a space, or remove it. If you need it, put the text in quotes.";
+    // The errors that it causes would only distract from it.
+    if (errors.length > 0) return reading.problems.add("", at, message, hint);
+    reading.warnings.add("", at, message, hint);
+  }
+  for (const [index, { code, pos, message }] of errors.entries()) {
     if (index > 0 && code === "UNEXPECTED_TOKEN") continue;
     const variable = text[pos[0]] === "{" && text[pos[0] - 1] === "$";
     const hint = variable ? VARIABLE_HINT : (SYNTAX_HINTS[code] ?? SYNTAX_HINT);
     reading.problems.add("", positionAt(lines, pos[0]), sentence(message), hint);
   }
+}
+
+/** Returns the offset of the first misplaced invisible character in a text without quotes. */
+function firstInvisible(text: string, document: Document): number | null {
+  if (!hasInvisible(text)) return null;
+  let offset: number | null = null;
+  visit(document, {
+    Scalar: (_key, { type, range }) => {
+      const index = type === "PLAIN" && range ? misplacedIn(text.slice(range[0], range[1])) : -1;
+      if (index === -1 || !range) return undefined;
+      offset = range[0] + index;
+      return visit.BREAK;
+    },
+  });
+  return offset;
 }
 
 const VARIABLE_HINT = 'Put a variable within brackets in quotes: "${NAME}".';

@@ -1,5 +1,5 @@
 import type { ServiceFile, VolumeSpec } from "../../state/spec.ts";
-import { textOf } from "../document/files.ts";
+import { textOf } from "../document/encoding.ts";
 import { modeText, type Section, section, sizeText, unless } from "./values.ts";
 
 type Named = Extract<VolumeSpec, { kind: "named" }>;

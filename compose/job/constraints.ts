@@ -66,7 +66,7 @@ function translate(
   item: Field,
   { attribute, operator, value }: Constraint,
 ): Parsed<Constraint | null> {
-  if (attribute === "node.role") {
+  if (attribute.toLowerCase() === "node.role") {
     if (!valuesOf(operator, value).every((role) => /^(?:manager|worker)$/i.test(role)))
       return bad(`there is no role ${quote(value)}`, "Valid values: manager, worker.");
     const message =
@@ -109,7 +109,9 @@ export function parseAttribute(reading: Reading, item: Field, attribute: string)
   return bad(`${quote(attribute)} is not an attribute of a node`, hint);
 }
 
-function ownAttribute(reading: Reading, item: Field, attribute: string): string {
+function ownAttribute(reading: Reading, item: Field, written: string): string {
+  // As in Swarm, case matters only in the name of a label.
+  const attribute = written.replace(/^\w+\.labels\.|.*/is, (part) => part.toLowerCase());
   if (attribute === "node.hostname") return "node.name";
   if (!attribute.startsWith(ENGINE_LABEL)) return attribute;
   const label = `${LABEL}${attribute.slice(ENGINE_LABEL.length)}`;

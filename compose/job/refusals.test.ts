@@ -143,10 +143,6 @@ volumes: ['data:/']
 => 4:15 services.web.volumes[0]: nothing can be mounted over /
 
 image: a
-volumes: ['data:/b:ro,x']
-=> 4:15 services.web.volumes[0]: the volume option "x" does not exist
-
-image: a
 volumes: [{type: volume, target: /b, bind: {selinux: z}}]
 => 4:48 services.web.volumes[0].bind: bind cannot be used with the type volume
 

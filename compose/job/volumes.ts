@@ -1,6 +1,7 @@
 import { VOLUME_NAME } from "../../state/names.ts";
 import { mountTargetSchema, pathSchema } from "../../state/schemas/service.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
+import { CONSISTENCIES, noteUnknownOptions, PROPAGATIONS } from "../document/mount.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
 import { parseSizeMib } from "./quantities.ts";
@@ -34,12 +35,8 @@ const TYPES = ["volume", "bind", "tmpfs", "image"] as const;
 type Named = Extract<VolumeSpec, { kind: "named" }>;
 type Bind = Extract<VolumeSpec, { kind: "bind" }>;
 
-const PROPAGATIONS = ["private", "rprivate", "shared", "rshared", "slave", "rslave"] as const;
 const RECURSIONS = ["enabled", "disabled", "writable", "readonly"] as const;
 const SELINUX = ["z", "Z"] as const;
-/** Docker for macOS once had these options. Now they change nothing. */
-const CONSISTENCIES = ["consistent", "cached", "delegated", "default"] as const;
-const OPTIONS = ["ro", "rw", ...SELINUX, "nocopy", ...PROPAGATIONS, ...CONSISTENCIES];
 
 /** Reads the volumes of one service. `declared` has the volumes at the top of the file. */
 export function readVolumes(
@@ -102,7 +99,11 @@ function withTop(
 function readShort(reading: Reading, item: Field): VolumeSpec | null {
   const text = readString(reading, item);
   if (text === null) return null;
-  const result = parseVolume(text);
+  const [first = "", target, ...rest] = text.split(":");
+  const options = rest.flatMap((part) => part.split(","));
+  noteUnknownOptions(options, item, reading);
+  const result =
+    target === undefined ? parseVolume(null, first, []) : parseVolume(first, target, options);
   return result.kind === "ok" ? result.value : refuse(reading, item, result.message, result.hint);
 }
 
@@ -110,21 +111,17 @@ function readShort(reading: Reading, item: Field): VolumeSpec | null {
  * Parses the short form of Compose, `[source:]/target[:options]`. The source is the name of a
  * volume or a path. Without a source, the volume is anonymous.
  */
-function parseVolume(text: string): Parsed<VolumeSpec> {
-  const parts = text.split(":");
-  const [source = "", target = ""] = parts.length === 1 ? ["", text] : parts;
+function parseVolume(
+  source: string | null,
+  target: string,
+  options: readonly string[],
+): Parsed<VolumeSpec> {
   const to = parseTarget(target);
   if (to.kind === "bad") return to;
-  const options = parts.slice(2).flatMap((part) => part.split(","));
-  const unknown = options.find((option) => !OPTIONS.includes(option));
-  if (unknown !== undefined) {
-    const hint = `Valid values: ${OPTIONS.join(", ")}.`;
-    return bad(`the volume option ${quote(unknown)} does not exist`, hint);
-  }
   const readOnly = options.includes("ro");
   const selinux = SELINUX.find((label) => options.includes(label));
   const labelled = selinux === undefined ? {} : { selinux };
-  if (parts.length === 1) return ok({ kind: "anonymous", target, readOnly });
+  if (source === null) return ok({ kind: "anonymous", target, readOnly });
   if (/^[/.~]/.test(source)) {
     const from = parseSource(source);
     if (from.kind === "bad") return from;
