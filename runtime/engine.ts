@@ -54,7 +54,9 @@ export type EngineStep =
    * Removes the container and everything that belongs to it except named volumes. A running
    * container is killed first.
    */
-  | { readonly kind: "remove"; readonly task: TaskId; readonly isLeftover?: true };
+  | { readonly kind: "remove"; readonly task: TaskId; readonly isLeftover?: true }
+  /** Finds the TCP ports on which the task listens. It may be in flight beside another step. */
+  | { readonly kind: "probe"; readonly task: TaskId };
 
 /** How a container joins the overlay. */
 export interface Attachment {
@@ -89,7 +91,8 @@ export interface ImageSource {
 }
 
 export type StepOutcome =
-  | { readonly kind: "done" }
+  /** `ports`: what a probe has found. Absent if the engine cannot tell. */
+  | { readonly kind: "done"; readonly ports?: readonly number[] }
   /**
    * With the codes `image-missing` and `engine-refused`, the engine can never run this task. With
    * any other code, such as `engine-unavailable`, the worker should try the step again.

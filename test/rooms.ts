@@ -21,6 +21,7 @@ const VIEWS = [
   "node/core/views/why-types.ts",
   "node/core/views/schedule-types.ts",
 ];
+const DRIVER_PARTS = ["runtime/channel/", "runtime/listening-ports.ts"];
 const ENGINE = [
   "runtime/engine.ts",
   "runtime/owner.ts",
@@ -65,7 +66,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   "runtime/": { imports: ["lib/", "state/", "runtime/"] },
   "runtime/channel/": { imports: ["lib/"] },
   "runtime/daemon/": { imports: ["lib/", INSTALLATION] },
-  "runtime/docker/": { imports: ["lib/", "state/", "runtime/channel/", ...ENGINE] },
+  "runtime/docker/": { imports: ["lib/", "state/", ...DRIVER_PARTS, ...ENGINE] },
   "runtime/lease-watchdog/": {
     imports: [
       "lib/",
@@ -80,7 +81,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   },
   "runtime/memory/": { imports: ["lib/", "state/", ...ENGINE] },
   "runtime/process/": {
-    imports: ["lib/", "state/", "runtime/file-store.ts", "runtime/channel/", ...ENGINE],
+    imports: ["lib/", "state/", "runtime/file-store.ts", ...DRIVER_PARTS, ...ENGINE],
   },
   "runtime/worker/": { imports: ["lib/", "state/", ...ENGINE] },
   "compose/document/": { imports: ["lib/", "state/names.ts"] },

@@ -337,7 +337,11 @@ describe("a field", () => {
         // node/core/sections.ts). A job may leave out `contents`.
         fc.pre(path.join() !== "tasks" && path.at(-1) !== "contents");
         // The fields of a later feature level are optional.
-        fc.pre(!/(?:upsert\.\d+\.startsOnce|command\.(?:replaces|guessed))$/.test(path.join(".")));
+        fc.pre(
+          !/(?:upsert\.\d+\.(?:startsOnce|probe)|\.listens|command\.(?:replaces|guessed))$/.test(
+            path.join("."),
+          ),
+        );
         fc.pre(!OPTIONAL_OF_DATA.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OBJECTS.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OVERLAY.test(path.join(".")));

@@ -24,6 +24,8 @@ import { channelFault, openChannel } from "./channels.ts";
 import { withTimeout, CALL_MS, connect, statusOf, textOf, unavailable } from "./client.ts";
 import { dockerLogs, type LogSource, outputOf } from "./logs.ts";
 import { Hooks } from "./hooks.ts";
+import { listeningPorts } from "../listening-ports.ts";
+import { hasProcess } from "./inner-port.ts";
 import { Interruptions } from "./interruptions.ts";
 import { Recorder } from "./recorder.ts";
 import { withContainerIds } from "./references.ts";
@@ -126,7 +128,7 @@ export class DockerDriver implements Driver {
 
   perform(step: EngineStep, done: (outcome: StepOutcome) => void): void {
     void this.#run(step).then(
-      () => done({ kind: "done" }),
+      (ports) => done({ kind: "done", ...(ports && { ports }) }),
       (error: unknown) => done({ kind: "failed", fault: this.#faultOf(step, error) }),
     );
   }
@@ -242,7 +244,8 @@ export class DockerDriver implements Driver {
     if (!this.#closing.signal.aborted) await this.#recorder?.ensure();
   }
 
-  async #run(step: EngineStep): Promise<void> {
+  /** Returns the ports that a probe has found. */
+  async #run(step: EngineStep): Promise<readonly number[] | null> {
     switch (step.kind) {
       case "create":
         await this.#create(step);
@@ -256,7 +259,20 @@ export class DockerDriver implements Driver {
       case "remove":
         await this.#remove(step);
         break;
+      case "probe":
+        return this.#probe(step.task);
     }
+    return null;
+  }
+
+  async #probe(task: TaskId): Promise<readonly number[] | null> {
+    const id = this.#survey.ids.get(task) ?? (await this.#lookUp(task));
+    if (id === null) return [];
+    const { State } = await withTimeout(CALL_MS, (abortSignal) =>
+      this.#client.getContainer(id).inspect({ abortSignal }),
+    );
+    if (!State.Running) return [];
+    return hasProcess({ id, pid: State.Pid }) ? listeningPorts(State.Pid) : null;
   }
 
   async #create(step: EngineStep & { kind: "create" }): Promise<void> {

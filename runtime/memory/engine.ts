@@ -22,6 +22,7 @@ import { originOf, type Owner } from "../owner.ts";
  * The command line (entrypoint, then command) decides what a container does:
  *   exit <code> [after <ms>]   ends by itself with that code
  *   stubborn                   ignores SIGTERM; a stop kills it after the stop grace, with code 137
+ *   listen <port> [after <ms>] a probe finds the port from that time on; runs forever
  *   print <words…>             writes one line, then runs forever
  *   env <name>                 writes the value of that variable, then runs forever
  *   anything else              runs forever; a stop ends it with code 143
@@ -122,7 +123,8 @@ export class MemoryEngine implements Engine {
     const fate = this.#options.fate(step);
     const answer = (reason: Fault | null): void => {
       if (this.#generation !== this.#machine.generation) return;
-      done(reason === null ? { kind: "done" } : { kind: "failed", fault: reason });
+      if (reason !== null) done({ kind: "failed", fault: reason });
+      else done({ kind: "done", ...(step.kind === "probe" && { ports: this.#ports(step.task) }) });
     };
     const run = (): void => {
       if (fate.fault === null) this.#run(step, answer);
@@ -201,12 +203,22 @@ export class MemoryEngine implements Engine {
       case "remove":
         this.#remove(step.task);
         return answer(null);
+      case "probe":
+        return answer(null);
     }
+  }
+
+  #ports(task: TaskId): readonly number[] {
+    const container = this.#machine.containers.get(task);
+    if (container?.status.state !== "running") return [];
+    const [word, port, , afterMs] = argvOf(container.spec);
+    const ranMs = this.#options.now() - (container.status.startedAtMs ?? 0);
+    return word === "listen" && ranMs >= wholeNumber(afterMs) ? [wholeNumber(port) || 80] : [];
   }
 
   /** Whether the task's container has the right owner for this step. */
   #isFor(step: EngineStep): boolean {
-    if (step.kind === "create" || step.kind === "start") return true;
+    if (step.kind !== "stop" && step.kind !== "remove") return true;
     const container = this.#machine.containers.get(step.task);
     const isOwn = container?.owner.nodeId === this.#options.owner.nodeId;
     return isOwn !== (step.isLeftover === true);

@@ -35,6 +35,7 @@ import type { LogBound } from "./logs.ts";
 import { TaskLogs, MAINTAIN_MS } from "./logs.ts";
 import type { GroupLeader } from "./shim.ts";
 import { isAlive, signalGroup, startShim } from "./shim.ts";
+import { listeningPorts } from "../listening-ports.ts";
 import { usageOfGroups } from "./usage.ts";
 import { notCreated, notStarted, stepFault, stillRunning } from "./faults.ts";
 import { copyFiles, removeCopies } from "./user.ts";
@@ -133,7 +134,7 @@ export class ProcessDriver implements Driver {
 
   perform(step: EngineStep, done: (outcome: StepOutcome) => void): void {
     void this.#run(step).then(
-      () => done({ kind: "done" }),
+      (ports) => done({ kind: "done", ...(ports && { ports }) }),
       (error: unknown) => done({ kind: "failed", fault: stepFault(step, error) }),
     );
   }
@@ -213,7 +214,8 @@ export class ProcessDriver implements Driver {
     return Promise.resolve();
   }
 
-  async #run(step: EngineStep): Promise<void> {
+  /** Returns the ports that a probe has found. */
+  async #run(step: EngineStep): Promise<readonly number[] | null> {
     switch (step.kind) {
       case "create":
         this.#create(step.spec, step.sources ?? []);
@@ -229,7 +231,12 @@ export class ProcessDriver implements Driver {
         if (step.isLeftover) await this.#endOther(step.task, 0);
         else await this.#remove(step.task);
         break;
+      case "probe": {
+        const task = this.#tasks.get(step.task);
+        return task?.leader && this.#runs(task) ? listeningPorts(task.leader.pid) : [];
+      }
     }
+    return null;
   }
 
   #create(spec: ContainerSpec, sources: readonly string[]): void {

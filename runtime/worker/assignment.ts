@@ -7,6 +7,7 @@ import { startsOnce } from "../../state/one-start.ts";
 import { withHostname } from "../../state/overlay/hostname.ts";
 import { ingressHost, mainPort } from "../../state/overlay/membership.ts";
 import { deviceVariables, withDeviceIds } from "./devices.ts";
+import { isSuccessor } from "../../state/rollout.ts";
 import { containerPartSchema } from "../../state/schemas/task.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { type Task, isTerminal } from "../../state/task.ts";
@@ -23,7 +24,10 @@ function concernsWorker(task: Task): boolean {
   return task.state !== "lost" && task.state !== "orphaned" && task.state !== "rejected";
 }
 
-type Known = Pick<ClusterState, "volumes" | "jobs" | "serviceRecord">;
+type Known = Pick<
+  ClusterState,
+  "volumes" | "jobs" | "serviceRecord" | "tasksOfSlot" | "featureLevel"
+>;
 
 /** Builds the assignment of a task, including the ORCH_* variables that its program can read. */
 function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
@@ -82,7 +86,18 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
     isOrdered: spec.dependsOn.length > 0,
     released: task.released,
     ...(startsOnce(spec) && { startsOnce: true }),
+    ...probeOf(task, state),
   };
+}
+
+/** A task on trial is probed until it has passed, and the task that it replaces once. */
+function probeOf(task: Task, state: Known): Pick<Assignment, "probe"> {
+  if (state.featureLevel < 2 || isTerminal(task.state)) return {};
+  if (task.trial !== undefined) return { probe: "often" };
+  const hasSuccessor =
+    task.currentIndex !== undefined &&
+    state.tasksOfSlot(task.job, task.service, task.slot).some(isSuccessor);
+  return task.hasTurn === true || hasSuccessor ? { probe: "once" } : {};
 }
 
 /** A process cannot use the name server, so it finds `db` through DB_HOST and DB_PORT. */
@@ -133,8 +148,8 @@ export interface AssignmentChange {
 }
 
 /**
- * For each task, what was last sent in a session: its desired state, and whether it was released.
- * Nothing else in an assignment ever changes.
+ * For each task, what was last sent in a session: its desired state, whether it was released, and
+ * its probe. Nothing else in an assignment ever changes.
  */
 export type SentAssignments = Map<TaskId, string>;
 
@@ -155,7 +170,8 @@ export function assignmentChange(
   for (const task of tasks) {
     if (!concernsWorker(task)) continue;
     current.add(task.id);
-    const sent = `${desiredOf(task)} ${task.released}`;
+    const { probe } = probeOf(task, state);
+    const sent = `${desiredOf(task)} ${task.released}${probe ? ` ${probe} ${task.currentIndex}` : ""}`;
     if (lastSent.get(task.id) === sent) continue;
     lastSent.set(task.id, sent);
     upsert.push(assignmentOf(task, node, state));

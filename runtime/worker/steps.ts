@@ -39,6 +39,7 @@ export function applyAssignment(task: WorkerTask, assignment: Assignment, now: M
   task.job = assignment.container.job;
   task.spec = assignment.container;
   task.pendingRemoval = false;
+  task.nextProbeMs = 0;
   task.graceMs = assignment.container.stopGraceMs;
   task.leased = assignment.leased;
   // The health check may have failed before the restart policy was known.

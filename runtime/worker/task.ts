@@ -34,7 +34,7 @@ export type Container =
   | "running"
   | "exited";
 
-export type StepKind = EngineStep["kind"];
+export type StepKind = Exclude<EngineStep["kind"], "probe">;
 
 /**
  * The next step for each goal and state of the container. Null means that the goal is reached.
@@ -164,6 +164,10 @@ export interface WorkerTask {
   mayLinger: boolean;
   /** The step that the engine is carrying out. Null if there is none. */
   step: StepKind | null;
+  /** Whether a probe is in flight. */
+  isProbed: boolean;
+  /** When the next probe is due. 0 if the assignment has had none yet, null if it needs no more. */
+  nextProbeMs: Millis | null;
   /** When the pull of this step was first reported, and when it may be reported again. */
   pull: { readonly sinceMs: Millis; readonly nextMs: Millis } | null;
   /** When the last start began, or null if this process has begun none. */
@@ -259,6 +263,8 @@ export function newTask(
     container: running ? "running" : "absent",
     mayLinger: false,
     step: null,
+    isProbed: false,
+    nextProbeMs: 0,
     pull: null,
     startBeganAtMs: null,
     foundAtMs: null,

@@ -10,6 +10,7 @@ import { requiringData } from "./data.ts";
 import { StartPlaces } from "./start-places.ts";
 import type { OtherContainer } from "../owner.ts";
 import { type LeaseGuard, WorkerLease } from "./lease.ts";
+import { beginProbe, endProbe, holdsStop, probeAtMs } from "./probes.ts";
 import { type Assignment, withChange, type WorkerCheckpoint } from "./checkpoint.ts";
 import type { StepKind, WorkerTask } from "./task.ts";
 import { onListedAsCreated, onNotListed, onStatus } from "./observation.ts";
@@ -200,8 +201,13 @@ export class Worker {
   }
 
   /** Takes the engine's answer to a step. */
-  stepDone(id: TaskId, step: StepKind, outcome: StepOutcome, now: Millis): WorkerOutput {
+  stepDone(id: TaskId, step: EngineStep["kind"], outcome: StepOutcome, now: Millis): WorkerOutput {
     this.#lease.apply(this.#activeTasks(), now);
+    if (step === "probe") {
+      const probed = this.#wake(id);
+      if (probed !== undefined) endProbe(probed, outcome);
+      return this.#settle(now);
+    }
     const task = present(
       this.#wake(id),
       `a step of task ${id} ended, which this worker does not have`,
@@ -337,7 +343,8 @@ export class Worker {
     const released = Math.max(current?.released ?? -1, assignment.released ?? -1);
     if (current !== null) {
       const isNews = current.desired !== assignment.desired || released > (current.released ?? -1);
-      if (!isNews || current.desired === "stopped") return;
+      const isProbeNews = assignment.probe === "once" || assignment.probe !== current.probe;
+      if (!(isNews || isProbeNews) || current.desired === "stopped") return;
     }
     this.#unsaved.add(assignment.task);
     // A task keeps its first assignment, because its container was created from it. A later one may
@@ -349,6 +356,7 @@ export class Worker {
             ...current,
             desired: assignment.desired,
             released: released === -1 ? null : released,
+            ...((current.probe ?? assignment.probe) && { probe: assignment.probe }),
           };
     if (task === undefined) this.#add(newTask(kept.task, kept, null));
     else applyAssignment(task, kept, now);
@@ -363,14 +371,15 @@ export class Worker {
     this.#lease.apply(active, now);
     let wakeAtMs = this.#lease.endsAtMs(active);
     for (const task of this.#listed ? active : []) {
-      if (task.step !== null) continue;
+      if ((probeAtMs(task) ?? Infinity) <= now) steps.push(beginProbe(task, now));
+      wakeAtMs = earlier(wakeAtMs, probeAtMs(task));
+      if (task.step !== null || holdsStop(task)) continue;
       refuseSecondStart(task, now);
       const kind = nextStep(task);
       if (kind === null) {
         this.#finish(task, now);
       } else if (isWaiting(task, now)) {
-        const due = task.waitUntilMs ?? now;
-        wakeAtMs = wakeAtMs === null ? due : Math.min(wakeAtMs, due);
+        wakeAtMs = earlier(wakeAtMs, task.waitUntilMs);
       } else if (kind === "start") {
         // If too little of the lease is left, the task waits until the lease is renewed.
         if (this.#lease.mayStart(task, now)) starts.push(task);
@@ -460,8 +469,12 @@ export class Worker {
 
 /** Whether only a call that names the task can change it. The lease changes without such a call. */
 function isAtRest(task: WorkerTask): boolean {
-  const needsStep = task.step !== null || nextStep(task) !== null;
+  const needsStep = task.step !== null || nextStep(task) !== null || probeAtMs(task) !== null;
   return !needsStep && !task.leased && !task.lacksLease && !isPredecessor(task);
+}
+
+function earlier(aMs: Millis | null, bMs: Millis | null): Millis | null {
+  return aMs === null || bMs === null ? (aMs ?? bMs) : Math.min(aMs, bMs);
 }
 
 function isWaiting(task: WorkerTask, now: Millis): boolean {

@@ -21,6 +21,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
 import { hasHostPort, startsFirst } from "../../state/update-order.ts";
+import { portWait } from "./ports.ts";
 import type { Room } from "./room.ts";
 import { deadlineOf, failureOf, passesAt, patienceMs, startOf, type Terms } from "./trial.ts";
 import { needsAddress } from "../../state/overlay/membership.ts";
@@ -78,6 +79,8 @@ class Replacements {
   readonly #slots: readonly Slot[];
   /** When a task of this rollout last passed its trial. Null if none has. */
   #promotedAtMs: Millis | null = null;
+  /** A task of this rollout that has passed. */
+  #proven: Task | undefined;
 
   constructor(context: StepContext) {
     this.#context = context;
@@ -97,8 +100,10 @@ class Replacements {
       return { tasks, current, successor };
     });
     for (const { current } of this.#slots)
-      if (current.promotedAtMs !== undefined && this.#isNew(current))
+      if (current.promotedAtMs !== undefined && this.#isNew(current)) {
         this.#promotedAtMs = Math.max(this.#promotedAtMs ?? 0, current.promotedAtMs);
+        this.#proven = current;
+      }
   }
 
   plan(): void {
@@ -148,14 +153,21 @@ class Replacements {
   }
 
   #firstFailure(): RolloutFailure | null {
-    const { now } = this.#context;
     for (const slot of this.#slots) {
       if (!mayAdvance(this.#rollout, slot.current.slot) || hasNoPlace(slot)) continue;
       const task = this.#needsUpdate(slot) ? slot.successor : slot.current;
-      const failure = task && this.#isNew(task) ? failureOf(task, this.#terms, now) : null;
+      const failure = task && this.#isNew(task) ? this.#failureOf(task, slot) : null;
       if (failure !== null) return failure;
     }
     return null;
+  }
+
+  #failureOf(task: Task, { tasks }: Slot): RolloutFailure | null {
+    const failure = failureOf(task, this.#terms, this.#context.now);
+    const wait = failure === null && isUp(task) ? portWait(task, tasks) : null;
+    if (wait?.untilMs !== Infinity || !this.#isDue(deadlineOf(task, this.#terms))) return failure;
+    const detail = `it does not listen on port ${wait.port}, as the old task did`;
+    return { slot: task.slot, cause: "deadline", detail };
   }
 
   #needsUpdate({ current }: Slot): boolean {
@@ -164,21 +176,21 @@ class Replacements {
 
   /** Promotes the slot's task on trial when it has passed, or stops a needless successor. */
   #judge(slot: Slot): void {
-    const { job, now, add } = this.#context;
+    const { job, add } = this.#context;
     const { current, successor } = slot;
-    if (current.trial === "alone" && !isOutdated(job, current)) this.#promote(current);
+    if (current.trial === "alone" && !isOutdated(job, current)) this.#promote(current, slot);
     if (successor === undefined) return;
     const isUpdate = this.#needsUpdate(slot);
     const isMove = current.moving !== undefined && isLive(current);
     const isWanted = isUpdate
       ? !isOutdated(job, successor)
       : isMove && isOutdated(job, successor) === isOutdated(job, current);
-    if (isWanted && failureOf(successor, this.#terms, now) === null) this.#promote(successor);
+    if (isWanted && this.#failureOf(successor, slot) === null) this.#promote(successor, slot);
     else if (isLive(successor))
       add({ kind: "stop", task: successor.id, reason: { code: "trial-ended" } });
   }
 
-  #promote(task: Task): void {
+  #promote(task: Task, { tasks }: Slot): void {
     if (task.state === "complete" && this.#terms.mustLast) return;
     const { job, add } = this.#context;
     const { monitorMs } = this.#rules;
@@ -189,6 +201,8 @@ class Replacements {
       : passesAt(task, Math.min(monitorMs, MONITOR_MS), true);
     if (atMs === null && isLive(task)) this.#isDue(deadlineOf(task, this.#terms));
     if (atMs === null || !this.#isDue(atMs)) return;
+    const portsAtMs = isUp(task) ? (portWait(task, tasks, this.#proven)?.untilMs ?? 0) : 0;
+    if (!this.#isDue(portsAtMs)) return;
     // The task may have ended while the cluster had no manager to hear it.
     if (isLive(task) && !this.#isSeen(task)) return;
     add({ kind: "promote", task: task.id, version: job.version, attempts: task.attempts });

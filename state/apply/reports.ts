@@ -55,6 +55,7 @@ function merge(task: Task, report: TaskReport, change: Change): Task {
       ? endOf(report, startedAtMs ?? task.createdAtMs, change.timeMs)
       : null,
     modifiedIndex: change.index,
+    ...(report.listens !== undefined && { listens: report.listens }),
   };
 }
 
@@ -89,6 +90,7 @@ function isEqual(a: Task, b: Task): boolean {
     a.pause === b.pause &&
     a.hasVolumes === b.hasVolumes &&
     a.containerId === b.containerId &&
+    (a.listens === b.listens || String(a.listens) === String(b.listens)) &&
     a.attempts === b.attempts &&
     a.isFailing === b.isFailing &&
     a.exitCode === b.exitCode &&

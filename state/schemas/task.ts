@@ -51,6 +51,14 @@ const releasedSchema = countSchema.nullable();
 /** The engine's id of a task's container. Absent until it has run, and for a process. */
 export const containerIdSchema = z.string().max(64).optional();
 
+export const MAX_LISTENS = 64;
+
+/**
+ * The TCP ports on which the task listened when it was last probed. Absent if none was found. Null
+ * if its node cannot tell.
+ */
+const listensSchema = since(2, z.array(portNumberSchema).max(MAX_LISTENS).nullable().optional());
+
 /** A port of a task that was placed on a node, so its host port is known. */
 export const taskPortSchema = z.object({
   container: portNumberSchema,
@@ -151,6 +159,7 @@ export const taskSchema = z.object({
   /** The log index of the last change. */
   modifiedIndex: countSchema,
   containerId: containerIdSchema,
+  listens: listensSchema,
   // New fields are optional and come last, because snapshots have the values in this order.
 });
 
@@ -183,6 +192,7 @@ export const taskReportSchema = z.object({
   hasVolumes: z.literal(true).optional(),
   startedAtMs: z.int().nullable(),
   finishedAtMs: z.int().nullable(),
+  listens: listensSchema,
 });
 
 /** The fields of a service from which its containers are created. */
@@ -232,4 +242,6 @@ export const assignmentSchema = z.object({
   released: releasedSchema,
   /** Set if the container must never start a second time: batch work without retries. */
   startsOnce: since(2, z.literal(true).optional()),
+  /** Set if the worker must report the ports on which the task listens. */
+  probe: since(2, z.enum(["once", "often"]).optional()),
 });

@@ -292,7 +292,7 @@ function jobSpec(prng: Prng, name: string): JobSpec {
         image: prng.chance(50) ? "missing" : "sim",
         driver: null,
         entrypoint: null,
-        command: crashing ? ["exit", "1", "after", "700"] : ["run"],
+        command: crashing ? ["exit", "1", "after", "700"] : ["listen", "80", "after", "1500"],
         environment: { STAMP: String(prng.uint32()) },
         workingDir: null,
         ports: prng.chance(300) ? [{ container: 80, host: null, protocol: "tcp" }] : [],

@@ -1,5 +1,5 @@
 import type { Millis } from "../../../lib/millis.ts";
-import { type NodeId, slotName } from "../../../state/ids.ts";
+import { type NodeId, slotName, type TaskId } from "../../../state/ids.ts";
 import type { NodeMessage } from "../message.ts";
 import type { AppliedEntry } from "../replica.ts";
 import { DRAIN_MS, STALL_MS, TICK_MS } from "../timing.ts";
@@ -97,13 +97,23 @@ export class Dispatcher implements ManagerPart {
   applied({ events, forgottenOn }: AppliedEntry): void {
     for (const node of forgottenOn) this.#parts.sessions.touch(node);
     this.#parts.sessions.overlay.rows.note(events);
-    for (const { type, node, to } of events) {
+    for (const { type, node, task, from, to } of events) {
       if (type === "cluster") this.#parts.sessions.touchAll();
       if (node === null) continue;
       if (to === "left") this.#left.add(node);
       if (to === "left" || to === "removed") this.#dismiss(node);
       else this.#parts.sessions.touch(node);
+      if (task !== null && from === null && to !== null) this.#touchReplaced(task);
     }
+  }
+
+  /** A task that gets a successor has no event, but its worker must probe it. */
+  #touchReplaced(id: TaskId): void {
+    const { tasks } = this.#context.replica.state;
+    const task = tasks.get(id);
+    if (task?.trial !== "beside" || task.previous === null) return;
+    const node = tasks.get(task.previous)?.node ?? null;
+    if (node !== null) this.#parts.sessions.touch(node);
   }
 
   peerLost(peer: NodeId, now: Millis): void {

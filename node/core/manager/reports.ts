@@ -13,6 +13,7 @@ export function isChange(report: TaskReport, task: Task): boolean {
     report.isFailing !== task.isFailing ||
     report.exitCode !== task.exitCode ||
     (report.containerId ?? task.containerId) !== task.containerId ||
+    (report.listens !== undefined && String(report.listens) !== String(task.listens)) ||
     report.message !== task.message
   );
 }

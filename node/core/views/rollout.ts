@@ -1,3 +1,4 @@
+import { portWait } from "../../../scheduler/rollout/ports.ts";
 import { serviceAhead } from "../../../scheduler/rollout/sequence.ts";
 import { hasNoPlace } from "../../../scheduler/rollout/steps.ts";
 import { firstWait, mayRollOut } from "../../../scheduler/start-order.ts";
@@ -83,11 +84,14 @@ function roomText(
 }
 
 function stepText(job: Job, slots: Slots): string | null {
-  for (const task of slots.flat()) {
+  for (const [task, tasks] of slots.flatMap((all) => all.map((each) => [each, all] as const))) {
     const { slot, state, trial } = task;
     if (isTerminal(state)) continue;
     if (!isLive(task)) return `a task of slot ${slot} is stopping`;
     if (trial === undefined || isOutdated(job, task)) continue;
+    const port = isUp(task) ? portWait(task, tasks)?.port : undefined;
+    if (port !== undefined)
+      return `the new task of slot ${slot} does not listen on port ${port} yet`;
     const word = isUp(task) ? "on trial" : state === "running" ? "not healthy yet" : state;
     return `the new task of slot ${slot} is ${word}`;
   }

@@ -1,0 +1,46 @@
+import type { Millis } from "../../lib/millis.ts";
+import { MAX_LISTENS } from "../../state/schemas/task.ts";
+import type { EngineStep, StepOutcome } from "../engine.ts";
+import { goalOf, updateReport, type WorkerTask } from "./task.ts";
+
+/*
+ * A probe asks the engine on which ports a task listens. It changes nothing, so it runs beside the
+ * task's steps. Only the tasks of a rollout or a move are probed (decision 0075).
+ */
+
+const PROBE_EVERY_MS = 1_000;
+
+/** Returns when the task's next probe is due. Null if it needs none, or one is in flight. */
+export function probeAtMs(task: WorkerTask): Millis | null {
+  if (task.isProbed || task.assignment?.probe === undefined || task.step !== null) return null;
+  if (task.container !== "running" || task.report.healthy !== null) return null;
+  const goal = goalOf(task);
+  if (goal === "run") return task.nextProbeMs;
+  return goal === "stop" && task.nextProbeMs === 0 ? 0 : null;
+}
+
+/** Whether the task's stop must wait. A task that is stopping has closed its ports. */
+export function holdsStop(task: WorkerTask): boolean {
+  return task.isProbed && goalOf(task) === "stop" && !task.lacksLease;
+}
+
+export function beginProbe(task: WorkerTask, now: Millis): EngineStep {
+  task.isProbed = true;
+  task.nextProbeMs = task.assignment?.probe === "often" ? now + PROBE_EVERY_MS : null;
+  return { kind: "probe", task: task.id };
+}
+
+export function endProbe(task: WorkerTask, outcome: StepOutcome): void {
+  task.isProbed = false;
+  const { assignment, report } = task;
+  if (assignment === null || outcome.kind === "failed") return;
+  if (report.state !== "running" && report.state !== "stopping") return;
+  // A process listens on a port of the machine, which is another one for each task.
+  const { image, ports } = assignment.container;
+  const inSpec = (port: number): number =>
+    (image === null ? ports.find(({ host }) => host === port)?.container : port) ?? port;
+  const listens = outcome.ports?.map(inSpec).toSorted((a, b) => a - b);
+  if (listens === undefined) updateReport(task, { listens: null });
+  else if (listens.slice(0, MAX_LISTENS).join() !== (report.listens ?? []).join())
+    updateReport(task, { listens: listens.slice(0, MAX_LISTENS) });
+}
