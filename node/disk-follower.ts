@@ -25,7 +25,7 @@ export function followDisks(settings: NodeSettings, { engines, loop, log }: Part
   const stop = new AbortController();
   const { signal } = stop;
   let pressure: DiskPressure | null = null;
-  let engineFolder: string | null = null;
+  let engineFolders: readonly string[] = [];
   let askedAtMs = -Infinity;
   const look = async (): Promise<void> => {
     const { storage } = engines;
@@ -33,10 +33,10 @@ export function followDisks(settings: NodeSettings, { engines, loop, log }: Part
       askedAtMs = performance.now();
       // If the engine does not answer, measure its last known folder, because a full disk may be
       // the cause.
-      engineFolder = await storage.folder().catch(() => engineFolder);
+      engineFolders = await storage.folders().catch(() => engineFolders);
     }
     const disks = [
-      ...(await measure("engine", engineFolder)),
+      ...(await Promise.all(engineFolders.map((folder) => measure("engine", folder)))).flat(),
       ...(await measure("data", settings.dataDir)),
     ];
     if (signal.aborted) return;
@@ -60,8 +60,8 @@ export function followDisks(settings: NodeSettings, { engines, loop, log }: Part
 }
 
 /** Returns an empty list if the folder cannot be measured. */
-async function measure(disk: DiskFigures["disk"], folder: string | null): Promise<DiskFigures[]> {
-  const found = folder === null ? null : await statfs(folder).catch(() => null);
+async function measure(disk: DiskFigures["disk"], folder: string): Promise<DiskFigures[]> {
+  const found = await statfs(folder).catch(() => null);
   if (found === null) return [];
   const { bsize, blocks, bavail, files, ffree } = found;
   return [{ disk, bsize, blocks, bavail, files, ffree }];

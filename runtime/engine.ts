@@ -6,7 +6,7 @@ import type { TaskId } from "../state/ids.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 import type { containerSchema } from "../state/schemas/task.ts";
 import type { OtherContainer } from "./owner.ts";
-import type { ImagePin, Login } from "../state/image.ts";
+import type { ImagePin, LocalImage, Login } from "../state/image.ts";
 
 /**
  * This file defines the interface between a worker and the engine that runs its tasks. Each task
@@ -80,8 +80,10 @@ export interface PullContext {
 /** What an engine can find out about images and registries. */
 export interface ImageSource {
   /** The image that the engine has under this name. Null if it has none for the platform. */
-  local(image: string, platform: string | null): Promise<ImagePin | null>;
-  /** The digest of a tag in its registry, for all platforms. Throws OrchError `image-missing`. */
+  local(image: string, platform: string | null): Promise<LocalImage | null>;
+  /** The engine's copy of the pinned image of the tag `image`, under any name. */
+  pinned(image: string, pin: ImagePin, platform: string | null): Promise<LocalImage | null>;
+  /** The digest of a name in its registry, for all platforms. Throws OrchError `image-missing`. */
   remote(image: string, login: Login | null): Promise<string>;
   /**
    * Returns null if the registry accepts the login, or the reason if the registry could not be
@@ -201,6 +203,8 @@ export interface Driver extends Engine {
 export interface EngineStorage {
   /** Returns the folder with the engine's data, or null if it is on another machine. */
   folder(): Promise<string | null>;
+  /** Returns that folder and those with the engine's images. None of another machine. */
+  folders(): Promise<readonly string[]>;
   /**
    * Removes images that this node has pulled if no container has used them for a while, and returns
    * their names. Call it often: it does nothing until the next check is due. `nowMs` is the date.

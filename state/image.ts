@@ -1,7 +1,13 @@
 import type { DataOf } from "./schemas/data.ts";
-import type { imagePinSchema, loginSchema, resolvedImageSchema } from "./schemas/image.ts";
+import type {
+  imagePinSchema,
+  localImageSchema,
+  loginSchema,
+  resolvedImageSchema,
+} from "./schemas/image.ts";
 
 export interface ImagePin extends DataOf<typeof imagePinSchema> {}
+export interface LocalImage extends DataOf<typeof localImageSchema> {}
 export interface ResolvedImage extends DataOf<typeof resolvedImageSchema> {}
 export type Login = DataOf<typeof loginSchema>;
 
@@ -12,6 +18,14 @@ const HUB_ALIASES: ReadonlySet<string> = new Set(["index.docker.io", "registry-1
 
 /** How a task's message begins while its image is pulled. */
 export const PULLS = "pulls ";
+
+/**
+ * Whether the image is known to come from a registry. The containerd store also gives a digest to
+ * an image that was built or loaded, and always uses the digest as the id.
+ */
+export function isPublished({ digest, id }: ImagePin): boolean {
+  return digest !== null && digest !== id;
+}
 
 export interface ImageName {
   readonly host: string;

@@ -82,16 +82,24 @@ export interface Registries {
   resolve(job: JobSpec, leftMs: number): Promise<Resolution>;
   /**
    * The same for one of many requests in a row, such as those of `docker stack deploy`. It does not
-   * wait again for a registry that has just been slow to fail.
+   * wait again for a registry that has just been slow to fail. `first` is asked before the
+   * cluster's own logins are tried.
    */
-  resolveInSeries(job: JobSpec, leftMs: number): Promise<Resolution>;
+  resolveInSeries(job: JobSpec, leftMs: number, first?: DigestLookup): Promise<Resolution>;
   /** See `ImageSource.checkLogin`. */
   checkLogin(host: string, login: Login, leftMs: number): Promise<string | null>;
 }
 
+/** Returns the digest of an image in its registry, or null. Never throws. */
+export type DigestLookup = (image: string) => Promise<string | null>;
+
+/** A warning about the image of a service. */
+export type Remark = Readonly<Record<"service" | "message" | "hint", string>>;
+
 export interface Resolution {
   readonly images: readonly ResolvedImage[];
   readonly failures: readonly Readonly<Record<"service" | "image" | "reason" | "hint", string>>[];
+  readonly remarks?: readonly Remark[];
 }
 
 export type NamedNode = Readonly<Record<"id" | "name", string>>;

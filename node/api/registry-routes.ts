@@ -88,14 +88,19 @@ export const REGISTRY_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** Warnings for a job's image tags that could not be resolved to a digest. */
-export function imageWarnings({ failures }: Resolution): readonly ProblemView[] {
-  return failures.map(({ service, image, reason, hint }) => ({
+/** Warnings for a job's image tags that have no digest, or whose image only some nodes have. */
+export function imageWarnings({ failures, remarks = [] }: Resolution): readonly ProblemView[] {
+  const unresolved = failures.map(({ service, image, reason, hint }) => ({
+    service,
+    message: `the digest of ${image} was not found: ${reason}`,
+    hint: `${hint} The service keeps the digest that it has. Without one, its replicas may differ until you run the job again.`.trim(),
+  }));
+  return [...unresolved, ...remarks].map(({ service, message, hint }) => ({
     file: "",
     line: 0,
     column: 0,
     path: `services.${service}.image`,
-    message: `the digest of ${image} was not found: ${reason}`,
-    hint: `${hint} The service keeps the digest that it has. Without one, its replicas may differ until you run the job again.`.trim(),
+    message,
+    hint,
   }));
 }

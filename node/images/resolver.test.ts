@@ -22,6 +22,7 @@ test.each<[string, ImagePin, string | null, ImagePin]>([
   cluster.apply({ ...put, images: [{ service: "s", source: "engine", pin: RUNNING }] });
   const images = {
     local: () => Promise.resolve(local),
+    pinned: () => Promise.resolve(null),
     remote: () => (remote === null ? Promise.reject(new Error("away")) : Promise.resolve(remote)),
     checkLogin: () => Promise.resolve(null),
   };
@@ -32,6 +33,7 @@ test.each<[string, ImagePin, string | null, ImagePin]>([
     engines: { images },
     vault: { login: () => Promise.resolve(null) },
     ask: () => expect.unreachable(),
+    survey: async () => [],
   });
   cluster.apply({ ...put, images: (await resolver.resolve(put.spec, 10_000)).images });
   expect(cluster.state.jobs.get("j")?.spec.services[0]?.imagePin).toEqual(expected);
@@ -47,9 +49,17 @@ test("a series of requests waits only once for a silent registry", async () => {
     local: NodeWorld.founded().a,
     job: () => Promise.resolve(undefined),
     network: { isConnected: () => false },
-    engines: { images: { local: async () => null, remote, checkLogin: async () => null } },
+    engines: {
+      images: {
+        local: async () => null,
+        pinned: async () => null,
+        remote,
+        checkLogin: async () => null,
+      },
+    },
     vault: { login: () => Promise.resolve(null) },
     ask: () => expect.unreachable(),
+    survey: async () => [],
   });
   for (const image of ["r.io/a", "r.io/b", "other.io/a"]) {
     const { spec } = jobPut("j", serviceSpec("s", { image }));

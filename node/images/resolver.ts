@@ -1,15 +1,24 @@
 import { z } from "zod";
 import { messageOf, OrchError } from "../../lib/errors.ts";
 import type { Engines } from "../../runtime/engines.ts";
-import { followsRegistry, presentPin } from "../../state/apply/images.ts";
+import { isSameImage, presentPin } from "../../state/apply/images.ts";
 import type { NodeId } from "../../state/ids.ts";
-import { type ImagePin, type Login, parseImage, type ResolvedImage } from "../../state/image.ts";
+import {
+  type ImagePin,
+  isPublished,
+  type Login,
+  parseImage,
+  type ResolvedImage,
+} from "../../state/image.ts";
+import type { Job } from "../../state/job.ts";
 import { imageDigestSchema } from "../../state/schemas/image.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
-import type { Registries, Resolution } from "../api/backend.ts";
+import type { DigestLookup, Registries, Remark, Resolution } from "../api/backend.ts";
 import type { Node } from "../core/node.ts";
 import type { Network } from "../core/ports/network.ts";
 import type { Vault } from "../secrets/vault.ts";
+import { type Choice, chooseImage } from "./choice.ts";
+import { type ImageQuestion, mayHave, type Surveyed, whereRemark } from "./survey.ts";
 
 /** How long a request waits for engines and registries. Docker Hub often needs two seconds. */
 const LIMIT_MS = 5_000;
@@ -19,6 +28,17 @@ const SILENT_MS = 60_000;
 const PARALLEL_SERVICES = 16;
 /** How many other nodes are asked whether they have an engine. More than there are log holders. */
 const MAX_PEERS = 10;
+/** How long the nodes have to say whether they have an image. */
+const SURVEY_MS = 2_000;
+/** If more nodes have an image, they are not listed in the job. */
+const MAX_HOLDERS = 100;
+const MAX_PUBLISHED = 1_000;
+
+const LATE = {
+  kind: "failed",
+  reason: "the engine or the registry did not answer in time",
+  hint: "",
+} as const;
 
 const answerSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("digest"), digest: imageDigestSchema }),
@@ -26,17 +46,30 @@ const answerSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("no-engine") }),
 ]);
 type Answer = z.infer<typeof answerSchema>;
-type Outcome =
-  | Exclude<Answer, { kind: "digest" }>
-  | ({ readonly kind: "found" } & Omit<ResolvedImage, "service">);
+type Ask = (image: string, signal: AbortSignal) => Promise<Answer>;
+type Tagged = ServiceSpec & { readonly image: string };
+type KnownJob = Pick<Job, "spec" | "refreshed">;
+
+/** What the services of one request share. */
+interface Round {
+  readonly old: KnownJob | undefined;
+  /** When the time for all questions to other nodes is up, by `performance.now()`. */
+  readonly endMs: number;
+  readonly ask: (image: string) => Promise<Answer>;
+}
 
 export interface ResolverParts {
-  readonly local: { readonly node: Pick<Node, "holdsLog" | "memberList"> };
+  readonly local: {
+    readonly node: Pick<Node, "featureLevel" | "holdsLog" | "memberList" | "replica">;
+  };
   /** Reads a job as the cluster has it now. Undefined if there is none, or nobody answers. */
-  readonly job: (
-    name: string,
-    timeoutMs: number,
-  ) => Promise<{ readonly spec: JobSpec } | undefined>;
+  readonly job: (name: string, timeoutMs: number) => Promise<KnownJob | undefined>;
+  /** Asks the nodes that may run the service. Never throws. */
+  readonly survey?: (
+    service: ServiceSpec,
+    question: ImageQuestion,
+    limitMs: number,
+  ) => Promise<readonly Surveyed[]>;
   readonly network: Pick<Network, "isConnected">;
   readonly engines: Partial<Pick<Engines, "images">>;
   readonly vault: Pick<Vault, "login">;
@@ -49,6 +82,8 @@ export class ImageResolver implements Registries {
   readonly #parts: ResolverParts;
   /** Until when a series of requests does not ask each registry. */
   readonly #silent = new Map<string, number>();
+  /** The digests that a registry has confirmed. Each question may count against its limit. */
+  readonly #published = new Set<string>();
 
   constructor(parts: ResolverParts) {
     this.#parts = parts;
@@ -58,7 +93,7 @@ export class ImageResolver implements Registries {
     return this.#resolve(job, leftMs, (image, signal) => this.#askAnywhere(image, signal));
   }
 
-  resolveInSeries(job: JobSpec, leftMs: number): Promise<Resolution> {
+  resolveInSeries(job: JobSpec, leftMs: number, first?: DigestLookup): Promise<Resolution> {
     return this.#resolve(job, leftMs, async (image, signal) => {
       const { host } = parseImage(image);
       const beginMs = performance.now();
@@ -69,76 +104,125 @@ export class ImageResolver implements Registries {
         hint: "",
       } as const;
       if (this.#silent.has(host)) return silent;
-      const answer = await Promise.race([
-        this.#askAnywhere(image, signal),
-        whenAborted(signal, silent),
-      ]);
+      const ask = async (): Promise<Answer> => {
+        const digest = (await first?.(image)) ?? null;
+        return digest === null ? this.#askAnywhere(image, signal) : { kind: "digest", digest };
+      };
+      const answer = await Promise.race([ask(), whenAborted(signal, silent)]);
       const isSlow = answer.kind === "failed" && performance.now() - beginMs > SLOW_MS;
       if (answer === silent || isSlow) this.#silent.set(host, beginMs + SILENT_MS);
       return answer;
     });
   }
 
-  async #resolve(
-    job: JobSpec,
-    leftMs: number,
-    askOnce: (image: string, signal: AbortSignal) => Promise<Answer>,
-  ): Promise<Resolution> {
+  async #resolve(job: JobSpec, leftMs: number, askOnce: Ask): Promise<Resolution> {
+    const endMs = performance.now() + limitMsOf(leftMs) + Math.min(SURVEY_MS, leftMs / 8);
     const signal = AbortSignal.timeout(limitMsOf(leftMs));
-    const late = whenAborted(signal, {
-      kind: "failed",
-      reason: "the engine or the registry did not answer in time",
-      hint: "",
-    } as const);
+    const late = whenAborted(signal, LATE);
     // Services with the same tag get the same answer, even if the tag moves right now.
     const answers = new Map<string, Promise<Answer>>();
     const ask = (image: string): Promise<Answer> => {
-      const answer = answers.get(image) ?? askOnce(image, signal);
+      const answer =
+        answers.get(image) ??
+        (signal.aborted ? late : Promise.race([askOnce(image, signal), late]));
       answers.set(image, answer);
       return answer;
     };
-    const old = await this.#parts.job(job.name, limitMsOf(leftMs));
+    const round = { old: await this.#parts.job(job.name, limitMsOf(leftMs)), endMs, ask };
+    const tooLate = whenAborted(AbortSignal.timeout(msUntil(endMs) + 100), LATE);
     const images: ResolvedImage[] = [];
     const failures: Resolution["failures"][number][] = [];
+    const remarks: Remark[] = [];
     const queue = job.services.values();
     const work = async (): Promise<void> => {
-      for (const service of queue) {
-        const { name, image } = service;
+      for (const each of queue) {
+        const { name, image } = each;
         if (image === null || parseImage(image).digest !== null) continue;
-        const outcome = await (signal.aborted
-          ? late
-          : Promise.race([this.#one({ ...service, image }, presentPin(old, service), ask), late]));
-        if (outcome?.kind === "found")
-          images.push({ service: name, source: outcome.source, pin: outcome.pin });
-        if (outcome?.kind === "failed") failures.push({ ...outcome, service: name, image });
+        const service = { ...each, image };
+        const choice = await (msUntil(endMs) === 0
+          ? LATE
+          : Promise.race([this.#choose(service, round), tooLate]));
+        if (choice?.kind === "failed") failures.push({ ...choice, service: name, image });
+        if (choice?.kind !== "found") continue;
+        if (choice.hasOlder) remarks.push(olderRemark(service));
+        const pin = this.#pinOf(choice.pin);
+        const { remark, ...holders } = await this.#holders(service, pin, round);
+        if (remark !== undefined) remarks.push(remark);
+        images.push({ service: name, source: choice.source, pin, ...holders });
       }
     };
     await Promise.all(Array.from({ length: PARALLEL_SERVICES }, work));
-    return { images, failures };
+    return { images, failures, remarks };
   }
 
-  /** `present` is the pin that the service has now, if any. */
-  async #one(
-    service: ServiceSpec & { readonly image: string },
-    present: ImagePin | undefined,
-    ask: (image: string) => Promise<Answer>,
-  ): Promise<Outcome | null> {
-    const { image, pull, options } = service;
+  async #choose(service: Tagged, round: Round): Promise<Choice | null> {
+    const { name, image, pull } = service;
+    const { platform = null } = service.options;
     const { images } = this.#parts.engines;
+    const { old } = round;
+    const present = presentPin(old, service);
     const usesLocal = pull === undefined || pull.kind === "never";
-    const local = usesLocal
-      ? await images?.local(image, options.platform ?? null).catch(() => null)
-      : null;
-    if (pull?.kind === "never")
-      return local ? { kind: "found", source: "engine", pin: { ...local, digest: null } } : null;
-    if (local && !mayBeStale(local, present))
-      return { kind: "found", source: "engine", pin: local };
-    if (!local && present !== undefined && !followsRegistry(service))
-      return { kind: "found", source: "job", pin: present };
-    const answer = await ask(image);
-    if (answer.kind !== "digest") return answer;
-    if (answer.digest === local?.digest) return { kind: "found", source: "engine", pin: local };
-    return { kind: "found", source: "registry", pin: { digest: answer.digest, id: null } };
+    const lastMs = old?.refreshed?.find((each) => each.service === name)?.atMs ?? -Infinity;
+    return chooseImage(service, {
+      local: (usesLocal ? await images?.local(image, platform).catch(() => null) : null) ?? null,
+      present,
+      isUnpinned: old?.spec.services.find((each) => each.name === name)?.image === image,
+      isFresh: pull?.kind === "refresh" && this.#logTimeMs() - lastMs < pull.afterMs,
+      pinned: async () =>
+        (present && (await images?.pinned(image, present, platform).catch(() => null))) ?? null,
+      others: async () =>
+        (await this.#survey(service, present ?? null, round)).flatMap(({ copies }) => copies ?? []),
+      registry: () => round.ask(image),
+    });
+  }
+
+  /** Only a log holder knows when a service was refreshed, so only its state matters. */
+  #logTimeMs(): number {
+    const { node } = this.#parts.local;
+    return node.holdsLog ? Date.now() - node.replica.state.dateOffsetMs : Infinity;
+  }
+
+  #pinOf({ digest, id, content }: ImagePin): ImagePin {
+    const hasContent = content !== undefined && this.#parts.local.node.featureLevel >= 2;
+    return { digest, id, ...(hasContent && { content }) };
+  }
+
+  /** Finds the nodes that have the image, unless all nodes have it or can pull it. */
+  async #holders(
+    service: Tagged,
+    found: ImagePin,
+    round: Round,
+  ): Promise<Pick<ResolvedImage, "holders"> & { readonly remark?: Remark }> {
+    const { name, image, pull } = service;
+    const present = presentPin(round.old, service);
+    const pin = present !== undefined && isSameImage(present, found) ? present : found;
+    if (pull !== undefined || isPublished(pin)) return {};
+    const published = `${parseImage(image).repository}@${pin.digest}`;
+    if (this.#published.has(published)) return { holders: null };
+    const nodes = await this.#survey(service, pin, round);
+    if (nodes.length === 0) return {};
+    if (nodes.every(mayHave)) return { holders: null };
+    if (pin.digest !== null) {
+      const answer = await round.ask(published);
+      if (answer.kind === "digest" && answer.digest === pin.digest) {
+        if (this.#published.size >= MAX_PUBLISHED) this.#published.clear();
+        this.#published.add(published);
+        return { holders: null };
+      }
+    }
+    const holders = nodes.filter(mayHave).map(({ id }) => id);
+    const remark = whereRemark(name, image, nodes);
+    return { holders: holders.length > MAX_HOLDERS ? null : holders, remark };
+  }
+
+  /** Returns no nodes if this node is alone, or if others may not know the question. */
+  async #survey(service: Tagged, pin: ImagePin | null, round: Round): Promise<readonly Surveyed[]> {
+    const { featureLevel, memberList } = this.#parts.local.node;
+    const limitMs = Math.min(SURVEY_MS, msUntil(round.endMs));
+    if (featureLevel < 2 || memberList.others("all").length === 0 || limitMs === 0) return [];
+    const { image, options } = service;
+    const question = { kind: "image", image, platform: options.platform ?? null, pin } as const;
+    return this.#parts.survey?.(service, question, limitMs) ?? [];
   }
 
   /** Falls back to other nodes if this node has no engine or might lack the cluster's login. */
@@ -188,13 +272,16 @@ export class ImageResolver implements Registries {
   }
 }
 
-/**
- * Whether the node may have pulled its image before the tag moved on. Such an image would take the
- * service back to an older version, so it counts only if the registry confirms it.
- */
-function mayBeStale(local: ImagePin, present: ImagePin | undefined): boolean {
-  if (present === undefined || local.digest === null) return false;
-  return local.digest !== present.digest && local.id !== present.id;
+function olderRemark({ name, image }: Tagged): Remark {
+  return {
+    service: name,
+    message: `this node has an older build of ${image} than ${name} runs, so ${name} keeps its image`,
+    hint: "To go back on purpose, use `orch rollback`, or give the older build a tag of its own.",
+  };
+}
+
+function msUntil(endMs: number): number {
+  return Math.max(0, Math.ceil(endMs - performance.now()));
 }
 
 /** Half of the request's time is left for its write. */

@@ -39,8 +39,8 @@ export function diskPressure(
     const limitMib = minFreeMib ?? Math.min(FREE_MIB, ((blocks * bsize) / MIB) * FREE_SHARE);
     return blocks > 0 && (bavail * bsize) / MIB < limitMib * factor;
   };
-  const last = disks.find(({ disk }) => disk === before?.disk);
-  if (before !== null && last !== undefined && isShort(last, before.lacks, RELIEF_FACTOR))
+  const last = disks.filter(({ disk }) => disk === before?.disk);
+  if (before !== null && last.some((each) => isShort(each, before.lacks, RELIEF_FACTOR)))
     return before;
   for (const figures of disks) {
     for (const lacks of ["bytes", "inodes"] as const) {

@@ -1,24 +1,29 @@
 import type Docker from "dockerode";
 import { z } from "zod";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { type ImagePin, type Login, parseImage } from "../../state/image.ts";
+import {
+  type ImagePin,
+  isPublished,
+  type LocalImage,
+  type Login,
+  parseImage,
+} from "../../state/image.ts";
 import { imageDigestSchema } from "../../state/schemas/image.ts";
 import type { ContainerSpec, ImageSource, PullContext } from "../engine.ts";
 import { CALL_MS, statusOf, textOf, withTimeout } from "./client.ts";
 import { credentialsFor } from "./credentials.ts";
-import { type PullOutcome, Pulls } from "./pull.ts";
+import { LocalImages } from "./local-images.ts";
+import { type PullFailure, type PullOutcome, Pulls } from "./pull.ts";
 import { isDenied, pullHint } from "./pull-hint.ts";
 import type { DockerStorage } from "./storage.ts";
 
-const OWN_ARCHITECTURE = process.arch === "x64" ? "amd64" : process.arch;
-
-const localSchema = z.object({
-  Id: imageDigestSchema,
-  RepoDigests: z.array(z.string()).nullish(),
-  Os: z.string(),
-  Architecture: z.string(),
-});
 const remoteSchema = z.object({ Descriptor: z.object({ digest: imageDigestSchema }) });
+
+type Imaged = ContainerSpec & { readonly image: string };
+
+const PUSH_OR_LOAD = "If you have built the image, push it, or load it on this node.";
+const HAS_ANOTHER =
+  "`pull_policy: never` would use the other image that the node has with this tag.";
 
 /** The context of a driver that is used without a node. */
 const ALONE: PullContext = {
@@ -30,36 +35,28 @@ const ALONE: PullContext = {
 /** Resolves tags, and gets the images of tasks. See docs/decisions/0043. */
 export class Images implements ImageSource {
   readonly #client: Docker;
+  readonly #local: LocalImages;
   readonly #pulls: Pulls;
 
   constructor(client: Docker, storage: DockerStorage) {
     this.#client = client;
+    this.#local = new LocalImages(client);
     this.#pulls = new Pulls(client, storage);
   }
 
-  async local(image: string, platform: string | null): Promise<ImagePin | null> {
-    const answer = await withTimeout(CALL_MS, () => this.#client.getImage(image).inspect()).catch(
-      (error: unknown) => {
-        if (statusOf(error) === 404) return null;
-        throw error;
-      },
-    );
-    const { data } = localSchema.safeParse(answer);
-    if (data === undefined) return null;
-    // A pull for another platform may have moved the tag.
-    const [os = data.Os, architecture = OWN_ARCHITECTURE] = platform?.split("/") ?? [];
-    if (os !== data.Os || architecture !== data.Architecture) return null;
-    const { repository } = parseImage(image);
-    const named = data.RepoDigests?.map(parseImage).find((each) => each.repository === repository);
-    const { data: digest } = imageDigestSchema.safeParse(named?.digest);
-    return { digest: digest ?? null, id: data.Id };
+  local(image: string, platform: string | null): Promise<LocalImage | null> {
+    return this.#local.named(image, platform);
+  }
+
+  pinned(image: string, pin: ImagePin, platform: string | null): Promise<LocalImage | null> {
+    return this.#local.pinned(image, pin, platform);
   }
 
   async remote(image: string, login: Login | null): Promise<string> {
-    const { host, repository, tag } = parseImage(image);
+    const { host, repository, tag, digest } = parseImage(image);
     const credentials = await credentialsFor(host, login, process.env);
     const request = {
-      path: `/distribution/${repository}:${tag}/json`,
+      path: `/distribution/${repository}${digest === null ? `:${tag}` : `@${digest}`}/json`,
       method: "GET",
       statusCodes: { 200: true },
       ...(credentials.kind === "found" && { authconfig: credentials.auth }),
@@ -77,7 +74,10 @@ export class Images implements ImageSource {
       return remoteSchema.parse(answer).Descriptor.digest;
     } catch (error) {
       const text = textOf(error);
-      throw new OrchError(fault("image-missing", text, pullHint(text, host, credentials)), error);
+      throw new OrchError(
+        fault("image-missing", text, pullHint(text, host, credentials, statusOf(error))),
+        error,
+      );
     }
   }
 
@@ -92,7 +92,7 @@ export class Images implements ImageSource {
       );
       return null;
     } catch (error) {
-      if (!isDenied(textOf(error))) return textOf(error);
+      if (!isDenied(textOf(error), statusOf(error))) return textOf(error);
       const message = `The registry ${host} refuses the login: ${textOf(error)}`;
       throw new OrchError(
         fault("invalid", message, "Check the user name and the password."),
@@ -103,10 +103,11 @@ export class Images implements ImageSource {
 
   /**
    * Calls `create` with the name under which the engine has the task's image. If it fails with
-   * status 404, pulls the image and calls it again. Throws OrchError `image-missing`.
+   * status 404, pulls the image and calls it again. Throws OrchError `image-missing`, or
+   * `engine-unavailable` if the registry will probably answer later.
    */
   async use(
-    spec: ContainerSpec & { readonly image: string },
+    spec: Imaged,
     create: (image: string) => Promise<void>,
     context: PullContext = ALONE,
   ): Promise<void> {
@@ -116,9 +117,10 @@ export class Images implements ImageSource {
     const asksFirst = digest === null && (pull?.kind === "always" || pull?.kind === "refresh");
     const early = asksFirst ? await this.#pulls.pull(image, spec, context) : null;
     if (early?.kind === "failed" && pull?.kind === "always")
-      throw missing(spec, `cannot be pulled: ${early.reason}`, early.hint);
+      throw missing(spec, `cannot be pulled: ${early.reason}`, early.hint, early.isPassing);
     try {
-      return await create(asksFirst ? image : await this.#nameOf(spec));
+      const name = asksFirst ? image : await this.#nameOf(spec);
+      if (name !== null) return await create(name);
     } catch (error) {
       if (statusOf(error) !== 404) throw error;
     }
@@ -126,16 +128,7 @@ export class Images implements ImageSource {
       const hint = "Build or load the image on that node, or remove pull_policy.";
       throw missing(spec, "is not on this node, and its pull_policy forbids a pull", hint);
     }
-    const name = withDigest(spec);
-    const outcome = early ?? (await this.#pulls.pull(name, spec, context));
-    if (outcome.kind === "pulled") return create(name);
-    if (name !== image && /cannot overwrite digest/iu.test(outcome.reason)) {
-      // The engine already has this digest for another platform. It can store the image for a
-      // second platform only by tag.
-      const byTag = await this.#pulls.pull(image, spec, context);
-      if (byTag.kind === "pulled" && byTag.digest === digest) return create(image);
-    }
-    throw await this.#notPulled(spec, outcome);
+    return create(await this.#pull(spec, early, context));
   }
 
   /** Pulls the missing images that the task mounts as volumes, because the engine does not. */
@@ -143,59 +136,81 @@ export class Images implements ImageSource {
     for (const volume of spec.volumes) {
       if (volume.kind !== "image" || (await this.local(volume.source, null)) !== null) continue;
       const outcome = await this.#pulls.pull(volume.source, spec, context);
-      if (outcome.kind === "pulled") continue;
-      const what = `is not on this node and cannot be pulled: ${outcome.reason}`;
-      throw missing({ ...spec, image: volume.source }, what, outcome.hint);
+      if (outcome.kind === "failed") throw notPulled({ ...spec, image: volume.source }, outcome);
     }
   }
 
-  /** Prefers the tag while it stands for the pinned image, because `docker ps` shows this name. */
-  async #nameOf(spec: ContainerSpec & { readonly image: string }): Promise<string> {
-    const { image, imagePin } = spec;
-    const id = imagePin?.id ?? null;
-    if (id === null) return withDigest(spec);
+  /**
+   * The name under which the engine has the task's image. Null if it is known to lack the image.
+   * Prefers the tag while it stands for the pinned image, because `docker ps` shows this name.
+   */
+  async #nameOf(spec: Imaged): Promise<string | null> {
+    const { image, imagePin, pull } = spec;
+    if (imagePin === undefined || imagePin.id === null) return withDigest(spec);
     const { platform = null } = spec.options;
-    if ((await this.local(image, platform))?.id === id) return image;
-    return (await this.local(id, platform)) === null ? withDigest(spec) : id;
+    const id = (await this.pinned(image, imagePin, platform))?.id ?? null;
+    if (id !== null) return (await this.local(image, platform))?.id === id ? image : id;
+    return imagePin.digest === null && pull?.kind !== "never" ? null : withDigest(spec);
   }
 
-  async #notPulled(
-    spec: ContainerSpec & { readonly image: string },
-    { reason, hint }: Extract<PullOutcome, { kind: "failed" }>,
-  ): Promise<OrchError> {
+  /** Pulls the task's image, and returns its name. `early` is the outcome of a pull by its tag. */
+  async #pull(spec: Imaged, early: PullOutcome | null, context: PullContext): Promise<string> {
     const { image, imagePin } = spec;
-    const what = `is not on this node and cannot be pulled: ${reason}`;
-    if (imagePin === undefined) return missing(spec, what, hint);
-    if (imagePin.digest === null)
-      return missing(
-        spec,
-        what,
-        `${hint} If you have built the image, push it, or load it on each node.`,
-      );
-    if ((await this.local(image, spec.options.platform ?? null)) !== null)
-      return missing(
-        spec,
-        what,
-        `${hint} The node has another image with this tag, which \`pull_policy: never\` would use.`,
-      );
-    const isGone = /manifest unknown|not found/iu.test(reason);
-    return missing(
-      spec,
-      what,
+    const { platform = null } = spec.options;
+    const isBuild = imagePin !== undefined && !isPublished(imagePin);
+    if (imagePin?.digest === null) return this.#pullBuild(spec, imagePin, context);
+    const name = withDigest(spec);
+    const outcome = early ?? (await this.#pulls.pull(name, spec, context));
+    if (outcome.kind === "pulled") return name;
+    if (name !== image && /cannot overwrite digest/iu.test(outcome.reason)) {
+      // The engine already has this digest for another platform. It can store the image for a
+      // second platform only by tag.
+      const byTag = await this.#pulls.pull(image, spec, context);
+      if (byTag.kind === "pulled" && byTag.digest === imagePin?.digest) return image;
+    }
+    if (imagePin === undefined || outcome.isPassing) throw notPulled(spec, outcome);
+    const isGone = /manifest unknown|not found/iu.test(outcome.reason);
+    // A loaded copy of a registry's image has a digest of its own in the containerd store.
+    if (isBuild && isGone) return this.#pullBuild(spec, imagePin, context);
+    const hints = [
       isGone
         ? "The registry does not have the job's digest. Run the job with `pull_policy: always`."
-        : hint,
-    );
+        : outcome.hint,
+      isBuild ? PUSH_OR_LOAD : "",
+      (await this.local(image, platform)) === null ? "" : HAS_ANOTHER,
+    ];
+    throw notPulled(spec, { ...outcome, hint: hints.filter((each) => each !== "").join(" ") });
+  }
+
+  /** The registry may have a build under its tag. A pull must not replace the node's own build. */
+  async #pullBuild(spec: Imaged, pin: ImagePin, context: PullContext): Promise<string> {
+    const { image } = spec;
+    const { platform = null } = spec.options;
+    const what = "is another build on this node than the one that the job was run with";
+    const other = missing(spec, what, `${PUSH_OR_LOAD} ${HAS_ANOTHER}`);
+    if ((await this.local(image, platform)) !== null) throw other;
+    const outcome = await this.#pulls.pull(image, spec, context);
+    if (outcome.kind === "failed")
+      throw notPulled(spec, { ...outcome, hint: `${outcome.hint} ${PUSH_OR_LOAD}` });
+    if ((await this.pinned(image, pin, platform)) === null) throw other;
+    return image;
   }
 }
 
-function withDigest({ image, imagePin }: ContainerSpec & { readonly image: string }): string {
+function notPulled(spec: ContainerSpec, { reason, hint, isPassing }: PullFailure): OrchError {
+  return missing(spec, `is not on this node and cannot be pulled: ${reason}`, hint, isPassing);
+}
+
+function withDigest({ image, imagePin }: Imaged): string {
   const digest = imagePin?.digest ?? null;
   return digest === null ? image : `${image}@${digest}`;
 }
 
-function missing({ image, slot }: ContainerSpec, what: string, hint: string): OrchError {
+/** `isPassing`: the registry will probably answer later, so the worker should try again. */
+function missing(spec: ContainerSpec, what: string, hint: string, isPassing = false): OrchError {
+  const { image, slot } = spec;
+  const code = isPassing ? "engine-unavailable" : "image-missing";
   return new OrchError(
-    fault("image-missing", `The image "${image}" of ${slot} ${what}`, hint.trim(), { image }),
+    fault(code, `The image "${image}" of ${slot} ${what}`, hint.trim(), { image }),
   );
 }

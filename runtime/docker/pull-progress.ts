@@ -18,25 +18,33 @@ export class PullProgress {
   /** The digest of the image. Null until the engine has named it. */
   digest: string | null = null;
   readonly #layers = new Map<string, { bytes: number; totalBytes: number; isDone: boolean }>();
+  /** The last figure of each status of each layer. */
+  readonly #seen = new Map<string, number>();
 
   /**
    * Takes one line, and throws if it reports a failure. The HTTP status cannot show such a failure,
-   * because the engine has already sent it.
+   * because the engine has already sent it. Returns whether the line shows progress: the containerd
+   * store repeats its lines while a download stands still.
    */
-  add(line: string): void {
-    if (line.trim() === "") return;
+  add(line: string): boolean {
+    if (line.trim() === "") return false;
     const { data } = lineSchema.safeParse(JSON.parse(line));
-    if (data === undefined) return;
+    if (data === undefined) return false;
     const { id, status, progressDetail: detail } = data;
     const failure = data.errorDetail?.message ?? data.error;
     if (failure !== undefined) throw new Error(failure);
     this.digest = /^Digest: (\S+)/u.exec(status)?.[1] ?? this.digest;
-    if (id === "" || !LAYER.test(status)) return;
+    const [key, figure] = [`${id} ${status}`, detail?.current ?? 0];
+    // Some engines give no figure while they unpack a layer.
+    const isNews = this.#seen.get(key) !== figure || status === "Extracting";
+    this.#seen.set(key, figure);
+    if (id === "" || !LAYER.test(status)) return isNews;
     const layer = this.#layers.get(id) ?? { bytes: 0, totalBytes: 0, isDone: false };
     this.#layers.set(id, layer);
     layer.isDone = status === "Pull complete" || status === "Already exists";
     layer.totalBytes = Math.max(layer.totalBytes, detail?.total ?? 0);
     layer.bytes = status === "Downloading" ? (detail?.current ?? 0) : layer.totalBytes;
+    return isNews;
   }
 
   /** There is no percentage, because the engine tells a layer's size only when it loads it. */

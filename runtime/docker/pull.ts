@@ -1,26 +1,37 @@
 import type Docker from "dockerode";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { LineDecoder } from "../../lib/line-buffer.ts";
-import { parseImage } from "../../state/image.ts";
+import { isPublished, parseImage } from "../../state/image.ts";
 import type { ContainerSpec, PullContext } from "../engine.ts";
-import { CALL_MS, textOf, withTimeout } from "./client.ts";
+import { CALL_MS, statusOf, textOf, withTimeout } from "./client.ts";
 import { type Credentials, credentialsFor } from "./credentials.ts";
-import { isDenied, pullHint } from "./pull-hint.ts";
+import { isDenied, outageOf, pullHint } from "./pull-hint.ts";
 import type { DockerStorage } from "./storage.ts";
 import { PullProgress } from "./pull-progress.ts";
 import { platformOf } from "./spec.ts";
 
 /**
- * A pull fails if the engine says nothing for this long. The whole pull has no limit, because a
+ * A pull fails if it makes no progress for this long. The whole pull has no limit, because a
  * large image may need hours on a slow connection.
  */
 const SILENCE_MS = 5 * 60_000;
+/**
+ * How long tasks wait for a registry that does not answer. The wait is short, because the cause may
+ * be this node's network, and another node could run them.
+ */
+const AWAY_MS = 30_000;
 /** How often a task looks at the pull for which it waits. */
 const LOOK_MS = 500;
 
-export type PullOutcome =
-  | { readonly kind: "pulled"; readonly digest: string | null }
-  | { readonly kind: "failed"; readonly reason: string; readonly hint: string };
+export interface PullFailure {
+  readonly kind: "failed";
+  readonly reason: string;
+  readonly hint: string;
+  /** Whether a later pull will probably succeed. */
+  readonly isPassing: boolean;
+}
+
+export type PullOutcome = { readonly kind: "pulled"; readonly digest: string | null } | PullFailure;
 
 interface Transfer {
   readonly progress: PullProgress;
@@ -38,6 +49,8 @@ export class Pulls {
     string,
     Transfer & { readonly outcome: Promise<PullOutcome>; tasks: number }
   >();
+  /** When each registry that does not answer has failed first and last. */
+  readonly #away = new Map<string, { readonly firstMs: number; readonly lastMs: number }>();
 
   constructor(client: Docker, storage: DockerStorage) {
     this.#client = client;
@@ -92,17 +105,34 @@ export class Pulls {
     const credentials = await credentialsFor(host, isUnknown ? null : login, process.env);
     try {
       await this.#storage.pulling(image, () => this.#load(image, spec, credentials, transfer));
+      this.#away.delete(host);
       return { kind: "pulled", digest: transfer.progress.digest };
     } catch (error) {
       // This throws if the engine itself is the problem.
       await withTimeout(CALL_MS, () => this.#client.version());
       const isSilent = transfer.cancel.signal.aborted;
-      const reason = isSilent ? `no answer within ${SILENCE_MS / 1000} s` : textOf(error);
-      if (!isUnknown || !isDenied(reason))
-        return { kind: "failed", reason, hint: pullHint(reason, host, credentials) };
+      const reason = isSilent ? `no progress within ${SILENCE_MS / 1000} s` : textOf(error);
+      const status = statusOf(error);
+      if (!isUnknown || !isDenied(reason, status)) {
+        const isPassing = this.#isPassing(outageOf(reason, status), host, spec);
+        const hint = pullHint(reason, host, credentials, status);
+        return { kind: "failed", reason, hint, isPassing };
+      }
       const message = `The cluster's login for ${host} is not on this node yet: ${login}`;
       throw new OrchError(fault("engine-unavailable", message, ""), error);
     }
+  }
+
+  /** A task does not wait for a registry that may never have had its image. */
+  #isPassing(outage: "busy" | "away" | null, host: string, { imagePin }: ContainerSpec): boolean {
+    if (outage === "busy") return imagePin?.digest !== null;
+    if (outage === null || imagePin === undefined || !isPublished(imagePin)) return false;
+    const lastMs = performance.now();
+    for (const [each, away] of this.#away)
+      if (lastMs - away.lastMs > 2 * SILENCE_MS) this.#away.delete(each);
+    const firstMs = this.#away.get(host)?.firstMs ?? lastMs;
+    this.#away.set(host, { firstMs, lastMs });
+    return lastMs - firstMs < AWAY_MS;
   }
 
   async #load(
@@ -125,8 +155,7 @@ export class Pulls {
       );
       const lines = new LineDecoder();
       for await (const chunk of answer) {
-        silence.refresh();
-        for (const line of lines.add(Buffer.from(chunk))) progress.add(line);
+        for (const line of lines.add(Buffer.from(chunk))) if (progress.add(line)) silence.refresh();
       }
     } finally {
       clearTimeout(silence);

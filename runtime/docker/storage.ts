@@ -1,4 +1,5 @@
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import type Docker from "dockerode";
@@ -24,6 +25,15 @@ const pulledSchema = z.object({
 });
 type Pulled = z.infer<typeof pulledSchema>;
 
+const CONTAINERD_CONFIG = "/etc/containerd/config.toml";
+
+const infoSchema = z.object({
+  Name: z.string(),
+  DockerRootDir: z.string(),
+  DriverStatus: z.array(z.array(z.string())).catch([]),
+  Containerd: z.object({ Address: z.string() }).catch({ Address: "" }),
+});
+
 const names = z.array(z.string()).catch([]);
 const imageSchema = z.object({ Id: z.string(), RepoTags: names, RepoDigests: names });
 type Image = z.infer<typeof imageSchema>;
@@ -46,11 +56,14 @@ export class DockerStorage implements EngineStorage {
   }
 
   async folder(): Promise<string | null> {
-    const info: unknown = await withTimeout(CALL_MS, () => this.#client.info());
-    const { Name, DockerRootDir } = z
-      .object({ Name: z.string(), DockerRootDir: z.string() })
-      .parse(info);
-    return Name === hostname() ? DockerRootDir : null;
+    return (await this.folders())[0] ?? null;
+  }
+
+  async folders(): Promise<readonly string[]> {
+    const info = infoSchema.parse(await withTimeout(CALL_MS, () => this.#client.info()));
+    if (info.Name !== hostname()) return [];
+    const config = await readFile(CONTAINERD_CONFIG, "utf8").catch(() => "");
+    return [info.DockerRootDir, ...containerdFolders(info, config)];
   }
 
   /** Calls `pull`, and remembers the image `name` if the engine did not have it before. */
@@ -139,6 +152,22 @@ export class DockerStorage implements EngineStorage {
       // for unused images.
     }
   }
+}
+
+/**
+ * Where the containerd store keeps images and the files of containers. The engine does not tell, so
+ * this reads `config`, the text of containerd's configuration file.
+ */
+export function containerdFolders(
+  { DockerRootDir, DriverStatus, Containerd }: z.infer<typeof infoSchema>,
+  config: string,
+): readonly string[] {
+  if (!DriverStatus.flat().includes("io.containerd.snapshotter.v1")) return [];
+  // An engine that has started its own containerd keeps the socket in a folder of its own.
+  if (/(?<!^|^\/run|^\/var\/run)\/containerd\/containerd\.sock$/u.test(Containerd.Address))
+    return [join(DockerRootDir, "containerd")];
+  const [top = ""] = config.split(/^\s*\[/mu);
+  return [/^\s*root\s*=\s*["'](.+?)["']/mu.exec(top)?.[1] ?? "/var/lib/containerd"];
 }
 
 /** A missing or damaged file counts as empty, so that no image is removed by mistake. */

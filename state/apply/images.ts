@@ -1,6 +1,7 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
-import { type ImagePin, parseImage, type ResolvedImage } from "../image.ts";
+import type { NodeId } from "../ids.ts";
+import { type ImagePin, isPublished, parseImage, type ResolvedImage } from "../image.ts";
 import type { Job } from "../job.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Tables } from "../tables.ts";
@@ -17,7 +18,7 @@ export function pinImages(
   spec: JobSpec,
   resolved: readonly ResolvedImage[],
   nowMs: Millis,
-): Pick<Job, "spec" | "refreshed"> {
+): Pick<Job, "spec" | "refreshed" | "holders"> {
   const refreshed: { service: string; atMs: Millis }[] = [];
   const services = spec.services.map(({ imagePin: _ignored, ...service }): ServiceSpec => {
     const { name, pull } = service;
@@ -32,7 +33,55 @@ export function pinImages(
     const imagePin = now === undefined || (before && isSameImage(before, now)) ? before : now;
     return imagePin === undefined ? service : { ...service, imagePin };
   });
-  return { spec: { ...spec, services }, ...(refreshed.length > 0 && { refreshed }) };
+  return {
+    spec: { ...spec, services },
+    ...(refreshed.length > 0 && { refreshed }),
+    ...nextHolders(old, services, resolved),
+  };
+}
+
+/** Keeps the holders of the images of the old version too, because an update may fail. */
+function nextHolders(
+  old: Job | undefined,
+  services: readonly ServiceSpec[],
+  resolved: readonly ResolvedImage[],
+): Pick<Job, "holders"> {
+  const asked = resolved.flatMap(({ service, pin, holders: nodes }) => {
+    const own = services.find(({ name }) => name === service)?.imagePin;
+    if (nodes === undefined || !own?.id || !isSameImage(own, pin)) return [];
+    return { service, id: own.id, nodes };
+  });
+  if (old?.holders === undefined && asked.every(({ nodes }) => nodes === null)) return {};
+  const used = [...services, ...(old?.spec.services ?? [])];
+  const kept = (old?.holders ?? []).filter(
+    ({ service, id }) =>
+      used.some(({ name, imagePin }) => name === service && imagePin?.id === id) &&
+      !asked.some((each) => each.service === service && each.id === id),
+  );
+  const found = asked.flatMap(({ nodes, ...image }) => (nodes === null ? [] : { ...image, nodes }));
+  return { holders: [...kept, ...found] };
+}
+
+/** Whether the node lacked the service's image at the last submission, and could not pull it. */
+export function lacksImage(
+  { holders }: Pick<Job, "holders">,
+  { name, imagePin }: ServiceSpec,
+  node: NodeId,
+): boolean {
+  const known = holders?.find(({ service, id }) => service === name && id === imagePin?.id);
+  return known !== undefined && !known.nodes.includes(node);
+}
+
+/** Whether a slot is empty because its node lacked an image, which the node has in `next`. */
+export function hasGotImage(tables: Tables, old: Job, next: Pick<Job, "holders">): boolean {
+  if (old.holders === undefined) return false;
+  return [...tables.tasks.services(old.name).values()].some((slots) =>
+    [...slots.values()].some((tasks) => {
+      const task = tasks.at(-1);
+      if (task?.state !== "rejected" || task.node === null) return false;
+      return lacksImage(old, task.spec, task.node) && !lacksImage(next, task.spec, task.node);
+    }),
+  );
 }
 
 /**
@@ -83,8 +132,10 @@ export function followsRegistry({ image, pull }: ServiceSpec): boolean {
   return image !== null && parseImage(image).tag === "latest";
 }
 
-function isSameImage(a: ImagePin, b: ImagePin): boolean {
+/** Whether a service with the pin `a` stays as it is if its tag now stands for `b`. */
+export function isSameImage(a: ImagePin, b: ImagePin): boolean {
   if (a.digest !== null && a.digest === b.digest) return true;
   // An image that was pushed meanwhile needs its new digest, because other nodes now pull it.
+  if (a.content !== undefined && a.content === b.content) return isPublished(a) || !isPublished(b);
   return a.id !== null && a.id === b.id && (a.digest !== null || b.digest === null);
 }

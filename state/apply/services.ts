@@ -1,5 +1,6 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Command, CommandOf } from "../command.ts";
+import { checkConfig } from "../config.ts";
 import { withoutMissing } from "../dependencies.ts";
 import { same } from "../equal.ts";
 import { type Job, retryVersion } from "../job.ts";
@@ -12,6 +13,7 @@ import { hasSameTasks } from "../service-change.ts";
 import type { ServiceRecord } from "../service-record.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
+import { applyConfigCommand, checkSpace } from "./configs.ts";
 import { checkImages, pinImages } from "./images.ts";
 import { joinOverlay } from "./job-overlay.ts";
 import { applyJobRemove } from "./job-removal.ts";
@@ -29,7 +31,7 @@ import { checkNewName, checkSwarmNames } from "./swarm-names.ts";
 /* Commands for one service. They leave the other services of its job alone. See decision 0056. */
 
 /** A service with its pins, on its way into a job. */
-interface Draft extends Pick<Job, "refreshed"> {
+interface Draft extends Pick<Job, "refreshed" | "holders"> {
   readonly job: string;
   readonly service: ServiceSpec;
   readonly kind: "update" | "rollback";
@@ -47,9 +49,25 @@ export function applyServiceCommand(
   command: ServiceCommand,
   change: Change,
 ): Outcome {
-  if (command.kind === "service-put") return applyServicePut(tables, command, change);
+  if (command.kind === "service-put") return applyWithLogin(tables, command, change);
   if (command.kind === "service-remove") return applyServiceRemove(tables, command, change);
   return applyServiceRollback(tables, command, change);
+}
+
+/** Stores the service and its login together, so that a refusal replaces no login that works. */
+function applyWithLogin(
+  tables: Tables,
+  command: CommandOf<"service-put">,
+  change: Change,
+): Outcome {
+  const { login } = command;
+  if (login === undefined) return applyServicePut(tables, command, change);
+  const problem =
+    checkConfig("secret", login.name, login.data) ?? checkSpace(tables, "secret", [login]);
+  const outcome = problem === null ? applyServicePut(tables, command, change) : refused(problem);
+  if (outcome.kind === "done")
+    applyConfigCommand(tables, { kind: "secret-put", ...login, ifVersion: null }, change);
+  return outcome;
 }
 
 /** Creates or updates a service. Unless it `staysStopped`, it runs from now on. */
@@ -69,7 +87,11 @@ function applyServicePut(
   const old = liveJob(tables, job);
   const pinned = pinFiles(tables, { name: job, services: [submitted] }, [], false);
   if ("code" in pinned) return refused(pinned);
-  const { spec, refreshed: own = [] } = pinImages(old, pinned.spec, images, change.timeMs);
+  const {
+    spec,
+    refreshed: own = [],
+    ...holders
+  } = pinImages(old, pinned.spec, images, change.timeMs);
   // A client that asks for stop-first accepts the gap, and expects its `failure_action`.
   const problem = submitted.update?.order === "stop-first" ? null : checkImages(tables, old, spec);
   if (problem !== null) return refused(problem);
@@ -78,7 +100,7 @@ function applyServicePut(
   const times = own.length === 0 ? {} : { refreshed: [...others, ...own] };
   return putService(
     tables,
-    { job, service, kind: "update", staysStopped: staysStopped === true, ...times },
+    { job, service, kind: "update", staysStopped: staysStopped === true, ...times, ...holders },
     change,
   );
 }
@@ -239,7 +261,7 @@ function nextVersion(old: Job, spec: JobSpec, name: string, change: Change): Job
 /** If a job of this name is still being removed, the new job takes over its stopping tasks. */
 function createJob(
   tables: Tables,
-  content: Pick<Job, "spec" | "refreshed">,
+  content: Pick<Job, "spec" | "refreshed" | "holders">,
   service: string,
   change: Change,
 ): Outcome {

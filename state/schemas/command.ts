@@ -189,6 +189,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     /** The created networks that the service joins. They must still exist. */
     ifNetworks: z.array(text).optional(),
     images: z.array(resolvedImageSchema).optional(),
+    /** The secret with the client's login to the registry. It is stored only with the service. */
+    login: since(2, z.object({ name: put.name, data: put.data }).optional()),
   }),
   /** Returns to the previous spec in the record of a service. */
   z.object({ kind: z.literal("service-rollback"), job: text, service: text, ifIndex: countSchema }),

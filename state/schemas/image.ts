@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { REGISTRY_HOST } from "../names.ts";
-import { countSchema } from "./ids.ts";
+import { countSchema, nodeIdSchema } from "./ids.ts";
+import { since } from "./levels.ts";
 
 export const imageDigestSchema = z.string().regex(/^sha(?:256|384|512):[0-9a-f]{64,128}$/);
 
@@ -13,11 +14,16 @@ export const pullPolicySchema = z.discriminatedUnion("kind", [
 
 /** The image that a tag stood for when its job was submitted. See docs/decisions/0043. */
 export const imagePinSchema = z.strictObject({
-  /** The digest in the registry. Null if the image did not come from a registry. */
+  /** The digest by which a registry would know the image. See `isPublished`. */
   digest: imageDigestSchema.nullable(),
   /** The id on an engine. Null if only the registry was asked. */
   id: imageDigestSchema.nullable(),
+  /** A hash of its layers and settings. Unlike the id, it is the same in every image store. */
+  content: since(2, imageDigestSchema.optional()),
 });
+
+/** An image that an engine has. `createdMs` is the date of its build. */
+export const localImageSchema = imagePinSchema.extend({ createdMs: z.number().optional() });
 
 /**
  * The image that a tag currently resolves to, and the source of this answer. The source `job` means
@@ -27,6 +33,8 @@ export const resolvedImageSchema = z.object({
   service: z.string(),
   source: z.enum(["engine", "registry", "job"]),
   pin: imagePinSchema,
+  /** The nodes that have an image which others cannot pull. Null: any node. Absent: not asked. */
+  holders: since(2, z.array(nodeIdSchema).nullable().optional()),
 });
 
 export const registryHostSchema = z

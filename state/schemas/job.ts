@@ -1,5 +1,6 @@
 import { z } from "zod";
-import { countSchema } from "./ids.ts";
+import { countSchema, nodeIdSchema } from "./ids.ts";
+import { since } from "./levels.ts";
 import { kindProblems } from "./kind-rules.ts";
 import { duplicateOf, nameSchema, serviceNameSchema, serviceSchema } from "./service.ts";
 import { rolloutSchema } from "./rollout.ts";
@@ -131,6 +132,13 @@ export const originSchema = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("image") }),
 ]);
 
+/** `id` is that of the service's pin. */
+const holdersSchema = z.object({
+  service: serviceNameSchema,
+  id: z.string(),
+  nodes: z.array(nodeIdSchema),
+});
+
 /** A job in the replicated state. */
 export const jobSchema = z.object({
   name: nameSchema,
@@ -157,6 +165,8 @@ export const jobSchema = z.object({
   rollouts: z.array(rolloutSchema).optional(),
   /** When each service with the pull policy `refresh` last took its digest from the registry. */
   refreshed: z.array(z.object({ service: serviceNameSchema, atMs: countSchema })).optional(),
+  /** The nodes that had an image which others cannot pull, when it was last submitted. */
+  holders: since(2, z.array(holdersSchema).optional()),
   createdAtMs: countSchema,
   updatedAtMs: countSchema,
   modifiedIndex: countSchema,

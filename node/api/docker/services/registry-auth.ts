@@ -1,8 +1,10 @@
 import { z } from "zod";
 import { parseJson } from "../../../../lib/json.ts";
+import type { CommandOf } from "../../../../state/command.ts";
 import { type Login, parseImage, TOKEN_USER } from "../../../../state/image.ts";
 import { LOGIN_PREFIX } from "../../../../state/names.ts";
-import { loginSchema } from "../../../../state/schemas/image.ts";
+import { imageDigestSchema, loginSchema } from "../../../../state/schemas/image.ts";
+import type { DigestLookup } from "../../backend.ts";
 import type { DockerCall } from "../endpoint.ts";
 import { unsupported } from "../errors.ts";
 
@@ -14,17 +16,32 @@ const authSchema = z.object({
   identitytoken: text,
   registrytoken: text,
 });
+const describedSchema = z.object({ Descriptor: z.object({ digest: imageDigestSchema }) });
+
+type ServicePut = CommandOf<"service-put">;
 
 /**
- * Stores the login of `--with-registry-auth` for the image's repository alone, because the token of
- * a pipeline is often valid for one project only.
+ * Seals the login of `--with-registry-auth` for the image's repository alone, because the token of
+ * a pipeline is often valid for one project only. Stores nothing: the service may yet be refused.
  */
-export async function storeLogin({ headers, cluster }: DockerCall, image: string): Promise<void> {
+export async function sealLogin(
+  { headers, cluster }: DockerCall,
+  image: string | null,
+): Promise<ServicePut["login"]> {
   const login = loginIn(headers["x-registry-auth"] ?? "");
-  if (login === null) return;
+  if (login === null || image === null) return undefined;
   const name = LOGIN_PREFIX + parseImage(image).repository;
-  const data = await cluster.seal(name, Buffer.from(JSON.stringify(login)));
-  await cluster.write({ kind: "secret-put", name, data, ifVersion: null }, crypto.randomUUID());
+  return { name, data: await cluster.seal(name, Buffer.from(JSON.stringify(login))) };
+}
+
+/** Asks a registry with the client's login, which the cluster does not have yet. */
+export function lookupWithLogin({ headers, node }: DockerCall): DigestLookup {
+  return async (image) => {
+    const auth = headers["x-registry-auth"] ?? "";
+    if (loginIn(auth) === null) return null;
+    const answer = await node.describeImage(image, auth).catch(() => null);
+    return describedSchema.safeParse(answer?.body).data?.Descriptor.digest ?? null;
+  };
 }
 
 /** Returns null for a header that is empty or not valid, because Docker ignores it too. */

@@ -9,6 +9,7 @@ import {
 } from "../../../../test/fixtures/docker-api.ts";
 import { OVERLAY_ON } from "../../../../test/fixtures/overlay-facts.ts";
 import { RollingCluster } from "../../../../test/fixtures/rolling-cluster.ts";
+import type { Resolution } from "../../backend.ts";
 import { loginIn } from "./registry-auth.ts";
 
 type Json = DockerAnswer["body"];
@@ -332,6 +333,34 @@ test("a client's login is stored for its repository alone", async () => {
   );
   expect([...cluster.state.secrets.keys()]).toEqual(["registry:r.io/team/app"]);
   expect(await get(cluster, "/secrets")).toEqual([]);
+});
+
+test.each([1, 2])("at level %i, a refused service replaces no login", async (featureLevel) => {
+  const cluster = running();
+  const as = (password: string): Surroundings => ({
+    headers: { "x-registry-auth": header({ username: "u", password }) },
+    backend: { featureLevel },
+  });
+  await create(cluster, "x", {}, as("good"));
+  const before = [...cluster.state.secrets.values()];
+  expect(before).toHaveLength(1);
+  const lateRival = async (): Promise<Resolution> => {
+    await create(cluster, "y", {});
+    return { images: [], failures: [] };
+  };
+  const registries = {
+    resolve: lateRival,
+    resolveInSeries: lateRival,
+    checkLogin: async () => null,
+  };
+  const answer = await create(
+    cluster,
+    "y",
+    {},
+    { ...as("bad"), backend: { featureLevel, registries } },
+  );
+  expect(answer.status).toBe(409);
+  expect([...cluster.state.secrets.values()]).toEqual(before);
 });
 
 test.each([

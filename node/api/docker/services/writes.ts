@@ -9,6 +9,8 @@ import type { ServiceSpec } from "../../../../state/spec.ts";
 import { swarmServiceId } from "../../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../../state/swarm/names.ts";
 import type { UserCommand } from "../../../core/request.ts";
+import type { Resolution } from "../../backend.ts";
+import type { ClusterReply } from "../../call.ts";
 import { checkPorts } from "../../overlay-routes.ts";
 import { serviceEntries, type ServiceEntry, servicesIn } from "../catalog.ts";
 import {
@@ -25,7 +27,7 @@ import { versionOf } from "../select.ts";
 import { withName } from "../spec/names.ts";
 import { knownMinor } from "../spec/newer-fields.ts";
 import { readSpec } from "../spec/read.ts";
-import { storeLogin } from "./registry-auth.ts";
+import { lookupWithLogin, sealLogin } from "./registry-auth.ts";
 import { apparentSpec, isStopped, type Scene, sceneOf } from "./scene.ts";
 import { endpointPorts } from "./service-shape.ts";
 
@@ -161,13 +163,19 @@ async function prepare(
   const { cluster } = call;
   const { job, service, ifIndex, hasNewTasks, staysStopped } = draft;
   const warnings = [...draft.warnings, ...(await portWarnings(call, draft))];
-  if (service.image !== null) await storeLogin(call, service.image);
+  const login = await sealLogin(call, service.image);
+  const spec = { name: job, services: [service] };
   // To scale a service must not restart it, even if its tag has moved.
-  const { images, failures } = hasNewTasks
-    ? await cluster.registries.resolveInSeries({ name: job, services: [service] }, cluster.left())
+  const {
+    images,
+    failures,
+    remarks = [],
+  }: Resolution = hasNewTasks
+    ? await cluster.registries.resolveInSeries(spec, cluster.left(), lookupWithLogin(call))
     : { images: [], failures: [] };
   for (const { image, reason, hint } of failures)
     warnings.push(`The digest of ${image} was not found: ${reason}. ${hint}`.trim());
+  warnings.push(...remarks.map(({ message, hint }) => `${message}. ${hint}`));
   return {
     command: {
       kind: "service-put",
@@ -176,6 +184,7 @@ async function prepare(
       ifIndex,
       ifNetworks: draft.ifNetworks,
       images,
+      ...(login && { login }),
       ...(staysStopped && { staysStopped }),
     },
     warnings,
@@ -200,7 +209,7 @@ async function write(
   input: unknown = call.body,
 ): Promise<number> {
   try {
-    const { body } = await call.cluster.write(command, crypto.randomUUID());
+    const { body } = await writeWithLogin(call, command);
     return z.object({ version: z.int() }).parse(body).version;
   } catch (error) {
     // If another client was faster, the question now throws the refusal in Swarm's words.
@@ -208,6 +217,20 @@ async function write(
       await call.ask(question, input);
     throw error;
   }
+}
+
+/** Before feature level 2 a login needs a command of its own, which follows the service's. */
+async function writeWithLogin(
+  { cluster, backend }: DockerCall,
+  command: UserCommand,
+): Promise<ClusterReply> {
+  if (command.kind !== "service-put" || backend.featureLevel >= 2)
+    return cluster.write(command, crypto.randomUUID());
+  const { login, ...put } = command;
+  const done = await cluster.write(put, crypto.randomUUID());
+  if (login !== undefined)
+    await cluster.write({ kind: "secret-put", ...login, ifVersion: null }, crypto.randomUUID());
+  return done;
 }
 
 function createdNetworks({ state }: Scene, job: string, service: ServiceSpec): readonly string[] {

@@ -1,0 +1,73 @@
+import { z } from "zod";
+import type { ImageSource } from "../../runtime/engine.ts";
+import type { NodeId } from "../../state/ids.ts";
+import { imagePinSchema, localImageSchema } from "../../state/schemas/image.ts";
+import { imageSchema } from "../../state/schemas/service.ts";
+import type { Remark } from "../api/backend.ts";
+import type { Copies } from "./choice.ts";
+
+/* Finds out which nodes have an image that no registry has. */
+
+const MAX_NAMES = 5;
+
+export const imageQuestionSchema = z.object({
+  kind: z.literal("image"),
+  image: imageSchema,
+  platform: z.string().nullable(),
+  pin: imagePinSchema.nullable(),
+});
+export type ImageQuestion = z.infer<typeof imageQuestionSchema>;
+
+export const copiesSchema = z.object({
+  tagged: localImageSchema.nullable(),
+  pinned: localImageSchema.nullable(),
+});
+
+/** A node that may run the service. `copies` is missing if it did not answer. */
+export interface Surveyed {
+  readonly id: NodeId;
+  readonly name: string;
+  readonly copies: Copies | undefined;
+}
+
+/** Answers the question of another node. Throws if the engine does not answer. */
+export async function copiesOn(
+  images: ImageSource | undefined,
+  { image, platform, pin }: ImageQuestion,
+): Promise<Copies> {
+  return {
+    tagged: (await images?.local(image, platform)) ?? null,
+    pinned: (pin && (await images?.pinned(image, pin, platform))) ?? null,
+  };
+}
+
+/** A node that did not answer may have the image. */
+export function mayHave({ copies }: Surveyed): boolean {
+  return copies?.pinned !== null;
+}
+
+/** Says where the tasks of a service can run, if some of the nodes lack its image. */
+export function whereRemark(service: string, image: string, nodes: readonly Surveyed[]): Remark {
+  const having = nodes.filter(({ copies }) => copies?.pinned);
+  const lacking = nodes.filter((node) => !mayHave(node));
+  const differing = lacking.filter(({ copies }) => copies?.tagged);
+  const where =
+    having.length === 0
+      ? `no node that may run ${service} has this build of ${image}`
+      : `${service} can run only on ${namesOf(having)}, because this build of ${image} is missing on ${namesOf(lacking)}`;
+  const own =
+    differing.length === 0
+      ? ""
+      : ` Another build has this tag on ${namesOf(differing)}, and only \`pull_policy: never\` would use it.`;
+  return {
+    service,
+    message: `${where}, and no registry is known to have it`,
+    hint: `Push the image, or copy it with \`docker save ${image} | ssh NODE docker load\`. Then run the job again.${own}`,
+  };
+}
+
+function namesOf(nodes: readonly Surveyed[]): string {
+  const names = nodes.map(({ name }) => name).toSorted();
+  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : "";
+  return names.slice(0, MAX_NAMES).join(", ") + more;
+}
