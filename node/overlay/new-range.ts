@@ -1,4 +1,6 @@
+import { getServers } from "node:dns";
 import { fault, OrchError } from "../../lib/errors.ts";
+import { ipv4Number } from "../../lib/ip-range.ts";
 import { problemOf } from "../../state/schemas/data.ts";
 import { rangeSchema } from "../../state/schemas/overlay.ts";
 import { chooseRange, machineRoutes } from "./range.ts";
@@ -10,7 +12,10 @@ import { routeInRange } from "./requirements.ts";
  */
 export async function newRange(wanted: string | null): Promise<string> {
   const routes = await machineRoutes();
-  const range = wanted ?? chooseRange(routes);
+  // The machine may reach its name servers through the default route.
+  const servers = getServers().filter((server) => ipv4Number(server) !== null);
+  const used = [...routes, ...servers.map((subnet) => ({ subnet, device: "" }))];
+  const range = wanted ?? chooseRange(used);
   if (range === null) throw usage("this machine has routes to all private ranges");
   if (problemOf(rangeSchema, range) !== null)
     throw usage(`"${range}" is not an IPv4 subnet from /8 to /20`);

@@ -10,7 +10,16 @@ export interface Route {
 }
 
 /** Where a range is looked for, best first. Docker takes its own networks from the last two. */
-const POOLS = ["10.192.0.0/10", "10.128.0.0/10", "10.0.0.0/9", "172.16.0.0/12", "192.168.0.0/16"];
+const POOLS = [
+  "10.192.0.0/10",
+  "10.128.0.0/10",
+  "10.64.0.0/10",
+  "10.0.0.0/9",
+  "172.16.0.0/12",
+  "192.168.0.0/16",
+];
+/** The default network of Google Cloud. A machine has a route only to its own region's part. */
+const CLOUD_NETWORK = "10.128.0.0/9";
 const SMALLEST_RANGE = 4_096;
 /** A VPN replaces the default route by a few routes that are larger than this. */
 const LARGEST_NETWORK = 2 ** 24;
@@ -53,9 +62,27 @@ function route(subnet: string, device: string): readonly Route[] {
   return block === null || block.size === 2 ** 32 ? [] : [{ subnet: blockText(block), device }];
 }
 
+/**
+ * The networks that a machine with these routes probably reaches through its default route. Each
+ * has the device of the route that suggests it.
+ */
+export function impliedRoutes(routes: readonly Route[]): readonly Route[] {
+  const inside = routes.find(
+    ({ subnet, device }) =>
+      overlap(subnet, CLOUD_NETWORK) &&
+      blockOf(subnet).size < blockOf(CLOUD_NETWORK).size &&
+      !/^orch[bwx]-/.test(device),
+  );
+  return inside === undefined ? [] : [{ subnet: CLOUD_NETWORK, device: inside.device }];
+}
+
 /** The largest private range from /11 to /20 that no route uses. Null if there is none. */
 export function chooseRange(routes: readonly Route[]): string | null {
-  const used = routes.filter(({ subnet }) => blockOf(subnet).size <= LARGEST_NETWORK);
+  const known = routes.filter(({ subnet }) => blockOf(subnet).size <= LARGEST_NETWORK);
+  return freeRange([...known, ...impliedRoutes(known)]) ?? freeRange(known);
+}
+
+function freeRange(used: readonly Route[]): string | null {
   for (let { size } = blockOf(USUAL_RANGE); size >= SMALLEST_RANGE; size /= 2) {
     for (const pool of POOLS.map(blockOf)) {
       for (let { first } = pool; first + size <= pool.first + pool.size; first += size) {
