@@ -60,10 +60,14 @@ export async function enginesWarning(
   return messages.map((message) => ({ path: "", file: "", line: 0, column: 0, message, hint }));
 }
 
+export async function isInOverlay(job: string, cluster: Pick<Cluster, "read">): Promise<boolean> {
+  const { spec } = jobSchema.parse((await cluster.read({ kind: "job-spec", job })).body);
+  return spec.services.some(({ overlay }) => overlay !== undefined);
+}
+
 /** Returns the nodes that have an engine, or null if the job is in the overlay. */
 async function nodesIfOutside(job: string, cluster: Pick<Cluster, "read">): Promise<Nodes | null> {
-  const { spec } = jobSchema.parse((await cluster.read({ kind: "job-spec", job })).body);
-  if (spec.services.some(({ overlay }) => overlay !== undefined)) return null;
+  if (await isInOverlay(job, cluster)) return null;
   const nodes = nodesSchema.parse((await cluster.read({ kind: "nodes" })).body);
   return nodes.filter(({ driver }) => driver.includes("docker"));
 }

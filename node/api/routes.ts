@@ -5,6 +5,7 @@ import type { Route } from "./call.ts";
 import { json, NO_BODY, route } from "./call.ts";
 import { CONFIG_ROUTES } from "./config-routes.ts";
 import { enginesWarning } from "./engines-warning.ts";
+import { ignoredOptionsWarning } from "./ignored-options.ts";
 import { momentMs } from "../../lib/moment.ts";
 import { QUERY } from "./input.ts";
 import { MAINTENANCE_ROUTES } from "./maintenance-routes.ts";
@@ -114,7 +115,11 @@ const jobRoutes: readonly Route[] = [
       const { cluster, key } = call;
       const { command, warnings } = await prepareJobPut(call, backend);
       const done = await cluster.write(command, key);
-      const all = [...warnings, ...(await enginesWarning(command.spec, cluster))];
+      const all = [
+        ...warnings,
+        ...(await enginesWarning(command.spec, cluster)),
+        ...(await ignoredOptionsWarning(command.spec, cluster)),
+      ];
       return json(
         { ...writeSchema.parse(done.body), name: command.spec.name, warnings: all },
         { ...done.headers, "idempotency-key": key },
