@@ -39,7 +39,7 @@ export class DataPlane {
     this.site = site;
     this.tunnel = new Tunnel(parts);
     this.agent = new Agent(parts);
-    this.firewall = new Firewall(site, directory);
+    this.firewall = new Firewall(site, directory, parts.log);
     this.attachments = new Attachments(site);
     const { tunnel, agent, firewall } = this;
     const mtuOf = (node: NodeId): number => tunnel.mtuOf(node);
@@ -97,6 +97,7 @@ export class DataPlane {
     await Promise.all([
       this.#lanes.tunnel.run(() => this.tunnel.close()),
       this.#lanes.agent.run(() => this.agent.close()),
+      this.#lanes.firewall.run(() => this.firewall.close()),
     ]);
   }
 

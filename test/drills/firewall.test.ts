@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import { IDLE_GRACE_MS } from "../../node/overlay/firewall/lost-machines.ts";
 import { nodeId } from "../../state/ids.ts";
-import { FirewallLab, macOf, NAMES } from "../fixtures/firewall-lab.ts";
+import { cable, FirewallLab, macOf, NAMES } from "../fixtures/firewall-lab.ts";
 import { service, task } from "../fixtures/named-rows.ts";
 
 const [WEB, DB, STRANGER, API] = ["10.65.0.3", "10.65.0.4", "10.65.0.5", "10.65.2.3"];
@@ -45,6 +46,20 @@ async function sendFrame(from: string, source: string, tags: string): Promise<vo
 
 function bytes(hex: string): Buffer {
   return Buffer.from(hex.replaceAll(":", ""), "hex");
+}
+
+async function policy(): Promise<string | undefined> {
+  return /-P FORWARD (\w+)/.exec(await lab.sh("n0", "iptables -w -S FORWARD"))?.[1];
+}
+
+/** Cuts `n1` off, and returns the function that ends this. */
+async function cut(): Promise<() => Promise<unknown>> {
+  const chain = "chain c { type filter hook prerouting priority -400; policy drop; }";
+  const out = "chain d { type filter hook postrouting priority 400; policy drop; }";
+  await lab.sh("n1", `nft 'table inet cut { ${chain}; ${out}; }'`);
+  const heal = (): Promise<string> => lab.sh("n1", "nft delete table inet cut || true");
+  onTestFinished(async () => void (await heal()));
+  return heal;
 }
 
 describe("paths", () => {
@@ -116,16 +131,161 @@ describe("isolation", () => {
   test.for([
     [0, "DROP"],
     [1, "ACCEPT"],
-  ])("a machine with ip_forward=%s routes for others as before", async ([was, policy]) => {
+  ])("a machine with ip_forward=%s routes for others as before", async ([was, wanted]) => {
     onTestFinished(async () => void (await lab.sh("n0", "iptables -w -P FORWARD DROP")));
     await lab.sh("n0", `iptables -w -P FORWARD ACCEPT; sysctl -w net.ipv4.ip_forward=${was}`);
     await lab.start(ROWS);
-    expect(await lab.sh("n0", "iptables -w -S")).toContain(`-P FORWARD ${policy}`);
+    expect(await lab.sh("n0", "iptables -w -S")).toContain(`-P FORWARD ${wanted}`);
+  });
+});
+
+describe("the machine's other rules", () => {
+  test("forwarding is closed again after a flush, but the operator may open it", async () => {
+    const saved = await lab.sh("n0", "iptables-save");
+    onTestFinished(async () => void (await lab.sh("n0", `echo '${saved}' | iptables-restore`)));
+    await lab.sh("n0", "nft flush ruleset; iptables -w -F; iptables -w -P FORWARD ACCEPT");
+    expect(await lab.order("n0", "repair")).toContain("nftables");
+    expect(await policy()).toBe("DROP");
+    await lab.sh("n0", "iptables -w -P FORWARD ACCEPT");
+    expect(await lab.order("n0", "repair")).toBeNull();
+    expect(await policy()).toBe("ACCEPT");
+  });
+
+  test("an engine without rules in iptables keeps its networks", async () => {
+    await lab.sh(
+      "n0",
+      `${cable("docker0", "inner", "n1")}
+      ip address add 172.17.0.1/24 dev docker0; ip link set docker0 up
+      iptables -w -P FORWARD ACCEPT; sysctl -w net.ipv4.ip_forward=0`,
+    );
+    onTestFinished(async () => void (await lab.sh("n0", "ip link del docker0")));
+    await lab.sh(
+      "n1",
+      `ip address add 172.17.0.2/24 dev inner; ip link set inner up
+      ip route add 192.168.0.2 via 172.17.0.1`,
+    );
+    await lab.sh("lan", "ip route replace 172.17.0.0/24 via 192.168.0.1");
+    expect(await lab.order("n0", "repair")).toContain("forwarding");
+    expect(await policy()).toBe("DROP");
+    await answers("n1", "TCP:192.168.0.2:80", "172.17.0.2");
+    const count = await counter("lan", "udp sport 80");
+    await lab.call("lan", "UDP:172.17.0.2:80");
+    expect(await count()).toBe(0);
+  });
+
+  test("DOCKER-USER applies to published ports even if the engine skips it", async () => {
+    await lab.sh("n0", "iptables -w -N DOCKER-USER");
+    expect(await lab.order("n0", "repair")).toBeNull();
+    await answers("lan", "TCP:192.168.0.1:81", "192.168.0.2");
+    await lab.sh("n0", "iptables -w -A DOCKER-USER -s 192.168.0.2 -j DROP");
+    onTestFinished(async () => void (await lab.sh("n0", "iptables -w -F DOCKER-USER")));
+    expect(await lab.call("lan", "TCP:192.168.0.1:81")).toBe("");
+  });
+});
+
+test("segments fit a small MTU of the machine, whoever opens the connection", async () => {
+  await lab.sh("n0", "ip link set outside mtu 1300");
+  onTestFinished(async () => void (await lab.sh("n0", "ip link set outside mtu 1500")));
+  const here = task("shop.api", WEB, { node, ports });
+  await lab.start([service("shop.api", TO_API, { ports }), here]);
+  for (const [from, to, caller] of [
+    [WEB, "TCP:192.168.0.2:80", "192.168.0.1"],
+    ["lan", "TCP:192.168.0.1:81", "192.168.0.2"],
+  ] as const) {
+    const fitted = "tcp option maxseg size 1260";
+    const counts = await Promise.all([WEB, "lan"].map((place) => counter(place, fitted)));
+    await answers(from, to, caller);
+    expect(await Promise.all(counts.map((count) => count()))).not.toContain(0);
+  }
+});
+
+describe("a lost machine", () => {
+  const CALLS = [
+    [WEB, `${TO_API}:80`],
+    [WEB, `${API}:80`],
+    [STRANGER, "192.168.0.1:81"],
+    ["lan", "192.168.0.1:81"],
+    ["n0", `${TO_API}:80`],
+    [API, `${DB}:80`],
+  ] as const;
+  const PLACES = [WEB, STRANGER, "lan", "n0", DB];
+  const ESTABLISHED = "ss -Htn state established";
+
+  /** The open connections whose other end is on `n1`. */
+  async function open(): Promise<number> {
+    const lists = await Promise.all(PLACES.map((place) => lab.sh(place, ESTABLISHED)));
+    return lists.join("").split("\n").length - 1;
+  }
+
+  /** Opens connections that send nothing. Their servers wait for a line. */
+  async function connectAll(): Promise<void> {
+    for (const [place, to] of CALLS) {
+      const client = lab.spawn(place, "socat", "-u", `TCP:${to}`, "/dev/null");
+      onTestFinished(() => void client.kill());
+    }
+    await expect.poll(open).toBe(CALLS.length);
+  }
+
+  test("a caller that waits for an acknowledgement is reset at once, and idle ones later", async () => {
+    await connectAll();
+    const script = `while [ -z "$(nft list tables)" ]; do sleep 0.1; done; echo; sleep 30`;
+    await lab.sh(WEB, "nft flush ruleset");
+    lab.spawn(WEB, "sh", "-c", `(${script}) | socat -u - TCP:${TO_API}:80`);
+    await expect.poll(open).toBe(CALLS.length + 1);
+    await cut();
+    await lab.sh(WEB, "nft add table ip send");
+    // By now, the caller repeats its packet less often than every three seconds.
+    const backoff = async (): Promise<number> =>
+      Number(/backoff:(\d+)/.exec(await lab.sh(WEB, `${ESTABLISHED} -i`))?.[1] ?? 0);
+    await expect.poll(backoff).toBeGreaterThanOrEqual(4);
+    await lab.update(ROWS, true);
+    await expect.poll(open, { timeout: 2_000 }).toBe(CALLS.length);
+    await expect.poll(open, { timeout: IDLE_GRACE_MS + 2_000 }).toBe(0);
+  });
+
+  test("idle connections outlast a short cut, unless their other end is gone", async () => {
+    await connectAll();
+    const heal = await cut();
+    await lab.update(ROWS, true);
+    await lab.sh(API, "ss -Ktn state established dst 192.168.0.2");
+    await heal();
+    await lab.update(ROWS, false);
+    await expect.poll(() => lab.sh("lan", ESTABLISHED), { timeout: 2_000 }).toBe("");
+    expect(await open()).toBe(CALLS.length - 1);
+  });
+
+  test("a connection outlasts the draining of its task, but not its end", async () => {
+    const count = await counter(API, "tcp dport 83");
+    lab.spawn(API, "socat", "-u", "TCP-LISTEN:83", "/dev/null");
+    const script = `while echo; do sleep 0.05; done | socat -u - TCP:${TO_API}:83,nodelay,retry=60`;
+    const sender = lab.spawn(WEB, "sh", "-c", script);
+    await expect.poll(count).toBeGreaterThan(5);
+    const rest = ROWS.filter(({ address }) => address !== API);
+    await lab.update([...rest, task("shop.api", API, { ...TASKS[3], state: "draining" })], false);
+    await expect.poll(count).toBeGreaterThan((await count()) + 5);
+    await lab.update(rest, false);
+    await expect.poll(() => sender.exitCode, { timeout: 2_000 }).not.toBeNull();
   });
 });
 
 describe("building anew", () => {
-  test("a busy connection survives restarts", async () => {
+  test("lookups are not taken for a change of the rules", async () => {
+    await answers(DB, "UDP:10.65.0.2:53");
+    expect(await lab.order("n0", "repair")).toBeNull();
+  });
+
+  test("the tables of another version are taken over", async () => {
+    const handle = (): Promise<string> => lab.sh("n0", "nft -a list ruleset | grep ^table");
+    const table = `inet ${NAMES.table}`;
+    const older = `flush table ${table}; delete set ${table} dead; delete chain ${table} break_off`;
+    await lab.sh("n0", `nft '${older}'`);
+    const before = await handle();
+    await lab.start(ROWS);
+    expect(await handle()).toBe(before);
+    await answers(WEB, `TCP:${TO_API}:80`);
+  });
+
+  test("a busy connection survives restarts and repairs", async () => {
     const handle = (): Promise<string> => lab.sh("n0", "nft -a list ruleset | grep ^table");
     const before = await handle();
     const count = await counter(API, "tcp dport 82");
@@ -135,9 +295,14 @@ describe("building anew", () => {
     onTestFinished(() => void sender.kill());
     await expect.poll(count).toBeGreaterThan(100);
     for (let n = 0; n < 5; n += 1) await lab.start(ROWS);
-    expect(sender.exitCode).toBeNull();
     // Only few replacements of a table hit a packet.
     expect(await handle()).toBe(before);
+    for (let n = 0; n < 5; n += 1) {
+      await lab.sh("n0", `nft add chain inet ${NAMES.table} stray`);
+      expect(await lab.order("n0", "repair")).toContain("nftables");
+    }
+    await expect.poll(count).toBeGreaterThan((await count()) + 100);
+    expect(sender.exitCode).toBeNull();
   });
 
   test("a deleted VXLAN interface comes back", async () => {

@@ -1,17 +1,21 @@
 import { existsSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
 import { messageOf } from "../../../lib/errors.ts";
+import { blockOf, ipv4Text } from "../../../lib/ip-range.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
 import { subnetAt, USUAL_RANGE } from "../../../state/overlay/addresses.ts";
 import type { Changed, Directory } from "../../../state/overlay/directory.ts";
 import { run } from "../command.ts";
 import { readLinks } from "../links.ts";
 import { kernelNames, type Site } from "../site.ts";
+import { BrokenConnections } from "./broken-connections.ts";
 import { Detours, removeDetours } from "./detours.ts";
 import { type Element, elementCommands } from "./element-store.ts";
 import { Elements, type Local } from "./elements.ts";
+import { Firewalld, removeFromFirewalld } from "./firewalld.ts";
 import { removeGate } from "./gate.ts";
-import { dropForwarded, passIptables, removeFromIptables } from "./iptables.ts";
+import { dropForwarded, Iptables, removeFromIptables } from "./iptables.ts";
+import { removeNudges } from "./nudge.ts";
 import { createTables, deleteTables, renewTables } from "./rules.ts";
 import { StaleFlows } from "./stale-flows.ts";
 
@@ -31,17 +35,24 @@ export class Firewall {
   readonly #directory: Directory;
   readonly #table: string;
   readonly #detours: Detours;
+  readonly #iptables: Iptables;
+  readonly #firewalld: Firewalld;
+  readonly #broken: BrokenConnections;
   readonly #flows: StaleFlows = new StaleFlows();
   #elements: Elements | null = null;
   #local: Paths | null = null;
+  #dead: readonly Element[] = [];
   /** The rules as the kernel listed them when they were new. */
   #listing = "";
 
-  constructor(site: Site, directory: Directory) {
+  constructor(site: Site, directory: Directory, log: (line: string) => void) {
     this.#site = site;
     this.#directory = directory;
     this.#table = kernelNames(site.tag).table;
     this.#detours = new Detours(site);
+    this.#iptables = new Iptables(site, log);
+    this.#firewalld = new Firewalld(site.tag, log);
+    this.#broken = new BrokenConnections(site, log);
   }
 
   /** Applies a change in one transaction. With null, builds everything anew. Connections stay. */
@@ -51,16 +62,27 @@ export class Firewall {
       ({ node }) => node !== this.#site.node,
     );
     const mtus = new Map(others.map(({ node, subnet }) => [subnet, local.mtuOf(node)]));
+    this.#dead = this.#broken
+      .update(others, local.silent)
+      .map((subnet) => ["dead", ipv4Text(blockOf(subnet).first)]);
     if (changed === null || this.#elements === null) {
       await this.#build(local, true);
       return this.#detours.sync(mtus, true);
     }
     await this.#detours.sync(mtus, false);
     const retired = this.#elements.update(changed, local);
+    this.#elements.store.put("dead", this.#dead);
     const added = await this.#write();
+    this.#broken.nudge();
     const hasNewPort = added.some(([set, key]) => set === "ports" && key.startsWith("udp"));
     if (hasNewPort) this.#flows.review(this.#site.range, this.#elements);
     return this.#flows.forget(retired);
+  }
+
+  /** Ends the work in the background. The kernel keeps the rules. */
+  async close(): Promise<void> {
+    this.#broken.close();
+    await this.#firewalld.close();
   }
 
   /** Call this when the bridge or its links have changed. */
@@ -88,6 +110,7 @@ export class Firewall {
   /** Puts back what others have removed, and says what that was. Null if all was well. */
   async repair(): Promise<string | null> {
     if (this.#elements === null || this.#local === null) return null;
+    void this.#firewalld.tend();
     const samples = elementCommands("get", this.#table, this.#elements.store.samples());
     const listing = await nft([], samples)
       .then(() => this.#list())
@@ -100,7 +123,7 @@ export class Firewall {
     if (hadLostRoutes) return "another program had changed or removed its routing rules";
     await this.#filterBridge();
     if (await enableForwarding()) return "another program had turned off IP forwarding";
-    return (await passIptables(this.#site))
+    return (await this.#iptables.pass())
       ? "another program had removed its rules in iptables"
       : null;
   }
@@ -117,6 +140,7 @@ export class Firewall {
 
   async #build(local: Local, mayKeepTables: boolean): Promise<void> {
     this.#elements = new Elements(this.#site, this.#directory, local);
+    this.#elements.store.put("dead", this.#dead);
     await this.#readLinks();
     const elements = elementCommands("add", this.#table, this.#elements.store.take().added);
     const create = (): Promise<string> => nft([], createTables(this.#site) + elements);
@@ -125,7 +149,9 @@ export class Firewall {
     this.#listing = await this.#list();
     await this.#filterBridge();
     await enableForwarding();
-    await passIptables(this.#site);
+    await this.#iptables.pass();
+    void this.#firewalld.tend();
+    this.#broken.nudge();
   }
 
   /** Writes the changed elements. Returns the added ones. */
@@ -137,11 +163,11 @@ export class Firewall {
     return added;
   }
 
-  /** Lists the rules without the elements, which may be many. */
+  /** Lists the rules without the elements. Since version 1.1.4, a comment has their number. */
   async #list(): Promise<string> {
     const list = (family: string): Promise<string> =>
       run("nft", ["--terse", "list", "table", family, this.#table]);
-    return (await list("inet")) + (await list("bridge"));
+    return ((await list("inet")) + (await list("bridge"))).replaceAll(/[ \t]*#.*/g, "");
   }
 
   async #readLinks(): Promise<void> {
@@ -186,7 +212,9 @@ async function enableForwarding(): Promise<boolean> {
 export async function removeFirewall(tag: string): Promise<void> {
   await removeDetours(tag);
   await removeFromIptables(tag);
+  await removeFromFirewalld(tag);
   await removeGate(tag);
+  await removeNudges(tag);
   await nft([], deleteTables(tag));
 }
 

@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import { blockOf, blockText, ipv4Text } from "../../../lib/ip-range.ts";
 import { gatewayAddress, nodeAddress, serviceBlock } from "../../../state/overlay/addresses.ts";
 import { kernelNames, NAME_SERVER_PORT, PROBE_PORT, PROVIDER_PORT, type Site } from "../site.ts";
@@ -20,7 +19,7 @@ export const SETS = {
   targets: ["inet", "map", "ipv4_addr . mark : ipv4_addr"],
   port_targets: ["inet", "map", "inet_proto . inet_service . mark : ipv4_addr . inet_service"],
   ports: ["inet", "set", "inet_proto . inet_service"],
-  /** Tasks with the same networks form a group. A task that is dead has none. */
+  /** Tasks with the same networks form a group. */
   groups: ["inet", "map", "ipv4_addr : mark"],
   /** The groups that each task of this node may call. */
   allowed: ["inet", "set", "ipv4_addr . mark"],
@@ -30,6 +29,8 @@ export const SETS = {
   hairpins: ["inet", "set", "ipv4_addr . ipv4_addr"],
   /** By the first address of a node's subnet. */
   peer_marks: ["inet", "map", "ipv4_addr : mark"],
+  /** The first address of each subnet whose machine is dead. */
+  dead: ["inet", "set", "ipv4_addr"],
   /** Each address of another machine, with the first address of its subnet. */
   machines: ["inet", "set", "ipv4_addr . ipv4_addr"],
   /** The interfaces whose container is known, and the addresses of these containers. */
@@ -51,29 +52,26 @@ export function deleteTables(tag: string): string {
 
 /** Returns the commands that replace the tables of a node by new ones with empty sets. */
 export function createTables(site: Site): string {
-  return `${deleteTables(site.tag)}${tables(site)}\nadd chain ${versionChain(site)}\n`;
+  return `${deleteTables(site.tag)}${tables(site)}\n`;
 }
 
 /**
  * Like `createTables`, but keeps the chains and sets themselves, because a packet that passes while
- * they are replaced may be refused. The commands fail if the tables have another version.
+ * they are replaced may be refused. This also takes over the tables of another version. The
+ * commands fail if one of its sets or chains has another type.
  */
 export function renewTables(site: Site): string {
   const { table } = kernelNames(site.tag);
   return [
-    `flush chain ${versionChain(site)}`,
-    ...["inet", "bridge"].map((family) => `flush table ${family} ${table}`),
+    ...["inet", "bridge"].flatMap((family) => [
+      `table ${family} ${table} { ${sets(family)}\n}`,
+      `flush table ${family} ${table}`,
+    ]),
     ...Object.entries(SETS).map(
       ([name, [family, kind]]) => `flush ${kind} ${family} ${table} ${name}`,
     ),
     tables(site),
   ].join("\n");
-}
-
-/** An empty chain whose name stands for the text of the rules. */
-function versionChain(site: Site): string {
-  const hash = createHash("sha256").update(tables(site)).digest("hex").slice(0, 16);
-  return `inet ${kernelNames(site.tag).table} version_${hash}`;
 }
 
 function tables(site: Site): string {
@@ -82,6 +80,7 @@ function tables(site: Site): string {
   return `
     table inet ${words.table} { ${sets("inet")} ${chains.join("")} }
     table bridge ${words.table} { ${sets("bridge")} ${links(words)} }
+    add element inet ${words.table} groups { ${ipv4Text(blockOf(site.range).first)} : 0 }
   `;
 }
 
@@ -104,6 +103,7 @@ function wordsOf({ tag, range, subnet, publish }: Site) {
     gateway: gatewayAddress(subnet),
     services: blockText(serviceBlock(range)),
     mask: ipv4Text(2 ** 32 - blockOf(subnet).size),
+    rangeMask: ipv4Text(2 ** 32 - blockOf(range).size),
     mark: clusterMark(range),
     vxlan: vxlanPort(range),
     published: `meta l4proto . th dport @ports ip daddr != { 127.0.0.0/8, ${own} } ${only} fib daddr type local`,
@@ -201,19 +201,35 @@ function detours({ range, ingress, mask, mark }: Words): string {
   `;
 }
 
-/** The caller's node decides who may connect, so what comes through the tunnel is accepted. */
-function forwarding({ range, bridge, tunnel, ingress, inside, services }: Words): string {
+/**
+ * The caller's node decides who may connect, so what comes through the tunnel is accepted.
+ *
+ * The kernel does not translate a reset that it sends to a container, so `break_off` first restores
+ * the address that the caller knows. A lookup can miss an element that is being replaced, so
+ * `groups` is asked twice. While the table is deleted, `groups` seems empty. That must reset
+ * nothing, so the map always has the first address of the range.
+ */
+function forwarding(words: Words): string {
+  const { range, bridge, tunnel, ingress, inside, services, mask, rangeMask } = words;
   const between = `{ ${tunnel}, ${ingress} }`;
+  const fitSegments = "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu";
   return `
     chain refuse { meta l4proto tcp reject with tcp reset; reject; }
+    chain break_off {
+      tcp flags & rst == rst oifname ${inside} accept
+      ct direction original meta l4proto tcp ip daddr set ct original ip daddr tcp dport set ct original proto-dst
+      goto refuse
+    }
     chain to_overlay {
       ip daddr ${services} goto refuse
+      ip daddr & ${mask} @dead ct state established iifname != ${between} goto break_off
       oifname != ${inside} drop
       iifname ${between} accept
       ct direction reply accept
       ct state related accept
       ct state established ip daddr @groups accept
-      ct state established goto refuse
+      ct state established ip daddr @groups accept
+      ct state established ip daddr & ${rangeMask} @groups goto break_off
       ct state != new drop
       ct status dnat ct original ip daddr != ${services} accept
       iifname ${bridge} meta mark set ip daddr map @groups ip saddr . meta mark @allowed meta mark set 0 accept
@@ -226,7 +242,9 @@ function forwarding({ range, bridge, tunnel, ingress, inside, services }: Words)
     }
     chain forwarded {
       type filter hook forward priority -5
-      oifname ${between} tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu
+      oifname ${between} ${fitSegments}
+      iifname ${bridge} oifname != ${inside} ${fitSegments}
+      oifname ${bridge} iifname != ${bridge} ${fitSegments}
       ip daddr ${range} goto to_overlay
       iifname ${inside} goto from_overlay
     }
@@ -234,7 +252,7 @@ function forwarding({ range, bridge, tunnel, ingress, inside, services }: Words)
 }
 
 function ownTraffic(words: Words): string {
-  const { range, own, bridge, tunnel, ingress, inside, services, published, vxlan } = words;
+  const { range, own, bridge, tunnel, ingress, inside, services, published, vxlan, mask } = words;
   const open = `{ ${NAME_SERVER_PORT}, ${PROVIDER_PORT} }`;
   return `
     chain received {
@@ -250,6 +268,7 @@ function ownTraffic(words: Words): string {
     chain own_calls {
       type filter hook output priority -5
       ip daddr ${services} goto refuse
+      ip daddr & ${mask} @dead ct state established tcp flags & rst == 0 goto refuse
       ip daddr ${range} icmp type redirect drop
     }
     chain no_cleartext {
