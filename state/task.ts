@@ -14,6 +14,8 @@ export type TaskState = DataOf<typeof taskStateSchema>;
 
 /** The longest message that a worker reports about a task, and that the state keeps. */
 export const MAX_MESSAGE_CHARACTERS = 1000;
+/** Begins the message of a task that runs again. The cause of the failure follows. */
+export const RESTARTED = "restarted after a failure: ";
 
 const ENDS = ["complete", "failed", "stopped", "lost", "rejected", "orphaned"] as const;
 

@@ -1,5 +1,5 @@
 import type { Millis } from "../../lib/millis.ts";
-import { isTerminal, type TaskReport } from "../../state/task.ts";
+import { isTerminal, RESTARTED, type TaskReport } from "../../state/task.ts";
 import type { ContainerStatus } from "../engine.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { healthOf, withHealth } from "./health.ts";
@@ -27,7 +27,7 @@ export function recordStart(
   if (report.state === "stopping") return;
   if (seen?.hasVolumes === true) updateReport(task, { hasVolumes: true });
   if (report.state === "running" && report.pause === null) {
-    updateReport(task, healthOf(task, seen, now));
+    updateReport(task, conditionOf(task, seen, now));
     return;
   }
   task.healthySinceMs = null;
@@ -37,9 +37,20 @@ export function recordStart(
     pause: null,
     attempts: report.attempts + 1,
     isFailing: false,
-    ...healthOf(task, seen, now),
+    ...conditionOf(task, seen, now),
     startedAtMs: Math.min(startedAtMs, now),
   });
+}
+
+/** A task that keeps failing runs most of the time, so its message keeps the last cause. */
+function conditionOf(
+  task: WorkerTask,
+  seen: ContainerStatus | null,
+  now: Millis,
+): Pick<TaskReport, "healthy" | "message"> {
+  const health = healthOf(task, seen, now);
+  if (health.message !== "" || task.lastFailure === null) return health;
+  return { ...health, message: `${RESTARTED}${task.lastFailure}` };
 }
 
 /**
@@ -74,6 +85,7 @@ export function endAttempt(task: WorkerTask, end: EndedAttempt, now: Millis): vo
   if (isTerminal(task.report.state)) return addExitCode(task, end.exitCode);
   task.exitPending = false;
   task.exitCode = end.exitCode;
+  task.lastFailure = null;
   const { assignment, report } = task;
   const judged = withHealth(task, end, now);
   if (assignment === null || report.state === "stopping") return;
@@ -131,6 +143,7 @@ function settleEnd(task: WorkerTask, assignment: Assignment, end: EndedAttempt, 
     }
     if (next.delayMs > 0) backOff(task, next.delayMs, now);
     const isFailing = exitCode !== 0 && isFailingAfter(task, next.restarts, now);
+    if (exitCode !== 0 && !end.isUnobserved) task.lastFailure = end.reason;
     const message = restartMessage(end, next.delayMs);
     updateReport(task, { healthy: false, pause: "restart", isFailing, exitCode, message });
   }

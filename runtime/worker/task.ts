@@ -3,7 +3,7 @@ import type { Millis } from "../../lib/millis.ts";
 import { plain } from "../../lib/plain.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { TaskReport, TaskState } from "../../state/task.ts";
-import { MAX_MESSAGE_CHARACTERS, TRANSITIONS, isTerminal } from "../../state/task.ts";
+import { MAX_MESSAGE_CHARACTERS, RESTARTED, TRANSITIONS, isTerminal } from "../../state/task.ts";
 import type { ContainerSpec, ContainerStatus, EngineStep } from "../engine.ts";
 import type { Assignment } from "./checkpoint.ts";
 
@@ -205,6 +205,8 @@ export interface WorkerTask {
   restarts: number;
   /** When the first failure in a row happened. Null if the last attempt did not fail. */
   failingSinceMs: Millis | null;
+  /** Why the last attempt failed. Null if it did not. */
+  lastFailure: string | null;
   /** Whether the exit code of the current or last run is still unknown. */
   exitPending: boolean;
   exitCode: number | null;
@@ -278,6 +280,9 @@ export function newTask(
     retries: 0,
     restarts: 0,
     failingSinceMs: null,
+    lastFailure: report.message.startsWith(RESTARTED)
+      ? report.message.slice(RESTARTED.length)
+      : null,
     exitPending: running,
     exitCode: report.exitCode,
     wasInterrupted: false,

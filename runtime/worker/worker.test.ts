@@ -235,7 +235,13 @@ describe("the restart policy after an exit", () => {
     expect(bench.last.wakeAtMs).toBe(T0 + 10_000);
     expect(bench.after(1).steps).toEqual(["start"]);
     expect(bench.ended("start").last.reports).toEqual([
-      report({ state: "running", attempts: 2, exitCode: 3, startedAtMs: T0 + 10_000 }),
+      report({
+        state: "running",
+        attempts: 2,
+        exitCode: 3,
+        message: "restarted after a failure: exited with code 3",
+        startedAtMs: T0 + 10_000,
+      }),
     ]);
   });
 

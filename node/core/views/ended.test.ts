@@ -43,3 +43,26 @@ test("work that was meant to complete is no fault", () => {
   expect(views({ type: "batch" })).toEqual(fine);
   expect(views({}, { dependsOn: [AWAITS] })).toEqual(fine);
 });
+
+test("a job whose task keeps failing is degraded also between two failures, until it is steady", () => {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  cluster.put("j", serviceSpec("s", { replicas: 1 }));
+  cluster.settle();
+  const viewAt = (attempts: number, ranMs: number): object => {
+    const message = "restarted after a failure: out of memory";
+    const { state } = cluster;
+    cluster.report(cluster.task("j", "s", 1), "running", {
+      attempts,
+      message,
+      startedAtMs: state.timeMs,
+    });
+    return jobView(state, present(state.jobs.get("j"), "the job exists"), state.timeMs + ranMs);
+  };
+  expect(viewAt(2, 0)).toMatchObject({ status: "running" });
+  expect(viewAt(3, 5000)).toMatchObject({
+    status: "degraded",
+    services: [{ message: "slot 1 was restarted after a failure: out of memory" }],
+  });
+  expect(viewAt(3, 60_000)).toMatchObject({ status: "running", services: [{ message: "" }] });
+});

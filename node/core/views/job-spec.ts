@@ -1,3 +1,4 @@
+import type { Millis } from "../../../lib/millis.ts";
 import { presentData } from "../../../state/apply/pins.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { configKey } from "../../../state/config.ts";
@@ -12,7 +13,7 @@ import type { JobSpecView } from "./types.ts";
 const MAX_CONTENT_CHARACTERS = 100_000;
 
 /** Returns a job with everything that was submitted, except the contents of secrets. */
-export function jobSpecView(state: ClusterState, job: Job): JobSpecView {
+export function jobSpecView(state: ClusterState, job: Job, timeMs?: Millis): JobSpecView {
   const { spec, stopped } = job;
   const own = spec.services
     .flatMap(({ files }) => files)
@@ -26,5 +27,5 @@ export function jobSpecView(state: ClusterState, job: Job): JobSpecView {
     left -= data.length;
     configs.push({ name, data });
   }
-  return { ...jobView(state, job), stopped, spec, configs };
+  return { ...jobView(state, job, timeMs), stopped, spec, configs };
 }

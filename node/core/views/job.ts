@@ -1,3 +1,4 @@
+import type { Millis } from "../../../lib/millis.ts";
 import { listInWords } from "../../../lib/words.ts";
 import { mayStillRun } from "../../../scheduler/replacement-delay.ts";
 import { firstWait, waitReason } from "../../../scheduler/start-order.ts";
@@ -10,7 +11,7 @@ import { hasFailedRun, withKind, workOf } from "./schedule.ts";
 import { isBatch } from "../../../state/slots.ts";
 import { firstSlots, type SlotSet, wantedSlots } from "../../../scheduler/slots.ts";
 import type { Task } from "../../../state/task.ts";
-import { isTerminal } from "../../../state/task.ts";
+import { isTerminal, RESTARTED } from "../../../state/task.ts";
 import { dateOf } from "./date.ts";
 import { endedText, hasEndedService } from "./ended.ts";
 import { lossRules } from "./maintenance.ts";
@@ -27,6 +28,8 @@ interface Tally {
   complete: number;
   /** Those complete tasks that nobody has asked to complete. */
   ended: Task[];
+  /** Running tasks whose previous attempt has failed. */
+  restarted: Task[];
   /** Slots that still run an earlier version of the service. */
   outdated: number;
   /** Slots whose task has failed and is not replaced, or waits for a service that has failed. */
@@ -50,7 +53,8 @@ interface Tally {
 
 type Slots = ReadonlyMap<number, readonly Task[]>;
 
-export function jobView(state: ClusterState, job: Job): JobView {
+/** `timeMs`: the time by the cluster clock. */
+export function jobView(state: ClusterState, job: Job, timeMs: Millis = state.timeMs): JobView {
   const slots = state.slotsOfJob(job.name);
   const lossRule = lossRules(job.spec);
   const stopped = new Set(job.stopped);
@@ -64,6 +68,9 @@ export function jobView(state: ClusterState, job: Job): JobView {
     const tasks = slots.get(service.name) ?? NO_SLOTS;
     const tally = tallyOf(state, service, tasks, { job, wanted, version });
     const wait = tally.outdated === 0 ? null : firstWait(state, job, service);
+    const unsteady = tally.restarted.find((task) => keepsFailing(task, timeMs));
+    if (unsteady !== undefined)
+      tally.trouble ||= `slot ${unsteady.slot} was ${messageText(unsteady.message, state)}`;
     if (wait !== null && tally.trouble === "") tally.trouble = messageText(waitReason(wait), state);
     const view = withKind(state, job, service, {
       ...serviceView(state, service, tally, desired, stopped.has(service.name)),
@@ -84,6 +91,7 @@ export function jobView(state: ClusterState, job: Job): JobView {
     total.troubled += tally.troubled + tally.unknown;
     // The condition `none` says that the service is meant to run only once.
     hasGap ||= tally.ended.length > 0 && service.restart.condition !== "none";
+    hasGap ||= unsteady !== undefined;
   }
   return {
     name: job.name,
@@ -101,6 +109,13 @@ export function jobView(state: ClusterState, job: Job): JobView {
 }
 
 const NO_SLOTS: Slots = new Map();
+
+/** A task that has failed more than once counts as well again when it has run for this long. */
+const STEADY_MS = 30_000;
+
+function keepsFailing({ attempts, startedAtMs }: Task, timeMs: Millis): boolean {
+  return attempts > 2 && timeMs - (startedAtMs ?? 0) < STEADY_MS;
+}
 
 function statusOf(
   total: {
@@ -135,6 +150,7 @@ function tallyOf(
     healthy: 0,
     complete: 0,
     ended: [],
+    restarted: [],
     outdated: 0,
     failed: 0,
     unknown: 0,
@@ -151,6 +167,8 @@ function tallyOf(
     const isSeen = task?.state === "running" && task.pause === null && !isLost;
     if (isSeen && task.version < version) tally.outdated += 1;
     if (isSeen) tally.running += 1;
+    if (isSeen && typeof task.message === "string" && task.message.startsWith(RESTARTED))
+      tally.restarted.push(task);
     if (task !== undefined && hasEndedService(state, task)) tally.ended.push(task);
     if (isSeen && task.healthy !== false) tally.healthy += 1;
     else if (task?.state === "complete" && service.restart.condition !== "any") tally.complete += 1;

@@ -105,12 +105,14 @@ export function answerQuery(
       if (query.job !== null && !state.jobs.has(query.job)) return noSuchJob(state, query.job);
       return ok(rebalanceView(state, query.job, context.timeMs));
     case "jobs":
-      return ok([...state.jobs.values()].toSorted(byName).map((job) => jobView(state, job)));
+      return ok(
+        [...state.jobs.values()].toSorted(byName).map((job) => jobView(state, job, context.timeMs)),
+      );
     case "job":
     case "job-spec": {
       const view = query.kind === "job" ? jobView : jobSpecView;
       const job = state.jobs.get(query.job);
-      return job === undefined ? noSuchJob(state, query.job) : ok(view(state, job));
+      return job === undefined ? noSuchJob(state, query.job) : ok(view(state, job, context.timeMs));
     }
     case "job-history":
     case "job-versions":
@@ -158,7 +160,9 @@ function explain(
   context: ViewContext,
 ): QueryResult {
   const task =
-    state.tasks.get(taskId(query.task)) ?? newestOfSlot(state, slotOf(state, query.task));
+    state.tasks.get(taskId(query.task)) ??
+    newestOfSlot(state, query.task) ??
+    newestOfSlot(state, slotOf(state, query.task));
   if (task === undefined) return noSuchTask(query.task);
   if (query.node === null) return ok(whyView(state, task));
   const node = state.findNode(query.node);
