@@ -6,3 +6,7 @@ test("the list of commands shows that `orch run` takes one file", () => {
   expect(help).toMatch(/^ +run \[file\] /mu);
   expect(help).not.toContain("...");
 });
+
+test("every command has a group of its own in the list", () => {
+  expect(buildProgram().helpInformation()).not.toMatch(/^Commands:/mu);
+});

@@ -6,6 +6,7 @@ export function addImport(program: Command): void {
   program
     .command("import")
     .description("move a running Docker Swarm to orch")
+    .commandsGroup("Cluster:")
     .command("swarm")
     .summary("show what will differ, write Compose files, and move services if asked")
     .description(

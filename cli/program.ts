@@ -1,5 +1,6 @@
 import { Argument, Command, CommanderError, Option } from "commander";
 import { ERRORS, fault, faultOf, OrchError } from "../lib/errors.ts";
+import { refuseWrongWords } from "../lib/strict-help.ts";
 import { exampleFile, releaseNumber } from "../runtime/installation.ts";
 import type { Shell } from "./completion/scripts.ts";
 import type { DevFlags } from "./commands/dev.ts";
@@ -88,6 +89,7 @@ export function buildProgram(): Command {
     .configureHelp(helpStyle())
     .configureOutput({ outputError: () => undefined })
     .exitOverride()
+    .on("beforeAllHelp", refuseWrongWords)
     .hook("preAction", (_program, command) => refuseEmpty(command));
   program.commandsGroup("Jobs:");
   addRun(program);

@@ -26,9 +26,17 @@ export function addRun(program: Command): void {
     });
 }
 
+/** In `orch run --image redis redis-cli -h db`, the user did not ask for orch's help. */
+function refuseCommandHelp(command: Command): void {
+  const [first = "-"] = command.args;
+  if (command.getOptionValue("image") === undefined || first.startsWith("-")) return;
+  command.error("error: the command for the container has options, so it needs -- before it");
+}
+
 /** Adds the arguments and options that describe a job. */
 function withJobOptions(command: Command): Command {
   return command
+    .on("beforeAllHelp", () => refuseCommandHelp(command))
     .usage("[FILE|-] [options] | --image IMAGE [options] [-- command…]")
     .argument(
       "[file...]",

@@ -64,6 +64,18 @@ test.each([
   expect((await refusal(line)).hint).toContain(hint);
 });
 
+test.each([
+  ["run --image redis --network x -- redis-cli -h db", "Unknown option '--network'"],
+  ["run --image redis redis-cli -h db", "needs -- before it"],
+  ["ps --frobnicate --help", "Unknown option '--frobnicate'"],
+  ["job ls -h -x", "Unknown option '-x'"],
+  ["node --frobnicate -h", "Unknown option '--frobnicate'"],
+  ["-h 10.0.0.1 ps", "Unknown command '10.0.0.1'"],
+  ["job frobnicate --help", "Unknown command 'frobnicate'"],
+])("orch %s is refused, although it has the option for help", async (line, message) => {
+  expect((await refusal(line)).message).toContain(message);
+});
+
 test.each(Object.getOwnPropertyNames(Object.prototype))(
   "the word %s, which every object has as a key, is an unknown command like any other",
   async (word) => {

@@ -5,6 +5,7 @@ import { Command, CommanderError, Option } from "commander";
 import { ERRORS, type Fault, fault, faultOf, OrchError } from "../lib/errors.ts";
 import { OLD_SETTINGS } from "../lib/old-names.ts";
 import { plain, plainLines } from "../lib/plain.ts";
+import { refuseWrongWords } from "../lib/strict-help.ts";
 import { suggest } from "../lib/suggest.ts";
 import { type Entrance, isRestart } from "./entrance.ts";
 import { startDetached, tellStarter } from "./machine/detach.ts";
@@ -292,6 +293,7 @@ function program(): Command {
   const root = new Command("orch node")
     .version(orchVersion())
     .exitOverride()
+    .on("beforeAllHelp", refuseWrongWords)
     .configureOutput({ outputError: () => undefined });
   withSettings(
     root.command("init").description("create a cluster on this machine and run its first node"),
