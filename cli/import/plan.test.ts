@@ -327,3 +327,13 @@ test.for([
   const { services } = plan(swarmOf({ db: { container: mount("d-{{.Task.Slot}}"), on } }));
   expect(services[0]?.notes.join().includes("If the move fails")).toBe(isUncertain);
 });
+
+test("the plan says that workers will be able to read every secret", () => {
+  const swarm = swarmOf({});
+  const manager = swarmNode(1, { ManagerStatus: { Addr: "10.0.0.1:2377" } });
+  const notes = (nodes: Swarm["nodes"]): string => plan({ ...swarm, nodes }).notes.join();
+  expect(notes([manager, swarmNode(2)])).toMatch(
+    /workers \(\w+2\) become full members.*every secret/,
+  );
+  expect(notes([manager])).not.toContain("workers");
+});

@@ -86,11 +86,20 @@ export function planImport(swarm: Swarm, orch: Orch, wish: Wish): Plan {
     notes: [
       ...gaps(moves, services),
       ...networkNotes(networks),
+      ...workerNotes(machines),
       ...unused.map(
         ({ Spec }) => `The secret ${Spec.Name} is left out, because no service that moves uses it.`,
       ),
     ],
   };
+}
+
+function workerNotes(machines: readonly Machine[]): readonly string[] {
+  const workers = machines.filter(({ isManager }) => !isManager).map(({ hostname }) => hostname);
+  if (workers.length === 0) return [];
+  return [
+    `The Swarm's workers (${workers.join(", ")}) become full members in orch. Whoever is root on one of them can read every secret and control the whole cluster, so join only machines that you trust like a manager.`,
+  ];
 }
 
 export function isDue({ state }: ServicePlan): boolean {

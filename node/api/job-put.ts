@@ -5,6 +5,7 @@ import type { ProblemView } from "../core/views/types.ts";
 import type { Backend } from "./backend.ts";
 import type { Call } from "./call.ts";
 import { checkNetworking } from "./overlay-routes.ts";
+import { proxyWarnings } from "./proxy-warnings.ts";
 import { imageWarnings } from "./registry-routes.ts";
 import { callerOf } from "./relative-paths.ts";
 import { sealContents } from "./sealed.ts";
@@ -24,6 +25,7 @@ export async function prepareJobPut(
   const name = params.name === "-" ? null : params.name;
   const { warnings, contents: plain, ...job } = submissionOf(name, body, backend.featureLevel);
   const networking = await checkNetworking(job.spec, cluster);
+  const proxies = await proxyWarnings(job.spec, cluster);
   const contents = await sealContents(cluster, job.spec.name, plain);
   const resolution = await cluster.registries.resolve(job.spec, cluster.left());
   const { images } = resolution;
@@ -34,6 +36,6 @@ export async function prepareJobPut(
   const from = callerOf(job.spec, body, backend);
   return {
     command: { kind: "job-put", ...job, ...brought, ...from, ifVersion },
-    warnings: [...warnings, ...networking, ...imageWarnings(resolution)],
+    warnings: [...warnings, ...networking, ...proxies, ...imageWarnings(resolution)],
   };
 }

@@ -25,6 +25,11 @@ function isRunFolder(volume: VolumeSpec): volume is VolumeSpec & { readonly kind
   return volume.kind === "bind" && isSocketPath(`${volume.source}/docker.sock`);
 }
 
+/** Whether the service mounts the engine's socket, or the folder that has it. */
+export function mountsSocket({ volumes }: ServiceSpec): boolean {
+  return volumes.some((volume) => isEngineSocket(volume) || isRunFolder(volume));
+}
+
 /** Whether a mount inside this one would also cover the engine's socket on the machine. */
 function spreadsToMachine(volume: VolumeSpec): boolean {
   return isRunFolder(volume) && volume.propagation?.endsWith("shared") === true;
