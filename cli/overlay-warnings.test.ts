@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { nodeView, taskView } from "../test/fixtures/views.ts";
 import { overlayWarnings } from "./overlay-warnings.ts";
-import { urlLines } from "./views.ts";
+import { urlLines } from "./port-views.ts";
 
 test("a node without the overlay is a problem only if there are several engines or an overlay", () => {
   const off = nodeView({

@@ -2,7 +2,7 @@ import { fault, OrchError } from "../lib/errors.ts";
 import type { JobView, TaskView } from "../node/core/views/types.ts";
 import { pathOf } from "./client.ts";
 import type { Client } from "./client.ts";
-import { looksLikeTaskId, parseTarget, type Target } from "./target.ts";
+import { findTarget, looksLikeTaskId, type Target } from "./target.ts";
 import { bySlot } from "./views.ts";
 
 /**
@@ -10,7 +10,7 @@ import { bySlot } from "./views.ts";
  * service. The result is never empty: throws OrchError `conflict` if no such task runs.
  */
 export async function runningTasks(client: Client, text: string): Promise<readonly TaskView[]> {
-  const tasks = await tasksOf(client, parseTarget(text));
+  const tasks = await tasksOf(client, await findTarget(client, text));
   const running = tasks.filter(({ state }) => state === "running").toSorted(bySlot);
   if (running.length > 0) return running;
   const [first] = tasks;

@@ -1,5 +1,7 @@
 import { fault, OrchError } from "../lib/errors.ts";
+import type { JobView } from "../node/core/views/types.ts";
 import { CONFIG_NAME, CONFIG_NAME_RULE, isServiceName, NAME, NAME_RULE } from "../state/names.ts";
+import { type Client, pathOf } from "./client.ts";
 
 /** What a user can name in `orch stop` and `orch logs`. */
 export type Target =
@@ -19,13 +21,12 @@ const SLOT = /^(.+)\.\d+$/;
 
 /**
  * Parses `JOB`, `JOB.SERVICE`, `JOB.SERVICE.N` or a task id. Throws OrchError `usage` for any other
- * text.
+ * text. What looks like a slot may also be a service, such as `shop.python3.12`: see `findTarget`.
  */
 export function parseTarget(text: string): Target {
   const dot = text.indexOf(".");
   const job = dot === -1 ? text : text.slice(0, dot);
   const rest = dot === -1 ? null : text.slice(dot + 1);
-  // A service may have dots, but never ends with a dot and a number.
   const ofSlot = rest === null ? undefined : SLOT.exec(rest)?.[1];
   const service = ofSlot ?? rest;
   if (!JOB_OR_TASK.test(job) || (service !== null && !isServiceName(service))) {
@@ -43,13 +44,36 @@ export function parseTarget(text: string): Target {
     : { kind: "slot", job, service, slot: text };
 }
 
+/** Like `parseTarget`, but a name means a service if there is one, and no such slot has a task. */
+export async function findTarget(client: Pick<Client, "find">, text: string): Promise<Target> {
+  const target = parseTarget(text);
+  if (target.kind !== "slot" || (await client.find(pathOf("tasks", text))) !== null) return target;
+  return preferService(client, text);
+}
+
+/** Like `parseTarget`, for commands that take no slot: a name means a service if there is one. */
+export async function preferService(client: Pick<Client, "find">, text: string): Promise<Target> {
+  const target = parseTarget(text);
+  if (target.kind !== "slot") return target;
+  const { job } = target;
+  const service = text.slice(job.length + 1);
+  const view = await client.find<JobView>(pathOf("jobs", job));
+  return view?.services.some(({ name }) => name === service) === true
+    ? { kind: "service", job, service }
+    : target;
+}
+
 /**
  * The query that selects the tasks of `JOB` or `JOB.SERVICE`; empty for null. Throws OrchError
  * `usage` for a slot. `command` is the command that the user runs.
  */
-export function targetQuery(text: string | null, command: "ps" | "stats"): string {
+export async function targetQuery(
+  client: Pick<Client, "find">,
+  text: string | null,
+  command: "ps" | "stats",
+): Promise<string> {
   if (text === null) return "";
-  const target = parseTarget(text);
+  const target = await preferService(client, text);
   if (target.kind === "slot") {
     throw new OrchError(
       fault(

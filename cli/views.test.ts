@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { nodeView, taskView } from "../test/fixtures/views.ts";
-import { bySlot, nodeTable, stateText, taskUrls } from "./views.ts";
+import { taskUrls } from "./port-views.ts";
+import { bySlot, nodeTable, stateText } from "./views.ts";
 
 test("slots are sorted by their number, so that 10 comes after 2", () => {
   const slots = ["hello.web.10", "hello.web.2", "hello.db.1", "app.web.3"].map((slot) => {

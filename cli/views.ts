@@ -10,6 +10,7 @@ import { stateWord } from "./boundary.ts";
 import { formatAge } from "./duration.ts";
 import { runningText } from "./ended.ts";
 import { printTable } from "./output.ts";
+import { portsText } from "./port-views.ts";
 
 /** The tables of nodes, jobs, configs and tasks, which several commands share. */
 
@@ -164,7 +165,9 @@ export function printTasks(tasks: readonly TaskView[], nowMs: number): void {
       stateText(task),
       task.nodeName ?? "-",
       formatAge(nowMs - Date.parse(task.createdAt)),
-      portsText(task) || "-",
+      portsText(
+        task.ports.map((port) => (port.mode === "ingress" ? { ...port, address: "*" } : port)),
+      ),
       task.message,
     ]),
     (row) => {
@@ -194,38 +197,6 @@ function taskStyle(state: string): "red" | "yellow" | "dim" | null {
   return state === "running" ? null : "yellow";
 }
 
-function portsText(task: TaskView): string {
-  return task.ports
-    .map((port) => portText(port.mode === "ingress" ? "*" : port.address, port))
-    .join(", ");
-}
-
-/** `*` as the address stands for every node. */
-export function portText(
-  address: string,
-  { host, container, protocol }: Omit<TaskView["ports"][number], "address" | "mode">,
-): string {
-  const end = `${bracketed(address)}:${host}->${container}`;
-  return protocol === "tcp" ? end : `${end}/${protocol}`;
-}
-
-/** Returns the URLs of the published TCP ports of running tasks. */
-export function taskUrls(
-  tasks: readonly TaskView[],
-): { readonly url: string; readonly task: TaskView }[] {
-  return tasks
-    .filter((task) => task.state === "running")
-    .flatMap((task) =>
-      task.ports
-        .filter(({ protocol }) => protocol === "tcp")
-        .map(({ address, host }) => ({ url: `http://${bracketed(address)}:${host}/`, task })),
-    );
-}
-
-function bracketed(address: string): string {
-  return address.includes(":") ? `[${address}]` : address;
-}
-
 /** Compares tasks by job, service and slot number, so that slot 2 comes before slot 10. */
 export function bySlot(a: TaskView, b: TaskView): number {
   return (
@@ -243,20 +214,4 @@ function slotNumber(task: TaskView): number {
 function compare(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;
-}
-
-/** The URLs that `orch run` prints. A port that every node answers is named only once. */
-export function urlLines(tasks: readonly TaskView[]): readonly string[] {
-  const lines = new Map<string, string>();
-  for (const task of tasks) {
-    for (const port of task.ports) {
-      const isIngress = port.mode === "ingress";
-      const who = isIngress
-        ? `${task.job}.${task.service} on every node`
-        : `${task.slot} on ${task.nodeName ?? "-"}`;
-      for (const { url } of taskUrls([{ ...task, ports: [port] }]))
-        lines.set(`${who} ${isIngress ? port.host : url}`, `${url}  ${who}`);
-    }
-  }
-  return [...lines.values()];
 }

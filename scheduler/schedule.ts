@@ -71,6 +71,9 @@ export interface PassOptions {
   readonly lastJob: string | null;
 }
 
+/** This many ports of a task count as one more step in the budget of a pass. */
+const PORTS_PER_STEP = 64;
+
 /**
  * Makes one scheduling pass. It compares every job with its tasks, and plans at most `budget` steps
  * to make them match. The steps are valid if they are applied to this state in this order. The
@@ -128,7 +131,7 @@ const NO_TASK = taskId("");
 class Pass {
   readonly #state: ClusterState;
   readonly #cache: PassCache;
-  readonly #budget: number;
+  #budget: number;
   readonly #moves: Moves;
   readonly #hold: MassFailureHold | null;
   readonly #lostSince: LostSince;
@@ -318,6 +321,8 @@ class Pass {
     this.#cache.lookAgainAt(0);
     if (this.#actions.length >= this.#budget) this.#full = true;
     else this.#actions.push(action);
+    // A step lists each port of its task, and the plan must fit into one log entry.
+    if ("ports" in action) this.#budget -= Math.floor(action.ports.length / PORTS_PER_STEP);
     return !this.#full;
   }
 

@@ -10,17 +10,24 @@ export const NAME: RegExp = /^[a-z0-9][a-z0-9_-]{0,62}$/;
 export const NAME_RULE =
   "must have 1 to 63 characters (a-z, 0-9, - and _) and start with a letter or digit";
 
-/** The characters of a service's name. `isServiceName` has the whole rule. */
-export const SERVICE_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
+/** The name of a service: what Docker Compose allows, within the length of a name in DNS. */
+export const SERVICE_NAME: RegExp = /^[\w.-]{0,62}[\w-]$/;
 export const SERVICE_NAME_RULE =
-  "must have 1 to 63 characters (letters, digits, -, _ and .), start with a letter or digit, and not end with a dot or with a dot and a number";
+  "must have 1 to 63 characters (letters, digits, -, _ and .), and not end with a dot";
+/** The characters of a service's name at feature level 1. See `isPlainServiceName`. */
+export const PLAIN_SERVICE_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
+
+/** Whether a text can be the name of a service. Objects cannot have `__proto__` as a plain key. */
+export function isServiceName(text: string): boolean {
+  return SERVICE_NAME.test(text) && text !== "__proto__";
+}
 
 /**
- * Whether a text can be the name of a service. The name may have dots, but not end with a dot and a
- * number. Otherwise `shop.web.1` could be a service or a slot.
+ * Whether feature level 1 allows this name for a service. It starts with a letter or digit, and
+ * does not end like a slot, with a dot and a number.
  */
-export function isServiceName(text: string): boolean {
-  return SERVICE_NAME.test(text) && !/\.\d*$/.test(text);
+export function isPlainServiceName(text: string): boolean {
+  return PLAIN_SERVICE_NAME.test(text) && !/\.\d*$/.test(text);
 }
 
 /**

@@ -100,7 +100,13 @@ export const ROOMS: Readonly<Record<string, Room>> = {
     types: ["state/spec.ts"],
   },
   "compose/export/": {
-    imports: ["compose/document/", "compose/job/options.ts", "state/swarm/socket.ts"],
+    imports: [
+      "lib/",
+      "compose/document/",
+      "compose/job/options.ts",
+      "state/swarm/socket.ts",
+      SCHEMAS,
+    ],
     types: ["state/spec.ts"],
   },
   "node/core/": { imports: CORE },

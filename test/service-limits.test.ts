@@ -89,6 +89,7 @@ const BATCH: typeof EXAMPLE = {
 
 /** In a Compose file, 0 means "no limit" or "the default" for these fields. */
 const NOT_ZERO_IN_COMPOSE = [
+  "ports.0.host",
   "maxPerNode",
   "deadlineMs",
   "progressDeadlineMs",

@@ -15,7 +15,8 @@ import { note, paint, print, printJson } from "../output.ts";
 import type { Part } from "../output.ts";
 import { readSubmission, submit } from "../submission.ts";
 import type { ComposeSubmission } from "../submission.ts";
-import { bySlot, printNodes, printTasks, taskUrls } from "../views.ts";
+import { taskUrls } from "../port-views.ts";
+import { bySlot, printNodes, printTasks } from "../views.ts";
 import { waitForJob } from "../wait-job.ts";
 
 export interface DevFlags {
@@ -216,7 +217,9 @@ async function show(
 
 /** Sends a request to each published port and prints the first line of the answer. */
 async function showAnswers(tasks: readonly TaskView[], signal: AbortSignal): Promise<void> {
-  const urls = taskUrls(tasks).slice(0, MAX_FETCHED);
+  const urls = taskUrls(tasks)
+    .filter(({ url }) => url.startsWith("http:"))
+    .slice(0, MAX_FETCHED);
   if (urls.length === 0) return;
   print("");
   const answers = await Promise.all(urls.map(({ url }) => fetchFirstLine(url, signal)));

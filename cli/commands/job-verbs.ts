@@ -5,7 +5,7 @@ import { type Client, pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { noteEnded } from "../ended.ts";
 import { note, paint, print, printJson } from "../output.ts";
-import { parseTarget } from "../target.ts";
+import { findTarget, parseTarget, preferService } from "../target.ts";
 import { waitForJob } from "../wait-job.ts";
 import { parseVersion } from "./job-history.ts";
 import { taskVerb } from "./task.ts";
@@ -19,7 +19,7 @@ export async function scale(
   words: readonly string[],
   wait: boolean,
 ): Promise<void> {
-  const wishes = words.map(parseScale);
+  const wishes = await Promise.all(words.map((word) => parseScale(context.client, word)));
   const [job = "", other] = new Set(wishes.map((wish) => wish.job));
   if (other !== undefined)
     throw usage(
@@ -32,9 +32,12 @@ export async function scale(
   await change(context, job, "/scale", { replicas: Object.fromEntries(replicas) }, wait);
 }
 
-function parseScale(word: string): { job: string; service: string | null; count: number } {
+async function parseScale(
+  client: Client,
+  word: string,
+): Promise<{ job: string; service: string | null; count: number }> {
   const [, name, digits] = /^(.+)=(\d{1,9})$/.exec(word) ?? [];
-  const target = name === undefined ? null : parseTarget(name);
+  const target = name === undefined ? null : await preferService(client, name);
   if (target === null || target.kind === "slot")
     throw usage(
       `"${word}" does not have the form JOB.SERVICE=N`,
@@ -56,7 +59,7 @@ async function onlyService(client: Client, job: string): Promise<string> {
 
 /** `orch restart JOB|JOB.SERVICE|SLOT` */
 export async function restart(context: CommandContext, text: string, wait: boolean): Promise<void> {
-  const target = parseTarget(text);
+  const target = await findTarget(context.client, text);
   if (target.kind === "slot") return taskVerb(context, "restart", text);
   if (target.kind === "job-or-task") return change(context, target.name, "/restart", {}, wait);
   return change(context, target.job, "/restart", { service: target.service }, wait);

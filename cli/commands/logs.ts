@@ -14,7 +14,7 @@ import { mergeByTime, ResumePoint } from "../log-merge.ts";
 import type { SourceLine } from "../log-merge.ts";
 import { LogPrinter } from "../log-printer.ts";
 import { note, paint } from "../output.ts";
-import { looksLikeTaskId, parseTarget } from "../target.ts";
+import { findTarget, looksLikeTaskId } from "../target.ts";
 import type { Target } from "../target.ts";
 import { bySlot } from "../views.ts";
 
@@ -44,7 +44,7 @@ const MAX_BROKEN_IN_A_ROW = 5;
 export async function logs(context: CommandContext, text: string, flags: LogFlags): Promise<void> {
   const { client } = context;
   const selection = readFlags(flags);
-  const target = parseTarget(text);
+  const target = await findTarget(client, text);
   const tasks = await tasksOf(client, target);
   const printer = new LogPrinter({ ...context, timestamps: flags.timestamps ?? false }, tasks);
   if (selection.follow) return follow(client, target, tasks, selection, printer);

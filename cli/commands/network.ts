@@ -8,7 +8,7 @@ import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { runningText } from "../ended.ts";
 import { note, paint, print, printJson, printTable } from "../output.ts";
-import { portText } from "../views.ts";
+import { portsText } from "../port-views.ts";
 import { managerOrLocal } from "./no-manager.ts";
 
 const COLOURS = { ok: "green", failed: "red", skipped: "dim" } as const;
@@ -24,10 +24,10 @@ export async function serviceLs(context: CommandContext): Promise<void> {
       name,
       endpointMode === "dnsrr" ? "dnsrr" : (address ?? "-"),
       runningText([counts]),
-      [
-        ...ports.map((port) => portText("*", port)),
-        ...nodePorts.map((port) => portText("host", port)),
-      ].join(", ") || "-",
+      portsText([
+        ...ports.map((port) => ({ ...port, address: "*" })),
+        ...nodePorts.map((port) => ({ ...port, address: "host" })),
+      ]),
       networks.join(", ") || "-",
     ]),
   );

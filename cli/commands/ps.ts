@@ -12,7 +12,8 @@ export interface PsFlags {
 
 /** `orch ps [JOB|JOB.SERVICE]` */
 export async function ps({ client, json, quiet }: CommandContext, flags: PsFlags): Promise<void> {
-  const tasks = await client.get<readonly TaskView[]>(`/v1/tasks${psQuery(flags)}`);
+  const query = psQuery(await targetQuery(client, flags.job, "ps"), flags);
+  const tasks = await client.get<readonly TaskView[]>(`/v1/tasks${query}`);
   if (json) return printJson(tasks);
   const sorted = tasks.toSorted(bySlot);
   if (quiet) {
@@ -24,8 +25,8 @@ export async function ps({ client, json, quiet }: CommandContext, flags: PsFlags
     note("There are no tasks. `orch ps --all` also lists tasks that have ended.");
 }
 
-function psQuery({ job, all, node }: PsFlags): string {
-  const query = new URLSearchParams(targetQuery(job, "ps"));
+function psQuery(ofTarget: string, { all, node }: PsFlags): string {
+  const query = new URLSearchParams(ofTarget);
   if (all) query.set("all", "true");
   if (node !== null) query.set("node", node);
   return query.size === 0 ? "" : `?${query.toString()}`;

@@ -6,10 +6,11 @@ import { noteEnded } from "../ended.ts";
 import { imageSubmission } from "../image-job.ts";
 import { note, paint, print, printJson } from "../output.ts";
 import { noteIdle } from "../batch.ts";
+import { reachableUrls, versionNotes } from "../run-notes.ts";
 import { readSubmission, submit } from "../submission.ts";
 import type { ComposeSubmission } from "../submission.ts";
 import { requireName } from "../target.ts";
-import { bySlot, urlLines } from "../views.ts";
+import { bySlot } from "../views.ts";
 import { waitForJob } from "../wait-job.ts";
 
 export interface RunFlags {
@@ -46,6 +47,7 @@ export async function run(
   const { name } = written;
   if (!silent && !written.changed)
     note(`Job ${name} has not changed, and stays at version ${written.version}.`);
+  if (!silent) for (const line of await versionNotes(client, written)) note(line);
   if (!flags.wait) {
     if (json) printJson(await client.get<JobView>(pathOf("jobs", name)));
     else if (quiet) print(name);
@@ -72,7 +74,7 @@ export async function run(
   noteIdle(job);
   // A new job that is over as a whole was a one-off command.
   if (!written.changed || job.status !== "complete") noteEnded(job);
-  for (const line of urlLines(tasks.toSorted(bySlot))) print(line);
+  for (const line of await reachableUrls(client, tasks.toSorted(bySlot))) print(line);
 }
 
 /** Reads the job that the command line describes. */

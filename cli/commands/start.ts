@@ -4,11 +4,11 @@ import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { noteEnded } from "../ended.ts";
 import { note, print, printJson } from "../output.ts";
-import { parseTarget } from "../target.ts";
+import { preferService } from "../target.ts";
 
 /** `orch start JOB|JOB.SERVICE` */
 export async function start({ client, json, quiet }: CommandContext, text: string): Promise<void> {
-  const target = parseTarget(text);
+  const target = await preferService(client, text);
   if (target.kind === "slot") {
     const message = `"${text}" is a slot, but only jobs and services can be started`;
     const service = `${target.job}.${target.service}`;

@@ -21,7 +21,7 @@ export async function stats(
   target: string | null,
   flags: StatsFlags,
 ): Promise<void> {
-  const path = `/v1/stats${targetQuery(target, "stats")}`;
+  const path = `/v1/stats${await targetQuery(client, target, "stats")}`;
   let before = await client.get<readonly TaskStatsView[]>(path);
   for (let waitMs = FIRST_INTERVAL_MS; ; waitMs = INTERVAL_MS) {
     await delay(waitMs);

@@ -5,7 +5,7 @@ import { pathOf } from "../client.ts";
 import type { Client } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output.ts";
-import { looksLikeTaskId, parseTarget } from "../target.ts";
+import { findTarget, looksLikeTaskId } from "../target.ts";
 
 interface Stopping {
   readonly path: string;
@@ -44,7 +44,7 @@ async function confirms(client: Client, name: string): Promise<boolean> {
 }
 
 async function resolve(client: Client, text: string): Promise<Stopping> {
-  const target = parseTarget(text);
+  const target = await findTarget(client, text);
   if (target.kind === "job-or-task") return resolveName(client, target.name);
   if (target.kind === "slot")
     return stoppingTask(await client.get<TaskView>(pathOf("tasks", target.slot)));

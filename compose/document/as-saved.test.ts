@@ -41,11 +41,11 @@ describe.each<[string, (text: string) => string | Uint8Array]>([
   });
 });
 
-describe("Windows-1252", () => {
-  function withEnv(...parts: readonly Buffer[]): Folder {
-    return { "compose.yaml": web("env_file: e"), e: Buffer.concat(parts) };
-  }
+function withEnv(...parts: readonly Buffer[]): Folder {
+  return { "compose.yaml": web("env_file: e"), e: Buffer.concat(parts) };
+}
 
+describe("Windows-1252", () => {
   test("in a comment of an env file changes nothing", () => {
     const folder = withEnv(Buffer.from("# Größe\r\n", "latin1"), Buffer.from("A=ü\r\n"));
     expect(loadedWeb(folder)).toEqual({ environment: { A: "ü" } });

@@ -75,9 +75,7 @@ function portId(item: Tree): string | null {
   return `${from}:${target}/${textAt(item, "protocol") ?? "tcp"}`;
 }
 
-/**
- * The most ports that the ranges of a list are expanded to. A service cannot publish more anyway.
- */
+/** The most ports that the ranges of a list are expanded to. Wider ranges stay whole. */
 const MAX_WRITTEN_PORTS = 512;
 
 /**

@@ -7,6 +7,8 @@ import type {
   ServiceFile,
   ServiceSpec,
 } from "../../state/spec.ts";
+import { portRanges, rangeText } from "../../lib/port-ranges.ts";
+import { MAX_NARROW_PORTS } from "../../state/schemas/service.ts";
 import { DEFAULTS, MODES } from "../document/limits.ts";
 import { OPTION_KEYS } from "../job/options.ts";
 import { fileEntry, mountEntry } from "./mounts.ts";
@@ -32,7 +34,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
     ...section({
       environment: service.environment,
       working_dir: service.workingDir,
-      ports: service.ports.map(portEntry),
+      ports: portEntries(service.ports),
       volumes: service.volumes.map(mountEntry),
       configs: filesOf("config"),
       secrets: filesOf("secret"),
@@ -67,6 +69,22 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
       }),
     }),
   };
+}
+
+/** A wide range keeps the short form, because the long one would make the file too large. */
+function portEntries(ports: readonly PortSpec[]): readonly (Section | string)[] {
+  if (ports.length <= MAX_NARROW_PORTS) return ports.map(portEntry);
+  // The short form cannot have a mode.
+  const ranges = portRanges(
+    ports,
+    (port) => `${port.protocol} ${port.address} ${port.mode && port.host}`,
+  );
+  return ranges.map(({ first, count }) => {
+    const { address, host, container, protocol } = first;
+    if (count === 1 || host === null) return portEntry(first);
+    const at = address === undefined ? "" : `${address.includes(":") ? `[${address}]` : address}:`;
+    return `${at}${rangeText(host, count)}:${rangeText(container, count)}/${protocol}`;
+  });
 }
 
 function portEntry({ container, host, hostRange, protocol, address, mode }: PortSpec): Section {

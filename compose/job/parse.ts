@@ -1,7 +1,12 @@
-import { isServiceName, jobNameFrom, SERVICE_NAME_RULE } from "../../state/names.ts";
+import {
+  isPlainServiceName,
+  isServiceName,
+  jobNameFrom,
+  SERVICE_NAME_RULE,
+} from "../../state/names.ts";
 import { problemOf } from "../../state/schemas/data.ts";
 import { MAX_SERVICES } from "../../state/schemas/job.ts";
-import { serviceSchema } from "../../state/schemas/service.ts";
+import { MAX_NARROW_PORTS, serviceSchema } from "../../state/schemas/service.ts";
 import { isBatch } from "../../state/slots.ts";
 import type { JobContent, JobSpec, ServiceSpec } from "../../state/spec.ts";
 import { NO_FILES } from "../document/files.ts";
@@ -21,6 +26,7 @@ import {
   readSection,
   readWord,
   refuse,
+  warn,
   type Field,
 } from "./reading.ts";
 import type { Reading } from "../document/problem.ts";
@@ -31,6 +37,7 @@ import { readTopVolumes } from "./top-volumes.ts";
 import { quote, type Tree } from "../document/tree.ts";
 import { withPreStart } from "./pre-start.ts";
 import { settleSidecars } from "./sidecars.ts";
+import { noteStackRestarts } from "./stack-defaults.ts";
 
 /** A document that was read from Compose files, perhaps on another machine. */
 export interface DocumentOptions {
@@ -93,7 +100,7 @@ export function parseDocument(
     networks: networks === undefined ? new Map() : readTopNetworks(reading, networks, root),
     files: readTopFiles(reading, fields),
     volumes: volumes === undefined ? new Map() : readTopVolumes(reading, volumes),
-    ports: new Map(),
+    ports: { claims: new Map(), count: 0 },
     datacenters: readDatacenters(reading, root) ?? [],
     moveRules: readMoveRules(reading, root),
     standing: readStanding(reading, root),
@@ -106,6 +113,8 @@ export function parseDocument(
     refuse(reading, root, "the file has no services", "Add `services:` with at least one service.");
   }
   const specs = services === undefined ? [] : readServices(reading, services, scope);
+  if (services !== undefined && options.featureLevel === 1)
+    refuseTooEarly(reading, services, specs);
   const outcome = finish(reading, { name, services: specs }, fields.has("name"));
   return outcome.kind === "invalid"
     ? outcome
@@ -143,6 +152,8 @@ function readServices(reading: Reading, field: Field, scope: JobScope): readonly
   const fields = entries.map(([, entry]) => entry.field);
   const linked = settleSidecars(reading, settleLinks(reading, specs, fields), fields);
   checkKinds(reading, linked, fields);
+  noteStackRestarts(reading, linked, fields);
+  noteSlotNames(reading, field, specs);
   const services = withPreStart(reading, settleDependencies(reading, linked, fields), fields);
   // The functions that read the fields find common mistakes and say how to correct them. The
   // schema is the last check, so that no other part of orch refuses what was accepted here.
@@ -152,6 +163,29 @@ function readServices(reading: Reading, field: Field, scope: JobScope): readonly
       refuse(reading, keyOf(reading, field, service.name) ?? field, problem, "");
   }
   return services;
+}
+
+/** Refuses what nodes of feature level 1 could not store. */
+function refuseTooEarly(reading: Reading, field: Field, services: readonly ServiceSpec[]): void {
+  const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
+  for (const { name, ports } of services) {
+    const isWide = ports.length > MAX_NARROW_PORTS;
+    if (!isWide && (isPlainServiceName(name) || !isServiceName(name))) continue;
+    const what = isWide ? `more than ${MAX_NARROW_PORTS} ports need` : `the name ${name} needs`;
+    const message = `${what} feature level 2, but the cluster is at level 1`;
+    refuse(reading, keyOf(reading, field, name) ?? field, message, hint);
+  }
+}
+
+/** Warns about a service whose name is also that of a replica of another service. */
+function noteSlotNames(reading: Reading, field: Field, services: readonly ServiceSpec[]): void {
+  const names = new Set(services.map(({ name }) => name));
+  for (const name of names) {
+    const [, other = "", slot = ""] = /^(.+)\.(\d+)$/.exec(name) ?? [];
+    if (!names.has(other)) continue;
+    const message = `in commands, ${name} means replica ${slot} of ${other} while that replica exists`;
+    warn(reading, keyOf(reading, field, name) ?? field, message, "Rename one of the two services.");
+  }
 }
 
 const NAME_HINT = `A name ${SERVICE_NAME_RULE}.`;

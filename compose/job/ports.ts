@@ -1,4 +1,4 @@
-import { addressSchema, MAX_PORTS } from "../../state/schemas/service.ts";
+import { addressSchema, MAX_NARROW_PORTS, MAX_PORTS } from "../../state/schemas/service.ts";
 import type { PortSpec } from "../../state/spec.ts";
 import {
   asksForNothing,
@@ -22,6 +22,8 @@ const FORM_HINT =
   'Write "80", "8080:80", "3000-3005:3000-3005", "127.0.0.1:8080:80" or "53:53/udp".';
 const PROTOCOLS = ["tcp", "udp"] as const;
 const MAX_PORT = 65_535;
+/** As in Docker, this host port means a free one. */
+const ANY_PORT = "0";
 
 /** An entry that uses a host port. `siblings`: the entries of its service. */
 interface Claim {
@@ -30,8 +32,17 @@ interface Claim {
   readonly siblings: readonly Field[];
 }
 
-/** The entries for each host port that the file already uses, such as `8080/tcp`. */
-export type TakenPorts = Map<string, readonly Claim[]>;
+/** The ports of the services that were read so far. */
+export interface TakenPorts {
+  /** The entries for each host port, such as `8080/tcp`. */
+  readonly claims: Map<string, readonly Claim[]>;
+  /** How many ports all entries stand for, with those that come twice. */
+  count: number;
+}
+
+/** More would not fit into a log entry. A short file could stand for millions of ports. */
+const MAX_JOB_PORTS = 100_000;
+const WIDE_HINT = "Publish fewer, or use `network_mode: host`, which needs no published ports.";
 
 /** Reads the ports of one service. Refuses a port that is published twice in the job. */
 export function readPorts(
@@ -42,18 +53,30 @@ export function readPorts(
   const ports: PortSpec[] = [];
   // As in Compose, the same entry may come twice.
   const seen = new Set<string>();
+  let unnumbered = 0;
   for (const item of items) {
-    for (const port of readPort(reading, item) ?? []) {
+    if (taken.count > MAX_JOB_PORTS) break;
+    const ofItem = readPort(reading, item) ?? [];
+    taken.count += ofItem.length;
+    if (taken.count > MAX_JOB_PORTS)
+      refuse(reading, item, `a job publishes at most ${String(MAX_JOB_PORTS)} ports`, WIDE_HINT);
+    for (const port of ofItem) {
       const text = JSON.stringify(port);
       if (seen.has(text)) continue;
       seen.add(text);
       if (ports.length >= MAX_PORTS) {
         const message = `a service publishes at most ${String(MAX_PORTS)} ports`;
-        refuse(reading, item, message, "Publish fewer.");
+        refuse(reading, item, message, WIDE_HINT);
         return ports;
       }
-      if (port.host === null || claim(reading, { item, port, siblings: items }, taken))
-        ports.push(port);
+      if (port.host === null && ++unnumbered > MAX_NARROW_PORTS) {
+        const message = `at most ${String(MAX_NARROW_PORTS)} ports can be without a fixed host port`;
+        refuse(reading, item, message, 'Name the host ports, as in "5000-5999:5000-5999".');
+        return ports;
+      }
+      // One message is enough for a whole range.
+      if (port.host !== null && !claim(reading, { item, port, siblings: items }, taken)) break;
+      ports.push(port);
     }
   }
   return ports;
@@ -62,7 +85,7 @@ export function readPorts(
 /** Takes a host port for a service. Returns false if another entry of the file has it. */
 function claim(reading: Reading, wanted: Claim, taken: TakenPorts): boolean {
   const key = `${String(wanted.port.host)}/${wanted.port.protocol}`;
-  const earlier = taken.get(key) ?? [];
+  const earlier = taken.claims.get(key) ?? [];
   const holder = earlier.find((other) => !mayShare(wanted, other));
   if (holder !== undefined) {
     const hint = "Choose another host port, or leave it out to get a free one.";
@@ -74,7 +97,7 @@ function claim(reading: Reading, wanted: Claim, taken: TakenPorts): boolean {
     );
     return false;
   }
-  taken.set(key, [...earlier, wanted]);
+  taken.claims.set(key, [...earlier, wanted]);
   return true;
 }
 
@@ -112,8 +135,9 @@ function parsePort(text: string): Parsed<readonly PortSpec[]> {
   if (address.kind === "bad") return address;
   const hostText = (hasAddress ? match?.[3] : (match?.[1] ?? match?.[2])) ?? "";
   const container = parseRange(match?.[4] ?? "");
-  const host = hostText === "" ? null : parseRange(hostText);
-  if (container === null || (hostText !== "" && host === null)) {
+  const isFree = hostText === "" || hostText === ANY_PORT;
+  const host = isFree ? null : parseRange(hostText);
+  if (container === null || (!isFree && host === null)) {
     return bad(
       `${quote(text)} is not a port or a pair of ports from 1 to ${String(MAX_PORT)}`,
       FORM_HINT,
@@ -132,7 +156,7 @@ function expand(
 ): Parsed<readonly PortSpec[]> {
   const count = container.last - container.first + 1;
   if (count > MAX_PORTS)
-    return bad(`${quote(text)} is more than ${String(MAX_PORTS)} ports`, "Publish fewer.");
+    return bad(`${quote(text)} is more than ${String(MAX_PORTS)} ports`, WIDE_HINT);
   if (count === 1 && host !== null && host.first !== host.last)
     return ok([{ container: container.first, host: null, hostRange: host, ...common }]);
   if (host !== null && host.last - host.first + 1 !== count) {
@@ -174,7 +198,7 @@ function readLongPort(reading: Reading, item: Field): readonly PortSpec[] | null
   at("name", (value) => readWord(reading, value));
   at("app_protocol", (value) => readWord(reading, value));
   const protocol = fields.has("protocol")
-    ? at("protocol", (value) => readChoice(reading, value, PROTOCOLS))
+    ? at("protocol", (value) => readChoice(reading, inLowerCase(value), PROTOCOLS))
     : "tcp";
   const target = fields.get("target");
   if (target === undefined)
@@ -182,13 +206,22 @@ function readLongPort(reading: Reading, item: Field): readonly PortSpec[] | null
   const container = readParsed(reading, target, parseSinglePort);
   const address = at("host_ip", (value) => readParsed(reading, value, parseAddress));
   const published = fields.get("published");
-  const isFree = published === undefined || asksForNothing(published.tree);
+  const isFree =
+    published === undefined ||
+    asksForNothing(published.tree) ||
+    (published.tree.kind === "scalar" && published.tree.source === ANY_PORT);
   const host = isFree ? null : readParsed(reading, published, parseHostPorts);
   if (container === null || protocol === null || (!isFree && host === null)) return null;
   const common = { protocol, ...address, ...(mode === "host" ? { mode } : {}) };
   if (host === null || host.first === host.last)
     return [{ container, host: host?.first ?? null, ...common }];
   return [{ container, host: null, hostRange: host, ...common }];
+}
+
+function inLowerCase(field: Field): Field {
+  const { tree } = field;
+  if (tree.kind !== "scalar" || typeof tree.value !== "string") return field;
+  return { ...field, tree: { ...tree, value: tree.value.toLowerCase() } };
 }
 
 function parseSinglePort(text: string): Parsed<number> {

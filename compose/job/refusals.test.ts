@@ -104,11 +104,11 @@ ports: ['[::1]:80']
 
 image: a
 ports: [1-65535]
-=> 4:13 services.web.ports[0]: "1-65535" is more than 256 ports
+=> 4:13 services.web.ports[0]: "1-65535" is more than 4096 ports
 
 image: a
-ports: ['1000-1160', '2000-2160']
-=> 4:26 services.web.ports[1]: a service publishes at most 256 ports
+ports: ['1000-4160:1000-4160', '5000-8160:5000-8160']
+=> 4:36 services.web.ports[1]: a service publishes at most 4096 ports
 
 image: a
 ports: ['80:1', '80:2']
@@ -370,8 +370,8 @@ services:
 services: [a]
 => 1:11 services: must be a map, not a list
 
-services: {Web.1: {image: a}}
-=> 1:12 services.Web.1: "Web.1" is not a valid name for a service
+services: {Web.: {image: a}}
+=> 1:12 services.Web.: "Web." is not a valid name for a service
 
 services: {web: {image: a}, Web: {image: a}}
 => 1:29 services.Web: the names "web" and "Web" differ only in case

@@ -23,3 +23,13 @@ export interface OverlayUpdate extends DataOf<typeof overlayUpdateSchema> {}
 export function portName({ host, protocol }: Pick<IngressPort, "host" | "protocol">): string {
   return `${host}/${protocol}`;
 }
+
+const INNER_PORTS: WeakMap<readonly IngressPort[], ReadonlyMap<string, number>> = new WeakMap();
+
+/** Returns the container's port for a published one such as `80/tcp`. A row can have thousands. */
+export function innerPort({ ports }: Pick<ServiceRow, "ports">, name: string): number | undefined {
+  const known =
+    INNER_PORTS.get(ports) ?? new Map(ports.map((port) => [portName(port), port.container]));
+  INNER_PORTS.set(ports, known);
+  return known.get(name);
+}

@@ -5,15 +5,19 @@ import {
   CONFIG_NAME,
   CONFIG_NAME_RULE,
   isLoginName,
+  isPlainServiceName,
   isServiceName,
   NAME,
   NAME_RULE,
+  PLAIN_SERVICE_NAME,
   SERVICE_NAME,
   SERVICE_NAME_RULE,
   VARIABLE_NAME,
   VOLUME_DRIVER,
   VOLUME_NAME,
 } from "../names.ts";
+import { pathText } from "./data.ts";
+import { since } from "./levels.ts";
 import { networkSchema } from "./network.ts";
 import { scheduleSchema } from "./batch.ts";
 import { demandFields } from "./device.ts";
@@ -31,8 +35,15 @@ import { rolloutFields } from "./rollout-config.ts";
 
 /** The maximum number of words in a command or an entrypoint. */
 export const MAX_WORDS = 1000;
-/** Servers for voice and video publish ranges such as 52000-52200. */
-export const MAX_PORTS = 256;
+/**
+ * Servers for voice, video and FTP publish ranges of some thousand ports. Every node opens sockets
+ * and has firewall entries for each port, and every task lists them.
+ */
+export const MAX_PORTS = 4096;
+/** Feature level 1 allows no more. A service with more ports has a wide range. */
+export const MAX_NARROW_PORTS = 256;
+/** The ports of all replicas with a wide range. A worker may get them all in one message. */
+const MAX_WIDE_TASK_PORTS = 3 * MAX_PORTS;
 export const MAX_VOLUMES = 100;
 /** The maximum number of configs and secrets in one service. */
 export const MAX_FILES = 100;
@@ -70,10 +81,13 @@ const IMAGE =
 
 /** The name of a job or a config. */
 export const nameSchema = z.string().regex(NAME, NAME_RULE);
-export const serviceNameSchema = z
-  .string()
-  .regex(SERVICE_NAME, SERVICE_NAME_RULE)
-  .refine(isServiceName, SERVICE_NAME_RULE);
+export const serviceNameSchema = z.union(
+  [
+    z.string().regex(PLAIN_SERVICE_NAME).refine(isPlainServiceName),
+    since(2, z.string().regex(SERVICE_NAME).refine(isServiceName)),
+  ],
+  SERVICE_NAME_RULE,
+);
 export const configNameSchema = z.string().regex(CONFIG_NAME, CONFIG_NAME_RULE);
 /** The name of a config, secret or login in the state. */
 export const storedNameSchema = z
@@ -321,6 +335,17 @@ export const containerFields = {
   health: healthSchema.nullable(),
 };
 
+function portList<Item extends z.ZodType>(item: Item): z.ZodUnion<readonly z.ZodArray<Item>[]> {
+  const list = z.array(item);
+  return z.union([list.max(MAX_NARROW_PORTS), since(2, list.max(MAX_PORTS))], {
+    // By itself, a union says only that the input is invalid.
+    error: ({ errors }) => {
+      const { path = [], message = "" } = errors?.at(-1)?.[0] ?? {};
+      return path.length === 0 ? message : `${pathText(path)}: ${message}`;
+    },
+  });
+}
+
 const fields = z.strictObject({
   name: serviceNameSchema,
   /** In Compose: the modes `replicated`, `global`, `replicated-job` and `global-job`. */
@@ -336,7 +361,7 @@ const fields = z.strictObject({
    * `process`.
    */
   driver: driverSchema.nullable(),
-  ports: z.array(portSchema).max(MAX_PORTS),
+  ports: portList(portSchema),
   /** If set, the names of the service lead to its tasks instead of one service address. */
   endpointMode: z.literal("dnsrr").optional(),
   /**
@@ -346,7 +371,7 @@ const fields = z.strictObject({
   overlay: z
     .strictObject({
       address: z.ipv4().nullable(),
-      ports: z.array(portNumberSchema.nullable()).max(MAX_PORTS),
+      ports: portList(portNumberSchema.nullable()),
     })
     .optional(),
   replicas: z.int().min(0).max(MAX_REPLICAS),
@@ -379,8 +404,10 @@ export const serviceSchema = fields.superRefine((service, context) => {
   }
 });
 
-export function isTooLarge(service: object): boolean {
-  return JSON.stringify({ ...service, overlay: undefined }).length > MAX_SERVICE_CHARACTERS;
+/** A wide range of ports does not count, because it has limits of its own. */
+export function isTooLarge(service: { readonly ports: readonly unknown[] }): boolean {
+  const ports = service.ports.length > MAX_NARROW_PORTS ? [] : service.ports;
+  return JSON.stringify({ ...service, ports, overlay: undefined }).length > MAX_SERVICE_CHARACTERS;
 }
 
 /** Yields what is wrong with the combination of the fields. Each single field is already valid. */
@@ -388,7 +415,7 @@ function* problemsOf(
   service: Fields,
 ): Generator<readonly [path: readonly (string | number)[], message: string]> {
   const { image, driver, entrypoint, command, volumes, files } = service;
-  const { ports, reservations, limits } = service;
+  const { reservations, limits } = service;
   if (image === null) {
     const words = (entrypoint?.length ?? 0) + (command?.length ?? 0);
     if (words === 0) yield [["image"], "must be given unless there is a command"];
@@ -430,24 +457,29 @@ function* problemsOf(
     yield [["networks"], "must not be given together with the option networkMode"];
   const joined = duplicateOf((service.networks ?? []).map(({ name }) => name));
   if (joined !== null) yield [["networks", joined], "must not be joined twice"];
-  const published = duplicateOf(ports.map((port) => publishedPort(port, ports)));
-  if (published !== null) yield [["ports", published], "must not be published twice"];
+  yield* portProblems(service);
   if (isTooLarge(service)) {
     yield [[], "must not be larger than 32 KiB: put large values into a config or a volume"];
   }
 }
 
-/**
- * Returns a text that must be different for each port of a service. It contains the host port, or
- * the container port if the scheduler chooses the host port.
- */
-function publishedPort(port: Fields["ports"][number], all: Fields["ports"]): string {
-  const { host, container, protocol, address } = port;
-  if (host === null) return `${container}/${protocol}`;
-  const isOnAll = all.some(
-    (each) => each.host === host && each.protocol === protocol && each.address === undefined,
+function* portProblems({ ports, replicas }: Fields): ReturnType<typeof problemsOf> {
+  const onAll = new Set(
+    ports.flatMap(({ host, protocol, address }) => (address ? [] : `${host}/${protocol}`)),
   );
-  return `host ${host}/${protocol} ${isOnAll ? "" : address}`;
+  const published = duplicateOf(
+    ports.map(({ host, container, protocol, address }) => {
+      if (host === null) return `${container}/${protocol}`;
+      return `host ${host}/${protocol} ${onAll.has(`${host}/${protocol}`) ? "" : address}`;
+    }),
+  );
+  if (published !== null) yield [["ports", published], "must not be published twice"];
+  if (ports.length <= MAX_NARROW_PORTS) return;
+  // The search for free ports takes quadratic time.
+  if (ports.filter(({ host }) => host === null).length > MAX_NARROW_PORTS)
+    yield [["ports"], `must have at most ${MAX_NARROW_PORTS} without a fixed host port`];
+  const most = Math.floor(MAX_WIDE_TASK_PORTS / ports.length);
+  if (replicas > most) yield [["replicas"], `must be at most ${most} with ${ports.length} ports`];
 }
 
 /**

@@ -33,11 +33,13 @@ const MAX_CALLERS = 24;
 export function findPath(state: ClusterState, query: PathQuery): QueryResult {
   const { from } = query;
   const owner = state.tasks.get(taskId(from))?.job ?? from.split(".")[0] ?? "";
-  const tasks = state
-    .tasksOfJob(owner)
-    .filter(({ id, job, service, slot }) =>
-      [id, `${job}.${service}`, slotName(job, service, slot)].includes(from),
-    );
+  const all = state.tasksOfJob(owner);
+  // A slot comes before a service with the same name.
+  const named = all.filter(
+    ({ id, job, service, slot }) => id === from || slotName(job, service, slot) === from,
+  );
+  const tasks =
+    named.length > 0 ? named : all.filter(({ job, service }) => `${job}.${service}` === from);
   // Replicas on one node and in the same networks take the same path.
   const groups = Map.groupBy(tasks.filter(isRunning), ({ node, job, spec }) =>
     [node, ...networkKeys(job, spec)].join(),

@@ -2,7 +2,12 @@ import { messageOf } from "../../../lib/errors.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Changed, Directory } from "../../../state/overlay/directory.ts";
 import { RowIndex } from "../../../state/overlay/row-index.ts";
-import { type IngressPort, portName, type ServiceRow } from "../../../state/overlay/rows.ts";
+import {
+  type IngressPort,
+  innerPort,
+  portName,
+  type ServiceRow,
+} from "../../../state/overlay/rows.ts";
 import { targetsOf } from "../../../state/overlay/targets.ts";
 import type { Site } from "../site.ts";
 import type { PortReport } from "./protocol.ts";
@@ -90,10 +95,10 @@ export class PublishedPorts {
     const { local = [], remote = [] } = Object.groupBy(rows, ({ node }) =>
       node === this.#site.node ? "local" : "remote",
     );
-    return [...rotated(local), ...rotated(remote)].flatMap(({ address, ports }) => {
+    return [...rotated(local), ...rotated(remote)].flatMap((row) => {
       // During an update, an old task may listen on another port than the service names.
-      const port = [...ports, ...service.ports].find((each) => portName(each) === name);
-      return port === undefined ? [] : { host: address, port: port.container };
+      const port = innerPort(row, name) ?? innerPort(service, name);
+      return port === undefined ? [] : { host: row.address, port };
     });
   }
 }

@@ -6,6 +6,7 @@ import { isTakenOn } from "../../../state/overlay/handover.ts";
 import {
   type EndpointRow,
   type IngressPort,
+  innerPort,
   type PeerRow,
   portName,
 } from "../../../state/overlay/rows.ts";
@@ -139,15 +140,16 @@ export class Elements {
 
   #ofPort(port: IngressPort, endpoints: readonly EndpointRow[]): readonly Element[] {
     const name = portName(port);
-    const innerPort = ({ ports }: EndpointRow): number | undefined =>
-      ports.find((each) => portName(each) === name)?.container;
-    const all = targetsOf(endpoints.filter(innerPort), this.#local.silent);
+    const all = targetsOf(
+      endpoints.filter((row) => innerPort(row, name)),
+      this.#local.silent,
+    );
     const near = all.filter(({ node }) => node === this.#site.node);
     const key = `${port.protocol} . ${port.host}`;
     const targets = this.#share(near.length > 0 ? near : all).map((row, i): Element => [
       "port_targets",
       `${key} . ${i}`,
-      `${row.address} . ${innerPort(row)}`,
+      `${row.address} . ${innerPort(row, name)}`,
     ]);
     return [["ports", key], ...targets];
   }

@@ -1,4 +1,4 @@
-import { isServiceName, jobNameFrom, NAME } from "../../../../state/names.ts";
+import { isPlainServiceName, jobNameFrom, NAME } from "../../../../state/names.ts";
 import { STACK_LABEL, stackLabels } from "../../../../state/swarm/names.ts";
 import type { References } from "./references.ts";
 import { type Identity, unlessEmpty } from "./row.ts";
@@ -50,7 +50,7 @@ export function newIdentity({ services }: References, spec: DockerSpec): Identit
     .map(({ service }) => service);
   return identityIn(
     job,
-    freeName(isServiceName(short) ? short : spec.Name, () => taken),
+    freeName(isPlainServiceName(short) ? short : spec.Name, () => taken),
     spec,
   );
 }
