@@ -262,6 +262,28 @@ describe("a stopped job", () => {
     expect(dbTask(cluster).desired).toBe("stopped");
   });
 
+  test("a service also outlasts those that depend on it through a completed step", () => {
+    const cluster = new TestCluster();
+    cluster.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel: 2 });
+    cluster.admitWith("a", { featureLevel: 2 });
+    const restart = { condition: "none", delayMs: 0, maxAttempts: 0, windowMs: 0 } as const;
+    cluster.put(
+      "j",
+      serviceSpec("db"),
+      serviceSpec("migrate", { dependsOn: [waitsFor("db")], restart }),
+      serviceSpec("web", { dependsOn: [waitsFor("migrate", { condition: "completed" })] }),
+    );
+    cluster.settle();
+    cluster.report(cluster.task("j", "migrate", 1), "complete", { exitCode: 0 });
+    cluster.settle();
+    cluster.apply({ kind: "job-stop", job: "j", service: null });
+    cluster.pass();
+    expect([webTask(cluster).state, dbTask(cluster).desired]).toEqual(["running", "running"]);
+    cluster.report(webTask(cluster), "stopped");
+    cluster.pass();
+    expect(dbTask(cluster).desired).toBe("stopped");
+  });
+
   test("a service stops at once if those that depend on it keep running", () => {
     const cluster = clusterWith({});
     cluster.settle();

@@ -1,5 +1,5 @@
 import type { Job } from "./job.ts";
-import type { ServiceSpec } from "./spec.ts";
+import type { JobSpec, ServiceSpec } from "./spec.ts";
 import type { Task } from "./task.ts";
 import { isTerminal } from "./task.ts";
 import { referencesOf, withReferences } from "./sidecar.ts";
@@ -12,23 +12,40 @@ type Slots = ReadonlyMap<string, ReadonlyMap<number, readonly Task[]>>;
  * depends on it is stopping too and has not ended. So services stop in the reverse order of their
  * start. Only the job's present spec counts, because its dependencies have no circle.
  *
- * `hasEnded`: whether a task no longer runs, or nobody can tell whether it does.
+ * `hasEnded`: whether a task no longer runs, or nobody can tell whether it does. `isDirectOnly`:
+ * the rule of feature level 1, by which an app does not hold a database through an ended migration.
  */
 export function mustOutlast(
   job: Job,
   service: string,
   slots: Slots,
   hasEnded: (task: Task) => boolean,
+  isDirectOnly = false,
 ): boolean {
-  return job.spec.services.some((other) => {
-    if (!dependsOn(other, service) || !job.stopped.includes(other.name)) return false;
-    const tasks = [...(slots.get(other.name)?.values() ?? [])].flat();
-    return !tasks.every((task) => isTerminal(task.state) || hasEnded(task));
-  });
+  const dependents = dependentsIn(job.spec);
+  const names = new Set(dependents.get(service));
+  // A set also visits the names that are added during the loop.
+  for (const name of names) {
+    if (!job.stopped.includes(name)) continue;
+    const tasks = [...(slots.get(name)?.values() ?? [])].flat();
+    if (!tasks.every((task) => isTerminal(task.state) || hasEnded(task))) return true;
+    for (const next of isDirectOnly ? [] : (dependents.get(name) ?? [])) names.add(next);
+  }
+  return false;
 }
 
-function dependsOn({ dependsOn: dependencies }: ServiceSpec, service: string): boolean {
-  return dependencies.some((dependency) => dependency.service === service);
+const DEPENDENTS: WeakMap<JobSpec, ReadonlyMap<string, readonly string[]>> = new WeakMap();
+
+/** For each service, the services that depend on it. */
+function dependentsIn(spec: JobSpec): ReadonlyMap<string, readonly string[]> {
+  const known = DEPENDENTS.get(spec);
+  if (known !== undefined) return known;
+  const dependents = new Map<string, string[]>();
+  for (const { name, dependsOn } of spec.services)
+    for (const { service } of dependsOn)
+      dependents.set(service, [...(dependents.get(service) ?? []), name]);
+  DEPENDENTS.set(spec, dependents);
+  return dependents;
 }
 
 /** Returns the services, each after those that it depends on. */

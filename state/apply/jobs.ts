@@ -315,7 +315,8 @@ export function applyJobStop(
   const slots = tables.tasks.services(job.name);
   const hasEnded = (task: Task): boolean =>
     isUnknown(task, task.node === null ? undefined : tables.nodes.rows.get(task.node));
-  const later = new Set(names.filter((name) => mustOutlast(next, name, slots, hasEnded)));
+  const isOld = tables.cluster.featureLevel < 2;
+  const later = new Set(names.filter((name) => mustOutlast(next, name, slots, hasEnded, isOld)));
   for (const task of tables.tasks.ofJob(job.name)) {
     if (later.has(task.service)) continue;
     if (service === null || task.service === service) stopTask(tables, task, reason, change);

@@ -80,7 +80,7 @@ export class ClusterRows {
       if (networks.some((key) => changed.has(key))) this.#tasks.add(task);
   }
 
-  /** The jobs with stopped services whose rows may have changed, although their records have not. */
+  /** The jobs whose stopped services have rows that depend on a changed task or job. */
   *#stoppingJobs(state: ClusterState): Iterable<string> {
     if (this.#jobs.size > 0) yield* this.#stoppingWithPorts;
     for (const id of this.#tasks) {

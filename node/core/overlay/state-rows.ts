@@ -62,7 +62,7 @@ function liveTasks(cluster: ClusterState, job: string, service: string): readonl
   return [...slots].flat().filter(({ address, state }) => address !== null && !isTerminal(state));
 }
 
-/** A stop frees a port for other jobs at once. So its service keeps it only if none of them asks. */
+/** A stop frees a port for other jobs at once, so the service keeps it only if none has it. */
 function isUnclaimed(port: IngressPort, { jobs }: ClusterState): boolean {
   return jobs.where(portsOfJob, portKey(port)).length === 1;
 }
