@@ -12,6 +12,11 @@ import { SERVICE_RECORDS, ServiceRecords } from "./service-record.ts";
 import type { NodeRecord } from "./node-record.ts";
 import type { CachedOutcome, StateEvent } from "./outcome.ts";
 import { USUAL_RANGE } from "./overlay/addresses.ts";
+import {
+  followAddresses,
+  FORMER_ADDRESSES,
+  type FormerAddress,
+} from "./overlay/former-addresses.ts";
 import type { TaskMessage } from "./reason.ts";
 import { cachedOutcomeSchema, type clusterRecordSchema, configSchema } from "./schemas/cluster.ts";
 import type { DataOf } from "./schemas/data.ts";
@@ -176,6 +181,7 @@ export class Tables {
   readonly timetables: Table<string, Timetable> = this.#table(TIMETABLES);
   readonly volumes: Table<string, VolumeRecord> = this.#table(VOLUMES);
   readonly addressCursors: Table<string, AddressCursor> = this.#table(ADDRESS_CURSORS);
+  readonly formerAddresses: Table<string, FormerAddress> = this.#table(FORMER_ADDRESSES);
   readonly configs: Table<string, Config> = this.#table(CONFIGS);
   readonly secrets: Table<string, Config> = this.#table(SECRETS);
   readonly cachedOutcomes: Table<string, CachedOutcome> = this.#table(CACHED_OUTCOMES);
@@ -282,6 +288,7 @@ export class Tables {
     const old = this.jobs.rows.get(job.name);
     this.#mayHaveUnused ||= this.serviceRecords.hasFiles(old);
     this.jobs.put(job);
+    if (this.cluster.featureLevel >= 2) followAddresses(this.formerAddresses, old?.spec, job.spec);
     const swarm = this.serviceRecords.follow(old, job, service, change);
     const cause = message?.replace(`version ${job.version} `, "") ?? "";
     if (this.history.record(job, cause).some(hasFiles)) this.#mayHaveUnused = true;
@@ -299,6 +306,7 @@ export class Tables {
     this.#mayHaveUnused ||= job.spec.services.some(hasFiles);
     this.#dropTimetables(job.name, []);
     this.jobs.remove(job.name);
+    if (this.cluster.featureLevel >= 2) followAddresses(this.formerAddresses, job.spec, undefined);
     if (this.history.remove(job.name).some(hasFiles)) this.#mayHaveUnused = true;
     this.jobChanges.add(job.name);
     this.cluster.jobFloor = Math.max(this.cluster.jobFloor, job.version);

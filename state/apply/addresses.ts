@@ -4,6 +4,7 @@ import type { NodeId } from "../ids.ts";
 import type { Job } from "../job.ts";
 import type { NodeFacts, NodeRecord } from "../node-record.ts";
 import { serviceBlock, subnetAt, subnetCount, taskBlock } from "../overlay/addresses.ts";
+import { addressesOf, type FormerAddress } from "../overlay/former-addresses.ts";
 import { needsAddress } from "../overlay/membership.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Tables } from "../tables.ts";
@@ -46,21 +47,52 @@ export function taskAddress(tables: Tables, node: NodeId, service: ServiceSpec):
   return present(address ?? undefined, "the node has a free address");
 }
 
-/** Returns `count` free service addresses, or null if there are too few. */
-export function serviceAddresses(tables: Tables, count: number): string[] | null {
-  if (count === 0) return [];
-  const used = { has: (address: string) => tables.jobs.rows.hasAny(addressesOfJob, address) };
+/**
+ * Returns an address for each of these new services of a job, or null if there are too few. A
+ * service that was removed gets the one that it had.
+ */
+export function serviceAddresses(
+  tables: Tables,
+  job: string,
+  services: readonly string[],
+): string[] | null {
+  if (services.length === 0) return [];
+  const isInUse = (address: string): boolean => tables.jobs.rows.hasAny(addressesOfJob, address);
+  const leaving = tables.jobs.rows.get(job);
+  const isReplaced = leaving?.removing === true && tables.cluster.featureLevel >= 2;
+  const inherited = addressesOf(isReplaced ? leaving.spec : undefined);
+  const taken = new Set<string>();
+  const kept = services.map((name) => {
+    const former = tables.formerAddresses.rows.get(`${job}.${name}`)?.address;
+    const isFree = former !== undefined && !isInUse(former) && !taken.has(former);
+    const address = inherited.get(`${job}.${name}`) ?? (isFree ? former : null);
+    if (address !== null) taken.add(address);
+    return address;
+  });
+  const count = services.length - taken.size;
+  const isUsed = (address: string): boolean => taken.has(address) || isInUse(address);
+  const isPromised = (address: string): boolean =>
+    isUsed(address) || tables.formerAddresses.rows.hasAny(addressOfRow, address);
+  const fresh = freeAddresses(tables, count, isPromised) ?? freeAddresses(tables, count, isUsed);
+  return fresh && kept.map((address) => address ?? present(fresh.shift(), "there are enough"));
+}
+
+function freeAddresses(tables: Tables, count: number, has: Used["has"]): string[] | null {
   const { first, size } = serviceBlock(tables.cluster.overlayRange);
   const block = { first: first + 1, size: size - 2 };
   // A refusal must not move the cursor, so look ahead first.
   const start = tables.addressCursors.rows.get("services")?.next ?? 0;
   let free = 0;
   for (let i = 0; i < block.size && free < count; i++)
-    if (!used.has(ipv4Text(block.first + ((start + i) % block.size)))) free += 1;
+    if (!has(ipv4Text(block.first + ((start + i) % block.size)))) free += 1;
   if (free < count) return null;
   return Array.from({ length: count }, () =>
-    present(takeFrom(tables, "services", block, used) ?? undefined, "an address is free"),
+    present(takeFrom(tables, "services", block, { has }) ?? undefined, "an address is free"),
   );
+}
+
+function addressOfRow({ address }: FormerAddress): readonly string[] {
+  return [address];
 }
 
 function addressesOfJob({ spec }: Job): readonly string[] {

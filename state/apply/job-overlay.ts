@@ -67,7 +67,8 @@ export function joinOverlay(
     siblingConflict({ ...bare, services }, only) ??
     portConflict(tables, { ...bare, services }, stopped);
   if (problem !== null) return problem;
-  const addresses = serviceAddresses(tables, services.filter(isNew).length);
+  const newNames = services.filter(isNew).map(({ name }) => name);
+  const addresses = serviceAddresses(tables, bare.name, newNames);
   if (addresses === null) return noFreeAddress(bare.name, tables.cluster.overlayRange);
   const addressed = services.map((service) => {
     if (service.overlay === undefined || !isNew(service)) return service;

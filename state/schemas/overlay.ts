@@ -135,3 +135,6 @@ export const overlayUpdateSchema = z.object({
 
 /** Where the search for a free address of a pool begins. */
 export const addressCursorSchema = z.object({ pool: z.string(), next: countSchema });
+
+/** The address that a removed service had. Only clusters at feature level 2 have such rows. */
+export const formerAddressSchema = z.object({ service: z.string(), address: ipv4Schema });
