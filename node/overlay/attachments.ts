@@ -6,7 +6,7 @@ import { gatewayAddress, nodeAddress } from "../../state/overlay/addresses.ts";
 import type { EndpointRow } from "../../state/overlay/rows.ts";
 import { run } from "./command.ts";
 import { claimLink, hasDevice, type Link, readLinks } from "./links.ts";
-import { resolvConf } from "./resolv-conf.ts";
+import { type EngineDns, resolvConf } from "./resolv-conf.ts";
 import { kernelNames, type Site } from "./site.ts";
 
 /** Connects the containers of a node with its bridge and its name server. */
@@ -39,11 +39,14 @@ export class Attachments {
   }
 
   /** Each container has a resolv.conf of its own, because VPN clients and others write to it. */
-  async provide({ task, options }: ContainerSpec): Promise<Attachment> {
+  async provide(
+    { task, options }: ContainerSpec,
+    engine: EngineDns | undefined,
+  ): Promise<Attachment> {
     const nameServer = nodeAddress(this.#site.subnet);
     const path = join(this.#files, task);
     const machine = await readFile("/etc/resolv.conf", "utf8").catch(() => "");
-    const wanted = resolvConf(nameServer, options, machine);
+    const wanted = resolvConf(nameServer, options, machine, engine);
     // A container must be able to start again while the disk is full.
     if ((await readFile(path, "utf8").catch(() => "")) !== wanted) {
       await mkdir(this.#files, { recursive: true });

@@ -15,6 +15,7 @@ import type { Effect, NodeInput } from "../core/effect.ts";
 import { Repeated } from "../repeated.ts";
 import { hasProgram } from "./command.ts";
 import { DataPlane } from "./data-plane.ts";
+import { EngineSettingsReader } from "./engine-settings.ts";
 import { checkFirewall } from "./firewall/firewall.ts";
 import { dismantle, markTunnel, removeLeftovers } from "./leftovers.ts";
 import { PendingRows } from "./pending-rows.ts";
@@ -79,6 +80,7 @@ export class Overlay {
   readonly #tag: string;
   readonly #folder: string;
   readonly #port: number;
+  readonly #engineSettings: EngineSettingsReader;
   readonly #pending: PendingRows = new PendingRows();
   /** The directory and the firewall change only here, one step after the other. */
   readonly #rounds: Repeated = new Repeated(() => this.#round());
@@ -102,6 +104,7 @@ export class Overlay {
 
   constructor(parts: OverlayParts) {
     this.#parts = parts;
+    this.#engineSettings = new EngineSettingsReader(parts.log);
     this.#tag = tagOf(parts.node);
     this.#folder = join(parts.dataDir, "overlay", this.#tag);
     this.#port = tunnelPort(parts.settings.listen);
@@ -136,6 +139,8 @@ export class Overlay {
     this.#bridges = null;
     if (engine?.kind !== "there") return;
     this.#isEngineUnfit = this.#standing.kind === "on" && engineObstacle(engine) !== null;
+    if (settingsObstacle(this.#parts.settings) === null && engineObstacle(engine) === null)
+      await this.#readEngineSettings();
     const { Bridges } = await import("../../runtime/docker/bridges.ts");
     if (this.#engine === engine) this.#bridges = new Bridges(engine.address, this.#parts.node);
     // An engine that starts puts its own rules before ours.
@@ -172,6 +177,7 @@ export class Overlay {
    */
   async prepare(container: ContainerSpec): Promise<Attachment | undefined> {
     const { address, slot, task } = container;
+    if (address !== undefined) await this.#readEngineSettings();
     if (this.#host !== null) await this.#rounds.now();
     await this.#plane?.synced();
     if (address === undefined) return undefined;
@@ -184,7 +190,7 @@ export class Overlay {
       const isNew = await plane.attachments.ensureBridge(bridges);
       if (isNew || plane.firewall.isBound(address)) await this.#bindLinks();
       if (plane.error !== null) throw new Error(plane.error);
-      return await plane.attachments.provide(container);
+      return await plane.attachments.provide(container, this.#engineSettings.dns);
     } catch (error) {
       const message = `The node cannot connect ${slot} to the overlay: ${messageOf(error)}`;
       const hint = "Run `orch node inspect` for that node.";
@@ -268,6 +274,12 @@ export class Overlay {
     );
   }
 
+  async #readEngineSettings(): Promise<void> {
+    const engine = this.#engine;
+    if (engine?.kind === "there" && engine.address.kind === "socket")
+      await this.#engineSettings.refresh(engine.address.path);
+  }
+
   #bindLinks(): Promise<void> {
     this.#hasNewLinks = true;
     return this.#rounds.now();
@@ -328,6 +340,7 @@ export class Overlay {
     if (isDue && this.#standing.kind === "off") this.#stand(await this.#examine());
     await this.#followSite();
     const plane = this.#plane;
+    plane?.agent.useEngineDns(this.#engineSettings.dns);
     await plane?.sync(changed);
     void this.#confirm(plane, revision);
     if (this.#hasNewLinks) {

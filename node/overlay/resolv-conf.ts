@@ -1,14 +1,23 @@
 import type { ContainerSpec } from "../../runtime/engine.ts";
 
+/** The DNS settings of the engine. An empty list means that it has none of that kind. */
+export interface EngineDns {
+  readonly servers: readonly string[];
+  readonly search: readonly string[];
+  readonly options: readonly string[];
+}
+
 /**
  * Returns the /etc/resolv.conf of a container. As in Docker, the search domains and options come
- * from the service, or else from `machine`, the content of the machine's own file.
+ * from the service, or else from the engine, or else from `machine`, the machine's own file.
  */
 export function resolvConf(
   nameServer: string,
-  { dnsSearch, dnsOpt }: Pick<ContainerSpec["options"], "dnsSearch" | "dnsOpt">,
+  service: Pick<ContainerSpec["options"], "dnsSearch" | "dnsOpt">,
   machine: string,
+  engine?: EngineDns,
 ): string {
+  const { dnsSearch = ifAny(engine?.search), dnsOpt = ifAny(engine?.options) } = service;
   const lines = machine.split("\n").map((line) => line.trim().split(/\s+/));
   const wordsOf = (...keys: readonly string[]): string[][] =>
     lines.filter(([key = ""]) => keys.includes(key)).map((words) => words.slice(1));
@@ -27,6 +36,10 @@ export function resolvConf(
     `options ${[...options, ...(options.some(isNdots) ? [] : ["ndots:0"])].join(" ")}`,
     "",
   ].join("\n");
+}
+
+export function ifAny(list: readonly string[] | undefined): readonly string[] | undefined {
+  return list?.length === 0 ? undefined : list;
 }
 
 function isNdots(option: string): boolean {

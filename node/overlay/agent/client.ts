@@ -6,6 +6,7 @@ import { Renewal } from "../../../runtime/daemon/renewal.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Changed, Directory, Replaced } from "../../../state/overlay/directory.ts";
+import type { EngineDns } from "../resolv-conf.ts";
 import type { Site } from "../site.ts";
 import { hasLastingConnection } from "./displace.ts";
 import { Link } from "./link.ts";
@@ -35,6 +36,8 @@ export class Agent {
   #displacing: Promise<unknown> = Promise.resolve();
   #link: Link | null = null;
   #silent: readonly NodeId[] = [];
+  #engineDns: EngineDns | undefined;
+  #sentDns: EngineDns | undefined;
   #held: ReadonlySet<string> = new Set();
   #refused: ReadonlyMap<string, string> = new Map();
   #isClosed = false;
@@ -59,6 +62,11 @@ export class Agent {
     return this.#refused;
   }
 
+  /** The process gets the settings with the next `sync`. */
+  useEngineDns(dns: EngineDns | undefined): void {
+    this.#engineDns = dns;
+  }
+
   /**
    * Resolves when the process has the rows and has tried the ports. If `changed` is null, it gets
    * all rows. Throws an Error if the process or its name server cannot start.
@@ -67,7 +75,8 @@ export class Agent {
     const before = this.#silent;
     this.#silent = [...silent].toSorted();
     const hasNoRows = changed?.services.length === 0 && changed.endpoints.length === 0;
-    if (hasNoRows && same(before, this.#silent) && this.#link?.isOpen === true) return;
+    const isSame = same(before, this.#silent) && this.#sentDns === this.#engineDns;
+    if (hasNoRows && isSame && this.#link?.isOpen === true) return;
     await this.#displacing;
     if (await this.#sendRows(changed)) return;
     const isFirst = this.#link === null;
@@ -142,6 +151,7 @@ export class Agent {
   /** Returns whether the process has answered. */
   async #sendRows(changed: Changed | null): Promise<boolean> {
     if (this.#link === null) return false;
+    this.#sentDns = this.#engineDns;
     const reply = await this.#link.ask(this.#rows(changed));
     if (reply?.error !== undefined) throw new Error(reply.error);
     return reply !== null;
@@ -155,7 +165,8 @@ export class Agent {
       services: changeOf(directory.services, changed?.services, ({ key }) => key),
       endpoints: changeOf(directory.endpoints, changed?.endpoints, ({ task }) => task),
     };
-    return { kind: "rows", change, full: changed === null, silent: this.#silent };
+    const [silent, engineDns] = [this.#silent, this.#engineDns];
+    return { kind: "rows", change, full: changed === null, silent, engineDns };
   }
 
   #takePorts({ held, refused }: PortReport): void {

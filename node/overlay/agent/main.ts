@@ -64,6 +64,7 @@ function learn(rows: Rows): Changed {
   const changed = directory.apply(rows.change, rows.full);
   silent = new Set(rows.silent);
   names.follow(changed, silent);
+  nameServer.engineDns = rows.engineDns ?? nameServer.engineDns;
   return changed;
 }
 
@@ -111,9 +112,8 @@ async function open(inheritance: Inheritance | null): Promise<void> {
 
 function state(): Inheritance {
   const change = directory.whole();
-  return {
-    rows: change === null ? null : { kind: "rows", change, full: true, silent: [...silent] },
-  };
+  const local = { silent: [...silent], engineDns: nameServer.engineDns };
+  return { rows: change === null ? null : { kind: "rows", change, full: true, ...local } };
 }
 
 function retire(): void {

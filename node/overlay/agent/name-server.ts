@@ -6,6 +6,7 @@ import { isInRange } from "../../../lib/ip-range.ts";
 import { nodeAddress } from "../../../state/overlay/addresses.ts";
 import type { Names } from "../../../state/overlay/names.ts";
 import type { EndpointRow } from "../../../state/overlay/rows.ts";
+import { type EngineDns, ifAny } from "../resolv-conf.ts";
 import { NAME_SERVER_PORT, type Site } from "../site.ts";
 import { CODES, framed, framesOf, type Query, readQuery, writeAnswer } from "./dns-message.ts";
 import { FairQueue } from "./fair-queue.ts";
@@ -42,6 +43,8 @@ interface Account {
 
 /** Answers the lookups of one node's containers, over UDP and TCP. */
 export class NameServer {
+  /** These come before the machine's settings, and after those of a service. */
+  engineDns: EngineDns | undefined;
   readonly #site: Site;
   readonly #names: Names;
   readonly #upstream: Upstream = new Upstream();
@@ -158,7 +161,8 @@ export class NameServer {
     if (addresses === null) {
       // After an empty answer for `db`, a resolver appends its search domains. The caller did not
       // mean the outside host `db.corp.example`, so it gets an empty answer again.
-      const isSearch = (caller.searchDomains?.map(plainName) ?? this.#machine.search).some(
+      const domains = caller.searchDomains ?? ifAny(this.engineDns?.search);
+      const isSearch = (domains?.map(plainName) ?? this.#machine.search).some(
         (domain) =>
           asked.endsWith(`.${domain}`) &&
           empty.some((questions) => questions.has(asked.slice(0, -domain.length - 1))),
@@ -196,7 +200,7 @@ export class NameServer {
     const { name, type } = query.question;
     const isShort = !name.includes(".") && (type === "A" || type === "AAAA");
     const own = caller.resolvers.filter((server) => this.#mayAsk(caller, server));
-    const servers = own.length > 0 ? own : this.#machine.servers;
+    const servers = ifAny(own) ?? ifAny(this.engineDns?.servers) ?? this.#machine.servers;
     account.forwards += 1;
     const answer = await this.#upstream
       .ask(query, servers, isShort ? SHORT_NAME_MS : FORWARD_MS)

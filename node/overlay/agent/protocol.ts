@@ -2,6 +2,7 @@ import type { Socket } from "node:net";
 import { LineDecoder } from "../../../lib/line-buffer.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { OverlayChange } from "../../../state/overlay/rows.ts";
+import type { EngineDns } from "../resolv-conf.ts";
 
 /*
  * A node and its agent exchange lines of JSON over a Unix socket. The lines are not checked,
@@ -21,6 +22,8 @@ export interface Rows {
   readonly change: OverlayChange;
   readonly full: boolean;
   readonly silent: readonly NodeId[];
+  /** Absent if the node does not know them. The agent then keeps what it has. */
+  readonly engineDns?: EngineDns | undefined;
 }
 
 /** A running agent that knows no handover, and the ports that it holds. */
