@@ -1,10 +1,11 @@
 import { expect, test } from "vitest";
+import type { NetworkSpec } from "../../state/spec.ts";
 import { jobSpec, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { overlayShop } from "../../test/fixtures/overlay-shop.ts";
 import { failed } from "../core/views/check-step.ts";
 import { listNetworks } from "../core/views/overlay.ts";
 import { findPath } from "../core/views/path.ts";
-import { checkPaths, externalWarnings } from "./network-checks.ts";
+import { changeWarnings, checkPaths, externalWarnings } from "./network-checks.ts";
 import { pathSchema } from "./overlay-schemas.ts";
 
 const { state } = overlayShop();
@@ -29,4 +30,24 @@ test.each([
     read: async () => ({ body: list.kind === "ok" && list.body, headers: {} }),
   });
   expect(warnings[0]?.hint ?? "").toMatch(hint);
+});
+
+const pool = (subnet: string) => ({ ipam: { pools: [{ subnet }] } });
+test.for<readonly [Partial<NetworkSpec>, Partial<NetworkSpec>, boolean, string | null]>([
+  [pool("172.20.0.0/24"), pool("172.21.0.0/24"), true, "ipam"],
+  [{ hasIpv6: true }, { hasIpv6: true, isInternal: true }, true, "internal"],
+  [{ isInternal: true }, { driverOptions: { a: "b" } }, false, "driver_opts and internal"],
+  [{}, { isInternal: true }, true, null],
+  [{}, pool("172.20.0.0/24"), true, null],
+  [pool("172.20.0.0/24"), { ...pool("172.20.0.0/24"), aliases: ["a"] }, false, null],
+  [{}, { isInternal: true, engineName: "new" }, false, null],
+])("a change from %j to %j (overlay: %s) warns about %s", async ([was, is, isIn, keys]) => {
+  const overlay = isIn ? { overlay: { address: "10.192.0.1", ports: [] } } : {};
+  const old = serviceSpec("db", { networks: [{ name: "n", ...was }], ...overlay });
+  const next = serviceSpec("db", { networks: [{ name: "n", ...is }] });
+  const warnings = await changeWarnings(jobSpec("j", next), {
+    read: async () => ({ body: { spec: jobSpec("j", old) }, headers: {} }),
+  });
+  const named = warnings.map(({ message }) => /change of (.+) has no effect/.exec(message)?.[1]);
+  expect(named).toEqual(keys === null ? [] : [keys]);
 });

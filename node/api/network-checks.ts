@@ -1,8 +1,11 @@
 import { z } from "zod";
+import { OrchError } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import { listInWords } from "../../lib/words.ts";
-import { networkKey, networksOf } from "../../state/overlay/networks.ts";
-import type { JobSpec } from "../../state/spec.ts";
+import { same } from "../../state/equal.ts";
+import { needsEngine, networkKey, networksOf } from "../../state/overlay/networks.ts";
+import { jobSpecSchema } from "../../state/schemas/job.ts";
+import type { JobSpec, NetworkSpec } from "../../state/spec.ts";
 import type {
   CheckStepView,
   NetworkCheckView,
@@ -59,4 +62,49 @@ export async function externalWarnings(
     const hint = `${didYouMean(key, known, "orch network ls")} Ignore this if other jobs join it later, or if it is a network of the engine.`;
     return { file: "", line: 0, column: 0, path: `networks.${name}`, message, hint };
   });
+}
+
+/** The settings that an engine takes only when it creates a network, with their keys in a file. */
+const FIXED_SETTINGS = [
+  ["driver", "driver"],
+  ["driverOptions", "driver_opts"],
+  ["isInternal", "internal"],
+  ["ipam", "ipam"],
+  ["hasIpv4", "enable_ipv4"],
+  ["hasIpv6", "enable_ipv6"],
+  ["labels", "labels"],
+] as const;
+
+/** Warns about each network of an engine whose settings differ from the job's present ones. */
+export async function changeWarnings(
+  spec: JobSpec,
+  cluster: Pick<Cluster, "read">,
+): Promise<readonly ProblemView[]> {
+  const { name: job } = spec;
+  if (spec.services.every((service) => networksOf(service).length === 0)) return [];
+  const read = await cluster.read({ kind: "job-spec", job }).catch((error: unknown) => {
+    if (error instanceof OrchError && error.fault.code === "not-found") return null;
+    throw error;
+  });
+  const old = z.object({ spec: jobSpecSchema }).safeParse(read?.body).data?.spec;
+  if (old === undefined) return [];
+  const isInOverlay = old.services.some(({ overlay }) => overlay !== undefined);
+  const before = engineNetworks(old, isInOverlay);
+  return [...engineNetworks(spec, isInOverlay)].flatMap(([key, network]) => {
+    const was = before.get(key) ?? network;
+    const changed = FIXED_SETTINGS.filter(([field]) => !same(was[field], network[field]));
+    if (changed.length === 0) return [];
+    const keys = listInWords(changed.map(([, word]) => word));
+    const message = `the change of ${keys} has no effect on nodes that already have the network ${key}, because an engine cannot change a network`;
+    const hint = `To apply it, run \`orch job rm --force ${job}\` and then the file again. Named volumes stay.`;
+    return { file: "", line: 0, column: 0, path: `networks.${network.name}`, message, hint };
+  });
+}
+
+/** The networks that orch creates on an engine for a job, by `networkKey`. */
+function engineNetworks(spec: JobSpec, isInOverlay: boolean): ReadonlyMap<string, NetworkSpec> {
+  const networks = spec.services
+    .flatMap(networksOf)
+    .filter((network) => network.isExternal !== true && (!isInOverlay || needsEngine(network)));
+  return new Map(networks.map((network) => [networkKey(spec.name, network), network]));
 }

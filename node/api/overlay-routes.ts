@@ -8,7 +8,7 @@ import { portNumberSchema } from "../../state/schemas/service.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import type { ProblemView } from "../core/views/types.ts";
 import { json, NO_BODY, type Route, route, type Cluster } from "./call.ts";
-import { checkPaths, externalWarnings } from "./network-checks.ts";
+import { changeWarnings, checkPaths, externalWarnings } from "./network-checks.ts";
 import { pathSchema, proxiedSchema } from "./overlay-schemas.ts";
 import { NAME_SCHEMA, NO_PARAMS, READ_QUERY, readRoute } from "./plain-routes.ts";
 import { nodeSchema } from "./schemas.ts";
@@ -121,7 +121,11 @@ export async function checkNetworking(
   cluster: Cluster,
 ): Promise<readonly ProblemView[]> {
   const unchecked = await checkPorts(spec, cluster);
-  return [...(await externalWarnings(spec, cluster)), ...traefikWarnings(spec), ...unchecked];
+  const networks = await Promise.all([
+    externalWarnings(spec, cluster),
+    changeWarnings(spec, cluster),
+  ]);
+  return [...networks.flat(), ...traefikWarnings(spec), ...unchecked];
 }
 
 /** Throws OrchError `conflict` if a program has a port of the job. Warns about silent nodes. */
