@@ -70,5 +70,10 @@ function childrenOf(field: Field | null): readonly Named[] {
 function addressesIn(field: Field | null): readonly Named[] {
   if (field?.tree.kind !== "scalar")
     return childrenOf(field).flatMap(([, child]) => addressesIn(child));
-  return (String(field.tree.value).match(ADDRESS) ?? []).map((address) => [address, field]);
+  return addressesInText(String(field.tree.value)).map((address) => [address, field]);
+}
+
+/** The IPv4 addresses in a text that may show that it relies on a subnet. */
+export function addressesInText(text: string): readonly string[] {
+  return text.match(ADDRESS) ?? [];
 }

@@ -1,10 +1,13 @@
 import { z } from "zod";
 import { VOLUME_DRIVER } from "../names.ts";
 import { countSchema } from "./ids.ts";
+import { since } from "./levels.ts";
 import { keySchema, textSchema as text } from "./options.ts";
 
 /** The engine's option for the name of a container's network interface. */
 export const INTERFACE_OPTION = "com.docker.network.endpoint.ifname";
+
+export const MAX_IGNORED_SUBNETS = 16;
 
 /** A name that Docker accepts for a network. */
 const engineName = z
@@ -68,7 +71,11 @@ export const networkSchema = z.strictObject({
 /** What a user says about a new network. */
 export const newNetworkSchema = networkSchema
   .pick({ isInternal: true, isAttachable: true, driverOptions: true, labels: true })
-  .extend({ name: engineName });
+  .extend({
+    name: engineName,
+    /** The subnets that the user has asked for. No task gets an address from them. */
+    ignoredSubnets: since(2, z.array(address).max(MAX_IGNORED_SUBNETS).optional()),
+  });
 
 /** A network that a user has created. It exists even while no service joins it. */
 export const networkRecordSchema = newNetworkSchema.extend({

@@ -43,7 +43,7 @@ export const NETWORK: readonly Step[] = [
   fails("docker network create -d overlay front"),
   fails("docker network create -d overlay host"),
   fails("docker network create -d overlay 'bad name'"),
-  refused("docker network create -d overlay --subnet 10.9.0.0/24 fixed && docker network rm fixed"),
+  works("docker network create -d overlay --subnet 10.9.0.0/24 fixed && docker network rm fixed"),
   refused("docker network create -d overlay --ingress second"),
   works("docker network ls", known.OWN_BRIDGE),
   works("docker network ls --no-trunc --filter driver=overlay"),

@@ -1,5 +1,7 @@
 import { z } from "zod";
+import { parseBlock } from "../../../../lib/ip-range.ts";
 import type { CommandOf } from "../../../../state/command.ts";
+import { MAX_IGNORED_SUBNETS } from "../../../../state/schemas/network.ts";
 import { rpcError, unsupported } from "../errors.ts";
 import { struct } from "../spec/shape.ts";
 import { flag, text, textMap } from "./writes.ts";
@@ -63,24 +65,6 @@ const REFUSALS: readonly (readonly [
   ],
   [({ EnableIPv4 }) => !EnableIPv4, "an overlay network without EnableIPv4", ONE_RANGE, LEAVE_OUT],
   [
-    ({ IPAM }) => IPAM?.Config.some((pool) => Object.values(pool).join("") !== "") === true,
-    "IPAM.Config (--subnet, ipam) in an overlay network",
-    ONE_RANGE,
-    "Leave it out. `docker network inspect ingress` shows the range of all addresses.",
-  ],
-  [
-    ({ IPAM }) => !["", "default"].includes(IPAM?.Driver ?? ""),
-    "IPAM.Driver in an overlay network",
-    ONE_RANGE,
-    LEAVE_OUT,
-  ],
-  [
-    ({ IPAM }) => Object.keys(IPAM?.Options ?? {}).length > 0,
-    "IPAM.Options in an overlay network",
-    ONE_RANGE,
-    LEAVE_OUT,
-  ],
-  [
     ({ Options }) => VXLAN_IDS in Options,
     `the option ${VXLAN_IDS}`,
     "it uses WireGuard instead of VXLAN",
@@ -103,6 +87,12 @@ export function readNetwork(body: Body): {
     throw rpcError("InvalidArgument", "name must be valid as a DNS name component");
   if (name.length > 63) throw rpcError("InvalidArgument", "name must be 63 characters or fewer");
   for (const [isAsked, ...words] of REFUSALS) if (isAsked(body)) throw unsupported(...words);
+  const { Driver = "", Options = {}, Config = [] } = body.IPAM ?? {};
+  const asked = [Driver === "default" ? "" : Driver, ...Object.keys(Options)];
+  const hasIpam = [...asked, ...Config.flatMap((pool) => Object.values(pool))].join("") !== "";
+  const ignoredSubnets = Config.map(({ Subnet }) => Subnet)
+    .filter((subnet) => parseBlock(subnet) !== null)
+    .slice(0, MAX_IGNORED_SUBNETS);
   return {
     network: {
       name,
@@ -110,10 +100,13 @@ export function readNetwork(body: Body): {
       driverOptions,
       ...(body.Internal ? { isInternal: true } : {}),
       ...(body.Attachable ? { isAttachable: true } : {}),
+      ...(ignoredSubnets.length > 0 ? { ignoredSubnets } : {}),
     },
-    warning:
-      MTU in driverOptions
-        ? `${MTU} has no effect, because all networks have the MTU of orch's tunnel`
-        : "",
+    warning: [
+      ...(hasIpam ? [`IPAM (--subnet, ipam) is ignored, because ${ONE_RANGE}`] : []),
+      ...(MTU in driverOptions
+        ? [`${MTU} has no effect, because all networks have the MTU of orch's tunnel`]
+        : []),
+    ].join(". "),
   };
 }

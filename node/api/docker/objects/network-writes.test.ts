@@ -50,7 +50,6 @@ test.each([
 
 test.each([
   [CREATE, { ...BACK, Name: "new", IPAM: { Driver: "default", Config: [{}] } }, 201],
-  [CREATE, { ...BACK, Name: "new", IPAM: { Config: [{ Subnet: "10.1.0.0/24" }] } }, 501],
   [CREATE, { Name: "new", Driver: "macvlan", Scope: "swarm" }, 501],
   [CREATE, { Name: "new" }, 0],
   [CREATE, { Name: "back" }, 409],
@@ -68,6 +67,24 @@ test.each([
   [`DELETE /networks/${"x".repeat(25)}`, null, 404],
 ])("%s with %j gets the status %i", async (line, body, status) => {
   expect(await send(await shop(), line, body, { engine })).toMatchObject({ status });
+});
+
+test("a subnet is ignored with a warning, and a service that relies on it is refused", async () => {
+  const cluster = new TestCluster();
+  const IPAM = { Config: [{ Subnet: "10.1.0.0/24" }] };
+  const created = await send(cluster, CREATE, { ...BACK, IPAM });
+  expect(created.body.Warning).toMatch(/IPAM .* is ignored/);
+  const deploy = (Env: string[]): ReturnType<typeof send> => {
+    const TaskTemplate = { ContainerSpec: { Image: "a:1", Env }, Networks: [{ Target: "back" }] };
+    return send(cluster, "POST /services/create", { Name: "web", TaskTemplate });
+  };
+  const refused = await deploy(["TRUSTED=10.1.0.0/24"]);
+  expect([refused.status, refused.body.message]).toEqual([
+    501,
+    expect.stringContaining("10.1.0.0"),
+  ]);
+  const { body } = await deploy(["DB=10.2.0.5"]);
+  expect(body.Warnings).toEqual([expect.stringContaining("subnet of the network back is ignored")]);
 });
 
 test("one of two clients creates a network, and gets its id", async () => {

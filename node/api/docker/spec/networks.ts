@@ -1,3 +1,5 @@
+import { addressesInText } from "../../../../compose/job/overlay-subnets.ts";
+import { isInRange } from "../../../../lib/ip-range.ts";
 import { isIngress, networkKey } from "../../../../state/overlay/networks.ts";
 import { duplicateOf } from "../../../../state/schemas/service.ts";
 import type { NetworkSpec, ServiceSpec } from "../../../../state/spec.ts";
@@ -52,6 +54,22 @@ function readNetworks(attachments: DockerTask["Networks"], context: Context): Fi
     endpointOptions: attachment.DriverOpts,
   }));
   return { networks: networks.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
+}
+
+/** As for a Compose file, an ignored subnet gets a warning, and relying on it is refused. */
+export function checkSubnets(spec: DockerSpec, { references, refuse, warn }: Context): void {
+  const why = "each container of an overlay gets its address from the subnet of its node";
+  for (const { Target: name } of spec.TaskTemplate.Networks ?? []) {
+    const subnets = references.networks(name).find((each) => each.name === name)?.ignoredSubnets;
+    if (subnets === undefined) continue;
+    warn(`The subnet of the network ${name} is ignored, because ${why}`);
+    const used = addressesInText(
+      JSON.stringify([spec.Labels, spec.TaskTemplate.ContainerSpec]),
+    ).find((address) => subnets.some((subnet) => isInRange(address, subnet)));
+    if (used === undefined) continue;
+    const what = `the address ${used} in the subnet of the network ${name}`;
+    refuse(unsupported(what, why, "Use service names instead of addresses."));
+  }
 }
 
 function networkOf({ Target: key }: Attachment, { job, references, old }: Context): NetworkSpec {

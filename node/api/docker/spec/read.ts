@@ -20,6 +20,7 @@ import { isAlike, merge } from "./merge.ts";
 import { identityIn, MAX_NAME, newIdentity } from "./names.ts";
 import { withNewerFields } from "./newer-fields.ts";
 import type { References } from "./references.ts";
+import { checkSubnets } from "./networks.ts";
 import { REFUSED, templateRefusals } from "./refused.ts";
 import type { Context, Fields } from "./row.ts";
 import { typeOf } from "./service.ts";
@@ -170,6 +171,7 @@ function translate(spec: DockerSpec, given: Omit<Context, "refuse" | "warn">): T
     refuse: (error) => refusals.push(error),
     warn: (text) => warnings.push(text),
   };
+  checkSubnets(spec, context);
   const parts = new Map(TABLE.map(({ path, read }) => [path, read(spec, context)]));
   let fields = USUAL;
   for (const part of parts.values()) {

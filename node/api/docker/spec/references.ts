@@ -22,6 +22,7 @@ interface Reference {
 export interface NetworkReference extends Reference {
   /** What each service that joins the network must know about it. */
   readonly settings?: Omit<NetworkSpec, "name">;
+  readonly ignoredSubnets?: readonly string[] | undefined;
   /** The job whose Compose file declares the network. Absent if a user has created it. */
   readonly job?: string | undefined;
 }
@@ -94,6 +95,7 @@ function networkReference(entry: NetworkEntry): NetworkReference {
       id,
       name,
       settings: { isInternal: record.isInternal, isAttachable: record.isAttachable },
+      ignoredSubnets: record.ignoredSubnets,
     };
   const owner = entry.members.find(({ network }) => network.isExternal !== true);
   if (owner === undefined) return { id, name, settings: { isExternal: true } };
