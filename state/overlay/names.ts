@@ -124,7 +124,7 @@ export class Names {
       .map(({ address }) => address);
   }
 
-  /** Leaves out the other tasks of the caller's slot, because some servers bind to all addresses. */
+  /** Leaves out the rest of the caller's slot, because some servers bind to all addresses. */
   #ownFirst(caller: EndpointRow, rows: readonly EndpointRow[]): readonly string[] {
     const others = rows.filter((row) => row.service !== caller.service || row.slot !== caller.slot);
     // The caller counts, so that the others are a last resort only if it is not ready either.

@@ -100,16 +100,18 @@ function answeringNodes(host: string): Promise<string> {
 test("a published port prefers the local task, and only healthy tasks get connections", async () => {
   const healthcheck = { test: "test ! -e /tmp/ill", interval: "1s", retries: 1 };
   await one.run("pair", {
-    services: { web: serverOnEach(2, 9000, { ports: ["8083:80"], healthcheck }) },
+    services: { web: serverOnEach(2, 9000, { ports: ["8083:80"], healthcheck }), app: server(two) },
   });
   const pair = await machines.containers("pair.web", 2);
   for (const { host, name } of [one, two]) await expect.poll(() => answeringNodes(host)).toBe(name);
   const spread = "for n in $(seq 20); do wget -qO- web; done | cut -d' ' -f3 | sort -u";
-  await expect.poll(() => pair[0]?.sh(spread)).toBe("m1\nm2");
+  const app = await machines.container("pair.app");
+  await expect.poll(() => app.sh(spread)).toBe("m1\nm2");
   await pair[1]?.sh("touch /tmp/ill");
   await expect.poll(() => pair[0]?.lookup("tasks.web")).toEqual([pair[0]?.address]);
   await expect.poll(() => answeringNodes(two.host)).toBe("m1");
-  await one.sh("orch stop pair");
+  await expect.poll(() => app.sh(spread)).toBe("m1");
+  await one.sh("orch stop pair --yes");
 });
 
 test("another job joins an external network, and dnsrr gives the addresses of its tasks", async () => {
@@ -138,6 +140,67 @@ test("a fixed address is kept on a bridge, and refused with `driver: overlay`", 
   const caller = await machines.container("fixed.web");
   for (const host of ["172.29.0.9", "db"])
     await expect.poll(() => caller.fetch(host)).toContain("fixed.db");
+});
+
+test("a change of a network that the engine already has gets a warning", async () => {
+  const ipam = { config: [{ subnet: "172.28.0.0/24" }] };
+  const services = { db: server(two) };
+  await one.put("changed", { services, networks: { default: { ipam } } });
+  const file = JSON.stringify({ services, networks: { default: { ipam, internal: true } } });
+  const output = await one.sh("orch run --no-wait --name changed - 2>&1", file);
+  expect(output).toContain("the change of internal has no effect");
+});
+
+/** A command that serves the page only at these names, on the ports from 80 on. */
+function listeningOn(...names: readonly string[]): readonly string[] {
+  const relays = names.map(
+    (name, i) => `socat TCP4-LISTEN:${80 + i},bind=${name},fork TCP4:127.0.0.1:8000 &`,
+  );
+  return ["sh", "-c", `${relays.join(" ")} exec httpd -f -p 127.0.0.1:8000 -h /www`];
+}
+
+test("replicas listen on each name of their service, and others reach all of them", async () => {
+  await one.run("bound", {
+    services: {
+      own: serverOnEach(2, 9001, {
+        command: listeningOn("own", "nick", "own.bound", "bound_own"),
+        networks: { default: { aliases: ["nick"] } },
+      }),
+      single: server(two, { command: listeningOn("box"), container_name: "box" }),
+    },
+  });
+  const single = await machines.container("bound.single");
+  for (const port of [80, 81, 82, 83]) {
+    const spread = `for n in $(seq 20); do wget -qO- own:${port}; done | cut -d' ' -f3 | sort -u`;
+    await expect.poll(() => single.sh(spread)).toBe("m1\nm2");
+  }
+  const replicas = await machines.containers("bound.own", 2);
+  const addresses = replicas.map(({ address }) => address).toSorted();
+  await expect.poll(() => replicas[0]?.lookup("own")).toEqual(addresses);
+  expect(await replicas[0]?.fetch("box")).toContain("bound.single");
+});
+
+test("a healthy task calls a starting one by each of its names", async () => {
+  const healthcheck = { test: "false", interval: "1s", start_period: "5m" };
+  await one.put("back", {
+    services: { member: server(two, { healthcheck }) },
+    networks: { default: { name: "shop_default", external: true } },
+  });
+  for (const name of ["member", "tasks.member", "1.member", "back-member-1"])
+    await expect.poll(() => web.fetch(name), { timeout: 60_000 }).toContain("back.member");
+});
+
+test("a stopping app reaches its database, which has the same address when it returns", async () => {
+  const script = "trap 'sleep 2; wget -qO- db; exit' TERM; echo up; while :; do sleep 0.2; done";
+  const app = { command: ["sh", "-c", script], stop_signal: "SIGTERM", depends_on: ["db"] };
+  const file = { services: { db: server(two), app: server(one, app) } };
+  await one.run("last", file);
+  const before = await (await machines.container("last.app")).lookup("db");
+  await one.sh("orch stop last --yes");
+  await expect.poll(() => one.sh("orch logs last.app")).toContain("last.db on m2");
+  await one.sh("orch job rm last");
+  await expect.poll(() => one.put("last", file).then(() => "accepted")).toBe("accepted");
+  expect(await (await machines.container("last.app")).lookup("db")).toEqual(before);
 });
 
 test("a sidecar has the network of its service, and a process gets variables", async () => {
@@ -194,4 +257,33 @@ test("1,000 services have their own addresses, and refuse at once without a task
   expect(await web.sh(script)).toBe("1000");
   await expect(web.fetch("s1000")).rejects.toThrow(/refused/);
   expect(await web.fetch("db")).toContain("shop.db");
+});
+
+test("tasks get the DNS settings of their engine, also after its restart", async () => {
+  const nameServer = client.host.replace(/\d+$/, "53");
+  const script = `
+    import { createSocket } from "node:dgram";
+    import { readQuery, writeAnswer } from "${import.meta.dirname}/../../node/overlay/agent/dns-message.ts";
+    const socket = createSocket("udp4").bind(53, "${nameServer}");
+    socket.on("message", (bytes, { port, address }) => {
+      const query = readQuery(bytes, false);
+      const isKnown = query.question.name === "wiki.corp.test";
+      const records = isKnown ? [{ ...query.question, type: "A", data: "${client.host}" }] : [];
+      socket.send(writeAnswer(query, isKnown ? 0 : 3, records), port, address);
+    });`;
+  await client.sh(`ip address add ${nameServer}/24 dev eth0; cat >names.mjs`, script);
+  await client.daemon("names", "node names.mjs");
+  await two.sh(
+    "cat >etc/daemon.json",
+    JSON.stringify({ "dns-opts": ["ndots:2"], ip: "127.0.0.1" }),
+  );
+  await two.end("engine", "TERM");
+  await two.startEngine(`--dns ${nameServer} --dns-search corp.test`);
+  await one.run("corp", { services: { app: server(two) } });
+  const app = await machines.container("corp.app");
+  expect(await app.sh("tail -n 2 /etc/resolv.conf")).toBe("search corp.test\noptions ndots:2");
+  expect(await app.lookup("wiki.corp.test")).toEqual([client.host]);
+  expect(await app.fetch("wiki")).toContain(`to ${two.host}`);
+  expect(two.log("node")).toContain("--publish 127.0.0.1");
+  expect(two.log("node")).not.toContain("DNS settings");
 });
