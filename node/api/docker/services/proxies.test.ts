@@ -50,3 +50,12 @@ test.each(["service", "system", "batch"] as const)(
     }
   },
 );
+
+test("a new proxy that looks for a Swarm on the engine's socket gets a warning", async () => {
+  const socket = "/var/run/docker.sock";
+  const Mounts = [{ Type: "bind", Source: socket, Target: socket }];
+  const ContainerSpec = { Image: "traefik", Args: ["--providers.swarm"], Mounts };
+  const body = { Name: "edge", TaskTemplate: { ContainerSpec } };
+  const answer = await dockerRequest(new RollingCluster({}), "POST /services/create", body);
+  expect(answer.body.Warnings).toEqual([expect.stringContaining("orch.docker-api: swarm")]);
+});

@@ -12,6 +12,7 @@ import type { UserCommand } from "../../../core/request.ts";
 import type { Resolution } from "../../backend.ts";
 import type { ClusterReply } from "../../call.ts";
 import { checkPorts } from "../../overlay-routes.ts";
+import { proxyWarnings } from "../../proxy-warnings.ts";
 import { serviceEntries, type ServiceEntry, servicesIn } from "../catalog.ts";
 import {
   type DockerCall,
@@ -175,7 +176,8 @@ async function prepare(
     : { images: [], failures: [] };
   for (const { image, reason, hint } of failures)
     warnings.push(`The digest of ${image} was not found: ${reason}. ${hint}`.trim());
-  warnings.push(...remarks.map(({ message, hint }) => `${message}. ${hint}`));
+  const proxies = await proxyWarnings(spec, cluster);
+  warnings.push(...[...remarks, ...proxies].map(({ message, hint }) => `${message}. ${hint}`));
   return {
     command: {
       kind: "service-put",
