@@ -21,7 +21,7 @@ import { type NewVersion, pinFiles } from "./pins.ts";
 import { settlePaths } from "./relative-paths.ts";
 import { restoreData } from "./volumes.ts";
 import { joinOverlay, portConflict, withoutOverlay } from "./job-overlay.ts";
-import { checkImages, pinImages } from "./images.ts";
+import { checkImages, hasGotImage, pinImages } from "./images.ts";
 import { hasSameTasks } from "../service-change.ts";
 import { isBatch } from "../slots.ts";
 import { startRollouts } from "./rollout-start.ts";
@@ -69,7 +69,8 @@ export function applyJobPut(
     tables.putVolume(path, change, `the relative path ${path.name} stays on ${path.nodeName}`);
   // To submit a job again resumes its paused rollouts.
   const paused = old?.rollouts?.filter(({ state }) => state === "paused") ?? [];
-  if (old !== undefined && old.stopped.length + paused.length === 0 && same(old.spec, spec)) {
+  const isAtRest = old?.stopped.length === 0 && paused.length === 0;
+  if (isAtRest && same(old.spec, spec) && !hasGotImage(tables, old, times)) {
     // If a folder was moved, one submission with the job's name is enough. After that, the name can
     // be guessed again.
     const next = { ...old, ...times, origin: origin ?? old.origin };
