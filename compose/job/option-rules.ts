@@ -1,3 +1,4 @@
+import { isIpAddress } from "../../state/schemas/ip.ts";
 import type { NetworkSpec, ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { OPTION_KEYS } from "./options.ts";
@@ -44,6 +45,14 @@ function hasAddress({ ipv4Address, ipv6Address, macAddress }: NetworkSpec): bool
   return [ipv4Address, ipv6Address, macAddress].some((address) => address !== undefined);
 }
 
+function checkNameServers(reading: Reading, fields: Fields, servers: readonly string[]): void {
+  const field = fields.get("dns");
+  const others = servers.filter((server) => !isIpAddress(server));
+  if (field === undefined || others.length === 0) return;
+  const message = `only IP addresses can be name servers, so orch ignores ${others.join(", ")}`;
+  warn(reading, field, message, "Write the server's address, without a port.");
+}
+
 export function checkOptions(reading: Reading, fields: Fields, service: ServiceSpec): void {
   const { limits, options, ports, replicas } = service;
   const check = (key: string, isWrong: boolean, message: string, hint: string): void => {
@@ -81,6 +90,7 @@ export function checkOptions(reading: Reading, fields: Fields, service: ServiceS
     "must be at least the limit of memory, because it includes the memory",
     "Write mem_limit too. To allow no swap, use the same value.",
   );
+  checkNameServers(reading, fields, options.dns ?? []);
   const portsField = fields.get("ports");
   if (portsField === undefined || ports.length === 0) return;
   // Only the cluster knows whether the overlay publishes the other ports.

@@ -1,5 +1,6 @@
 import type { ContainerCreateOptions, HostConfig } from "dockerode";
 import type { Options, OptionValues } from "../../state/spec.ts";
+import { isIpAddress } from "../../state/schemas/ip.ts";
 import { CDI_DEVICE } from "../../state/schemas/options.ts";
 
 const MIB = 1024 * 1024;
@@ -8,8 +9,8 @@ const MIB = 1024 * 1024;
  * container could fill the disk of its node.
  */
 const LOG_BOUND = { "max-size": "10m", "max-file": "3" };
-/** The log driver that is used if a service names none. */
-const LOG_DRIVER = "json-file";
+/** The log driver that is used if neither the service nor the engine names another. */
+export const LOG_DRIVER = "json-file";
 
 /** Fields that the types of dockerode do not have yet. */
 interface NewFields {
@@ -73,7 +74,7 @@ const FIELDS: { readonly [Name in keyof OptionValues]: (value: OptionValues[Name
   preStop: () => ({}),
   macAddress: (MacAddress) => ({ MacAddress }),
   extraHosts: (ExtraHosts) => host({ ExtraHosts }),
-  dns: (servers) => host({ Dns: [...servers] }),
+  dns: (servers) => host({ Dns: servers.filter(isIpAddress) }),
   dnsSearch: (domains) => host({ DnsSearch: [...domains] }),
   dnsOpt: (options) => host({ DnsOptions: [...options] }),
   expose: (ports) => ({ ExposedPorts: Object.fromEntries(ports.flatMap(portsOf)) }),

@@ -16,7 +16,7 @@ import { notFound } from "../errors.ts";
 import { nameTerm, referenceSearch, type Search, stackSearch } from "../search.ts";
 import { byLabels, byValue, type Filter, filtersOf, isSet, matcher, pick } from "../select.ts";
 import { INGRESS, PREDEFINED, settingsOf, showNetwork, withPrefix } from "./network-shape.ts";
-import { addressOf } from "./node-shape.ts";
+import { ipAddressOf } from "./node-shape.ts";
 import { PASS } from "./writes.ts";
 
 /* Clients see the networks of the cluster together with the local networks of the node's engine. */
@@ -99,7 +99,7 @@ function usersOf(
       const node = task.node === null ? undefined : state.nodes.get(task.node);
       if (node === undefined || task.state !== "running") continue;
       const Name = `${name}.${isGlobal(spec) ? swarmNodeId(node.id) : task.slot}.${swarmTaskId(task)}`;
-      const IP = addressOf(node).host;
+      const IP = ipAddressOf(node);
       const IPv4Address = task.address === null ? "" : withPrefix(state, task.address);
       peers.set(node.id, { Name: node.name, IP });
       Tasks.push({ Name, EndpointID: "", EndpointIP: task.address ?? "", Info: { "Host IP": IP } });

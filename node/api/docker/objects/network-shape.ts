@@ -1,4 +1,5 @@
 import type { ClusterState } from "../../../../state/cluster.ts";
+import { isIpAddress, isIpSubnet } from "../../../../state/schemas/ip.ts";
 import type { NetworkSpec } from "../../../../state/spec.ts";
 import { swarmNetworkId } from "../../../../state/swarm/ids.ts";
 import { STACK_LABEL } from "../../../../state/swarm/names.ts";
@@ -50,11 +51,13 @@ function createdAt(state: ClusterState, entry: NetworkEntry): string {
 function poolsOf(state: ClusterState, { driver, ipam }: Settings): readonly object[] {
   if (ipam?.pools === undefined)
     return driver === undefined ? [{ Subnet: state.overlayRange }] : [];
-  return ipam.pools.map(({ subnet, ipRange, gateway, reserved }) => ({
-    Subnet: subnet,
-    IPRange: ipRange,
-    Gateway: gateway,
-    AuxiliaryAddresses: reserved,
+  // A file may have any text here. Since Docker 29, a client would refuse the whole answer for it.
+  return ipam.pools.map(({ subnet = "", ipRange = "", gateway = "", reserved }) => ({
+    Subnet: isIpSubnet(subnet) ? subnet : undefined,
+    IPRange: isIpSubnet(ipRange) ? ipRange : undefined,
+    Gateway: isIpAddress(gateway) ? gateway : undefined,
+    AuxiliaryAddresses:
+      reserved && Object.fromEntries(Object.entries(reserved).filter(([, ip]) => isIpAddress(ip))),
   }));
 }
 

@@ -15,6 +15,11 @@ export function addressOf({ addresses: [first = ""] }: Pick<NodeRecord, "address
   return { host, withPort: kind === "ip6" ? `[${host}]:${port}` : `${host}:${port}` };
 }
 
+/** A node's first IP address, for fields in which clients accept no name. Empty if it has none. */
+export function ipAddressOf({ addresses }: Pick<NodeRecord, "addresses">): string {
+  return addressOf({ addresses: addresses.filter((each) => each.startsWith("/ip")) }).host;
+}
+
 export function availabilityOf(node: NodeRecord): "active" | "pause" | "drain" {
   if (!node.mayWork || isEmptying(node)) return "drain";
   return node.availability === "cordoned" ? "pause" : "active";

@@ -2,6 +2,7 @@ import { DEFAULTS } from "../../../../compose/document/limits.ts";
 import { NO_CHECK } from "../../../../compose/job/health.ts";
 import { sortedRecord } from "../../../../compose/job/reading.ts";
 import { parseImage } from "../../../../state/image.ts";
+import { isIpAddress } from "../../../../state/schemas/ip.ts";
 import { imageSchema, MAX_RESTARTS } from "../../../../state/schemas/service.ts";
 import type { Options, ServiceSpec } from "../../../../state/spec.ts";
 import { stackLabels } from "../../../../state/swarm/names.ts";
@@ -79,15 +80,10 @@ export const CONTAINER_ROWS: Rows<Omit<DockerContainer, "Isolation">> = {
     show: ({ options }) => options.extraHosts?.map((host) => host.replace(/^(.*?):(.*)$/, "$2 $1")),
   },
   DNSConfig: {
-    read: (config) => ({
-      options: {
-        dns: wordsOf(config?.Nameservers),
-        dnsSearch: wordsOf(config?.Search),
-        dnsOpt: wordsOf(config?.Options),
-      },
-    }),
-    show: ({ options: { dns, dnsSearch, dnsOpt } }) =>
-      (dns ?? dnsSearch ?? dnsOpt) && { Nameservers: dns, Search: dnsSearch, Options: dnsOpt },
+    read: readDns,
+    // Since Docker 29, a client refuses the whole answer if a name server is not an address.
+    show: ({ options: { dns, dnsSearch: Search, dnsOpt: Options } }) =>
+      (dns ?? Search ?? Options) && { Nameservers: dns?.filter(isIpAddress), Search, Options },
   },
   Ulimits: {
     read: (limits) => {
@@ -153,6 +149,13 @@ function readEnvironment(lines: readonly string[] | undefined, { refuse }: Conte
   if (variables.delete("__proto__"))
     refuse(dockerError(400, "ContainerSpec.Env: __proto__ is not a valid name for a variable"));
   return { environment: sortedRecord([...variables]) };
+}
+
+function readDns(config: DockerContainer["DNSConfig"], { warn }: Context): Fields {
+  const dns = wordsOf(config?.Nameservers);
+  for (const server of dns ?? [])
+    if (!isIpAddress(server)) warn(`the name server ${server} is ignored: it is not an IP address`);
+  return { options: { dns, dnsSearch: wordsOf(config?.Search), dnsOpt: wordsOf(config?.Options) } };
 }
 
 function readHostsLine(line: string): readonly string[] {
