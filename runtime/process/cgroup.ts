@@ -1,42 +1,65 @@
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { accessSync, existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { messageOf } from "../../lib/errors.ts";
 import type { ContainerSpec } from "../engine.ts";
 
 /**
  * This file limits the CPU and memory of process groups with control groups, version 2 or 1. This
- * needs the root user and a writable /sys/fs/cgroup. Without them, tasks run without limits.
+ * needs the root user and a writable /sys/fs/cgroup. Without them, tasks run without limits, and
+ * say so. The groups are beside those of systemd, so that tasks outlive a restart of the node's
+ * unit: systemd cannot start a unit whose own group has subgroups with limits.
  */
 
 const ROOT = "/sys/fs/cgroup";
 const PERIOD_US = 100_000;
+/** A kernel that does not count swap lacks these files. */
+const SWAP_FILES: ReadonlySet<string> = new Set(["memory.swap.max", "memory.memsw.limit_in_bytes"]);
 
-interface Setting {
-  readonly folder: string;
-  readonly file: string;
-  readonly value: string;
+/** What the kernel enforces for a task. */
+export interface Limited {
+  /** The `cgroup.procs` files of its groups. A process joins a group by writing its pid there. */
+  readonly procs: readonly string[];
+  /** Which limits do not apply, and why. Empty if all of them apply. */
+  readonly problem: string;
 }
 
+type Setting = readonly [file: string, value: string];
+
 /**
- * Creates or updates the control groups of a task. A process joins a group by writing its pid to
- * the group's file `cgroup.procs`. Returns the paths of these files, or an empty list if there are
- * no limits.
+ * Creates or updates the control groups of a task. A limit that cannot be set does not affect the
+ * other one. `root`: where the control groups are mounted.
  */
-export function limitTask(taskFolder: string, limits: ContainerSpec["limits"]): string[] {
-  if (limits.cpuMilli === null && limits.memoryMib === null) return [];
-  const name = groupName(taskFolder);
-  const unified = existsSync(join(ROOT, "cgroup.controllers"));
-  try {
-    const settings = unified ? unifiedSettings(name, limits) : splitSettings(name, limits);
-    for (const setting of settings) {
-      mkdirSync(setting.folder, { recursive: true });
-      writeFileSync(join(setting.folder, setting.file), setting.value);
+export function limitTask(
+  taskFolder: string,
+  { cpuMilli, memoryMib }: ContainerSpec["limits"],
+  root: string = ROOT,
+): Limited {
+  if (cpuMilli === null && memoryMib === null) return { procs: [], problem: "" };
+  const isUnified = existsSync(join(root, "cgroup.controllers"));
+  const procs = new Set<string>();
+  const problems: string[] = [];
+  const limit = (controller: "cpu" | "memory", settings: readonly Setting[]): void => {
+    const top = isUnified ? root : join(root, controller);
+    const folder = join(top, "orch", groupName(taskFolder));
+    try {
+      // Without this file, `top` is an ordinary folder, in which the settings would do nothing.
+      accessSync(join(top, "cgroup.procs"));
+      mkdirSync(folder, { recursive: true });
+      for (const parent of isUnified ? [top, dirname(folder)] : [])
+        writeFileSync(join(parent, "cgroup.subtree_control"), `+${controller}`);
+      for (const [file, value] of settings) {
+        if (!SWAP_FILES.has(file) || existsSync(join(folder, file)))
+          writeFileSync(join(folder, file), value);
+      }
+      procs.add(join(folder, "cgroup.procs"));
+    } catch (error) {
+      problems.push(`its ${controller} limit does not apply: ${messageOf(error)}`);
     }
-    return [...new Set(settings.map((setting) => join(setting.folder, "cgroup.procs")))];
-  } catch {
-    releaseLimits(taskFolder);
-    return [];
-  }
+  };
+  if (memoryMib !== null) limit("memory", memorySettings(memoryMib, isUnified));
+  if (cpuMilli !== null) limit("cpu", cpuSettings(cpuMilli, isUnified));
+  return { procs: [...procs], problem: problems.join("; ") };
 }
 
 /** Whether the kernel has killed a process of the task because it exceeded its memory limit. */
@@ -78,44 +101,22 @@ function groupName(taskFolder: string): string {
   return createHash("sha256").update(taskFolder).digest("hex").slice(0, 16);
 }
 
-function unifiedSettings(name: string, limits: ContainerSpec["limits"]): Setting[] {
-  mkdirSync(join(ROOT, "orch"), { recursive: true });
-  for (const parent of [ROOT, join(ROOT, "orch")]) {
-    writeFileSync(join(parent, "cgroup.subtree_control"), "+cpu +memory");
-  }
-  const folder = join(ROOT, "orch", name);
-  const settings: Setting[] = [];
-  if (limits.memoryMib !== null)
-    settings.push({ folder, file: "memory.max", value: bytes(limits.memoryMib) });
-  if (limits.cpuMilli !== null) {
-    settings.push({ folder, file: "cpu.max", value: `${quotaUs(limits.cpuMilli)} ${PERIOD_US}` });
-  }
-  return settings;
+/** As for a container, a limit of memory leaves no swap. */
+function memorySettings(memoryMib: number, isUnified: boolean): readonly Setting[] {
+  const bytes = String(memoryMib * 1024 * 1024);
+  return Object.entries(
+    isUnified
+      ? { "memory.max": bytes, "memory.swap.max": "0" }
+      : { "memory.limit_in_bytes": bytes, "memory.memsw.limit_in_bytes": bytes },
+  );
 }
 
-function splitSettings(name: string, limits: ContainerSpec["limits"]): Setting[] {
-  const memory = join(ROOT, "memory/orch", name);
-  const cpu = join(ROOT, "cpu/orch", name);
-  const settings: Setting[] = [];
-  if (limits.memoryMib !== null) {
-    settings.push({
-      folder: memory,
-      file: "memory.limit_in_bytes",
-      value: bytes(limits.memoryMib),
-    });
-  }
-  if (limits.cpuMilli !== null) {
-    settings.push({ folder: cpu, file: "cpu.cfs_period_us", value: String(PERIOD_US) });
-    settings.push({ folder: cpu, file: "cpu.cfs_quota_us", value: quotaUs(limits.cpuMilli) });
-  }
-  return settings;
-}
-
-function bytes(mib: number): string {
-  return String(mib * 1024 * 1024);
-}
-
-/** The kernel accepts no quota below 1 ms. */
-function quotaUs(cpuMilli: number): string {
-  return String(Math.max(1_000, (cpuMilli * PERIOD_US) / 1_000));
+function cpuSettings(cpuMilli: number, isUnified: boolean): readonly Setting[] {
+  // The kernel accepts no quota below 1 ms.
+  const quotaUs = String(Math.max(1_000, (cpuMilli * PERIOD_US) / 1_000));
+  return Object.entries(
+    isUnified
+      ? { "cpu.max": `${quotaUs} ${PERIOD_US}` }
+      : { "cpu.cfs_period_us": String(PERIOD_US), "cpu.cfs_quota_us": quotaUs },
+  );
 }

@@ -185,7 +185,7 @@ export class ProcessDriver implements Driver {
     const end = (): void => over.abort();
     task.waiters.add(end);
     try {
-      const procs = limitTask(folder, spec.limits);
+      const { procs } = limitTask(folder, spec.limits);
       yield* openChannel({ id, folder, spec, procs, ended: over.signal }, request, input, signal);
     } finally {
       task.waiters.delete(end);
@@ -263,7 +263,7 @@ export class ProcessDriver implements Driver {
     // This happens at each start, because a reboot deletes the copies.
     if (task.spec.account !== null) copyFiles(task.folder, task.spec.account);
     const run = task.run + 1;
-    const procs = limitTask(task.folder, task.spec.limits);
+    const { procs, problem } = limitTask(task.folder, task.spec.limits);
     const { stopGraceMs } = task.spec;
     const { owner } = this.#options;
     const shim = { folder: task.folder, run, procs, owner, stopGraceMs };
@@ -275,7 +275,7 @@ export class ProcessDriver implements Driver {
     this.#tell(task, {
       state: "running",
       exitCode: null,
-      message: "",
+      message: problem,
       health: completeCheck(task.spec.health) === null ? null : "starting",
       startedAtMs: record.startedAtMs,
       finishedAtMs: null,
@@ -295,10 +295,11 @@ export class ProcessDriver implements Driver {
     const { argv, environment } = asUser(spec, check.argv, variables);
     const checks = new AbortController();
     task.checks = checks;
+    const usual = task.status.message;
     const tell = (next: Health, message: string): void => {
       if (task.run !== run || task.status.state !== "running") return;
       tryWriteHealth(folder, run, next);
-      this.#tell(task, { health: next, message });
+      this.#tell(task, { health: next, message: next === "unhealthy" ? message : usual });
     };
     const own = { ...check, argv };
     void followHealth({ check: own, cwd, environment, startedAtMs, health }, tell, checks.signal);
@@ -423,7 +424,8 @@ export class ProcessDriver implements Driver {
     if (isAlive(record.leader)) {
       const hasCheck = completeCheck(task.spec?.health ?? null) !== null;
       const health = hasCheck ? readHealth(folder, record.run) : null;
-      task.status = { ...task.status, health };
+      const message = task.spec === null ? "" : limitTask(folder, task.spec.limits).problem;
+      task.status = { ...task.status, health, message };
       this.#check(task);
       return true;
     }

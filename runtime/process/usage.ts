@@ -7,9 +7,8 @@ import type { TaskUsage } from "../engine.ts";
  * Measures process groups with the figures in /proc. The kernel counts no network traffic for them.
  */
 
-/** Linux tells all programs that a tick is 10 ms and, on the machines that orch runs on, that a
- * page has 4 KiB. */
-const [TICK_MS, PAGE_BYTES] = [10, 4096];
+/** Linux tells all programs that a tick is 10 ms. */
+const TICK_MS = 10;
 
 interface Group {
   readonly task: TaskId;
@@ -39,7 +38,7 @@ export function usageOfGroups(groups: readonly Group[]): TaskUsage[] {
       task,
       atMs,
       cpuMs: sum(processes.map(({ cpuMs }) => cpuMs)),
-      memoryBytes: sum(processes.map(({ memoryBytes }) => memoryBytes)),
+      memoryBytes: sum(processes.map(({ id }) => residentBytes(read(`/proc/${id}/status`)))),
       memoryLimitBytes: memoryMib === null ? totalmem() : memoryMib * 1024 * 1024,
       networkRxBytes: null,
       networkTxBytes: null,
@@ -54,18 +53,22 @@ interface ProcessFigures {
   readonly id: string;
   readonly group: string;
   readonly cpuMs: number;
-  readonly memoryBytes: number;
 }
 
 function readProcess(id: string): ProcessFigures | null {
   const text = read(`/proc/${id}/stat`);
   // The program's name may contain spaces and brackets.
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
-  const [group, pages] = [fields[2], fields[21]];
-  if (group === undefined || pages === undefined) return null;
+  const group = fields[2];
+  if (group === undefined) return null;
   // These are the times of the process and of its children that have ended.
   const ticks = sum(fields.slice(11, 15).map(Number));
-  return { id, group, cpuMs: ticks * TICK_MS, memoryBytes: Number(pages) * PAGE_BYTES };
+  return { id, group, cpuMs: ticks * TICK_MS };
+}
+
+/** Reads the file `status` of a process. `stat` counts in pages, whose size differs by kernel. */
+export function residentBytes(status: string): number {
+  return Number(/^VmRSS:\s*(\d+) kB/mu.exec(status)?.[1] ?? 0) * 1024;
 }
 
 function readDisk(id: string): { readBytes: number; writeBytes: number } | null {

@@ -31,6 +31,13 @@ function unhealthy(restart?: RestartPolicy): WorkerBench {
     .seen("running", { startedAtMs: T0, health: "unhealthy", message: "exit code 7" });
 }
 
+test("what the driver says about a running task is reported", () => {
+  const message = "its cpu limit does not apply";
+  const bench = new WorkerBench().running(checked());
+  bench.seen("running", { startedAtMs: T0, health: "healthy", message });
+  expect(bench.report).toMatchObject({ state: "running", healthy: true, message });
+});
+
 test("a task with a check is not healthy until its check passes", () => {
   const bench = new WorkerBench().running(checked());
   expect(bench.report).toMatchObject({ state: "running", healthy: false, pause: null });

@@ -34,14 +34,14 @@ export function healthOf(
   }
   switch (seen.health) {
     case null:
-      return { healthy: null, message: "" };
+      return { healthy: null, message: seen.message };
     case "starting":
       return { healthy: false, message: NOT_YET };
     case "healthy":
       // Without an assignment, no stop has begun yet.
       if (task.assignment === null) task.unhealthy = null;
       task.healthySinceMs ??= now;
-      return { healthy: true, message: "" };
+      return { healthy: true, message: seen.message };
     case "unhealthy":
       return { healthy: false, message: fail(task, seen, now) };
   }
