@@ -45,3 +45,14 @@ test("systemd restarts the node after each error that may pass, and after no las
   expect(passing.filter(isFinal)).toEqual([]);
   expect(lasting.filter(isFinal)).toEqual(lasting);
 });
+
+test("the unit can be enabled, starts after Docker and the network, and has a home", () => {
+  const text = unitText({ launcher: "/usr/bin/orch", dataDir: "/var/lib/orch" });
+  expect(text).toContain("[Install]\nWantedBy=multi-user.target\n");
+  for (const line of [
+    "After=network-online.target docker.service",
+    "User=root",
+    "OOMPolicy=continue",
+  ])
+    expect(text.split("\n")).toContain(line);
+});
