@@ -32,6 +32,15 @@ test("the MAC address of a container is also that of its first endpoint", () => 
   expect(NetworkingConfig).toEqual({ EndpointsConfig: { a: mac, b: {} } });
 });
 
+test("a container on the engine's own bridge has its MAC address in an endpoint too", () => {
+  const mac = { MacAddress: "02:42:ac:11:65:43" };
+  const endpointsIn = (NetworkMode: string): unknown =>
+    withEndpoints({ ...mac, HostConfig: { NetworkMode } }, []).NetworkingConfig;
+  expect(endpointsIn("bridge")).toEqual({ EndpointsConfig: { bridge: mac } });
+  expect(endpointsIn("default")).toEqual({ EndpointsConfig: { default: mac } });
+  expect(endpointsIn("host")).toBeUndefined();
+});
+
 test.each([
   "Failed to Setup IP tables: Unable to enable SKIP DNAT rule",
   "iptables: No chain/target/match by that name.",

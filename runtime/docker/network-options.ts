@@ -115,9 +115,13 @@ export function withEndpoints(
   endpoints: readonly Endpoint[],
 ): ContainerCreateOptions {
   const [first] = endpoints;
-  if (first === undefined) return options;
   // Since API 1.44 the MAC address belongs to the endpoint. Older engines read the container's.
   const mac = options.MacAddress === undefined ? {} : { MacAddress: options.MacAddress };
+  if (first === undefined) {
+    const { NetworkMode = "default" } = options.HostConfig ?? {};
+    if (!("MacAddress" in mac) || !["bridge", "default"].includes(NetworkMode)) return options;
+    return { ...options, NetworkingConfig: { EndpointsConfig: { [NetworkMode]: mac } } };
+  }
   const all = endpoints.map(
     ({ network, settings }, i) => [network, i === 0 ? { ...mac, ...settings } : settings] as const,
   );
