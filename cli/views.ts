@@ -148,12 +148,16 @@ export function printVolumes(volumes: readonly VolumeView[], nowMs: number): voi
       volume.name,
       String(volume.slot),
       volume.nodeName,
-      volume.nodeStatus,
+      statusOfVolume(volume),
       volume.tasks.join(",") || "-",
       formatAge(nowMs - Date.parse(volume.createdAt)),
     ]),
-    (row) => (volumes[row]?.nodeStatus === "ready" ? null : "yellow"),
+    (row) => (statusOfVolume(volumes[row]) === "ready" ? null : "yellow"),
   );
+}
+
+function statusOfVolume(volume: VolumeView | undefined): string {
+  return volume?.isMissing === true ? "missing" : (volume?.nodeStatus ?? "");
 }
 
 export function printTasks(tasks: readonly TaskView[], nowMs: number): void {

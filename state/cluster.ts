@@ -15,6 +15,7 @@ import {
 } from "./apply/cluster.ts";
 import { dropUnused } from "./apply/config-use.ts";
 import { applyConfigCommand, isConfigCommand } from "./apply/configs.ts";
+import { withFoundPaths } from "./apply/found-paths.ts";
 import { applyJobRemove } from "./apply/job-removal.ts";
 import { applyJobVerb, applyTaskRestart } from "./apply/job-verbs.ts";
 import {
@@ -394,8 +395,8 @@ function hashOf(command: Command): number {
   const hash = new RollingHash();
   // A repeated request is the same write, even if a tag has moved, another node takes it, or the
   // node that a join replaces is gone by now.
-  const added = { images: undefined, caller: undefined, replaces: undefined };
-  const hasAdded = "images" in command || "caller" in command || "replaces" in command;
+  const added = { images: undefined, caller: undefined, replaces: undefined, paths: undefined };
+  const hasAdded = Object.keys(added).some((key) => key in command);
   hash.add(JSON.stringify(hasAdded ? { ...command, ...added } : command));
   return hash.number();
 }
@@ -435,7 +436,7 @@ function dispatch(tables: Tables, command: Command, change: Change): Outcome {
     case "hold-release":
       return applyHoldRelease(tables, change);
     case "job-put":
-      return applyJobPut(tables, command, change);
+      return withFoundPaths(tables, command, change, () => applyJobPut(tables, command, change));
     case "job-stop":
       return applyJobStop(tables, command, change);
     case "job-start":

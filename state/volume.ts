@@ -1,5 +1,6 @@
 import type { NodeRecord } from "./node-record.ts";
 import type { DataOf } from "./schemas/data.ts";
+import { MAX_NODE_VOLUMES } from "./schemas/node.ts";
 import type { volumeRecordSchema } from "./schemas/volume.ts";
 import { isGlobal } from "./slots.ts";
 import type { JobSpec, ServiceSpec, VolumeSpec } from "./spec.ts";
@@ -108,6 +109,26 @@ export function usesData({ job, spec, slot }: Task, record: VolumeRecord): boole
 /** Whether the node's engine has a volume of this name that may hold data. */
 export function holdsVolume({ volumes, ignoredVolumes = [] }: NodeRecord, name: string): boolean {
   return volumes?.includes(name) === true && !ignoredVolumes.some((each) => each.name === name);
+}
+
+/** Whether the node has listed all named volumes of its engine, and this one is not among them. */
+export function lacksVolume({ volumes }: NodeRecord, name: string): boolean {
+  if (volumes === undefined || volumes.length >= MAX_NODE_VOLUMES) return false;
+  // The name of a path or one with a template is never listed.
+  return /^[\w.-]+$/.test(name) && !volumes.includes(name);
+}
+
+/** Describes the anonymous volumes that a task would not take to another node. Null if none. */
+export function anonymousData({ spec: { volumes, options }, hasVolumes }: Task): string | null {
+  const written = volumes.filter((volume) => "readOnly" in volume && !volume.readOnly);
+  const targets = written.flatMap(({ kind, target }) => (kind === "anonymous" ? target : []));
+  if (targets.length > 0) return `its anonymous volume at ${targets.join(" and ")}`;
+  if (hasVolumes !== true) return null;
+  // A worker reports only that the container writes to some volume.
+  const hasOthers = written.some(({ kind }) => kind === "named") || "volumesFrom" in options;
+  return hasOthers
+    ? "any anonymous volume that its image may declare"
+    : "the anonymous volume that its image declares";
 }
 
 /**

@@ -104,8 +104,22 @@ export interface Resolution {
 
 export type NamedNode = Readonly<Record<"id" | "name", string>>;
 
+/** What a node sees at a path of its machine. */
+export interface PathLook {
+  readonly kind: "content" | "empty" | "missing" | "unknown";
+  /** Is equal on nodes that see the very same file or folder. */
+  readonly identity: string;
+  readonly isOnNetwork: boolean;
+}
+
 /** Asks nodes about their own machines. `leftMs` is the time that is left for the whole request. */
 export interface Inspector {
+  /** Returns a look for each path, by the id of each node that answers in time. Never throws. */
+  lookAtPaths(
+    nodes: readonly NamedNode[],
+    paths: readonly string[],
+    leftMs: number,
+  ): Promise<ReadonlyMap<string, readonly PathLook[]>>;
   /** Throws OrchError `unreachable`. */
   status(node: NamedNode, leftMs: number): Promise<LiveOverlayView>;
   /** Throws OrchError `unreachable`. */

@@ -5,6 +5,7 @@ import type { ProblemView } from "../core/views/types.ts";
 import type { Backend } from "./backend.ts";
 import type { Call } from "./call.ts";
 import { checkNetworking } from "./overlay-routes.ts";
+import { searchPaths } from "./path-search.ts";
 import { proxyWarnings } from "./proxy-warnings.ts";
 import { imageWarnings } from "./registry-routes.ts";
 import { callerOf } from "./relative-paths.ts";
@@ -34,8 +35,16 @@ export async function prepareJobPut(
     ...(images.length > 0 && { images }),
   };
   const from = callerOf(job.spec, body, backend);
+  const command = { kind: "job-put", ...job, ...brought, ...from, ifVersion } as const;
+  const search = await searchPaths(command, cluster);
   return {
-    command: { kind: "job-put", ...job, ...brought, ...from, ifVersion },
-    warnings: [...warnings, ...networking, ...proxies, ...imageWarnings(resolution)],
+    command: { ...command, ...search.found },
+    warnings: [
+      ...warnings,
+      ...networking,
+      ...proxies,
+      ...search.warnings,
+      ...imageWarnings(resolution),
+    ],
   };
 }

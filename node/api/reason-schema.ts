@@ -96,6 +96,9 @@ export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", 
     })
     .describe("Pending: several nodes have a volume of this name, and none was chosen"),
   z
+    .object({ code: z.literal("data-missing"), volume: z.string(), nodeName: z.string() })
+    .describe("Pending: the node's engine no longer has the volume with the task's data"),
+  z
     .object({
       code: z.literal("waits-for"),
       service: z.string(),

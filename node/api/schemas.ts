@@ -263,6 +263,7 @@ export const volumeSchema: z.ZodType<VolumeView> = z.object({
   nodeStatus: z
     .enum(["ready", "down", "leaving", "removed"])
     .describe("removed: the node is no longer a member"),
+  isMissing: z.boolean().optional().describe("The node's engine no longer has the volume"),
   tasks: z.array(z.string()).describe("The tasks that use the data and have not ended"),
   createdAt: time,
 });

@@ -80,6 +80,8 @@ export type Query =
   | { readonly kind: "why"; readonly task: string; readonly node: string | null }
   /** Asks which ports a job would newly take on every node. */
   | { readonly kind: "new-ports"; readonly spec: JobSpec }
+  /** Asks for which paths of a job the nodes must be asked. */
+  | { readonly kind: "path-search"; readonly spec: JobSpec }
   | { readonly kind: "configs" }
   | { readonly kind: "config"; readonly config: string }
   /** Asks for the secrets, or for one of them. No answer has their content. */

@@ -4,29 +4,41 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import { type NodeId, nodeId } from "../../state/ids.ts";
 import { takenPorts } from "../../state/overlay/handover.ts";
 import { fixedIngressPorts } from "../../state/overlay/networks.ts";
+import { MAX_FOUND_PATHS } from "../../state/schemas/job.ts";
+import { since } from "../../state/schemas/levels.ts";
+import { pathSchema } from "../../state/schemas/service.ts";
 import type { JobSpec } from "../../state/spec.ts";
-import type { Inspector, NamedNode } from "../api/backend.ts";
+import type { Inspector, NamedNode, PathLook } from "../api/backend.ts";
 import { liveOverlaySchema, stepsSchema, trialSchema } from "../api/overlay-schemas.ts";
 import type { CheckStepView, LiveOverlayView, Trial } from "../core/views/overlay-types.ts";
 import type { NodeLoop } from "../event-loop.ts";
 import type { PeerPaths } from "../streams/peer-paths.ts";
 import { findListeners, type Listener } from "./listeners.ts";
 import type { LocalOverlay } from "./local-overlay.ts";
+import { PathLooks } from "./path-looks.ts";
 import { tryPath } from "./trial.ts";
 
 /** How long a submission waits for all nodes together. */
-const PORTS_MS = 5_000;
+const SURVEY_MS = 5_000;
 /** All questions may pass through one relay, which limits the streams of a peer. */
 const PARALLEL_NODES = 24;
 
 export const questionSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("status") }),
   z.object({ kind: z.literal("listeners"), ports: z.array(z.string()) }),
+  since(2, z.object({ kind: z.literal("paths"), paths: z.array(pathSchema).max(MAX_FOUND_PATHS) })),
   z.object({ kind: z.literal("trial"), trial: trialSchema }),
 ]);
 type Question = z.infer<typeof questionSchema>;
 
 const listenersSchema = z.array(z.object({ port: z.string(), program: z.string() }));
+const looksSchema = z.array(
+  z.object({
+    kind: z.enum(["content", "empty", "missing", "unknown"]),
+    identity: z.string(),
+    isOnNetwork: z.boolean(),
+  }),
+);
 const newPortsSchema = z.object({
   ports: z.array(z.string()),
   nodes: z.array(z.object({ id: z.string(), name: z.string() })),
@@ -52,6 +64,7 @@ interface Parts {
 /** Asks any node what only its own machine knows, and answers such questions. */
 export class NodeInspector implements Inspector {
   readonly #parts: Parts;
+  readonly #looks = new PathLooks();
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -68,6 +81,15 @@ export class NodeInspector implements Inspector {
     return stepsSchema.parse(
       await this.#ask(node, { kind: "trial", trial }, AbortSignal.timeout(leftMs)),
     );
+  }
+
+  lookAtPaths(
+    nodes: readonly NamedNode[],
+    paths: readonly string[],
+    leftMs: number,
+  ): Promise<ReadonlyMap<string, readonly PathLook[]>> {
+    const limitMs = Math.min(SURVEY_MS, Math.ceil(leftMs / 4));
+    return this.#askAll(nodes, { kind: "paths", paths: [...paths] }, looksSchema, limitMs);
   }
 
   async requireFreePorts(
@@ -97,7 +119,7 @@ export class NodeInspector implements Inspector {
     const { listeners, silent } = await this.#survey(
       news.nodes,
       ports,
-      Math.min(PORTS_MS, limitMs),
+      Math.min(SURVEY_MS, limitMs),
     );
     const [first] = listeners;
     if (first === undefined) return silent;
@@ -118,31 +140,41 @@ export class NodeInspector implements Inspector {
     ports: string[],
     limitMs: number,
   ): Promise<{ listeners: (Listener & { node: string })[]; silent: string[] }> {
+    const question = { kind: "listeners", ports } as const;
+    const answers = await this.#askAll(nodes, question, listenersSchema, limitMs);
+    return {
+      listeners: nodes.flatMap(
+        ({ id, name }) => answers.get(id)?.map((each) => ({ ...each, node: name })) ?? [],
+      ),
+      silent: nodes.filter(({ id }) => !answers.has(id)).map(({ name }) => name),
+    };
+  }
+
+  /** Returns the valid answers that arrive in time, by the id of the node. */
+  async #askAll<Answer>(
+    nodes: readonly NamedNode[],
+    question: Question,
+    schema: z.ZodType<Answer>,
+    limitMs: number,
+  ): Promise<ReadonlyMap<string, Answer>> {
     const signal = AbortSignal.timeout(limitMs);
     setMaxListeners(0, signal);
-    const answers = new Map<string, readonly Listener[] | undefined>();
+    const answers = new Map<string, Answer>();
     const queue = nodes.values();
     const work = async (): Promise<void> => {
       for (const node of queue) {
-        const answer = await this.#ask(node, { kind: "listeners", ports }, signal).catch(
-          () => null,
-        );
-        answers.set(node.name, listenersSchema.safeParse(answer).data);
+        const answer = schema.safeParse(await this.#ask(node, question, signal).catch(() => null));
+        if (answer.success) answers.set(node.id, answer.data);
       }
     };
     await Promise.all(Array.from({ length: PARALLEL_NODES }, work));
-    const names = nodes.map(({ name }) => name);
-    return {
-      listeners: names.flatMap(
-        (node) => answers.get(node)?.map((each) => ({ ...each, node })) ?? [],
-      ),
-      silent: names.filter((node) => answers.get(node) === undefined),
-    };
+    return answers;
   }
 
   async answer(question: Question): Promise<unknown> {
     const { overlay } = this.#parts.local;
     if (question.kind === "listeners") return findListeners(overlay, question.ports);
+    if (question.kind === "paths") return this.#looks.at(question.paths);
     if (question.kind === "trial") return tryPath(overlay, question.trial);
     const { facts, isUserspace, peers, ports, refusedPorts, error } = await overlay.status();
     const wireguard = facts.kind === "off" ? null : isUserspace ? "userspace" : "kernel";

@@ -81,6 +81,7 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("proxied"), task: text.nullable() }),
   z.object({ kind: z.literal("why"), task: text, node: text.nullable() }),
   z.object({ kind: z.literal("new-ports"), spec: jobSpecSchema }),
+  since(2, z.object({ kind: z.literal("path-search"), spec: jobSpecSchema })),
   z.object({ kind: z.literal("task"), task: text }),
   z.object({
     kind: z.literal("tasks"),

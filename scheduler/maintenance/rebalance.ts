@@ -1,5 +1,6 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
+import { foundPathsOf } from "../../state/host-paths.ts";
 import type { Job } from "../../state/job.ts";
 import { MAX_REBALANCE_MOVES, mayRebalance } from "../../state/maintenance.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
@@ -11,6 +12,7 @@ import { NodeChoice } from "../placement/choice.ts";
 import { dataGroups } from "../placement/data-groups.ts";
 import { DEFAULT_ASK, type NodeDraft } from "../placement/node-draft.ts";
 import { NodePool } from "../placement/node-pool.ts";
+import { overlapsOf } from "../placement/path-groups.ts";
 import { termsOf } from "../placement/score.ts";
 import { isUp, openRollout } from "../../state/rollout.ts";
 
@@ -83,6 +85,7 @@ function movableServices(
   const groups = dataGroups(job.spec);
   return job.spec.services.flatMap((service) => {
     if (groups.has(service.name) || !mayRebalance(job.spec, service)) return [];
+    if (state.featureLevel >= 2 && needsFiles(job, service)) return [];
     const slots = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])];
     const live = slots.flat().filter((task) => !isTerminal(task.state));
     const isCalm = (task: Task): boolean =>
@@ -98,6 +101,11 @@ function movableServices(
     const failed = failedNodes(slots, job.serviceVersions[service.name] ?? job.version, now);
     return { service, choice: new NodeChoice(pool, service, slots), failed, tasks: new Set(tasks) };
   });
+}
+
+function needsFiles(job: Job, service: ServiceSpec): boolean {
+  const isFound = foundPathsOf(job, [service]).some(({ nodes }) => nodes.length > 0);
+  return isFound || overlapsOf(job, service).length > 0;
 }
 
 type Ask = Readonly<Record<"cpuMilli" | "memoryMib", number>>;

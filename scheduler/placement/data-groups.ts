@@ -31,18 +31,7 @@ export interface GroupMount extends DataMount {
 /** Returns the group of each service that uses data. Other services have no group. */
 export function dataGroups(job: JobSpec): ReadonlyMap<string, DataGroup> {
   const groups = new Map<string, DataGroup>();
-  const byKey = new Map<string, Set<ServiceSpec>>();
-  const keys = sharedKeys(job);
-  for (const [service, own] of keys) {
-    // Merge all groups that this service connects.
-    const members = new Set([service]);
-    for (const key of own) for (const member of byKey.get(key) ?? []) members.add(member);
-    for (const member of members) {
-      for (const key of keys.get(member) ?? []) byKey.set(key, members);
-    }
-  }
-  for (const members of new Set(byKey.values())) {
-    const services = [...members];
+  for (const services of connected(sharedKeys(job))) {
     const mounts = services.flatMap((service) => groupMounts(job.name, service));
     const slots = Math.max(1, ...mounts.map(({ readOnly, replicas }) => (readOnly ? 0 : replicas)));
     const isTied = services.flatMap(networksOf).some(isOnOneNode);
@@ -56,6 +45,22 @@ export function dataGroups(job: JobSpec): ReadonlyMap<string, DataGroup> {
       groups.set(service.name, { services: [service], mounts, slots: 1, isOnOneNode: false });
   }
   return groups;
+}
+
+/** Returns the groups of services that have a key in common, directly or through others. */
+export function connected(
+  keys: ReadonlyMap<ServiceSpec, readonly string[]>,
+): readonly (readonly ServiceSpec[])[] {
+  const byKey = new Map<string, Set<ServiceSpec>>();
+  for (const [service, own] of keys) {
+    // Merge all groups that this service connects.
+    const members = new Set([service]);
+    for (const key of own) for (const member of byKey.get(key) ?? []) members.add(member);
+    for (const member of members) {
+      for (const key of keys.get(member) ?? []) byKey.set(key, members);
+    }
+  }
+  return [...new Set(byKey.values())].map((members) => Array.from(members));
 }
 
 function groupMounts(job: string, service: ServiceSpec): readonly GroupMount[] {
@@ -86,7 +91,10 @@ export function writersFirst({ name: job, services }: JobSpec): readonly Service
 }
 
 /** Returns keys for each service that uses data. Services that share data have a key in common. */
-function sharedKeys({ name: job, services }: JobSpec): ReadonlyMap<ServiceSpec, readonly string[]> {
+export function sharedKeys({
+  name: job,
+  services,
+}: JobSpec): ReadonlyMap<ServiceSpec, readonly string[]> {
   const written = new Set(services.flatMap((service) => service.volumes.flatMap(writtenPath)));
   const keysOf = (volume: VolumeSpec): readonly string[] => {
     if ((volume.kind !== "named" && volume.kind !== "bind") || volume.shared) return [];
@@ -123,7 +131,7 @@ function writtenPath(volume: VolumeSpec): readonly string[] {
 }
 
 /** The folders that contain a path, the nearest first. */
-function parentsOf(path: string): readonly string[] {
+export function parentsOf(path: string): readonly string[] {
   const parts = path.split("/");
   return parts.slice(1, -1).map((_, i) => parts.slice(0, parts.length - 1 - i).join("/"));
 }

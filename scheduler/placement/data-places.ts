@@ -3,13 +3,15 @@ import type { NodeId } from "../../state/ids.ts";
 import { nameOfVolume } from "../../state/indexes.ts";
 import type { Job } from "../../state/job.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
+import type { Reason } from "../../state/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isTerminal } from "../../state/task.ts";
+import { isTerminal, type Task } from "../../state/task.ts";
 import {
   type DataMount,
   dataMounts,
   dataSlot,
   holdsVolume,
+  lacksVolume,
   recordOf,
   volumeKey,
 } from "../../state/volume.ts";
@@ -95,6 +97,25 @@ export class DataPlaces {
     const place = this.#planned.get(key);
     const node = place === undefined ? undefined : this.#state.nodes.get(place.node);
     return node !== undefined && holdsVolume(node, name);
+  }
+
+  /**
+   * Returns why the slot with these tasks must wait, if its last one was rejected for a volume that
+   * its node still lacks. The node's list alone is no proof, because a plugin may fail to answer.
+   */
+  missingFor(slot: number, mounts: readonly DataMount[], tasks: readonly Task[]): Reason | null {
+    const last = tasks.findLast(({ node }) => node !== null);
+    if (last?.state !== "rejected" || this.#state.featureLevel < 2) return null;
+    const { message, usedVolumes } = last;
+    for (const { volume, node, nodeName } of mounts.flatMap(
+      (each) => this.find(each, slot) ?? [],
+    )) {
+      const record = node === last.node ? this.#state.nodes.get(node) : undefined;
+      const isNamed = typeof message === "string" && message.includes(volume);
+      if (isNamed && usedVolumes.includes(volume) && record && lacksVolume(record, volume))
+        return { code: "data-missing", volume, nodeName };
+    }
+    return null;
   }
 
   /** Whether the node has data with this name, which then belongs to some slot. */
@@ -206,6 +227,11 @@ export class ServiceData {
         .filter((node) => !isChosen || this.isForAll(node));
       return nodes.length === 0 ? [] : [{ volume: mount.name, nodes }];
     });
+  }
+
+  /** See `DataPlaces.missingFor`. */
+  missingFor(slot: number, tasks: readonly Task[]): Reason | null {
+    return this.#places.missingFor(slot, this.#mounts, tasks);
   }
 
   /** Whether all services that share the data may run on the node. */

@@ -24,6 +24,7 @@ import { checkExternal, missingNetwork } from "./networks.ts";
 import { withoutSecondStarts } from "./one-start.ts";
 import { refused } from "./outcomes.ts";
 import { pinFiles } from "./pins.ts";
+import { withFoundPaths } from "./found-paths.ts";
 import { startRollouts } from "./rollout-start.ts";
 import { checkGrowth } from "./sizes.ts";
 import { checkNewName, checkSwarmNames } from "./swarm-names.ts";
@@ -49,7 +50,8 @@ export function applyServiceCommand(
   command: ServiceCommand,
   change: Change,
 ): Outcome {
-  if (command.kind === "service-put") return applyWithLogin(tables, command, change);
+  if (command.kind === "service-put")
+    return withFoundPaths(tables, command, change, () => applyWithLogin(tables, command, change));
   if (command.kind === "service-remove") return applyServiceRemove(tables, command, change);
   return applyServiceRollback(tables, command, change);
 }

@@ -106,20 +106,27 @@ export function restoreData(
 }
 
 /**
- * Called when the state of a task has changed. Marks the task's volumes as used when it has started
- * or was lost, because a lost task may have started unobserved. Removes their records if it ended
- * without a start, because there is no data then.
+ * Called when the state of a task has changed. Marks the task's volumes as used when it has started.
+ * Removes their records if it ended without a start, because there is no data then. A lost task may
+ * have started unobserved, so its slot stays on the node, but the next task may create the data.
  */
 export function updateData(tables: Tables, task: Task, change: Change): void {
   const isLost = task.state === "lost" || task.state === "orphaned";
-  const hasStarted = task.startedAtMs !== null || task.state === "running" || isLost;
+  const isLevel1 = tables.cluster.featureLevel < 2;
+  const hasStarted = task.startedAtMs !== null || task.state === "running" || (isLost && isLevel1);
+  // A task that waits for its dependencies cannot start without the manager.
+  const mayHaveStarted = isLost && task.released !== null;
   if (!hasStarted && !isTerminal(task.state)) return;
   for (const mount of dataMounts(task.job, task.spec)) {
     const record = tables.volumes.rows.get(volumeKey(mount.name, dataSlot(mount, task.slot)));
     if (record === undefined || record.isUsed || record.node !== task.node) continue;
-    if (hasStarted) {
+    if (hasStarted || (mayHaveStarted && record.cause === "found")) {
       tables.putVolume({ ...record, isUsed: true, modifiedIndex: change.index }, change, null);
-    } else if (record.cause !== "relative" && userOf(tables, record) === undefined) {
+    } else if (record.cause === "relative" || record.cause === "lost") {
+      continue;
+    } else if (mayHaveStarted) {
+      tables.putVolume({ ...record, cause: "lost", modifiedIndex: change.index }, change, null);
+    } else if (userOf(tables, record) === undefined) {
       tables.removeVolume(record, change, null);
       // The engine may have made an empty volume for the task, which must not attract the next one.
       if (!mount.isPath && !mount.isExternal && record.cause !== "found")

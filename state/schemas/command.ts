@@ -3,7 +3,7 @@ import { configLabelsSchema } from "./cluster.ts";
 import { newNetworkSchema } from "./network.ts";
 import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
-import { jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
+import { foundPathsSchema, jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
 import { since } from "./levels.ts";
 import { addressesSchema, labelChangeSchema, nodeFactsSchema, nodeTitleSchema } from "./node.ts";
 import { volumeRecordSchema } from "./volume.ts";
@@ -135,6 +135,7 @@ export const jobPutSchema = z.object({
   origin: originSchema.nullable(),
   isNameGuessed: z.boolean(),
   images: z.array(resolvedImageSchema).optional(),
+  paths: foundPathsSchema,
   contents,
 });
 
@@ -191,6 +192,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     images: z.array(resolvedImageSchema).optional(),
     /** The secret with the client's login to the registry. It is stored only with the service. */
     login: since(2, z.object({ name: put.name, data: put.data }).optional()),
+    paths: foundPathsSchema,
   }),
   /** Returns to the previous spec in the record of a service. */
   z.object({ kind: z.literal("service-rollback"), job: text, service: text, ifIndex: countSchema }),

@@ -2,7 +2,13 @@ import { z } from "zod";
 import { countSchema, nodeIdSchema } from "./ids.ts";
 import { since } from "./levels.ts";
 import { kindProblems } from "./kind-rules.ts";
-import { duplicateOf, nameSchema, serviceNameSchema, serviceSchema } from "./service.ts";
+import {
+  duplicateOf,
+  nameSchema,
+  pathSchema,
+  serviceNameSchema,
+  serviceSchema,
+} from "./service.ts";
 import { rolloutSchema } from "./rollout.ts";
 import type { DataOf } from "./data.ts";
 
@@ -139,6 +145,22 @@ const holdersSchema = z.object({
   nodes: z.array(nodeIdSchema),
 });
 
+/** The most paths of a job that are searched for, and the most nodes that a path may prefer. */
+export const MAX_FOUND_PATHS = 100;
+export const MAX_PATH_NODES = 50;
+
+/** What the nodes said about an absolute path when its job was submitted. */
+export const foundPathSchema = z.object({
+  path: pathSchema,
+  /**
+   * `content`: only `nodes` have files there. `empty`: only they have the path, without files.
+   * `shared`: all nodes have it on a network file system. `none`: no node is better than another.
+   */
+  kind: z.enum(["content", "empty", "shared", "none"]),
+  nodes: z.array(nodeIdSchema).max(MAX_PATH_NODES),
+});
+export const foundPathsSchema = since(2, z.array(foundPathSchema).max(MAX_FOUND_PATHS).optional());
+
 /** A job in the replicated state. */
 export const jobSchema = z.object({
   name: nameSchema,
@@ -170,6 +192,7 @@ export const jobSchema = z.object({
   createdAtMs: countSchema,
   updatedAtMs: countSchema,
   modifiedIndex: countSchema,
+  foundPaths: foundPathsSchema,
 });
 
 /**

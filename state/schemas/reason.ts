@@ -113,6 +113,8 @@ export const reasonSchema = z.discriminatedUnion("code", [
     volume: z.string(),
     nodeNames: z.array(z.string()),
   }),
+  /** The task is pending because the volume with its data is gone from `nodeName`. */
+  since(2, z.object({ code: z.literal("data-missing"), volume: z.string(), nodeName: z.string() })),
   /** The task is pending because two of its volumes are on different nodes. */
   z.object({
     code: z.literal("data-apart"),

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema } from "./ids.ts";
+import { since } from "./levels.ts";
 
 /**
  * Where the data of one slot is. The record is made when the slot's first task is placed, and it
@@ -28,9 +29,13 @@ export const volumeRecordSchema = z.object({
   isUsed: z.boolean(),
   /**
    * Why the node may have data although no task has started. `found`: its engine had the volume
-   * already. `relative`: the path is relative, and `orch run` was called on this node.
+   * already. `relative`: the path is relative, and `orch run` was called on this node. `lost`: a
+   * task was lost before it reported a start, so only the node knows whether there is data.
    */
-  cause: z.enum(["found", "relative"]).optional(),
+  cause: z
+    .enum(["found", "relative"])
+    .or(since(2, z.literal("lost")))
+    .optional(),
   createdAtMs: countSchema,
   modifiedIndex: countSchema,
 });

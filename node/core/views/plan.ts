@@ -8,6 +8,7 @@ import type { Job } from "../../../state/job.ts";
 import { isLive, isOutdated, isSuccessor } from "../../../state/rollout.ts";
 import type { Task } from "../../../state/task.ts";
 import type { PlanStepView } from "./history-types.ts";
+import { pathWarnings } from "./host-paths.ts";
 import type { QueryResult, ViewContext } from "./query.ts";
 import { messageText } from "./reason.ts";
 
@@ -43,6 +44,7 @@ export function answerPlan(
     changed: outcome.changed,
     steps: ORDER.flatMap(of).slice(0, MAX_STEPS),
     counts: Object.fromEntries(ORDER.map((action) => [action, of(action).length])),
+    ...(command.paths && job && { pathWarnings: pathWarnings(state, result.state, job.name) }),
   };
   return { kind: "ok", body };
 }

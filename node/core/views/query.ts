@@ -28,6 +28,7 @@ import { jobSpecView } from "./job-spec.ts";
 import { listNetworks, listProxied, listServices, newPorts, nodeOverlayView } from "./overlay.ts";
 import { drainView, rebalanceView } from "./maintenance.ts";
 import { findPath } from "./path.ts";
+import { pathSearch } from "./host-paths.ts";
 import { answerPlan } from "./plan.ts";
 import { messageText, reasonView } from "./reason.ts";
 import { shownState } from "./one-start.ts";
@@ -139,6 +140,8 @@ export function answerQuery(
       return listProxied(state, query.task);
     case "new-ports":
       return ok(newPorts(state, query.spec));
+    case "path-search":
+      return ok(pathSearch(state, query.spec));
     case "configs":
       return listConfigs("config", state);
     case "config":

@@ -41,6 +41,8 @@ function sentence(reason: Reason, source: ClusterDate): string {
       return dataElsewhere(reason);
     case "data-ambiguous":
       return `a volume ${reason.volume} exists on ${listInWords(reason.nodeNames)}; choose the node with the right data with a constraint (\`node.hostname == NAME\`), or remove the other volumes`;
+    case "data-missing":
+      return `its volume ${reason.volume} is no longer on ${reason.nodeName}; restore it there, or run \`orch volume forget ${reason.volume}\` to start with an empty one`;
     case "data-apart":
       return `its volume ${reason.volume} is on ${reason.nodeName}, but its volume ${reason.otherVolume} is on ${reason.otherNodeName}; \`orch volume forget\` gives up one of them`;
     case "waits-for":

@@ -229,6 +229,8 @@ export interface VolumeView {
   readonly nodeName: string;
   /** `removed`: the node is no longer a member. */
   readonly nodeStatus: "ready" | "down" | "leaving" | "removed";
+  /** Whether the node's engine no longer has the volume. Release 0.1.0 does not say it. */
+  readonly isMissing?: boolean | undefined;
   /** The tasks that use the data and have not ended. */
   readonly tasks: readonly string[];
   readonly createdAt: string;

@@ -2,7 +2,7 @@ import { fault } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { dataOfTask, nameOfVolume } from "../../../state/indexes.ts";
-import { usesData, type VolumeRecord } from "../../../state/volume.ts";
+import { lacksVolume, usesData, type VolumeRecord } from "../../../state/volume.ts";
 import { dateOf } from "./date.ts";
 import type { QueryResult } from "./query.ts";
 import type { VolumeView } from "./types.ts";
@@ -44,6 +44,7 @@ function volumeView(state: ClusterState, record: VolumeRecord): VolumeView {
     node: record.node,
     nodeName: node?.name ?? record.nodeName,
     nodeStatus: node === undefined ? "removed" : node.leaving ? "leaving" : node.liveness,
+    isMissing: record.isUsed && node !== undefined && lacksVolume(node, name),
     tasks: tasks.map(({ id }) => id),
     createdAt: dateOf(createdAtMs, state),
   };

@@ -22,6 +22,7 @@ import {
   type Question,
   type Reply,
 } from "../endpoint.ts";
+import { searchPaths } from "../../path-search.ts";
 import { dockerError, outOfSequence, rpcError } from "../errors.ts";
 import { nameTerm } from "../search.ts";
 import { versionOf } from "../select.ts";
@@ -177,7 +178,10 @@ async function prepare(
   for (const { image, reason, hint } of failures)
     warnings.push(`The digest of ${image} was not found: ${reason}. ${hint}`.trim());
   const proxies = await proxyWarnings(spec, cluster);
-  warnings.push(...[...remarks, ...proxies].map(({ message, hint }) => `${message}. ${hint}`));
+  const alone = { spec, ifVersion: null, origin: null, isNameGuessed: false };
+  const search = await searchPaths({ kind: "job-put", ...alone }, cluster);
+  for (const { message, hint } of [...remarks, ...proxies, ...search.warnings])
+    warnings.push(`${message}. ${hint}`);
   return {
     command: {
       kind: "service-put",
@@ -187,6 +191,7 @@ async function prepare(
       ifNetworks: draft.ifNetworks,
       images,
       ...(login && { login }),
+      ...search.found,
       ...(staysStopped && { staysStopped }),
     },
     warnings,
