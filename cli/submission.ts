@@ -11,6 +11,7 @@ import {
   type Problem,
   type Reading,
 } from "../compose/document/problem.ts";
+import { stayingFileWarnings } from "../compose/document/staying-files.ts";
 import type { Tree } from "../compose/document/tree.ts";
 import { withTravellingFiles } from "../compose/document/travelling-files.ts";
 import { valueOf, type Variables } from "../compose/document/variables.ts";
@@ -78,7 +79,8 @@ export async function readSubmission(choice: ComposeChoice): Promise<ComposeSubm
  */
 export async function readJob(choice: ComposeChoice): Promise<ReadJob> {
   const job = await readComposeFiles(choice);
-  return { ...job, document: withTravellingFiles(job.document, lookAtPath) };
+  const warnings = [...job.warnings, ...stayingFileWarnings(job.document, lookAtPath)];
+  return { ...job, warnings, document: withTravellingFiles(job.document, lookAtPath) };
 }
 
 /** Like `readJob`, but small files stay mounts, as they do under Docker Compose. */

@@ -158,7 +158,9 @@ function longMount(
     ["type", scalar("bind")],
     ["source", source],
     ["target", scalar(mount.target)],
-    ...(isReadOnly ? [["read_only", scalar(true)] as const] : []),
+    ...(isReadOnly || mount.options.includes("rw")
+      ? [["read_only", scalar(isReadOnly)] as const]
+      : []),
     ["bind", map([...bind].map(([key, value]) => [key, scalar(value)] as const))],
   ]);
 }
