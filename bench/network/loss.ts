@@ -1,4 +1,5 @@
 import { present } from "../../lib/assert.ts";
+import type { ServiceAddressView } from "../../node/core/views/overlay-types.ts";
 import type { LocalView } from "../../node/core/views/types.ts";
 import { serverOnEach } from "../../test/fixtures/machine-image.ts";
 import type { Machines } from "../../test/fixtures/machines.ts";
@@ -42,7 +43,9 @@ async function lose(
     "there are three",
   );
   const lookup = `dns://${await caller.nameServer()}/tasks.web`;
-  const targets = [lookup, `http://${(await caller.lookup("web")).join()}`];
+  // The name `web` would give a replica its own address.
+  const services = await caller.machine.get<ServiceAddressView[]>("/v1/services");
+  const targets = [lookup, `http://${services.find(({ name }) => name === "loss.web")?.address}`];
   const traffic = new Traffic(caller, { ...PACE, targets });
   const isWhole = ({ isOk, target, text }: Sample): boolean =>
     isOk && (target !== lookup || text.split(" ").length === 3);
