@@ -3,6 +3,7 @@ import { blockText, parseBlock } from "../../lib/ip-range.ts";
 import { isLine } from "../names.ts";
 import { changeSchema } from "./data.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
+import { since } from "./levels.ts";
 import { portNumberSchema, protocolSchema } from "./service.ts";
 
 /*
@@ -136,5 +137,5 @@ export const overlayUpdateSchema = z.object({
 /** Where the search for a free address of a pool begins. */
 export const addressCursorSchema = z.object({ pool: z.string(), next: countSchema });
 
-/** The address that a removed service had. Only clusters at feature level 2 have such rows. */
-export const formerAddressSchema = z.object({ service: z.string(), address: ipv4Schema });
+/** The address that a removed service had. */
+export const formerAddressSchema = since(2, z.object({ service: z.string(), address: ipv4Schema }));

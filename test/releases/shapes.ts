@@ -23,7 +23,7 @@ const SHARED: Readonly<Record<string, readonly string[]>> = {
   "state/schemas/job.ts": ["jobRowSchema"],
   "state/schemas/network.ts": ["networkRecordSchema"],
   "state/schemas/node.ts": ["nodeRecordSchema"],
-  "state/schemas/overlay.ts": ["addressCursorSchema"],
+  "state/schemas/overlay.ts": ["addressCursorSchema", "formerAddressSchema"],
   "state/schemas/service-record.ts": ["serviceRecordRowSchema"],
   "state/schemas/task.ts": ["taskSchema", "serviceSlotsSchema", "portCursorSchema"],
   "state/schemas/volume.ts": ["volumeRecordSchema"],
