@@ -1,5 +1,4 @@
-import { listInWords } from "../../lib/words.ts";
-import { ignoredOptions } from "../../state/overlay/network-options.ts";
+import { describeIgnoredOptions } from "../../state/overlay/network-options.ts";
 import { networksOf } from "../../state/overlay/networks.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import type { ProblemView } from "../core/views/types.ts";
@@ -14,12 +13,7 @@ export async function ignoredOptionsWarning(
   { name: job, services }: JobSpec,
   cluster: Pick<Cluster, "read">,
 ): Promise<readonly ProblemView[]> {
-  const byName = Map.groupBy(services.flatMap(networksOf), ({ name }) => name);
-  const messages = [...byName].flatMap(([name, uses]) => {
-    const options = [...new Set(uses.flatMap(ignoredOptions))];
-    if (options.length === 0) return [];
-    return `the overlay ignores these options of the network ${name}: ${listInWords(options)}`;
-  });
+  const messages = describeIgnoredOptions(services.flatMap(networksOf));
   if (messages.length === 0 || !(await isInOverlay(job, cluster).catch(() => true))) return [];
   return messages.map((message) => ({
     path: "",

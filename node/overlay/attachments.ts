@@ -8,9 +8,11 @@ import { run } from "./command.ts";
 import { claimLink, hasDevice, type Link, readLinks } from "./links.ts";
 import { type EngineDns, resolvConf } from "./resolv-conf.ts";
 import { kernelNames, type Site } from "./site.ts";
+import { TaskMtus } from "./task-mtus.ts";
 
 /** Connects the containers of a node with its bridge and its name server. */
 export class Attachments {
+  readonly mtus: TaskMtus;
   readonly #site: Site;
   readonly #bridge: Bridge;
   readonly #files: string;
@@ -24,6 +26,7 @@ export class Attachments {
     this.#site = site;
     this.#bridge = { network, device: bridge, subnet, gateway, folder };
     this.#files = join(folder, "resolv");
+    this.mtus = new TaskMtus(site);
   }
 
   /** Returns whether the bridge had to be created. */
@@ -39,10 +42,8 @@ export class Attachments {
   }
 
   /** Each container has a resolv.conf of its own, because VPN clients and others write to it. */
-  async provide(
-    { task, options }: ContainerSpec,
-    engine: EngineDns | undefined,
-  ): Promise<Attachment> {
+  async provide(container: ContainerSpec, engine: EngineDns | undefined): Promise<Attachment> {
+    const { task, options } = container;
     const nameServer = nodeAddress(this.#site.subnet);
     const path = join(this.#files, task);
     const machine = await readFile("/etc/resolv.conf", "utf8").catch(() => "");
@@ -53,6 +54,7 @@ export class Attachments {
       await writeFile(path, wanted);
     }
     await chmod(path, 0o644);
+    await this.mtus.add(container);
     return { network: this.#bridge.network, nameServer, resolvConf: path };
   }
 

@@ -412,6 +412,9 @@ export class Overlay {
       void this.#linking.now();
     }
     await attachments.sweep(() => host.containers());
+    // The address of a task that has ended may belong to another one.
+    const { endpoints } = this.directory;
+    await attachments.mtus.tend(() => host.containers().filter(({ task }) => endpoints.has(task)));
   }
 
   async #save(): Promise<void> {

@@ -47,3 +47,14 @@ export function ignoredOptions(network: NetworkSpec): readonly string[] {
     ...(gatewayPriority === undefined ? [] : [`gw_priority=${gatewayPriority}`]),
   ];
 }
+
+/** Returns a sentence for each of these networks that has ignored options. */
+export function describeIgnoredOptions(networks: readonly NetworkSpec[]): readonly string[] {
+  return [...Map.groupBy(networks, ({ name }) => name)].flatMap(([name, uses]) => {
+    const options = [...new Set(uses.flatMap(ignoredOptions))];
+    if (options.length === 0) return [];
+    const mayExist = uses.some(({ engineName }) => engineName !== undefined);
+    const unless = mayExist ? ", unless the engine has that network" : "";
+    return `the overlay ignores these options of the network ${name}${unless}: ${options.join(", ")}`;
+  });
+}

@@ -181,8 +181,27 @@ test.for([
   await expect(works()).resolves.toBeUndefined();
 });
 
+test("a task gets the MTU of its network, on a path that drops larger packets", async () => {
+  const chain = "type filter hook output priority 0; tcp sport 99 ip length > 1300 drop;";
+  await client.sh(`mkdir www; head -c 300000 /dev/zero >www/big; ip link set eth0 gso_max_segs 1
+    nft 'table ip path { chain narrow { ${chain} }; }'`);
+  await client.daemon("files", "busybox httpd -f -p 99 -h www");
+  const networks = { default: { driver_opts: { "com.docker.network.driver.mtu": 1_300 } } };
+  await one.put("narrow", { services: { app: server(one) }, networks });
+  const app = await machines.container("narrow.app");
+  expect(await app.fetch(`${client.host}:99/big`)).toHaveLength(300_000);
+  await one.sh("orch stop narrow --yes");
+  await expect.poll(() => one.sh("ip route")).not.toContain(`${app.address} `);
+});
+
 test("a machine that boots has its part of the overlay again", async () => {
+  const [address] = await web.lookup("db");
+  await two.daemon("quiet", `${db.inNetwork} socat TCP-LISTEN:90 PIPE`);
+  await one.daemon("idle", `${web.inNetwork} socat -u TCP:${address}:90,retry=30 -`);
+  const open = (): Promise<string> => one.sh(`${web.inNetwork} ss -Htn state established`);
+  await expect.poll(open).toContain(":90");
   await two.powerOff();
+  await expect.poll(open).toBe("");
   await expect.poll(() => web.lookup("tasks.db")).toEqual([]);
   await expect.poll(() => web.fetch("db").catch(String)).toContain("refused");
   await two.boot();

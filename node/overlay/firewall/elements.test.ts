@@ -92,11 +92,10 @@ test("after any changes, the kernel leads to the right tasks and allows only sha
       }
       for (const caller of directory.endpointsOn(HERE)) {
         expect(kernel.has(`outbound ${caller.address}`)).toBe(!caller.isInternal);
-        for (const { address, networks, state, node } of endpoints) {
-          const isDead = state === "unknown" && local.silent.has(node);
+        for (const { address, networks } of endpoints) {
           const group = kernel.get(`groups ${address}`);
           expect(kernel.has(`allowed ${caller.address} . ${group}`)).toBe(
-            !isDead && networks.some((key) => caller.networks.includes(key)),
+            networks.some((key) => caller.networks.includes(key)),
           );
         }
       }

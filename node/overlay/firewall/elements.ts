@@ -99,8 +99,7 @@ export class Elements {
       this.store.put(`task ${before.task}`, []);
     }
     if (after === undefined) return;
-    const { address, node, state } = after;
-    if (state === "unknown" && this.#local.silent.has(node)) return;
+    const { address, node } = after;
     const elements: Element[] = [["groups", address, String(this.#groups.numberOf(after))]];
     if (node === self) {
       this.#groups.setCaller(after, true);

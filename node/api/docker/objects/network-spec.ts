@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { parseBlock } from "../../../../lib/ip-range.ts";
 import type { CommandOf } from "../../../../state/command.ts";
+import { ignoredDriverOptions } from "../../../../state/overlay/network-options.ts";
 import { MAX_IGNORED_SUBNETS } from "../../../../state/schemas/network.ts";
 import { rpcError, unsupported } from "../errors.ts";
 import { struct } from "../spec/shape.ts";
@@ -27,7 +28,6 @@ export const networkBodySchema = struct({
 });
 type Body = z.infer<typeof networkBodySchema>;
 
-const MTU = "com.docker.network.driver.mtu";
 const VXLAN_IDS = "com.docker.network.driver.overlay.vxlanid_list";
 const ONE_RANGE = "each container gets one IPv4 address from the subnet of its node";
 const USE_FILE = "Declare the network in a Compose file, and start that with `orch run`.";
@@ -104,9 +104,7 @@ export function readNetwork(body: Body): {
     },
     warning: [
       ...(hasIpam ? [`IPAM (--subnet, ipam) is ignored, because ${ONE_RANGE}`] : []),
-      ...(MTU in driverOptions
-        ? [`${MTU} has no effect, because all networks have the MTU of orch's tunnel`]
-        : []),
+      ...ignoredDriverOptions(driverOptions).map((option) => `The option ${option} is ignored`),
     ].join(". "),
   };
 }

@@ -87,6 +87,17 @@ test("a subnet is ignored with a warning, and a service that relies on it is ref
   expect(body.Warnings).toEqual([expect.stringContaining("subnet of the network back is ignored")]);
 });
 
+test("options that the overlay drops get a warning, and the MTU gets none", async () => {
+  const cluster = new TestCluster();
+  const Options = { "com.docker.network.driver.mtu": "1300", a: "b" };
+  const created = await send(cluster, CREATE, { ...BACK, Options });
+  expect(created.body.Warning).toBe("The option a=b is ignored");
+  const Networks = [{ Target: "back", DriverOpts: { c: "d" } }];
+  const TaskTemplate = { ContainerSpec: { Image: "a:1" }, Networks };
+  const { body } = await send(cluster, "POST /services/create", { Name: "web", TaskTemplate });
+  expect(body.Warnings).toEqual([expect.stringMatching(/: a=b, c=d$/)]);
+});
+
 test("one of two clients creates a network, and gets its id", async () => {
   const cluster = new TestCluster();
   const answers = await Promise.all([send(cluster, CREATE, BACK), send(cluster, CREATE, BACK)]);

@@ -1,5 +1,6 @@
 import { addressesInText } from "../../../../compose/job/overlay-subnets.ts";
 import { isInRange } from "../../../../lib/ip-range.ts";
+import { describeIgnoredOptions } from "../../../../state/overlay/network-options.ts";
 import { isIngress, networkKey } from "../../../../state/overlay/networks.ts";
 import { duplicateOf } from "../../../../state/schemas/service.ts";
 import type { NetworkSpec, ServiceSpec } from "../../../../state/spec.ts";
@@ -53,6 +54,7 @@ function readNetworks(attachments: DockerTask["Networks"], context: Context): Fi
     aliases: wordsOf(attachment.Aliases?.filter((alias) => alias !== context.name)),
     endpointOptions: attachment.DriverOpts,
   }));
+  for (const warning of describeIgnoredOptions(networks)) context.warn(warning);
   return { networks: networks.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
 }
 

@@ -94,7 +94,13 @@ function networkReference(entry: NetworkEntry): NetworkReference {
     return {
       id,
       name,
-      settings: { isInternal: record.isInternal, isAttachable: record.isAttachable },
+      settings: {
+        isInternal: record.isInternal,
+        isAttachable: record.isAttachable,
+        ...(Object.keys(record.driverOptions ?? {}).length > 0 && {
+          driverOptions: record.driverOptions,
+        }),
+      },
       ignoredSubnets: record.ignoredSubnets,
     };
   const owner = entry.members.find(({ network }) => network.isExternal !== true);
