@@ -173,8 +173,15 @@ export const ROOMS: Readonly<Record<string, Room>> = {
     types: ["node/core/request.ts", "runtime/engine.ts"],
   },
   "node/inspection/": {
-    imports: ["lib/", "state/", "node/api/", "node/overlay/", "node/core/views/check-step.ts"],
-    types: ["node/core/", "node/event-loop.ts", "node/streams/"],
+    imports: [
+      "lib/",
+      "state/",
+      "node/api/",
+      "node/overlay/",
+      "node/images/survey.ts",
+      "node/core/views/check-step.ts",
+    ],
+    types: ["node/core/", "node/event-loop.ts", "node/streams/", "runtime/engines.ts"],
   },
   "node/socket-relay/": {
     imports: [

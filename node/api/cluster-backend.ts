@@ -147,12 +147,14 @@ export class ClusterBackend implements Backend {
       network,
       engines: output,
       vault,
+      survey: (service, question, limitMs) => this.inspector.findImage(service, question, limitMs),
       ask: (peer, image, signal) => this.#bulk(peer, { kind: "image-digest", image }, signal),
     });
     this.#paths = new PeerPaths(local, network);
     this.inspector = new NodeInspector({
       self: network.self,
       local,
+      engines: output,
       paths: this.#paths,
       job: (name, timeoutMs) => readJob(local, name, timeoutMs),
       send: (peer, node, question, signal) =>

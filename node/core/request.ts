@@ -2,7 +2,7 @@ import type { Fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../../state/command.ts";
 import type { userCommandSchema } from "../../state/schemas/command.ts";
 import type { DataOf } from "../../state/schemas/data.ts";
-import type { JobSpec } from "../../state/spec.ts";
+import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
 
 /** The requests of users. Users may ask any node, and the manager answers. */
 export type Request =
@@ -80,6 +80,8 @@ export type Query =
   | { readonly kind: "why"; readonly task: string; readonly node: string | null }
   /** Asks which ports a job would newly take on every node. */
   | { readonly kind: "new-ports"; readonly spec: JobSpec }
+  /** Asks for the nodes that are up and may run this service. */
+  | { readonly kind: "eligible-nodes"; readonly service: ServiceSpec }
   /** Asks for which paths of a job the nodes must be asked. */
   | { readonly kind: "path-search"; readonly spec: JobSpec }
   | { readonly kind: "configs" }

@@ -65,7 +65,7 @@ export interface ResolverParts {
   /** Reads a job as the cluster has it now. Undefined if there is none, or nobody answers. */
   readonly job: (name: string, timeoutMs: number) => Promise<KnownJob | undefined>;
   /** Asks the nodes that may run the service. Never throws. */
-  readonly survey?: (
+  readonly survey: (
     service: ServiceSpec,
     question: ImageQuestion,
     limitMs: number,
@@ -222,7 +222,7 @@ export class ImageResolver implements Registries {
     if (featureLevel < 2 || memberList.others("all").length === 0 || limitMs === 0) return [];
     const { image, options } = service;
     const question = { kind: "image", image, platform: options.platform ?? null, pin } as const;
-    return this.#parts.survey?.(service, question, limitMs) ?? [];
+    return this.#parts.survey(service, question, limitMs);
   }
 
   /** Falls back to other nodes if this node has no engine or might lack the cluster's login. */

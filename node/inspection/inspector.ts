@@ -1,17 +1,25 @@
 import { setMaxListeners } from "node:events";
 import { z } from "zod";
 import { fault, OrchError } from "../../lib/errors.ts";
+import type { Engines } from "../../runtime/engines.ts";
 import { type NodeId, nodeId } from "../../state/ids.ts";
 import { takenPorts } from "../../state/overlay/handover.ts";
 import { fixedIngressPorts } from "../../state/overlay/networks.ts";
 import { MAX_FOUND_PATHS } from "../../state/schemas/job.ts";
 import { since } from "../../state/schemas/levels.ts";
 import { pathSchema } from "../../state/schemas/service.ts";
-import type { JobSpec } from "../../state/spec.ts";
+import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
 import type { Inspector, NamedNode, PathLook } from "../api/backend.ts";
 import { liveOverlaySchema, stepsSchema, trialSchema } from "../api/overlay-schemas.ts";
 import type { CheckStepView, LiveOverlayView, Trial } from "../core/views/overlay-types.ts";
 import type { NodeLoop } from "../event-loop.ts";
+import {
+  copiesOn,
+  copiesSchema,
+  type ImageQuestion,
+  imageQuestionSchema,
+  type Surveyed,
+} from "../images/survey.ts";
 import type { PeerPaths } from "../streams/peer-paths.ts";
 import { findListeners, type Listener } from "./listeners.ts";
 import type { LocalOverlay } from "./local-overlay.ts";
@@ -28,6 +36,7 @@ export const questionSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("listeners"), ports: z.array(z.string()) }),
   since(2, z.object({ kind: z.literal("paths"), paths: z.array(pathSchema).max(MAX_FOUND_PATHS) })),
   z.object({ kind: z.literal("trial"), trial: trialSchema }),
+  since(2, imageQuestionSchema),
 ]);
 type Question = z.infer<typeof questionSchema>;
 
@@ -39,14 +48,13 @@ const looksSchema = z.array(
     isOnNetwork: z.boolean(),
   }),
 );
-const newPortsSchema = z.object({
-  ports: z.array(z.string()),
-  nodes: z.array(z.object({ id: z.string(), name: z.string() })),
-});
+const nodesSchema = z.array(z.object({ id: z.string(), name: z.string() }));
+const newPortsSchema = z.object({ ports: z.array(z.string()), nodes: nodesSchema });
 
 interface Parts {
   readonly self: NodeId;
   readonly local: Pick<NodeLoop, "request"> & { readonly overlay: LocalOverlay };
+  readonly engines?: Partial<Pick<Engines, "images">>;
   readonly paths: Pick<PeerPaths, "read">;
   readonly job: (
     name: string,
@@ -135,6 +143,23 @@ export class NodeInspector implements Inspector {
     );
   }
 
+  /** Asks the nodes that may run a service about its image. Returns none if they are not known. */
+  async findImage(
+    service: ServiceSpec,
+    question: ImageQuestion,
+    limitMs: number,
+  ): Promise<readonly Surveyed[]> {
+    const query = { kind: "eligible-nodes", service } as const;
+    const response = await this.#parts.local.request(
+      { kind: "read", query, stale: false },
+      limitMs,
+    );
+    if (response.kind === "refused") return [];
+    const nodes = nodesSchema.parse(response.body);
+    const answers = await this.#askAll(nodes, question, copiesSchema, limitMs);
+    return nodes.map(({ id, name }) => ({ id: nodeId(id), name, copies: answers.get(id) }));
+  }
+
   async #survey(
     nodes: readonly NamedNode[],
     ports: string[],
@@ -175,6 +200,7 @@ export class NodeInspector implements Inspector {
     const { overlay } = this.#parts.local;
     if (question.kind === "listeners") return findListeners(overlay, question.ports);
     if (question.kind === "paths") return this.#looks.at(question.paths);
+    if (question.kind === "image") return copiesOn(this.#parts.engines?.images, question);
     if (question.kind === "trial") return tryPath(overlay, question.trial);
     const { facts, isUserspace, peers, ports, refusedPorts, error } = await overlay.status();
     const wireguard = facts.kind === "off" ? null : isUserspace ? "userspace" : "kernel";

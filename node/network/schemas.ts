@@ -11,6 +11,7 @@ import {
   uniqueNodeNameSchema,
   versionSchema,
 } from "../../state/schemas/node.ts";
+import { serviceSchema } from "../../state/schemas/service.ts";
 import type { Usage } from "../../runtime/engine.ts";
 import type { Digest, ForwardOutcome, Member, NodeMessage } from "../core/message.ts";
 import { overlayUpdateSchema } from "../../state/schemas/overlay.ts";
@@ -81,6 +82,7 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("proxied"), task: text.nullable() }),
   z.object({ kind: z.literal("why"), task: text, node: text.nullable() }),
   z.object({ kind: z.literal("new-ports"), spec: jobSpecSchema }),
+  since(2, z.object({ kind: z.literal("eligible-nodes"), service: serviceSchema })),
   since(2, z.object({ kind: z.literal("path-search"), spec: jobSpecSchema })),
   z.object({ kind: z.literal("task"), task: text }),
   z.object({

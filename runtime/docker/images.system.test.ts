@@ -4,6 +4,7 @@ import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
+import { present } from "../../lib/assert.ts";
 import { faultOf } from "../../lib/errors.ts";
 import { taskId } from "../../state/ids.ts";
 import type { ImagePin } from "../../state/image.ts";
@@ -80,7 +81,7 @@ test.each([
   ["another build, with a digest", CONTAINERD, { "app:1": OTHER }, "image-missing"],
 ])("a task runs the pinned image or none: %s", async (_, submitted, there, expected) => {
   known = { "app:1": submitted };
-  const pin = (await images.local("app:1", PLATFORM)) ?? expect.unreachable();
+  const pin = present(await images.local("app:1", PLATFORM), "the engine has it");
   known = there;
   expect(await use(pin)).toBe(expected);
 });

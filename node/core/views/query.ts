@@ -14,6 +14,7 @@ import { ingressHost } from "../../../state/overlay/membership.ts";
 import type { Resources } from "../../../state/spec.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { Task } from "../../../state/task.ts";
+import { eligibleNodes } from "./eligible-nodes.ts";
 import { countGpus, deviceViews, grantViews } from "./devices.ts";
 import { isTerminal } from "../../../state/task.ts";
 import type { Suspicion } from "../failure-detector/alerts.ts";
@@ -93,9 +94,7 @@ export function answerQuery(
 ): QueryResult {
   switch (query.kind) {
     case "nodes":
-      return ok(
-        [...state.nodes.values()].toSorted(byName).map((node) => nodeView(state, node, context)),
-      );
+      return ok(sorted(state.nodes.values()).map((node) => nodeView(state, node, context)));
     case "node":
     case "drain": {
       const node = state.findNode(query.node);
@@ -106,9 +105,7 @@ export function answerQuery(
       if (query.job !== null && !state.jobs.has(query.job)) return noSuchJob(state, query.job);
       return ok(rebalanceView(state, query.job, context.timeMs));
     case "jobs":
-      return ok(
-        [...state.jobs.values()].toSorted(byName).map((job) => jobView(state, job, context.timeMs)),
-      );
+      return ok(sorted(state.jobs.values()).map((job) => jobView(state, job, context.timeMs)));
     case "job":
     case "job-spec": {
       const view = query.kind === "job" ? jobView : jobSpecView;
@@ -140,6 +137,8 @@ export function answerQuery(
       return listProxied(state, query.task);
     case "new-ports":
       return ok(newPorts(state, query.spec));
+    case "eligible-nodes":
+      return ok(eligibleNodes(state, query.service));
     case "path-search":
       return ok(pathSearch(state, query.spec));
     case "configs":
@@ -155,6 +154,10 @@ export function answerQuery(
     default:
       return unreachable(query);
   }
+}
+
+function sorted<Row extends { readonly name: string }>(rows: Iterable<Row>): readonly Row[] {
+  return [...rows].toSorted(byName);
 }
 
 function explain(
