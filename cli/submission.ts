@@ -28,6 +28,7 @@ import { findComposeFiles, MACHINE_FILES, nameOf } from "./compose-files.ts";
 import { fileOrigin } from "./origin.ts";
 import { lookAtPath } from "./travelling-paths.ts";
 import { note } from "./output.ts";
+import { proxyWarnings } from "./proxy-warning.ts";
 import { requireName } from "./target.ts";
 
 /** A job with everything that the node needs to parse it. */
@@ -207,6 +208,7 @@ async function send<Answer extends Pick<JobPutView, "warnings">>(
   const body = { ...content, file, defaultName, origin, bootId: bootId() };
   const written = await call(pathOf("jobs", name ?? "-"), body);
   const warnings = [...submission.warnings, ...written.warnings];
+  warnings.push(...proxyWarnings(JSON.stringify(content), process.env));
   if (!quiet) for (const warning of warnings) note(`Warning: ${problemText({ ...warning }, file)}`);
   return written;
 }
