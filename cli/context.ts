@@ -56,6 +56,11 @@ export async function withContext(
   }
 }
 
+/** The value of --timeout, or its default. Throws OrchError `usage`. */
+export function timeoutOf({ timeout }: GlobalFlags): number {
+  return timeout === undefined ? DEFAULT_TIMEOUT_MS : parseTimeoutMs(timeout);
+}
+
 function parseTimeoutMs(text: string): number {
   const timeoutMs = parseFlagDurationMs(text);
   if (timeoutMs !== null && timeoutMs > 0) return Math.min(timeoutMs, LONGEST_TIMER_MS);

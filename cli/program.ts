@@ -12,6 +12,7 @@ import { addJobHistory, addJobVerbs, addTask } from "./history-commands.ts";
 import { helpStyle } from "./help.ts";
 import { addCluster } from "./cluster-commands.ts";
 import { addConfig, addSecret } from "./config-commands.ts";
+import { addDoctor } from "./doctor-commands.ts";
 import { addRun } from "./run-commands.ts";
 import { addStreams } from "./stream-commands.ts";
 import { usageFault } from "./usage-hint.ts";
@@ -113,6 +114,7 @@ export function buildProgram(): Command {
   addImport(program);
   addEvents(program);
   program.commandsGroup("This machine:");
+  addDoctor(program);
   addDev(program);
   addVersion(program);
   addCompletion(program);

@@ -4,9 +4,10 @@ import { isatty } from "node:tty";
 import { Command, CommanderError, Option } from "commander";
 import { ERRORS, type Fault, fault, faultOf, OrchError } from "../lib/errors.ts";
 import { OLD_SETTINGS } from "../lib/old-names.ts";
-import { plain, plainLines } from "../lib/plain.ts";
+import { plain, plainJson, plainLines } from "../lib/plain.ts";
 import { refuseWrongWords } from "../lib/strict-help.ts";
 import { suggest } from "../lib/suggest.ts";
+import { asDoctor, tellProblems } from "./doctor/program.ts";
 import { type Entrance, isRestart } from "./entrance.ts";
 import { startDetached, tellStarter } from "./machine/detach.ts";
 import { nameNotice, newNameNotice } from "./machine/given-name.ts";
@@ -53,7 +54,9 @@ function showFault({ code, message, hint, details }: Fault): void {
 }
 
 function die(reason: Fault): never {
-  showFault(reason);
+  if (process.argv[2] === "doctor" && process.argv.includes("--json"))
+    process.stderr.write(`${plainJson(reason, 2)}\n`);
+  else showFault(reason);
   order?.report({ kind: "failed", fault: reason });
   process.exit(isUnderOwnUnit() ? exitUnderUnit(reason.code) : ERRORS[reason.code].exit);
 }
@@ -148,8 +151,11 @@ async function run(asked: Entrance, command: Command): Promise<void> {
       );
   }
   const settings = settingsOf(command, isRestart(asked));
-  const tell = (show: (line: string) => void): Promise<void> =>
-    tellName(asked, settings, "name" in given(command), show);
+  const tell = async (show: (line: string) => void): Promise<void> => {
+    await tellName(asked, settings, "name" in given(command), show);
+    const isNew = asked.kind === "init" || asked.kind === "join";
+    if (isNew && !settings.ephemeral) await tellProblems(settings.dataDir, show);
+  };
   if (isRestart(asked)) {
     // Check this first, because everything below creates files, even in a wrong folder.
     const { requireNode } = await import("./storage/data-dir.ts");
@@ -352,6 +358,8 @@ function program(): Command {
     });
   addStop(root);
   addUninstall(root);
+  const doctor = withSettings(root.command("doctor", { hidden: true }));
+  asDoctor(doctor, () => settingsOf(doctor, true));
   return root;
 }
 
@@ -421,7 +429,7 @@ function usageFault({ message }: CommanderError): Fault {
     SETTINGS.map((setting) => setting.flag),
   );
   const [, , command = "init"] = process.argv;
-  const help = `orch ${command === "recover" ? "cluster" : "node"} ${command} --help`;
+  const help = `orch ${{ recover: "cluster ", doctor: "" }[command] ?? "node "}${command} --help`;
   const hint =
     flag === null ? `Run \`${help}\` to see the options.` : `Did you mean \`--${flag}\`?`;
   return fault("usage", `${sentence.charAt(0).toUpperCase()}${sentence.slice(1)}`, hint);

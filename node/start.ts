@@ -27,6 +27,7 @@ import { damaged, type DataDir, KEY_FILE, openDataDir } from "./storage/data-dir
 import { openDisk } from "./storage/disk.ts";
 import { nextDate } from "../compose/job/calendar.ts";
 import { followDisks } from "./disk-follower.ts";
+import { NodeDoctor } from "./doctor/node-doctor.ts";
 import { engineFacts, followDocker } from "./docker-follower.ts";
 import { followSearch } from "./manager-search.ts";
 import { NodeLoop } from "./event-loop.ts";
@@ -276,6 +277,7 @@ async function start(
   closers.add(() => memory.close());
   const { network, backend } = await connect(settings, parts, memory);
   closers.add(() => network.close());
+  backend.inspector.doctor = new NodeDoctor(settings, loop);
   const docker = new DockerSockets({
     ...parts,
     network,

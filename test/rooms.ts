@@ -14,6 +14,7 @@ export const SCHEMAS = "state/schemas/";
 const INSTALLATION = "runtime/installation.ts";
 const VIEWS = [
   "node/core/views/types.ts",
+  "node/core/views/doctor-types.ts",
   "node/core/views/history-types.ts",
   "node/core/views/maintenance-types.ts",
   "node/core/views/overlay-types.ts",
@@ -272,6 +273,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
     imports: [
       "lib/",
       "state/",
+      "node/doctor/program.ts",
       "node/enter.ts",
       "node/entrance.ts",
       "node/service/",
@@ -289,6 +291,8 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   },
   "node/entrance.ts": { imports: [], types: ["node/"] },
   "node/service/": { imports: ["lib/", "runtime/", "node/"] },
+  "node/doctor/": { imports: ["lib/", "state/", "runtime/", "node/"] },
+  "node/doctor/report.ts": { imports: ["lib/"], types: VIEWS },
   "node/stop.ts": { imports: ["lib/", "node/storage/data-dir.ts"] },
   "node/rejoin.ts": { imports: ["lib/", "runtime/", "node/"] },
   "node/enter.ts": { imports: ["lib/", "runtime/clock.ts", "node/"] },
@@ -315,6 +319,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   "cli/": {
     imports: [
       "cli/import/swarm.ts",
+      "node/doctor/report.ts",
       "node/secrets/sealing.ts",
       "node/storage/format-1/convert.ts",
       INSTALLATION,

@@ -5,6 +5,7 @@ import type { Moment } from "../../lib/moment.ts";
 import type { ChannelRequest, LogLine } from "../../runtime/engine.ts";
 import type { Login, ResolvedImage } from "../../state/image.ts";
 import type { JobSpec } from "../../state/spec.ts";
+import type { DoctorView } from "../core/views/doctor-types.ts";
 import type { CheckStepView, LiveOverlayView, Trial } from "../core/views/overlay-types.ts";
 import type { FedEvent } from "./event-feed.ts";
 
@@ -114,6 +115,8 @@ export interface PathLook {
 
 /** Asks nodes about their own machines. `leftMs` is the time that is left for the whole request. */
 export interface Inspector {
+  /** What `orch doctor` reports. Throws OrchError `unreachable` while the node starts. */
+  checkMachines(isQuick: boolean, leftMs: number): Promise<DoctorView>;
   /** Returns a look for each path, by the id of each node that answers in time. Never throws. */
   lookAtPaths(
     nodes: readonly NamedNode[],

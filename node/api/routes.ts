@@ -29,6 +29,7 @@ import { eventStream, logStream } from "./streams.ts";
 import { submissionSchema } from "./submission.ts";
 import { readTask, taskParams } from "./task-input.ts";
 import { REGISTRY_ROUTES } from "./registry-routes.ts";
+import { DOCTOR_ROUTES } from "./doctor-routes.ts";
 import { OVERLAY_ROUTES } from "./overlay-routes.ts";
 
 /** All routes of the API. The server, the input checks and the OpenAPI document use this table. */
@@ -472,5 +473,6 @@ export const ROUTES: readonly Route[] = [
   ...clusterRoutes,
   ...MAINTENANCE_ROUTES,
   ...OPERATION_ROUTES,
+  ...DOCTOR_ROUTES,
   ...ownRoutes,
 ];

@@ -36,6 +36,7 @@ import { lossRuleSchema, MAINTENANCE_SHAPES } from "./maintenance-schemas.ts";
 import { historyShapes } from "./history-schemas.ts";
 import { taskStatsSchema } from "./stats-schema.ts";
 import { reasonSchema } from "./reason-schema.ts";
+import { doctorSchema } from "./doctor-schemas.ts";
 import { nodeOverlaySchema, OVERLAY_SHAPES } from "./overlay-schemas.ts";
 import { WHY_SHAPES } from "./why-schemas.ts";
 import { rolloutViewSchema } from "./rollout-schema.ts";
@@ -467,6 +468,7 @@ export const SHAPES: Readonly<Record<string, z.ZodType>> = {
   ...MAINTENANCE_SHAPES,
   Volume: volumeSchema,
   ...OVERLAY_SHAPES,
+  Doctor: doctorSchema,
   ...WHY_SHAPES,
   Config: configSchema,
   ConfigContent: configContentSchema,

@@ -11,6 +11,7 @@ import { pathSchema } from "../../state/schemas/service.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
 import type { Inspector, NamedNode, PathLook } from "../api/backend.ts";
 import { liveOverlaySchema, stepsSchema, trialSchema } from "../api/overlay-schemas.ts";
+import type { DoctorView } from "../core/views/doctor-types.ts";
 import type { CheckStepView, LiveOverlayView, Trial } from "../core/views/overlay-types.ts";
 import type { NodeLoop } from "../event-loop.ts";
 import {
@@ -36,6 +37,7 @@ export const questionSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("listeners"), ports: z.array(z.string()) }),
   since(2, z.object({ kind: z.literal("paths"), paths: z.array(pathSchema).max(MAX_FOUND_PATHS) })),
   z.object({ kind: z.literal("trial"), trial: trialSchema }),
+  since(2, z.object({ kind: z.literal("checkup"), peers: z.array(z.string()).max(16) })),
   since(2, imageQuestionSchema),
 ]);
 type Question = z.infer<typeof questionSchema>;
@@ -50,6 +52,21 @@ const looksSchema = z.array(
 );
 const nodesSchema = z.array(z.object({ id: z.string(), name: z.string() }));
 const newPortsSchema = z.object({ ports: z.array(z.string()), nodes: nodesSchema });
+
+/** Asks a node for its checkup. No `old` node passes the question on. */
+export type AskForCheckup = (
+  node: NamedNode,
+  peers: string[],
+  old: ReadonlySet<string>,
+  signal: AbortSignal,
+) => Promise<unknown>;
+
+export interface Doctor {
+  checkQuickly(): Promise<DoctorView>;
+  checkCluster(ask: AskForCheckup, leftMs: number): Promise<DoctorView>;
+  /** Checks this machine, and the paths to the nodes with these ids. */
+  answer(peers: readonly string[]): Promise<unknown>;
+}
 
 interface Parts {
   readonly self: NodeId;
@@ -71,6 +88,8 @@ interface Parts {
 
 /** Asks any node what only its own machine knows, and answers such questions. */
 export class NodeInspector implements Inspector {
+  /** Null while the node starts. */
+  doctor: Doctor | null = null;
   readonly #parts: Parts;
   readonly #looks = new PathLooks();
 
@@ -82,6 +101,18 @@ export class NodeInspector implements Inspector {
     return liveOverlaySchema.parse(
       await this.#ask(node, { kind: "status" }, AbortSignal.timeout(leftMs)),
     );
+  }
+
+  async checkMachines(isQuick: boolean, leftMs: number): Promise<DoctorView> {
+    if (isQuick) return this.#doctor.checkQuickly();
+    const ask: AskForCheckup = (node, peers, old, signal) =>
+      this.#ask(node, { kind: "checkup", peers }, signal, old);
+    return this.#doctor.checkCluster(ask, leftMs);
+  }
+
+  get #doctor(): Doctor {
+    if (this.doctor !== null) return this.doctor;
+    throw new OrchError(fault("unreachable", "The node is still starting", "Try again."));
   }
 
   async tryPath(trial: Trial, leftMs: number): Promise<readonly CheckStepView[]> {
@@ -201,6 +232,7 @@ export class NodeInspector implements Inspector {
     if (question.kind === "listeners") return findListeners(overlay, question.ports);
     if (question.kind === "paths") return this.#looks.at(question.paths);
     if (question.kind === "image") return copiesOn(this.#parts.engines?.images, question);
+    if (question.kind === "checkup") return this.#doctor.answer(question.peers);
     if (question.kind === "trial") return tryPath(overlay, question.trial);
     const { facts, isUserspace, peers, ports, refusedPorts, error } = await overlay.status();
     const wireguard = facts.kind === "off" ? null : isUserspace ? "userspace" : "kernel";
@@ -213,7 +245,12 @@ export class NodeInspector implements Inspector {
   }
 
   /** Throws OrchError `unreachable` if `signal` aborts before the answer. */
-  async #ask({ id, name }: NamedNode, question: Question, signal: AbortSignal): Promise<unknown> {
+  async #ask(
+    { id, name }: NamedNode,
+    question: Question,
+    signal: AbortSignal,
+    unfit?: ReadonlySet<string>,
+  ): Promise<unknown> {
     const { self, paths, send } = this.#parts;
     const late = new OrchError(
       fault(
@@ -224,8 +261,11 @@ export class NodeInspector implements Inspector {
       ),
     );
     if (signal.aborted) throw late;
-    const open = (peer: NodeId, onward: NodeId | null): AsyncIterable<unknown> =>
-      send(peer, onward, question, signal);
+    const open = (peer: NodeId, onward: NodeId | null): AsyncIterable<unknown> => {
+      // After this error, the next relay is tried.
+      if (unfit?.has(peer) === true) throw late;
+      return send(peer, onward, question, signal);
+    };
     const remote = async (): Promise<unknown> => {
       for await (const answer of paths.read(nodeId(id), "The answer", open, signal)) return answer;
       throw late;

@@ -15,7 +15,12 @@ export type Obstacle = Extract<OverlayFacts, { kind: "off" }>;
 export type OverlaySettings = Pick<NodeSettings, "overlay" | "listen" | "driver" | "publish">;
 
 /** The Debian package of each program. */
-const PACKAGES = { ip: "iproute2", nsenter: "util-linux", nft: "nftables", wg: "wireguard-tools" };
+export const PACKAGES: Readonly<Record<string, string>> = {
+  ip: "iproute2",
+  nsenter: "util-linux",
+  nft: "nftables",
+  wg: "wireguard-tools",
+};
 
 export function obstacle(reason: string, hint: string): Obstacle {
   return { kind: "off", reason: plain(reason).slice(0, 600), hint };

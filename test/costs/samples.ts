@@ -27,6 +27,7 @@ export const EVERYTHING: readonly string[] = [
   "listRegistries",
   "getTraefik",
   "getCluster",
+  "checkMachines",
   "watchEvents",
   "getMetrics",
   "rebalance",

@@ -1,0 +1,138 @@
+import { z } from "zod";
+import { OrchError } from "../../lib/errors.ts";
+import { nodeId } from "../../state/ids.ts";
+import { within } from "../api/call.ts";
+import { nodeSchema } from "../api/schemas.ts";
+import type { DoctorView } from "../core/views/doctor-types.ts";
+import type { NodeView } from "../core/views/types.ts";
+import type { NodeLoop } from "../event-loop.ts";
+import type { AskForCheckup, Doctor } from "../inspection/inspector.ts";
+import { machineRoutes, type Route } from "../overlay/range.ts";
+import { tagOf } from "../overlay/site.ts";
+import type { NodeSettings } from "../settings.ts";
+import type { Checkup, Path } from "./checkup.ts";
+import { doctorView, problem, type Subject } from "./finding.ts";
+import { CHECK_MS, checkMachine } from "./machine.ts";
+import { tryTcp } from "./paths.ts";
+import { judgeCluster } from "./verdict.ts";
+import { visitAll } from "./visits.ts";
+
+/** An election takes less time than this. */
+const MANAGER_MS = 3_000;
+const STATUS_MS = 1_000;
+
+/** The part of `orch doctor` that runs inside a node. */
+export class NodeDoctor implements Doctor {
+  readonly #settings: NodeSettings;
+  readonly #local: Pick<NodeLoop, "node" | "request" | "overlay">;
+
+  constructor(settings: NodeSettings, local: Pick<NodeLoop, "node" | "request" | "overlay">) {
+    this.#settings = settings;
+    this.#local = local;
+  }
+
+  async checkQuickly(): Promise<DoctorView> {
+    const { name } = this.#local.node.local();
+    // A node that has just made a cluster is alone, but others are about to join.
+    const { findings } = await checkMachine(
+      { ...(await this.#subject()), isAlone: false },
+      "quick",
+    );
+    return doctorView(
+      "machine",
+      [name],
+      findings.map((finding) => ({ node: name, ...finding })),
+    );
+  }
+
+  async checkCluster(ask: AskForCheckup, leftMs: number): Promise<DoctorView> {
+    const endMs = performance.now() + leftMs;
+    const { id, name } = this.#local.node.local();
+    const read = (stale: boolean): ReturnType<NodeLoop["request"]> =>
+      this.#local.request(
+        { kind: "read", query: { kind: "nodes" }, stale },
+        Math.min(MANAGER_MS, Math.ceil(leftMs / 4)),
+      );
+    const fresh = await read(false);
+    const response = fresh.kind === "ok" ? fresh : await read(true);
+    if (response.kind === "refused") throw new OrchError(response.fault);
+    const nodes: readonly NodeView[] = z.array(nodeSchema).parse(response.body);
+    const members = nodes.filter(({ status }) => status !== "left");
+    const visits = await visitAll(members, id, ask, endMs - performance.now());
+    const hint =
+      "Most of the voters must run and reach each other. `orch cluster status` names them.";
+    const alone =
+      fresh.kind === "ok"
+        ? []
+        : [{ node: name, ...problem("node", "No manager answers", null, hint) }];
+    const checked = visits.flatMap(({ node, outcome }) =>
+      outcome.kind === "answered" ? node.name : [],
+    );
+    return doctorView("cluster", checked, [...alone, ...judgeCluster(visits)]);
+  }
+
+  async answer(peers: readonly string[]): Promise<Checkup> {
+    const startedMs = Date.now();
+    const routes = machineRoutes();
+    const tried = peers.map((peer) =>
+      within(
+        routes.then((all) => this.#tryPath(peer, all)),
+        CHECK_MS.full,
+      ),
+    );
+    const [report, ...paths] = await Promise.all([
+      this.#subject().then((subject) => checkMachine(subject, "full")),
+      ...tried,
+    ]);
+    const { facts } = this.#local.overlay;
+    const tunnelPort = facts.kind === "on" ? facts.port : null;
+    return {
+      ...report,
+      tunnelPort,
+      paths: paths.flatMap((path) => path ?? []),
+      startedMs,
+      endedMs: Date.now(),
+    };
+  }
+
+  async #subject(): Promise<Subject> {
+    const { node, overlay } = this.#local;
+    const { range } = overlay.directory;
+    const unknown = {
+      facts: overlay.facts,
+      isUserspace: false,
+      peers: [],
+      ports: [],
+      refusedPorts: [],
+      error: null,
+    };
+    return {
+      settings: this.#settings,
+      node: "runs",
+      site: range === null ? null : { range, tag: tagOf(nodeId(node.local().id)) },
+      overlay: (await within(overlay.status(), STATUS_MS)) ?? unknown,
+      isAlone: node.memberList.members.length <= 1,
+    };
+  }
+
+  /** Null if the peer is no member. A question cannot make this node dial anything else. */
+  async #tryPath(peer: string, routes: readonly Route[]): Promise<Path | null> {
+    const member = this.#local.node.memberList.find(nodeId(peer));
+    if (member === undefined) return null;
+    const [tcp, tunnel] = await Promise.all([tryTcp(member, routes), this.#tryTunnel(peer)]);
+    return { node: peer, ...tcp, tunnel };
+  }
+
+  async #tryTunnel(peer: string): Promise<Path["tunnel"]> {
+    const { node, overlay } = this.#local;
+    const id = nodeId(peer);
+    const { facts, directory } = overlay;
+    const row = directory.peers.get(id);
+    if (facts.kind === "off" || row === undefined || row.isDown) return null;
+    // The session with a node that has just started may take a moment.
+    if (!(await overlay.probe(id)) && !(await overlay.probe(id))) return "silent";
+    const isCut =
+      facts.unreachable.includes(id) || row.unreachable.includes(nodeId(node.local().id));
+    return isCut ? "relayed" : "direct";
+  }
+}
