@@ -17,7 +17,7 @@ export type Target =
     };
 
 const JOB_OR_TASK = /^[A-Za-z0-9][A-Za-z0-9_-]*$/;
-const SLOT = /^(.+)\.\d+$/;
+const SLOT = /^(.*)\.\d+$/;
 
 /**
  * Parses `JOB`, `JOB.SERVICE`, `JOB.SERVICE.N` or a task id. Throws OrchError `usage` for any other

@@ -7,8 +7,8 @@ interface HelpedCommand {
 }
 
 /**
- * A listener for `beforeAllHelp`. Commander shows the help and exits with 0 if `-h` is anywhere in a
- * wrong command line, even after `--`. A script would take that for a success.
+ * A listener for `beforeAllHelp`. Commander shows the help and exits with 0 if `-h` is anywhere in
+ * a wrong command line, even after `--`. A script would take that for a success.
  */
 export function refuseWrongWords({ command }: { readonly command: HelpedCommand }): void {
   const end = command.args.indexOf("--");

@@ -90,7 +90,7 @@ export function readEnvText(
   const file = files.nameOf(path);
   const decoded = decodeText(content.bytes);
   if (decoded === null) return notText(`the file ${file}`);
-  // A carriage return ends a line only in a file without line feeds. Elsewhere it is part of a value.
+  // In a file with line feeds, a lone carriage return is part of a value, as in Docker Compose.
   const text = decoded.text.includes("\n") ? decoded.text : decoded.text.replaceAll("\r", "\n");
   const lines = decoded.text.split("\n");
   const line = decoded.guessedLines.find((each) => !COMMENT.test(lines[each - 1] ?? ""));

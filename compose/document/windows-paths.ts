@@ -17,7 +17,7 @@ export function windowsMessage(path: string): string {
   return `${quote(path)} is a path of Windows, but nodes have no drive letters or shares`;
 }
 
-/** Checks the mounts of a merged document, so that one that a later file replaces does not count. */
+/** Takes a merged document, because a later file may replace a mount. */
 export function checkWindowsPaths(root: Tree, sources: ContentSources): void {
   for (const [name, service] of entriesAt(root, "services")) {
     const mounts = valueAt(service, "volumes");

@@ -65,4 +65,8 @@ test("a job whose task keeps failing is degraded also between two failures, unti
     services: [{ message: "slot 1 was restarted after a failure: out of memory" }],
   });
   expect(viewAt(3, 60_000)).toMatchObject({ status: "running", services: [{ message: "" }] });
+  const paused = { attempts: 3, pause: "restart", healthy: false, exitCode: 137 } as const;
+  cluster.report(cluster.task("j", "s", 1), "running", paused);
+  const job = present(cluster.state.jobs.get("j"), "the job exists");
+  expect(jobView(cluster.state, job).status).toBe("degraded");
 });

@@ -38,7 +38,7 @@ interface Tally {
   unknown: number;
   /** Slots whose first task is starting. */
   starting: number;
-  /** Slots that don't run and whose newest or previous task was rejected, lost or orphaned. */
+  /** Slots that don't run and whose newest or previous task was replaced, or keeps failing. */
   troubled: number;
   /** Tasks that have not ended yet although the service no longer wants their slots. */
   stopping: number;
@@ -112,9 +112,14 @@ const NO_SLOTS: Slots = new Map();
 
 /** A task that has failed more than once counts as well again when it has run for this long. */
 const STEADY_MS = 30_000;
+const LOOPING_ATTEMPTS = 3;
 
 function keepsFailing({ attempts, startedAtMs }: Task, timeMs: Millis): boolean {
-  return attempts > 2 && timeMs - (startedAtMs ?? 0) < STEADY_MS;
+  return attempts >= LOOPING_ATTEMPTS && timeMs - (startedAtMs ?? 0) < STEADY_MS;
+}
+
+function isLooping(task: Task | undefined): boolean {
+  return task?.pause === "restart" && task.attempts >= LOOPING_ATTEMPTS && task.exitCode !== 0;
 }
 
 function statusOf(
@@ -176,7 +181,7 @@ function tallyOf(
       if (result === "unknown") tally.unknown += 1;
       else if (result === "failed" || isBlocked(state, task)) tally.failed += 1;
       else if (task !== undefined && isFirstStart(task)) tally.starting += 1;
-      else if (tasks.slice(-2).some(wasReplaced) || isLost) tally.troubled += 1;
+      else if (tasks.slice(-2).some(wasReplaced) || isLost || isLooping(task)) tally.troubled += 1;
       if (tally.trouble === "") tally.trouble = troubleOf(state, slot, task);
     }
   }
