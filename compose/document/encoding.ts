@@ -2,7 +2,7 @@ import { isUtf8 } from "node:buffer";
 
 /** Turns the bytes of a file into text, in the encodings that editors use. */
 
-export interface DecodedText {
+interface DecodedText {
   readonly text: string;
   /** The lines that are not UTF-8, counted from 1. They were read as Windows-1252. */
   readonly guessedLines: readonly number[];
