@@ -86,9 +86,7 @@ function assessTasks(job: JobView, tasks: readonly TaskView[]): Assessment {
       service.running + service.complete >= service.desired &&
       (service.outdated === 0 || service.rollout?.state === "paused"),
   );
-  const steady = live.every(
-    (task) => task.state === "running" && task.healthy !== false && task.desired === "running",
-  );
+  const steady = live.every(isSteady);
   return complete &&
     steady &&
     !job.services.some((each) => isBatch(each) && each.complete < each.desired)
@@ -122,14 +120,20 @@ function isBlocked({ reason }: TaskView): boolean {
   return reason?.code === "waits-for" && reason.trouble !== "";
 }
 
+function isSteady({ state, healthy, desired }: TaskView): boolean {
+  return state === "running" && healthy !== false && desired === "running";
+}
+
 function isFailure(task: TaskView): boolean {
   return task.state === "failed" || task.state === "rejected";
 }
 
 function failingSlots(job: JobView, tasks: readonly TaskView[]): TaskView[] {
   const failures = new Map<string, TaskView[]>();
+  // A move that has failed on several nodes leaves the old task running.
+  const served = new Set(tasks.filter(isSteady).map(({ slot }) => slot));
   for (const task of tasks) {
-    if (!isFailure(task) || task.version !== job.version) continue;
+    if (!isFailure(task) || task.version !== job.version || served.has(task.slot)) continue;
     failures.set(task.slot, [...(failures.get(task.slot) ?? []), task]);
   }
   return [...failures.values()]

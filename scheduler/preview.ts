@@ -107,7 +107,7 @@ function nextReport(job: Job, task: Task, timeMs: Millis): TaskReport | null {
   if (isTerminal(task.state)) return null;
   const isNew = task.job === job.name && task.version >= job.version && task.released !== null;
   if (!isNew && task.desired === "running") return null;
-  const isDone = task.state === "running" && completes(job, task);
+  const isDone = task.isCheck === true || (task.state === "running" && completes(job, task));
   const state = task.desired === "stopped" ? "stopped" : isDone ? "complete" : "running";
   if (state === task.state) return null;
   return {

@@ -1,6 +1,8 @@
 import { unreachable } from "../lib/assert.ts";
 import type { Millis } from "../lib/millis.ts";
+import { isPassedCheck } from "../state/check-task.ts";
 import { type Job, retryVersion } from "../state/job.ts";
+import { homeOf, isAway as hasLeft } from "../state/maintenance.ts";
 import type { Reason } from "../state/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { firstSlots, type SlotSet, surplusReason } from "./slots.ts";
@@ -9,6 +11,8 @@ import { isTerminal } from "../state/task.ts";
 import { failedNodes, type FailedNodes, NO_FAILED_NODES } from "./failed-nodes.ts";
 import {
   hasOldVersion,
+  isLive,
+  isOutdated,
   isSuccessor,
   mayAdvance,
   openRollout,
@@ -103,7 +107,8 @@ export function reconcile(
       continue;
     }
     seen += 1;
-    collectHistory(diff, tasks, NEEDED_MS, now);
+    const check = tasks.findLast((task) => isNeededCheck(job, task, newest));
+    collectHistory(diff, check ? tasks.filter((task) => task !== check) : tasks, NEEDED_MS, now);
     diff.isReplacing ||= (newest.moving ?? newest.trial) !== undefined || tasks.some(isSuccessor);
     if (isTerminal(newest.state)) settleEnded(diff, fresh, tasks, newest, desired);
     else if (newest.desired === "stopped") continue;
@@ -122,6 +127,13 @@ export function reconcile(
       collectHistory(diff, tasks, NOT_NEEDED_MS, now);
     }
   return diff;
+}
+
+/** Whether the task is a check that says where the replacement of `current` goes. */
+function isNeededCheck(job: Job, task: Task, current: Task): boolean {
+  if (!isPassedCheck(task) || task.previous !== current.id) return false;
+  const isDue = current.moving !== undefined || isOutdated(job, current);
+  return current.hasTurn === true || (isLive(current) && isDue);
 }
 
 interface Stop {
@@ -216,12 +228,14 @@ function settleEnded(
     !isSame &&
     (isReturn || openRollout(job, service.name)?.failure !== null) &&
     newest.trial !== undefined;
-  const dueMs = isRescue ? 0 : Math.max(wantedMs, burstEndsAt(tasks, newest));
+  const isGoingHome = homeOf(tasks) !== null;
+  const dueMs = isRescue || isGoingHome ? 0 : Math.max(wantedMs, burstEndsAt(tasks, newest));
   const mustWait = dueMs > now;
   // A rejected task may be replaced immediately on a node that has not been tried yet.
   const isRetry = newest.state === "rejected" && isSame;
   // The rollout must see its failure. Otherwise the slot stays empty until each node has tried.
   if (isRetry && !isReturn && failsRollout(job, newest)) return;
+  if (isRetry && failsMove(job, newest)) return;
   if (mustWait && (!isRetry || isReturn)) {
     diff.wakeAtMs = Math.min(diff.wakeAtMs ?? dueMs, dueMs);
     return;
@@ -243,6 +257,13 @@ function failsRollout(job: Job, rejected: Task): boolean {
   const { trial, desired, service, slot } = rejected;
   const isJudged = trial === "alone" && desired === "running";
   return isJudged && mayAdvance(openRollout(job, service), slot) && !mayRetry(rejected);
+}
+
+/** Whether the failure of a move must be recorded first, because it says where the slot goes. */
+function failsMove(job: Job, rejected: Task): boolean {
+  const { id, desired, service, slot, moveFailure } = rejected;
+  const isNews = hasLeft(rejected) && desired === "running" && moveFailure?.task !== id;
+  return isNews && !mayAdvance(openRollout(job, service), slot);
 }
 
 /**
@@ -290,7 +311,7 @@ export function rejectionEndsAt({ finishedAtMs, rejections }: Task): Millis {
 
 /** Returns when a slot may get its next task, because its last few are old enough. */
 export function burstEndsAt(tasks: readonly Task[], newest: Task): Millis {
-  const first = tasks.at(-1 - HISTORY_KEPT);
+  const first = tasks.filter(({ isCheck }) => isCheck !== true).at(-1 - HISTORY_KEPT);
   const isLost = newest.state === "lost" || newest.state === "orphaned";
   return first === undefined || isLost ? 0 : first.createdAtMs + BURST_MS;
 }
@@ -331,14 +352,20 @@ export function lastStarted(tasks: readonly Task[]): Task | undefined {
 
 export function collectHistory(
   diff: ServiceDiff,
-  tasks: readonly Task[],
+  all: readonly Task[],
   newestMs: number,
   now: Millis,
 ): void {
+  const hasChecks = all.some(isPassedCheck);
+  if (hasChecks) diff.forgets.push(...all.filter(isPassedCheck));
+  const tasks = hasChecks ? all.filter((task) => !isPassedCheck(task)) : all;
   const newest = tasks.length - 1;
+  const home = tasks.at(-1)?.movedFrom;
   for (const [i, task] of tasks.entries()) {
     if (!isTerminal(task.state) || isRemembered(diff, task)) continue;
-    const isKept = i >= newest - HISTORY_KEPT || task === lastStarted(tasks);
+    // A drain finds a move that is not over by the task that has left.
+    const hasMoved = task.hasTurn === true && task.node === home;
+    const isKept = i >= newest - HISTORY_KEPT || task === lastStarted(tasks) || hasMoved;
     const othersMs = isKept ? Math.min(newestMs, HISTORY_MS) : 0;
     const keptMs = i === newest ? newestMs : othersMs;
     const endMs = task.finishedAtMs ?? task.createdAtMs;

@@ -3,6 +3,8 @@ import type { ClusterState } from "../state/cluster.ts";
 import { inStartOrder, mustOutlast } from "../state/dependencies.ts";
 import { isUnknown } from "../state/engine.ts";
 import { isRemoved, type Job } from "../state/job.ts";
+import { heirOf } from "../state/overlay/heirs.ts";
+import { counts, isUp } from "../state/rollout.ts";
 import type { Reason } from "../state/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { isTerminal, type Task } from "../state/task.ts";
@@ -40,7 +42,7 @@ export function* diffsOf(
     const reason: Reason = job.stopped.includes(name)
       ? { code: "service-stopped" }
       : { code: "service-removed", version: job.version };
-    const isHeld = mustOutlast(job, name, slots, hasEnded);
+    const isHeld = mustOutlast(job, name, slots, hasEnded) || waitsForHeir(state, job, tasks);
     const diff = diffStopped(job, name, tasks, { reason, isHeld, isAway, now });
     forgetRemoved(diff, job, null, tasks);
     yield [null, diff];
@@ -51,6 +53,21 @@ export function* diffsOf(
     if (wanted.has(service.name) && !goesFirst(service))
       yield [service, diffOf(state, job, service, now)];
   }
+}
+
+/** Whether a removed service still answers a port for the service that takes it over. */
+function waitsForHeir(state: ClusterState, job: Job, slots: typeof NO_SLOTS): boolean {
+  if (state.featureLevel < 2) return false;
+  const serving = [...slots.values()].flat().find(isUp);
+  const heir = serving && heirOf(job, serving);
+  if (heir === undefined) return false;
+  const next = state.slotsOfJob(job.name).get(heir.name)?.values() ?? [];
+  const current = [...next].flatMap((tasks) => tasks.slice(-1));
+  // The heir, or a service that it waits for, may need the room of the removed service.
+  const lacksRoom =
+    (current.length > 0 && current.every(({ node }) => node === null)) ||
+    firstWait(state, job, heir)?.isPending === true;
+  return !lacksRoom && !current.some(counts);
 }
 
 /**

@@ -2,6 +2,7 @@ import type { ClusterState } from "../state/cluster.ts";
 import { isUnknown } from "../state/engine.ts";
 import { type NodeId, slotName } from "../state/ids.ts";
 import type { Job } from "../state/job.ts";
+import { homeOfPrimary } from "../state/maintenance.ts";
 import type { Reason } from "../state/reason.ts";
 import { PRIMARY_SLOT, primariesOf, type Reference, referencesOf } from "../state/sidecar.ts";
 import type { ServiceSpec } from "../state/spec.ts";
@@ -40,6 +41,10 @@ export class Primaries {
       nodes.push(node);
     }
     return nodes;
+  }
+
+  homeFor(sidecar: ServiceSpec): NodeId | null {
+    return homeOfPrimary(sidecar, (name) => newestOf(this.#state, this.#job, name));
   }
 
   #troubleOf(service: string): string {

@@ -1,3 +1,4 @@
+import type { NodeId } from "./ids.ts";
 import type { NodeFacts, NodeRecord } from "./node-record.ts";
 import { primariesOf } from "./sidecar.ts";
 import type { JobSpec, ServiceSpec } from "./spec.ts";
@@ -64,14 +65,44 @@ export function withoutDeadline(node: NodeRecord): NodeRecord {
   return emptyByMs === undefined ? node : rest;
 }
 
+/** Whether the task is on trial on another node than the one that its slot has left for it. */
+export function isAway({ movedFrom, node, trial }: Task): boolean {
+  return movedFrom !== undefined && node !== null && node !== movedFrom && trial !== undefined;
+}
+
+/** Returns the node on which the slot's next task belongs, because a move from there has failed. */
+export function homeOf(slot: readonly Task[]): NodeId | null {
+  const last = slot.findLast((task) => task.node !== null);
+  const retry = last?.moveFailure?.retry ?? "now";
+  if (last === undefined || retry === "now" || !isTerminal(last.state)) return null;
+  if (isAway(last)) return retry === "never" ? (last.movedFrom ?? null) : null;
+  const wasThere = last.state !== "rejected" && last.hasTurn !== true;
+  return last.moving !== undefined && wasThere ? last.node : null;
+}
+
+/** Returns the node to which a primary of this sidecar has returned. The sidecar must follow. */
+export function homeOfPrimary(
+  { options }: ServiceSpec,
+  currentOf: (service: string) => Task | undefined,
+): NodeId | null {
+  const primaries = primariesOf(options).map((name) => currentOf(name));
+  return primaries.find((task) => task?.moveFailure !== undefined)?.node ?? null;
+}
+
+/** Whether the node is drained, but not by force. */
+export function isGentlyDrained({ availability, emptyByMs }: NodeRecord): boolean {
+  return availability === "draining" && emptyByMs === undefined;
+}
+
 /**
  * Whether a slot with these tasks may get its next task on a drained node, if no other node fits.
- * It may if its last task has ended there, because only a drain by force may keep a slot down.
+ * It may if its last task has ended there or has failed to move from there, because only a drain by
+ * force may keep a slot down.
  */
 export function mayReturnTo(node: NodeRecord, slot: readonly Task[]): boolean {
-  if (node.availability !== "draining" || node.emptyByMs !== undefined) return false;
   const last = slot.findLast((task) => task.node !== null);
-  if (last?.node !== node.id || !isTerminal(last.state)) return false;
+  if (!isGentlyDrained(node) || last === undefined || !isTerminal(last.state)) return false;
+  if (last.node !== node.id) return last.movedFrom === node.id;
   const wasForced = last.state === "stopped" && last.moving !== undefined;
   return !wasForced || last.hasTurn === true || last.mustRestart === true;
 }

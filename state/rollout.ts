@@ -79,15 +79,15 @@ export function hasOldVersion(job: Job, task: Task): boolean {
   return from !== null && isOutdated(job, task) && hasSameTasks(task.spec, from.spec);
 }
 
-export type TaskVersion = Pick<Task, "version" | "spec" | "trial">;
+export type TaskVersion = Pick<Task, "version" | "spec" | "trial" | "isCheck">;
 
 /** Returns the version of the task that follows `last`, which has ended. Undefined: a new slot. */
 export function versionAfter(job: Job, service: ServiceSpec, last: Task | undefined): TaskVersion {
   const current = { version: job.version, spec: service };
   const rollout = openRollout(job, service.name);
   const isUpdated = last !== undefined && last.trial === undefined && !isOutdated(job, last);
-  if (rollout === null || isUpdated)
-    return last?.hasTurn === true ? { ...current, trial: "alone" } : current;
+  const isReplaced = last?.hasTurn === true || last?.movedFrom !== undefined;
+  if (rollout === null || isUpdated) return isReplaced ? { ...current, trial: "alone" } : current;
   const hasTurn = last === undefined || last.hasTurn === true || last.trial === "alone";
   if (rollout.from === null || (hasTurn && mayAdvance(rollout, last?.slot ?? 0)))
     return { ...current, trial: "alone" };

@@ -151,7 +151,7 @@ export function engineKey({
  */
 export function newMounts(
   { job, slot, spec }: { readonly job: string; readonly slot: number; readonly spec: ServiceSpec },
-  find: (key: string) => VolumeRecord | undefined,
+  find: (key: string) => Pick<VolumeRecord, "isUsed"> | undefined,
 ): readonly string[] {
   return spec.volumes.flatMap((volume) => {
     if (volume.kind !== "bind" || volume.shared || volume.mustExist === true) return [];

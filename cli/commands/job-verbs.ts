@@ -60,7 +60,15 @@ async function onlyService(client: Client, job: string): Promise<string> {
 /** `orch restart JOB|JOB.SERVICE|SLOT` */
 export async function restart(context: CommandContext, text: string, wait: boolean): Promise<void> {
   const target = await findTarget(context.client, text);
-  if (target.kind === "slot") return taskVerb(context, "restart", text);
+  if (target.kind === "slot") {
+    await taskVerb(context, "restart", text);
+    if (!wait) return;
+    const { client, json, quiet, timeoutMs } = context;
+    const options = { timeoutMs: timeoutMs ?? WAIT_MS, progress: !json && !quiet, signal: null };
+    const { status } = await client.get<JobView>(pathOf("jobs", target.job));
+    if (status !== "stopped") await waitForJob(client, { name: target.job, ...options });
+    return;
+  }
   if (target.kind === "job-or-task") return change(context, target.name, "/restart", {}, wait);
   return change(context, target.job, "/restart", { service: target.service }, wait);
 }

@@ -1,8 +1,9 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { DrainView } from "../../node/core/views/maintenance-types.ts";
+import type { DrainTaskView, DrainView } from "../../node/core/views/maintenance-types.ts";
 import type { NodeView, WriteView } from "../../node/core/views/types.ts";
 import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
+import { drainVerdict } from "../drain-verdict.ts";
 import { note, print, printJson } from "../output.ts";
 import { taskCount, waitForMoves } from "../wait-moves.ts";
 
@@ -11,7 +12,7 @@ export interface DrainFlags {
   readonly wait: boolean;
 }
 
-/** `orch node drain NODE`. Succeeds only if the node is empty, so that a script can rely on it. */
+/** `orch node drain NODE`. Succeeds only if the node is empty and its tasks run elsewhere. */
 export async function nodeDrain(
   context: CommandContext,
   wanted: string,
@@ -37,18 +38,34 @@ export async function nodeDrain(
     progress,
     `The drain goes on. ${undo} cancels it.`,
   );
-  if (view.availability !== "draining") {
-    const hint = "`orch events` shows when. Tasks that have moved stay on their new nodes.";
-    throw new OrchError(fault("conflict", `The drain of ${name} was cancelled`, hint, { node }));
-  }
-  const tasks = view.tasks.filter(({ step }) => step === "stays");
-  if (tasks.length === 0) {
+  const verdict = drainVerdict(view);
+  if (verdict.kind === "done")
     return report(context, view, node, `Node ${name} is empty. ${undo} lets it take tasks again.`);
-  }
-  if (!json) for (const { slot, message } of tasks) note(`${slot} keeps running: ${message}`);
-  const message = `Node ${name} is not empty, because ${taskCount(tasks)} cannot move`;
-  const hint = `\`orch node drain ${name} --force\` stops such tasks until the node takes tasks again. ${undo} cancels the drain.`;
-  throw new OrchError(fault("conflict", message, hint, { node, tasks }));
+  if (verdict.kind === "failed") throw notDrained(context, view, verdict.tasks);
+  const hint = "`orch events` shows when. Tasks that have moved stay on their new nodes.";
+  throw new OrchError(fault("conflict", `The drain of ${name} was cancelled`, hint, { node }));
+}
+
+function notDrained(
+  { json }: CommandContext,
+  { node, name }: DrainView,
+  tasks: readonly DrainTaskView[],
+): OrchError {
+  for (const { slot, step, message } of json ? [] : tasks)
+    note(`${slot} ${step === "stays" ? "keeps running" : "is down"}: ${message}`);
+  const down = tasks.filter(({ step }) => step !== "stays");
+  const message =
+    down.length === 0
+      ? `Node ${name} is not empty, because ${taskCount(tasks)} cannot move`
+      : `The drain of ${name} has stopped ${taskCount(down)} that cannot run elsewhere`;
+  const hints = [
+    ...(tasks.some(({ hasFailed }) => hasFailed) ? ["Remove the cause, and drain again."] : []),
+    ...(down.length < tasks.length
+      ? [`\`orch node drain ${name} --force\` stops such tasks until the node takes tasks again.`]
+      : []),
+    `\`orch node undrain ${name}\` cancels the drain.`,
+  ];
+  return new OrchError(fault("conflict", message, hints.join(" "), { node, tasks }));
 }
 
 const STEPS = {
@@ -60,12 +77,11 @@ const STEPS = {
 } as const;
 
 /** Null if nothing more will happen by itself. */
-function progress({ name, availability, tasks }: DrainView): string | null {
-  const busy = tasks.filter(({ step }) => step !== "stays" && step !== "last");
-  const isStuck = tasks.some(({ step }) => step === "stays");
-  const next =
-    busy.find(({ message }) => message !== "") ?? (isStuck ? busy[0] : (busy[0] ?? tasks[0]));
-  if (availability !== "draining" || next === undefined) return null;
+function progress(view: DrainView): string | null {
+  const { name, tasks } = view;
+  const verdict = drainVerdict(view);
+  if (verdict.kind !== "waiting") return null;
+  const { next } = verdict;
   const detail = next.message === "" ? "" : `, ${next.message}`;
   return `${name}: ${taskCount(tasks)} left; ${next.slot} ${STEPS[next.step]}${detail}`;
 }

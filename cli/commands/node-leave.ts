@@ -1,5 +1,6 @@
 import { type Fault, fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
+import type { DrainView } from "../../node/core/views/maintenance-types.ts";
 import type { HealthView, NodeView, VolumeView, WriteView } from "../../node/core/views/types.ts";
 import { ChangeWatch } from "../change-watch.ts";
 import { pathOf } from "../client.ts";
@@ -7,6 +8,7 @@ import type { Client } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output.ts";
 import { startSpinner } from "../spinner.ts";
+import { taskCount } from "../wait-moves.ts";
 
 /**
  * The default timeout. Containers may need minutes to stop, and the other steps need only seconds.
@@ -26,6 +28,8 @@ interface Departure {
   readonly progress: (node: NodeView) => string;
   /** The fault if the node is still a member after `limitS` seconds. */
   readonly tooLate: (name: string, progress: string, limitS: number) => Fault;
+  /** Whether the command fails if a task of the node cannot run elsewhere. */
+  readonly movesTasks: boolean;
 }
 
 /** `orch node leave [NODE]`. If no node is named, the node that answers leaves. */
@@ -38,8 +42,13 @@ export async function nodeLeave(
   const wanted = name ?? (await client.get<HealthView>("/healthz")).id;
   const node = await client.get<NodeView>(pathOf("nodes", wanted));
   const data = await dataOf(client, node);
+  const before = await client.get<DrainView>(pathOf("nodes", node.id, "/drain"));
   const written = await client.write<WriteView>("POST", pathOf("nodes", node.id, "/leave"), {});
-  if (!json && !quiet) noteData(data, node);
+  if (!json && !quiet) {
+    for (const { slot, step, message, hasFailed } of before.tasks)
+      if (step === "stays" && hasFailed !== true) note(`${slot} stops: ${message}`);
+    noteData(data, node);
+  }
   if (!wait) {
     if (json) return printJson(written);
     if (quiet) return print(node.id);
@@ -63,7 +72,7 @@ export async function nodeRm(context: CommandContext, name: string, force: boole
   const data = await dataOf(client, node);
   const query = force ? "?force=true" : "";
   const written = await client.remove<WriteView>(pathOf("nodes", node.id, query));
-  const remaining = await findNode(client, node);
+  const remaining = await find<NodeView>(client, node);
   if (remaining !== null) await untilGone(context, remaining, REMOVAL);
   if (!json && !quiet) noteData(data, node);
   if (json) return printJson(written);
@@ -103,7 +112,7 @@ async function untilGone(
   const spinner =
     isVerbose && process.stderr.isTTY ? startSpinner(`${node.name}: ${departure.doing}`) : null;
   const changes = new ChangeWatch(client, {
-    concerns: (event) => event.node === node.id,
+    concerns: (event) => event.node === node.id || (departure.movesTasks && event.type === "task"),
     gatherMs: GATHER_MS,
     signal: null,
   });
@@ -121,12 +130,24 @@ async function untilGone(
         throw new OrchError(departure.tooLate(node.name, progress, Math.round(limitMs / 1_000)));
       }
       if (await hasLeft(changes, leftMs)) return;
-      now = await findNode(client, node);
+      if (departure.movesTasks) requireMoves(await find<DrainView>(client, node, "/drain"));
+      now = await find<NodeView>(client, node);
     }
   } finally {
     changes.stop();
     spinner?.end();
   }
+}
+
+/** Throws OrchError `conflict` if the replacement of a task of the leaving node cannot run. */
+function requireMoves(view: DrainView | null): void {
+  const tasks = view?.tasks.filter(({ hasFailed }) => hasFailed === true) ?? [];
+  if (view === null || tasks.length === 0) return;
+  const lines = tasks.map(({ slot, message }) => `  ${slot}: ${message}`);
+  const message = [`Node ${view.name} is leaving, but ${taskCount(tasks)} cannot move`, ...lines];
+  const hint =
+    "The node still leaves, and stops its tasks within three minutes. Remove the cause: the cluster keeps trying to start them elsewhere.";
+  throw new OrchError(fault("conflict", message.join("\n"), hint, { node: view.node, tasks }));
 }
 
 /**
@@ -147,11 +168,12 @@ function isRemoved(error: unknown): boolean {
 }
 
 /**
- * Returns the node, or null if the cluster or the node itself says that it is no longer a member.
+ * Reads the node or a part of it. Returns null if the cluster or the node itself says that it is no
+ * longer a member.
  */
-async function findNode(client: Client, { id }: NodeView): Promise<NodeView | null> {
+async function find<View>(client: Client, { id }: NodeView, part = ""): Promise<View | null> {
   try {
-    return await client.find<NodeView>(pathOf("nodes", id));
+    return await client.find<View>(pathOf("nodes", id, part));
   } catch (error) {
     if (isRemoved(error)) return null;
     throw error;
@@ -166,6 +188,7 @@ const SEATS: Readonly<Record<NonNullable<NodeView["role"]>, string>> = {
 
 const LEAVE: Departure = {
   doing: "leaving",
+  movesTasks: true,
   progress: (node) => {
     const { tasks } = node;
     const count =
@@ -182,6 +205,7 @@ const LEAVE: Departure = {
 
 const REMOVAL: Departure = {
   doing: "being removed",
+  movesTasks: false,
   progress: seatOf,
   tooLate: (name, progress, limitS) =>
     fault(

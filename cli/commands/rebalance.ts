@@ -1,3 +1,4 @@
+import { fault, OrchError } from "../../lib/errors.ts";
 import type { RebalanceView } from "../../node/core/views/maintenance-types.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson, printTable } from "../output.ts";
@@ -39,6 +40,14 @@ export async function rebalance(
     ({ moving }) => (moving.length === 0 ? null : `${taskCount(moving)} left to move`),
     hint,
   );
+  const slots = new Set(plan.moves.map(({ slot }) => slot));
+  const failed = after.failed?.filter(({ slot }) => slots.has(slot)) ?? [];
+  if (failed.length > 0) {
+    const lines = failed.map(({ slot, message }) => `  ${slot}: ${message}`);
+    const message = [`${taskCount(failed)} could not move`, ...lines].join("\n");
+    const next = "`orch ps` shows where they are. Remove the cause, and rebalance again.";
+    throw new OrchError(fault("conflict", message, next, { tasks: failed }));
+  }
   const more = after.moves.length === 0 ? "" : ` Another one would move ${taskCount(after.moves)}.`;
   say(`The rebalance is over.${more}`);
 }

@@ -13,6 +13,7 @@ const drainSchema: z.ZodType<DrainView> = z.object({
         .enum(["moves", "stops", "finishes", "last", "stays"])
         .describe("A batch task finishes, a global one stops last, one that cannot move stays"),
       message: z.string().describe("Why the task stays, or what its replacement does"),
+      hasFailed: z.literal(true).optional().describe("Set if its replacement cannot run"),
     }),
   ),
 });
@@ -27,6 +28,10 @@ const rebalanceSchema: z.ZodType<RebalanceView> = z.object({
     }),
   ),
   moving: z.array(z.string()).describe("The tasks that an earlier rebalance is still moving"),
+  failed: z
+    .array(z.object({ task: z.string(), slot: z.string(), message: z.string() }))
+    .optional()
+    .describe("The tasks whose last move has failed"),
 });
 
 export const lossRuleSchema: z.ZodType<LossRuleView> = z

@@ -338,7 +338,7 @@ describe("a field", () => {
         fc.pre(path.join() !== "tasks" && path.at(-1) !== "contents");
         // The fields of a later feature level are optional.
         fc.pre(
-          !/(?:upsert\.\d+\.(?:startsOnce|probe)|\.listens|command\.(?:replaces|guessed))$/.test(
+          !/(?:upsert\.\d+\.(?:startsOnce|probe)|\.(?:listens|isCheck)|command\.(?:replaces|guessed))$/.test(
             path.join("."),
           ),
         );

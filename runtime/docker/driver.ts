@@ -21,6 +21,7 @@ import type {
 } from "../engine.ts";
 import type { EngineAddress } from "./address.ts";
 import { channelFault, openChannel } from "./channels.ts";
+import { requireMachine } from "./check.ts";
 import { withTimeout, CALL_MS, connect, statusOf, textOf, unavailable } from "./client.ts";
 import { dockerLogs, type LogSource, outputOf } from "./logs.ts";
 import { Hooks } from "./hooks.ts";
@@ -281,6 +282,13 @@ export class DockerDriver implements Driver {
     if (image === null) throw new OrchError(needsImage(spec));
     if (this.#survey.ids.has(spec.task)) return;
     await requireNeeds(this.#client, spec);
+    if (spec.isCheck === true) {
+      await requireMachine(this.storage, spec);
+      const find = async (found: string): Promise<void> => {
+        await withTimeout(CALL_MS, () => this.#client.getImage(found).inspect());
+      };
+      return this.images.use({ ...spec, image }, find, pulling);
+    }
     await requireSoleWriter(this.#client, spec, this.#options);
     await createFolders(this.#options.address, spec);
     await requirePaths(this.#client, this.storage, spec);

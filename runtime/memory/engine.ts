@@ -234,6 +234,7 @@ export class MemoryEngine implements Engine {
         { image: spec.image },
       );
     }
+    if (spec.isCheck === true) return null;
     const status: ContainerStatus = {
       task: spec.task,
       state: "created",

@@ -80,6 +80,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
         return address === undefined ? port : { ...port, address };
       }),
       publishAddress: node.publishAddress,
+      ...(task.isCheck && { isCheck: true }),
     },
     restart: spec.restart,
     leased: spec.partition === "at-most-one",
@@ -92,7 +93,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
 
 /** A task on trial is probed until it has passed, and the task that it replaces once. */
 function probeOf(task: Task, state: Known): Pick<Assignment, "probe"> {
-  if (state.featureLevel < 2 || isTerminal(task.state)) return {};
+  if (state.featureLevel < 2 || isTerminal(task.state) || task.isCheck) return {};
   if (task.trial !== undefined) return { probe: "often" };
   const hasSuccessor =
     task.currentIndex !== undefined &&

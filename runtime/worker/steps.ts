@@ -120,6 +120,7 @@ export function endStep(task: WorkerTask, kind: StepKind, outcome: StepOutcome, 
   task.retries = 0;
   switch (kind) {
     case "create":
+      if (task.spec?.isCheck === true) return completeCheck(task, now);
       // If the container existed already, the event stream may have reported a newer state. Keep
       // that state.
       if (task.container === "absent" || task.container === "uncertain") task.container = "created";
@@ -136,6 +137,12 @@ export function endStep(task: WorkerTask, kind: StepKind, outcome: StepOutcome, 
       task.container = "absent";
       return endUnassigned(task, now);
   }
+}
+
+function completeCheck(task: WorkerTask, now: Millis): void {
+  task.container = "absent";
+  if (wantsContainer(goalOf(task)))
+    updateReport(task, { state: "complete", message: "", finishedAtMs: now });
 }
 
 function completeStart(task: WorkerTask, now: Millis): void {

@@ -61,6 +61,7 @@ export class Moves {
     const node = task.node === null ? undefined : this.#pass.state.nodes.get(task.node);
     // A global service has a slot only on the nodes where it should run.
     if (node === undefined || !isPlaced(task) || task.spec.type === "system") return;
+    if (task.isCheck === true && node.emptyByMs === undefined) return;
     const nodeName = node.name;
     const mustStop = this.#mustStop(job, task, node);
     // A task that is stopped gets the mark too, so that it is replaced despite its restart policy.
@@ -85,8 +86,10 @@ export class Moves {
     return this.#obstacles.bondOf(job, task) === null ? cause : null;
   }
 
-  /** Whether the task has no other node, or a replacement has ended since it was marked. */
+  /** Whether the task has no other node, or its replacement has failed since it was marked. */
   #isInVain(job: Job, task: Task): boolean {
+    if (this.#pass.state.featureLevel >= 2)
+      return (task.moveFailure?.retry ?? "now") !== "now" || this.#obstacles.of(job, task) !== null;
     const hasFailed = ({ previous, state, modifiedIndex }: Task): boolean =>
       previous === task.id && isTerminal(state) && modifiedIndex > task.modifiedIndex;
     const slot = this.#pass.state.tasksOfSlot(task.job, task.service, task.slot);

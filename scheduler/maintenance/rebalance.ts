@@ -64,6 +64,8 @@ export function automaticMove(
   const automatic = services.filter(({ service }) => service.rebalance === "auto");
   const [move] = gainfulMoves(pool(), automatic);
   if (move === undefined || move.to.livenessAtMs + AUTO_STEADY_MS > now) return null;
+  // The last move of this task has taken its service down.
+  if (move.task.moveFailure?.retry === "never") return null;
   return state.tasksOfNode(move.to.id).some(isNew) ? null : move;
 }
 

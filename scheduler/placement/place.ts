@@ -1,10 +1,12 @@
 import { present } from "../../lib/assert.ts";
+import { passedCheck } from "../../state/check-task.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
-import { mayReturnTo } from "../../state/maintenance.ts";
+import { homeOf, isGentlyDrained, mayReturnTo } from "../../state/maintenance.ts";
 import type { NodeRecord } from "../../state/node-record.ts";
 import type { Reason } from "../../state/reason.ts";
+import { isLive } from "../../state/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/task.ts";
 import { type DataPlace, DataPlaces, type ServiceData } from "./data-places.ts";
@@ -111,16 +113,38 @@ export class ServicePlacer {
         : this.#data === null
           ? this.#nextAnywhere(slot, failed, before, earlier)
           : this.#nextWithData(this.#data, slot, failed, before, earlier);
-    const first = choose();
-    const home = "code" in first ? this.#drainedHome(earlier) : undefined;
-    const place = home === undefined ? first : this.#choice.despiteDrain(home, choose);
+    const home = this.#drainedHome(earlier);
+    let place = home !== undefined && homeOf(earlier) === home.record.id ? null : choose();
+    if (place === null || "code" in place)
+      place = home === undefined ? (place ?? choose()) : this.#choice.despiteDrain(home, choose);
     if ("code" in place) replicas.countSlot(earlier, 1);
     return place;
   }
 
+  /** Whether the node that a slot has left could take the slot's task again. */
+  mayReturn(node: NodeId | null): boolean {
+    const home = this.#pool.draftOf(node);
+    if (home === undefined) return false;
+    const fits = (): boolean => this.#choice.exclusionOf(home) === null;
+    return isGentlyDrained(home.record) ? this.#choice.despiteDrain(home, fits) : fits();
+  }
+
   #drainedHome(earlier: readonly Task[]): NodeDraft | undefined {
-    const home = this.#pool.draftOf(earlier.findLast(({ node }) => node !== null)?.node ?? null);
+    const ofPrimary = this.#pool.draftOf(this.#primaries.homeFor(this.#service));
+    if (ofPrimary !== undefined && isGentlyDrained(ofPrimary.record)) return ofPrimary;
+    const last = earlier.findLast(({ node }) => node !== null);
+    const home = this.#pool.draftOf(last?.movedFrom ?? last?.node ?? null);
     return home !== undefined && mayReturnTo(home.record, earlier) ? home : undefined;
+  }
+
+  /** Returns the node that has passed a check for the slot, or to which the slot returns. */
+  #knownGood(earlier: readonly Task[]): NodeDraft | undefined {
+    const last = earlier.at(-1);
+    if (last === undefined) return undefined;
+    const checked = isLive(last) || last.hasTurn === true ? passedCheck(earlier)?.node : null;
+    const isLeft = last.moving !== undefined && checked === last.node;
+    const draft = this.#pool.draftOf(homeOf(earlier) ?? (isLeft ? null : (checked ?? null)));
+    return draft !== undefined && this.#choice.exclusionOf(draft) === null ? draft : undefined;
   }
 
   #placeOnOwnNode(slot: number): Placement | Reason {
@@ -146,7 +170,7 @@ export class ServicePlacer {
     before: NodeId | null,
     earlier: readonly Task[],
   ): Placement | Reason {
-    const home = this.#pressedHome(slot, failed, earlier);
+    const home = this.#knownGood(earlier) ?? this.#pressedHome(slot, failed, earlier);
     if (home !== undefined) return this.#choice.take(home, "earlier");
     return (
       this.#placeAgain(before, failed) ??
@@ -223,6 +247,9 @@ export class ServicePlacer {
     if (atFound !== null) return atFound;
     const shared = data.group.isOnOneNode ? this.#primaries.nodeOfAny(data.group.services) : null;
     if (shared !== null) return this.#placeOnly((node) => node === shared, "network");
+    const good = this.#knownGood(earlier);
+    if (good !== undefined && !data.isTakenOn(good.record.id))
+      return this.#choice.take(good, "earlier");
     const beside = this.#primaries.nodeBeside(this.#service.name, slot, data.group.services);
     const isFree = beside !== null && !data.isTakenOn(beside) && !failed.has(beside);
     const placement = isFree ? this.#placeOnBest(({ id }) => (id === beside ? BEST : null)) : null;

@@ -41,7 +41,8 @@ function update({ order, old, next, isPublished = false, level = 2 }: Case) {
         const startedAtMs = task.startedAtMs ?? cluster.now;
         const listens = task.spec.image === "v1" ? old : next(cluster.now - startedAtMs);
         const fields = { startedAtMs, ...(told?.probe && { listens }) };
-        cluster.report(task, task.desired === "stopped" ? "stopped" : "running", fields);
+        const usual = task.isCheck === true ? "complete" : "running";
+        cluster.report(task, task.desired === "stopped" ? "stopped" : usual, fields);
       }
     } while (cluster.pass() > 0);
     messages.add(rolloutField(state, job(), serviceSpec("web", base)).rollout?.message ?? "");

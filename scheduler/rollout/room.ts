@@ -1,6 +1,7 @@
 import { NodeAllocation } from "../../state/allocation.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { PlanAction } from "../../state/command.ts";
+import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
 import type { Reason } from "../../state/reason.ts";
 import { primariesOf } from "../../state/sidecar.ts";
@@ -8,8 +9,11 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
 import { avoiding, type FailedNodes, NO_FAILED_NODES } from "../failed-nodes.ts";
 import type { Placement } from "../placement/choice.ts";
-import { exclusionOf } from "../placement/filter.ts";
+import { exclusionOf, fits } from "../placement/filter.ts";
+import type { NodeDraft } from "../placement/node-draft.ts";
 import type { Placer, ServicePlacer } from "../placement/place.ts";
+
+type Create = Extract<PlanAction, { kind: "create" }>;
 
 /** Finds nodes for the tasks that replace running tasks of one service. */
 export class Room {
@@ -34,6 +38,26 @@ export class Room {
     return this.#for(spec).hasUntried(old.slot, NO_FAILED_NODES, old.node);
   }
 
+  /** Whether a node that is not among `tried` can take the slot of `old`, which leaves its node. */
+  hasUntried(old: Task, tried: readonly NodeId[]): boolean {
+    const failed = new Map(tried.map((node) => [node, old]));
+    return this.#for(old.spec).hasUntried(old.slot, failed, old.movedFrom ?? old.node);
+  }
+
+  /** Whether the slot of this task can go back to the node that it has left. */
+  mayReturn(task: Task): boolean {
+    return this.#for(task.spec).mayReturn(task.movedFrom ?? null);
+  }
+
+  /** Whether nodes check ahead, and failed moves are recorded. Both came with feature level 2. */
+  get looksAhead(): boolean {
+    return this.#state.featureLevel >= 2;
+  }
+
+  nameOf(node: NodeId): string {
+    return this.#state.nodes.get(node)?.name ?? node;
+  }
+
   /** Chooses a node for a task that runs while `old` still does, and reserves it for this pass. */
   place(old: Task, spec: ServiceSpec): Placement | Reason {
     const earlier = this.#state.tasksOfSlot(old.job, old.service, old.slot);
@@ -46,6 +70,29 @@ export class Room {
     if (draft === undefined) return false;
     const isHome = reason.code === "data-elsewhere" && reason.nodeName === draft.record.name;
     if (!isHome && reason.code !== "no-node-fits") return false;
+    const [free, replicas] = this.#without(old, draft);
+    return exclusionOf(free, spec, replicas) === null;
+  }
+
+  /**
+   * Returns the node of the task that follows `old` once that has ended. `place` was chosen while
+   * `old` still ran, so it may be elsewhere only because `old` holds a port or the room.
+   */
+  nodeAfter(old: Task, spec: ServiceSpec, place: Placement): NodeId {
+    const draft = this.#placer().draftOf(old.node);
+    if (draft === undefined || typeof place.decision === "string") return place.node;
+    const { id } = draft.record;
+    if (old.moving !== undefined || this.#failed.has(id)) return place.node;
+    const [free, replicas] = this.#without(old, draft);
+    const hasFiles = old.hasVolumes === true || spec.volumes.some((v) => v.kind === "anonymous");
+    const stays = hasFiles
+      ? exclusionOf(free, spec, replicas) === null
+      : fits(free, spec, replicas) && !fits(draft, spec, replicas + 1);
+    return stays ? id : place.node;
+  }
+
+  /** Returns the node as it is without `old`, and how many tasks of the service it then has. */
+  #without(old: Task, draft: NodeDraft): readonly [NodeDraft, number] {
     const others = new NodeAllocation();
     let replicas = 0;
     for (const task of this.#state.tasksOfNode(draft.record.id)) {
@@ -53,11 +100,17 @@ export class Room {
       others.take(task);
       if (task.job === old.job && task.service === old.service) replicas += 1;
     }
-    return exclusionOf(draft.withOnly(others), spec, replicas) === null;
+    return [draft.withOnly(others), replicas];
+  }
+
+  /** Returns the step that checks whether a node has what the replacement of `old` needs. */
+  check(old: Task, node: NodeId, rejections: number): PlanAction {
+    const place = { node, nodeName: this.nameOf(node), ports: [], decision: "earlier" } as const;
+    return { ...this.successor(old, place, rejections), isCheck: true };
   }
 
   /** Returns the step that starts a task beside `old`. */
-  successor(old: Task, { nodeName, ...place }: Placement, rejections: number): PlanAction {
+  successor(old: Task, { nodeName, ...place }: Placement, rejections: number): Create {
     const { job, service, slot, id: previous } = old;
     const reason: Reason = { code: "placed", nodeName, previous };
     const task = { job, service, slot, version: this.#job.version, previous, rejections };

@@ -1,6 +1,9 @@
 import type { Millis } from "../../lib/millis.ts";
+import { isWorking, passedCheck } from "../../state/check-task.ts";
 import type { PlanAction } from "../../state/command.ts";
+import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
+import { isAway } from "../../state/maintenance.ts";
 import {
   counts,
   hasOldVersion,
@@ -21,6 +24,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
 import { hasHostPort, startsFirst } from "../../state/update-order.ts";
+import { moveDueMs, moveFailed } from "./failed-moves.ts";
 import { portWait } from "./ports.ts";
 import type { Room } from "./room.ts";
 import { deadlineOf, failureOf, passesAt, patienceMs, startOf, type Terms } from "./trial.ts";
@@ -33,8 +37,6 @@ export const ROOM_WAIT_MS = 15_000;
  * the machine meanwhile sends its connections to the old tasks.
  */
 export const LOSS_WAIT_MS = 15_000;
-/** The wait before a move is tried again after its new task has failed. */
-const MOVE_RETRY_MS = 30_000;
 
 export interface StepContext {
   readonly job: Job;
@@ -88,7 +90,10 @@ class Replacements {
     this.#rules = rulesOf(context.service, this.#rollout);
     const { job, service, wait, slots } = context;
     const hasCompleted = (task: Task): boolean =>
-      task.state === "complete" && task.desired === "running" && hasOldVersion(job, task);
+      task.state === "complete" &&
+      task.desired === "running" &&
+      !task.isCheck &&
+      hasOldVersion(job, task);
     const hasWorked = this.#rollout !== null && this.#rollout.from !== null;
     this.#terms = { service, wait, mustLast: hasWorked && !slots.flat().some(hasCompleted) };
     this.#slots = context.slots.flatMap((tasks) => {
@@ -178,6 +183,8 @@ class Replacements {
   #judge(slot: Slot): void {
     const { job, add } = this.#context;
     const { current, successor } = slot;
+    const isMoving = isAway(current) && !mayAdvance(this.#rollout, current.slot);
+    if (isMoving && this.#failsMove(current, slot)) return;
     if (current.trial === "alone" && !isOutdated(job, current)) this.#promote(current, slot);
     if (successor === undefined) return;
     const isUpdate = this.#needsUpdate(slot);
@@ -185,13 +192,27 @@ class Replacements {
     const isWanted = isUpdate
       ? !isOutdated(job, successor)
       : isMove && isOutdated(job, successor) === isOutdated(job, current);
+    if (isWanted && !isUpdate && this.#failsMove(successor, slot)) return;
     if (isWanted && this.#failureOf(successor, slot) === null) this.#promote(successor, slot);
     else if (isLive(successor))
       add({ kind: "stop", task: successor.id, reason: { code: "trial-ended" } });
   }
 
+  /** Records it if this replacement of a moving task has just failed. Returns whether it has. */
+  #failsMove(failed: Task, slot: Slot): boolean {
+    const { room, now, add } = this.#context;
+    const { current } = slot;
+    if (!room.looksAhead || current.moveFailure?.task === failed.id) return false;
+    const isRejected = failed.state === "rejected" && failed.desired === "running";
+    const failure = isRejected
+      ? ({ slot: failed.slot, cause: "rejected", detail: failed.message } as const)
+      : this.#failureOf(failed, slot);
+    if (failure !== null) add(moveFailed({ current, failed, failure }, room, now));
+    return failure !== null;
+  }
+
   #promote(task: Task, { tasks }: Slot): void {
-    if (task.state === "complete" && this.#terms.mustLast) return;
+    if (task.state === "complete" && (this.#terms.mustLast || task.isCheck === true)) return;
     const { job, add } = this.#context;
     const { monitorMs } = this.#rules;
     const isRescue = this.#rollout?.kind === "rollback" && this.#rollout.failure !== null;
@@ -327,25 +348,37 @@ class Replacements {
     const { spec } = versionBeside(job, service, current);
     const isRetry = successor?.state === "rejected" && !isOutdated(job, successor);
     if (!isUpdate) {
-      const endMs = successor?.finishedAtMs ?? null;
-      if (endMs !== null && !this.#isDue(endMs + MOVE_RETRY_MS)) return "cannot";
+      if (!this.#isDue(moveDueMs(current, successor))) return "cannot";
       if (!room.mayMove(current, spec)) return "cannot";
     } else if (!isRetry && !this.#isDue(burstEndsAt(tasks, current))) return "soon";
     const { order } = this.#rules;
     const isStartFirst = startsFirst(job, current, spec, order);
     if (!isStartFirst && !mayStop) return "held";
     const place = room.place(current, spec);
+    const rejections = isRetry ? successor.rejections + 1 : 0;
+    const stopFor = (node: NodeId | null): "started" | "stopped" | "full" => {
+      const needsCheck = room.looksAhead && spec.image !== null && isWorking(current);
+      if (!needsCheck || node === null || this.#isChecked(slot, node)) return stop();
+      return add(room.check(current, node, rejections)) ? "started" : "full";
+    };
     if (!("code" in place)) {
       if (!isUpdate && place.node === current.node) return "cannot";
-      if (!isStartFirst) return stop();
-      const rejections = isRetry ? successor.rejections + 1 : 0;
+      if (!isStartFirst) return stopFor(room.nodeAfter(current, spec, place));
       return add(room.successor(current, place, rejections)) ? "started" : "full";
     }
     if (!isUpdate || place.code === "waits-for") return "cannot";
     const insists = isStartFirst && order !== null && !hasHostPort(spec);
     if (insists || !room.fitsInstead(current, spec, place))
       return { slot: current.slot, cause: "no-room", detail: place };
-    return mayStop ? stop() : "held";
+    return mayStop ? stopFor(current.node) : "held";
+  }
+
+  /** Whether the node has passed a check for the version that the slot's next task will have. */
+  #isChecked(slot: Slot, node: NodeId): boolean {
+    const check = passedCheck(slot.tasks);
+    return (
+      check?.node === node && !(this.#needsUpdate(slot) && isOutdated(this.#context.job, check))
+    );
   }
 
   #retire({ id }: Task, promised: number): boolean {

@@ -1,4 +1,5 @@
 import type { Millis } from "../../lib/millis.ts";
+import { isPassedCheck } from "../../state/check-task.ts";
 import { isLive, isUp, MONITOR_MS, type RolloutFailure } from "../../state/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/task.ts";
@@ -55,6 +56,7 @@ export function failureOf(task: Task, terms: Terms, now: Millis): RolloutFailure
   const { slot, state, message: detail, trial } = task;
   if (task.desired === "stopped") return null;
   if (state === "rejected") return mayRetry(task) ? null : { slot, cause: "rejected", detail };
+  if (isPassedCheck(task)) return null;
   // A server that ends is broken, even with exit code 0, if it was to replace one that runs.
   const mustRun = terms.mustLast || (trial !== undefined && !isSuccess(task));
   if (state === "failed" || (state === "complete" && mustRun))

@@ -13,6 +13,7 @@ import {
 import type { NodeRecord } from "../node-record.ts";
 import type { Outcome } from "../outcome.ts";
 import type { Change, Tables } from "../tables.ts";
+import { retryMoves } from "./moves.ts";
 import { noSuchNode } from "./nodes.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { markMoving } from "./plan.ts";
@@ -36,7 +37,9 @@ export function applyAvailability(
   if (old === undefined) return noSuchNode(id);
   if (old.leaving) return isLeaving(old);
   const { availability = "active", ...active } = withoutDeadline(old);
-  if (wanted === (old.emptyByMs === undefined ? availability : "forced")) return UNCHANGED;
+  const isRetry = (wanted === "draining" || wanted === "forced") && retryMoves(tables, id, change);
+  if (wanted === (old.emptyByMs === undefined ? availability : "forced"))
+    return isRetry ? CHANGED : UNCHANGED;
   const nodes: Readonly<Record<typeof wanted, NodeRecord>> = {
     active,
     cordoned: { ...active, availability: "cordoned" },

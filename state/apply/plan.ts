@@ -1,12 +1,14 @@
 import { unreachable } from "../../lib/assert.ts";
 import { isFromNodeRange, portKey } from "../allocation.ts";
+import { checkSpec } from "../check-task.ts";
 import type { CommandOf, PlanAction } from "../command.ts";
 import { isUnknown } from "../engine.ts";
 import { same } from "../equal.ts";
 import type { NodeId } from "../ids.ts";
 import { taskId } from "../ids.ts";
 import { isRemoved, type Job } from "../job.ts";
-import { mayReturnTo } from "../maintenance.ts";
+import { homeOfPrimary, isGentlyDrained, mayReturnTo } from "../maintenance.ts";
+import { hasForerunner } from "../overlay/heirs.ts";
 import { ingressHost, overlayHasRoom } from "../overlay/membership.ts";
 import type { Reason } from "../reason.ts";
 import { chooseDevices, grantsOn } from "../devices.ts";
@@ -21,6 +23,7 @@ import { isTerminal } from "../task.ts";
 import { taskAddress } from "./addresses.ts";
 import { finishRemoval } from "./job-removal.ts";
 import { stopTask } from "./jobs.ts";
+import { failMove, openMove, withFreshMove } from "./moves.ts";
 import { outlastsRun } from "./one-start.ts";
 import { dataElsewhere, recordData, updateData, usedVolumes } from "./volumes.ts";
 import {
@@ -90,6 +93,8 @@ function applyToTask(
       return retire(tables, task, action, change);
     case "move":
       return markMoving(tables, task, action.reason, change);
+    case "move-failed":
+      return failMove(tables, task, action, change);
     case "lose":
       return lose(tables, task, action.reason, change);
     case "release": {
@@ -177,20 +182,28 @@ function versionFor(
   job: Job,
   action: ActionOf<"create">,
   change: Change,
-): TaskVersion | null {
+): (TaskVersion & ReturnType<typeof openMove>) | null {
   const service = job.spec.services.find((candidate) => candidate.name === action.service);
   if (service === undefined || job.version !== action.version) return null;
   if (job.stopped.includes(service.name) || !mayHaveSlot(service, action.slot)) return null;
   const slot = tables.tasks.ofSlot(job.name, service.name, action.slot);
   const last = slot.at(-1);
   if ((last?.id ?? null) !== action.previous || last?.currentIndex === change.index) return null;
-  if (action.isSuccessor === undefined)
-    return slot.some((task) => isLive(task) && !isSuccessor(task) && !outlastsRun(tables, task))
-      ? null
-      : versionAfter(job, service, last);
+  if (action.isSuccessor === undefined) {
+    if (slot.some((task) => isLive(task) && !isSuccessor(task) && !outlastsRun(tables, task)))
+      return null;
+    const next = versionAfter(job, service, last);
+    if (tables.cluster.featureLevel < 2) return next;
+    if (next.trial !== undefined) return { ...next, ...openMove(last) };
+    const isHeir = hasForerunner(job, next.spec, tables.tasks.services(job.name));
+    return isHeir ? { ...next, trial: "alone" } : next;
+  }
   if (last === undefined || !isLive(last) || action.node === null || slot.some(isSuccessor))
     return null;
-  return versionBeside(job, service, last);
+  const next = versionBeside(job, service, last);
+  if (action.isCheck === undefined) return next;
+  const spec = checkSpec({ ...last, spec: next.spec }, (key) => tables.volumes.rows.get(key));
+  return { ...next, spec, isCheck: true };
 }
 
 function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: Change): boolean {
@@ -226,7 +239,9 @@ export function markMoving(
   const { moving = null, ...unmarked } = task;
   if (isTerminal(task.state) || task.desired === "stopped" || task.node === null) return false;
   if (same(moving, reason)) return false;
-  const next = reason === null ? unmarked : { ...task, moving: reason };
+  // A task that has just returned is marked again for the move that has failed.
+  const marked = task.movedFrom === undefined ? withFreshMove(task) : task;
+  const next = reason === null ? unmarked : { ...marked, moving: reason };
   tables.putTask({ ...next, modifiedIndex: change.index }, change, reason ?? "stays on its node");
   return true;
 }
@@ -290,6 +305,10 @@ function isDrained(
 ): boolean {
   const node = tables.nodes.rows.get(id);
   if (node?.availability !== "draining" || isGlobal(service)) return false;
+  const home = homeOfPrimary(service, (name) =>
+    tables.tasks.ofSlot(job, name, PRIMARY_SLOT).at(-1),
+  );
+  if (home === id && isGentlyDrained(node)) return false;
   return !mayReturnTo(node, tables.tasks.ofSlot(job, service.name, slot));
 }
 

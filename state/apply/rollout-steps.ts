@@ -1,3 +1,4 @@
+import { isWorking } from "../check-task.ts";
 import type { PlanAction } from "../command.ts";
 import { withoutMissing } from "../dependencies.ts";
 import type { Job } from "../job.ts";
@@ -9,6 +10,7 @@ import type { Change, Tables } from "../tables.ts";
 import type { Task } from "../task.ts";
 import { joinOverlay } from "./job-overlay.ts";
 import { stopTask } from "./jobs.ts";
+import { withoutMove } from "./moves.ts";
 import { withoutSecondStarts } from "./one-start.ts";
 import { startRollouts } from "./rollout-start.ts";
 import { checkSwarmNames } from "./swarm-names.ts";
@@ -23,9 +25,9 @@ export function promote(
   change: Change,
 ): boolean {
   const job = tables.jobs.rows.get(task.job);
-  const { trial, ...promoted } = task;
+  const { trial, ...promoted } = withoutMove(task);
   if (job?.version !== version || trial === undefined || task.attempts !== attempts) return false;
-  if (!isUp(task) && task.state !== "complete") return false;
+  if (task.isCheck === true || (!isUp(task) && task.state !== "complete")) return false;
   const others = tables.tasks.ofSlot(task.job, task.service, task.slot);
   if (trial === "alone" && others.at(-1) !== task) return false;
   const { index, timeMs } = change;
@@ -53,7 +55,10 @@ export function retire(
     const healthy = [...slots.values()].filter((tasks) => counts(tasks.at(-1))).length;
     if (healthy <= promised) return false;
   }
-  const next: Task = { ...task, hasTurn: true };
+  const { moveFailure: _earlier, ...rest } = task;
+  const isMove = tables.cluster.featureLevel >= 2 && task.moving !== undefined && isWorking(task);
+  const movedFrom = task.movedFrom ?? (isMove ? task.node : null);
+  const next: Task = { ...rest, hasTurn: true, ...(movedFrom !== null && { movedFrom }) };
   if (!stopTask(tables, next, whyReplaced(job, task), change)) tables.putTask(next, change, null);
   return true;
 }

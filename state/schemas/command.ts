@@ -5,6 +5,7 @@ import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { foundPathsSchema, jobSpecSchema, originSchema, restoredVersionSchema } from "./job.ts";
 import { since } from "./levels.ts";
+import { moveFailureSchema } from "./move.ts";
 import { addressesSchema, labelChangeSchema, nodeFactsSchema, nodeTitleSchema } from "./node.ts";
 import { volumeRecordSchema } from "./volume.ts";
 import { timetableSchema } from "./batch.ts";
@@ -55,6 +56,7 @@ export const planActionSchema = z.discriminatedUnion("kind", [
     rejections: countSchema,
     /** Set if the task starts while `previous` still runs. */
     isSuccessor: z.literal(true).optional(),
+    isCheck: since(2, z.literal(true).optional()),
     decision: decisionOrTieSchema.optional(),
     node: nodeIdSchema.nullable(),
     ports: z.array(taskPortSchema),
@@ -91,6 +93,11 @@ export const planActionSchema = z.discriminatedUnion("kind", [
    * when and how. The task stays while no other node fits. The `reason` null clears the mark.
    */
   z.object({ kind: z.literal("move"), task: taskIdSchema, reason: reasonSchema.nullable() }),
+  /** Records that this replacement of a moving task cannot run. */
+  since(
+    2,
+    z.object({ kind: z.literal("move-failed"), task: taskIdSchema, failure: moveFailureSchema }),
+  ),
   /** Lets a task on trial count, unless it has restarted, and stops the task that it replaces. */
   z.object({
     kind: z.literal("promote"),

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { decisionOrTieSchema } from "./decision.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
 import { since } from "./levels.ts";
+import { moveFailureSchema } from "./move.ts";
 import { ipv4Schema } from "./overlay.ts";
 import { claimSchema, grantSchema } from "./device.ts";
 import { messageSchema, reasonSchema } from "./reason.ts";
@@ -160,6 +161,11 @@ export const taskSchema = z.object({
   modifiedIndex: countSchema,
   containerId: containerIdSchema,
   listens: listensSchema,
+  /** Set if the task only checks its node, and never runs. See state/check-task.ts. */
+  isCheck: since(2, z.literal(true).optional()),
+  /** The node on which a move has stopped the slot's task. It goes when a trial has passed. */
+  movedFrom: since(2, nodeIdSchema.optional()),
+  moveFailure: since(2, moveFailureSchema.optional()),
   // New fields are optional and come last, because snapshots have the values in this order.
 });
 
@@ -227,6 +233,8 @@ export const containerSchema = containerPartSchema.extend({
   ),
   /** The address on which published ports listen. */
   publishAddress: z.string(),
+  /** If set, `create` makes no container. It gets the image, and looks for paths and devices. */
+  isCheck: since(2, z.literal(true).optional()),
 });
 
 /** One task as its worker is told to run it. */

@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { beforeAll, beforeEach, expect, test } from "vitest";
@@ -177,6 +177,31 @@ test("a failure in the middle of a pull is the task's reason", async () => {
     .poll(() => messages("spoilt"))
     .toMatch(/rejected: .*cannot be pulled: .*verification failed/u);
 });
+
+test("a task that stops first runs until its next node has the image, paths and devices", async () => {
+  const { name } = cluster.node(3);
+  mkdirSync(join(folder, name));
+  const source = join(folder, "{{.Node.Hostname}}");
+  const service = {
+    image: await registry.push("ahead", "one"),
+    volumes: [{ type: "bind", source, target: "/own", read_only: true }],
+    deploy: { update_config: { order: "stop-first", monitor: "1s" } },
+  };
+  expect(await run("ahead", service, "--timeout 30s")).toContain("Job ahead runs");
+  const drained = await cli(`node drain ${name}`);
+  expect(drained).toMatchObject({ code: 1, stderr: expect.stringContaining("needs the path") });
+  await cli(`node undrain ${name}`);
+  const devices = ["/dev/not-there"];
+  expect(await run("ahead", { ...service, devices }, "--timeout 30s")).toContain("was rolled back");
+
+  const image = await registry.push("later", "two");
+  registry.hangs = "/later/blobs/";
+  await run("ahead", { ...service, image });
+  await expect.poll(() => messages("ahead")).toContain(`preparing: pulls ${image}`);
+  expect(await messages("ahead")).not.toContain("stopped");
+  expect(await labels("ahead")).toEqual(["one"]);
+  await cli("stop ahead");
+}, 120_000);
 
 test("a pull continues after the engine was killed, and its task is not rejected", async () => {
   const image = await registry.push("crash", "one");

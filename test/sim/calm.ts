@@ -20,6 +20,7 @@ export const CALM = {
   hasData: false,
   hasOldData: false,
   hasOperator: false,
+  hasPickyEngines: false,
   hasFiles: false,
   editsServices: false,
   usesVerbs: false,

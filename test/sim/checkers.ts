@@ -15,6 +15,7 @@ import type { SimHost } from "./host.ts";
 import { LogHistory } from "./log-history.ts";
 import { checkCommitShown } from "./commit-check.ts";
 import { StartOrder } from "./start-order.ts";
+import { SuccessCheck } from "./success-check.ts";
 import { CacheCheck } from "./cache-check.ts";
 import { Violation } from "./violation.ts";
 import { watchPromises } from "../fixtures/rollout-promises.ts";
@@ -255,6 +256,7 @@ export class Checkers {
     const values = new Map<string, string[]>();
     const order = new StartOrder();
     const cache = new CacheCheck();
+    const success = new SuccessCheck();
     for (const { index, kind, data } of this.#log.committed(this.#applied)) {
       if (kind !== "normal" || data.length === 0) continue;
       const envelope = decodeEnvelope(data);
@@ -265,7 +267,9 @@ export class Checkers {
         throw new Violation("time", `the time goes back at ${index}`);
       if (command.kind === "plan") cache.check(state);
       const promises = command.kind === "plan" ? watchPromises(state) : null;
+      success.applying(state, command);
       const { outcome } = state.apply(index, envelope);
+      success.applied(state, index);
       const [broken] = promises?.() ?? [];
       if (broken !== undefined) throw new Violation("promised count", `${broken}, at ${index}`);
       order.applied(state, index);

@@ -13,6 +13,7 @@ import {
   type StepFate,
   memoryMachine,
 } from "../../runtime/memory/engine.ts";
+import type { EngineStep } from "../../runtime/engine.ts";
 import type { SnapshotMeta } from "../../consensus/snapshot.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/node-record.ts";
@@ -21,6 +22,7 @@ import { Away } from "./away.ts";
 import { SimClocks } from "./clocks.ts";
 import { SimDisk } from "./disk.ts";
 import { EngineLink, NO_ANSWER } from "./engine.ts";
+import { refusalOf } from "./picky-engines.ts";
 import { SimOverlay } from "./overlay.ts";
 import { SnapshotFetch } from "./snapshot-fetch.ts";
 import { SimWatchdog } from "./watchdog.ts";
@@ -183,7 +185,7 @@ export class SimHost {
       owner: ownerOf(this.id, { clusterId, raftId, host: this.machineName }),
       now: () => this.clocks.engine(),
       after: (delayMs, run) => this.#world.queue.after(delayMs, run),
-      fate: () => this.#fate(),
+      fate: (step) => this.#fate(step),
     });
     this.#lastEngine = this.engine;
     this.link.connect();
@@ -202,11 +204,12 @@ export class SimHost {
     return { ...logBounds, keepEntries: logBounds.keepEntries + KEEP_MORE };
   }
 
-  #fate(): StepFate {
-    const { engineFaultPerMille } = this.#world.options;
+  #fate(step: EngineStep): StepFate {
+    const { engineFaultPerMille, hasPickyEngines } = this.#world.options;
     const delayMs = this.#prng.between(1, 50);
     const fails = this.#world.faultsOn && this.#prng.chance(engineFaultPerMille);
-    return { delayMs, fault: fails || !this.hasEngine ? NO_ANSWER : null };
+    const refusal = hasPickyEngines && this.#world.faultsOn ? refusalOf(this, step) : null;
+    return { delayMs, fault: fails || !this.hasEngine ? NO_ANSWER : refusal };
   }
 
   #tickLater(life: number): void {

@@ -75,6 +75,8 @@ export interface SimOptions {
   readonly hasOldData: boolean;
   /** Whether an operator drains, cordons and labels nodes, and rebalances tasks. */
   readonly hasOperator: boolean;
+  /** Whether some engines cannot create or start the new containers of some jobs. */
+  readonly hasPickyEngines: boolean;
   /** Whether users also submit a job with configs. */
   readonly hasFiles: boolean;
   /** Whether users also submit a job whose services have health checks and depend on each other. */
@@ -227,6 +229,7 @@ export function drawOptions(seed: number): SimOptions {
     hasOnce: prng.chance(600),
     hasData: prng.chance(600),
     hasOperator: seed % 5 === 2,
+    hasPickyEngines: seed % 10 === 2,
     hasOldData: seed % 4 === 3,
     editsServices: new Prng(seed ^ 0x5e7c).chance(200),
     usesVerbs: new Prng(seed ^ 0x7e4b).chance(400),

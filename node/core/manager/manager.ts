@@ -1,4 +1,5 @@
 import type { Millis } from "../../../lib/millis.ts";
+import { awaitsReplacement } from "../../../scheduler/maintenance/departures.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { MemberList } from "../membership/member-list.ts";
 import type { ForwardedRequest, WorkerMessage } from "../message.ts";
@@ -77,6 +78,8 @@ export class Manager {
           hasSession: (node) => sessions.has(node),
           isUndialable: (node) => detector.isUndialable(node),
           isBeingRemoved: (node) => this.#requests.isBeingRemoved(node),
+          awaitsReplacement: (node, at) =>
+            awaitsReplacement(context.replica.state, node, context.clock.at(at)),
           propose: (command, at) => proposals.propose(command, at),
         },
         now,

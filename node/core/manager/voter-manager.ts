@@ -7,6 +7,7 @@ import { committedIndex } from "../../../consensus/quorum.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import type { Command } from "../../../state/command.ts";
 import type { NodeId } from "../../../state/ids.ts";
+import type { NodeRecord } from "../../../state/node-record.ts";
 import { isTerminal } from "../../../state/task.ts";
 import type { Replica } from "../replica.ts";
 import type { ManagerPart } from "./part.ts";
@@ -23,6 +24,8 @@ export interface VoterManagerContext {
   readonly isUndialable: (node: NodeId) => boolean;
   /** Whether the node's removal is proposed but not applied yet. */
   readonly isBeingRemoved: (node: NodeId) => boolean;
+  /** Whether a task that has left the node is still on trial elsewhere. */
+  readonly awaitsReplacement: (node: NodeRecord, now: Millis) => boolean;
   readonly propose: (command: Command, now: Millis) => void;
   /** Writes a line to the operator's log. */
   readonly note: (text: string) => void;
@@ -187,18 +190,20 @@ export class VoterManager implements ManagerPart {
   }
 
   /**
-   * Removes leaving nodes that no longer hold the log. Waits until their tasks have ended, unless a
+   * Removes leaving nodes that no longer hold the log. Waits until their tasks have moved, unless a
    * user asked for the removal.
    */
   #removeLeaving(now: Millis): void {
-    const { replica, propose } = this.#context;
+    const { replica, propose, awaitsReplacement } = this.#context;
     const { state, membership } = replica;
     const holders = new Set(logHolderIds(membership));
-    for (const { id, leaving, removing, liveness, raftId } of state.nodes.values()) {
+    for (const node of state.nodes.values()) {
+      const { id, leaving, removing, liveness, raftId } = node;
       if (!leaving || holders.has(raftId)) continue;
       const isAwaited = !removing && liveness === "ready";
       const isBusy = isAwaited && state.tasksOfNode(id).some((task) => !isTerminal(task.state));
-      if (!isBusy) propose({ kind: "node-remove", node: id, force: true }, now);
+      if (isBusy || (isAwaited && awaitsReplacement(node, now))) continue;
+      propose({ kind: "node-remove", node: id, force: true }, now);
     }
   }
 }

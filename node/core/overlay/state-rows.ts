@@ -8,6 +8,7 @@ import type { NodeRecord } from "../../../state/node-record.ts";
 import { carries, ingressPorts } from "../../../state/overlay/membership.ts";
 import { mayStillServe } from "../../../state/lost-task.ts";
 import { takenPorts } from "../../../state/overlay/handover.ts";
+import { heirOf } from "../../../state/overlay/heirs.ts";
 import { withHostname } from "../../../state/overlay/hostname.ts";
 import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, IngressPort, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
@@ -83,7 +84,10 @@ export function endpointRow(
   const networks = networksOf(spec);
   const { dnsSearch, externalLinks } = spec.options;
   const texts = { options: withHostname(task), environment: {}, volumes: [], usedVolumes: [] };
-  const service = cluster.jobs.get(job)?.spec.services.find(({ name }) => name === task.service);
+  const owner = cluster.jobs.get(job);
+  const service = owner?.spec.services.find(({ name }) => name === task.service);
+  const mayHaveHeir = owner !== undefined && service === undefined && cluster.featureLevel >= 2;
+  const heir = mayHaveHeir ? heirOf(owner, task) : undefined;
   const taken = (takenPorts(service ?? {}) ?? []).map(({ host, container, protocol }) => ({
     host,
     container,
@@ -92,7 +96,7 @@ export function endpointRow(
   return {
     task: task.id,
     job,
-    service: `${job}.${task.service}`,
+    service: `${job}.${heir?.name ?? task.service}`,
     slot: task.slot,
     node: node.id,
     address: task.address,

@@ -1,4 +1,4 @@
-/** A task that is still on a node, and what a drain does with it. */
+/** A task that is still on a node or does not run elsewhere yet, and what a drain does with it. */
 export interface DrainTaskView {
   readonly task: string;
   readonly slot: string;
@@ -9,6 +9,8 @@ export interface DrainTaskView {
   readonly step: "moves" | "stops" | "finishes" | "last" | "stays";
   /** Why the task stays, or what its replacement does. May be empty. */
   readonly message: string;
+  /** Set if its replacement cannot run. */
+  readonly hasFailed?: true | undefined;
 }
 
 export interface DrainView {
@@ -30,6 +32,8 @@ export interface RebalanceView {
   readonly moves: readonly MoveView[];
   /** The tasks that an earlier rebalance is still moving. */
   readonly moving: readonly string[];
+  /** The tasks whose last move has failed. Absent if there are none. */
+  readonly failed?: readonly Pick<DrainTaskView, "task" | "slot" | "message">[] | undefined;
 }
 
 /** What happens to a task whose node is lost. */

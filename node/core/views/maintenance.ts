@@ -1,10 +1,7 @@
 import { present } from "../../../lib/assert.ts";
 import type { Millis } from "../../../lib/millis.ts";
-import {
-  type Obstacle,
-  Obstacles,
-  replacementOf,
-} from "../../../scheduler/maintenance/obstacles.ts";
+import { isWanted } from "../../../scheduler/maintenance/departures.ts";
+import { type Obstacle, Obstacles } from "../../../scheduler/maintenance/obstacles.ts";
 import { planRebalance } from "../../../scheduler/maintenance/rebalance.ts";
 import { dataGroups } from "../../../scheduler/placement/data-groups.ts";
 import { NodePool } from "../../../scheduler/placement/node-pool.ts";
@@ -13,21 +10,24 @@ import { slotName } from "../../../state/ids.ts";
 import { replacementDelayMs } from "../../../state/lease.ts";
 import { mayReturnTo } from "../../../state/maintenance.ts";
 import { isEmptying, type NodeRecord } from "../../../state/node-record.ts";
-import { hasChangingSlots, isBatch, isGlobal } from "../../../state/slots.ts";
+import { isBatch, isGlobal } from "../../../state/slots.ts";
 import { startsOnce } from "../../../state/one-start.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import { isTerminal, type Task } from "../../../state/task.ts";
 import type { DrainTaskView, DrainView, LossRuleView, RebalanceView } from "./maintenance-types.ts";
+import { departureSteps, failedStep, finalFailure, replacementText, type Step } from "./moves.ts";
 import { messageText } from "./reason.ts";
 
 /** Says what a drain does with each task of the node, or would do if it began now. */
 export function drainView(state: ClusterState, node: NodeRecord): DrainView {
   const pool = new NodePool(state, new Map());
   const obstacles = new Obstacles(state, () => pool);
-  const stepOf = (task: Task): Pick<DrainTaskView, "step" | "message"> => {
+  const stepOf = (task: Task): Step => {
     if (task.desired === "stopped" || isTerminal(task.state)) return { step: "stops", message: "" };
     if (isBatch(task.spec)) return { step: "finishes", message: "" };
     if (isGlobal(task.spec)) return { step: "last", message: "" };
+    const failed = failedStep(state, node, task);
+    if (failed !== null) return failed;
     const obstacle = obstacles.of(present(state.jobs.get(task.job), "a task has a job"), task);
     if (obstacle === null) return { step: "moves", message: replacementText(state, task) };
     const step = node.emptyByMs === undefined ? "stays" : "stops";
@@ -35,29 +35,22 @@ export function drainView(state: ClusterState, node: NodeRecord): DrainView {
   };
   const live = state
     .tasksOfNode(node.id)
-    .filter((task) => !isTerminal(task.state) || mayReturn(state, node, task));
+    .filter((task) => (isTerminal(task.state) ? mayReturn(state, node, task) : !task.isCheck));
+  const left = departureSteps(state, node).filter(([task]) => !live.includes(task));
+  const steps = [...live.map((task) => [task, stepOf(task)] as const), ...left];
   return {
     node: node.id,
     name: node.name,
     availability: isEmptying(node) ? "draining" : (node.availability ?? "active"),
-    tasks: live.map((task) => ({ ...namesOf(task), ...stepOf(task) })),
+    tasks: steps.map(([task, step]) => ({ ...namesOf(task), ...step })),
   };
 }
 
 /** Whether an ended task is about to be replaced, perhaps on this node. It is not empty then. */
 function mayReturn(state: ClusterState, node: NodeRecord, task: Task): boolean {
-  if (task.hasTurn !== true && task.mustRestart !== true) return false;
-  const job = state.jobs.get(task.job);
-  const service = job?.spec.services.find(({ name }) => name === task.service);
-  if (service === undefined || job?.stopped.includes(service.name) === true) return false;
-  if (hasChangingSlots(service) || task.slot > service.replicas) return false;
+  if ((task.hasTurn !== true && task.mustRestart !== true) || !isWanted(state, task)) return false;
   const slot = state.tasksOfSlot(task.job, task.service, task.slot);
   return slot.at(-1) === task && mayReturnTo(node, slot);
-}
-
-function replacementText(state: ClusterState, task: Task): string {
-  const node = replacementOf(state, task)?.node ?? null;
-  return node === null ? "" : `its replacement is starting on ${state.nodes.get(node)?.name}`;
 }
 
 function obstacleText(state: ClusterState, node: NodeRecord, obstacle: Obstacle): string {
@@ -72,16 +65,27 @@ function obstacleText(state: ClusterState, node: NodeRecord, obstacle: Obstacle)
 /** The rebalance plan for one job, or for all if `job` is null. */
 export function rebalanceView(state: ClusterState, job: string | null, now: Millis): RebalanceView {
   const jobs = job === null ? [...state.jobs.values()] : state.jobs.inOrder(new Set([job]));
-  const moving = jobs.flatMap(({ name }) => state.tasksOfJob(name).filter(isRebalanced));
+  const tasks = jobs.flatMap(({ name }) => state.tasksOfJob(name));
+  const failed = tasks.flatMap((task) => {
+    const message = isTerminal(task.state) ? null : finalFailure(state, task);
+    return message === null ? [] : { ...namesOf(task), message };
+  });
   const moves = planRebalance(state, jobs, now);
   return {
     moves: moves.map(({ task, from, to }) => ({ ...namesOf(task), from: from.name, to: to.name })),
-    moving: moving.map(({ id }) => id),
+    moving: tasks.filter((task) => isRebalanced(state, task)).map(({ id }) => id),
+    ...(failed.length > 0 && { failed }),
   };
 }
 
-function isRebalanced({ moving, state }: Task): boolean {
-  return moving?.code === "moves" && moving.cause === "rebalance" && !isTerminal(state);
+/** Whether a rebalance has marked the task, and its replacement has not passed its trial yet. */
+function isRebalanced(state: ClusterState, task: Task): boolean {
+  const { moving, job, service, slot } = task;
+  if (moving?.code !== "moves" || moving.cause !== "rebalance") return false;
+  if (!isTerminal(task.state)) return true;
+  if (task.hasTurn !== true || !isWanted(state, task)) return false;
+  const current = state.tasksOfSlot(job, service, slot).at(-1);
+  return current?.movedFrom === task.node && current.moveFailure?.retry !== "later";
 }
 
 function namesOf({ id, job, service, slot }: Task): Pick<DrainTaskView, "task" | "slot"> {

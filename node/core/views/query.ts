@@ -2,6 +2,7 @@ import type { Fault } from "../../../lib/errors.ts";
 import { fault } from "../../../lib/errors.ts";
 import { unreachable } from "../../../lib/assert.ts";
 import type { Millis } from "../../../lib/millis.ts";
+import { isPassedCheck } from "../../../state/check-task.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { type Config, type ConfigKind, contentBytes } from "../../../state/config.ts";
 import type { NodeId } from "../../../state/ids.ts";
@@ -371,7 +372,7 @@ function listTasks(state: ClusterState, query: Extract<Query, { kind: "tasks" }>
         : state.tasks.values();
   const wanted: Task[] = [];
   for (const task of source) {
-    if (service !== null && task.service !== service) continue;
+    if (isPassedCheck(task) || (service !== null && task.service !== service)) continue;
     if (node !== null && task.node !== node.id) continue;
     if (all || !isTerminal(task.state) || explainsEmptySlot(state, task)) wanted.push(task);
   }

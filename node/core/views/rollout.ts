@@ -5,7 +5,15 @@ import { firstWait, mayRollOut } from "../../../scheduler/start-order.ts";
 import { wantedSlots } from "../../../scheduler/slots.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { Job } from "../../../state/job.ts";
-import { counts, isLive, isOutdated, isUp, type Rollout, rulesOf } from "../../../state/rollout.ts";
+import {
+  counts,
+  isLive,
+  isOutdated,
+  isUp,
+  type Rollout,
+  type RolloutFailure,
+  rulesOf,
+} from "../../../state/rollout.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { isTerminal, type Task } from "../../../state/task.ts";
 import { messageText } from "./reason.ts";
@@ -92,6 +100,7 @@ function stepText(job: Job, slots: Slots): string | null {
     const port = isUp(task) ? portWait(task, tasks)?.port : undefined;
     if (port !== undefined)
       return `the new task of slot ${slot} does not listen on port ${port} yet`;
+    if (task.isCheck === true) return `gets the image for slot ${slot} before its task stops`;
     const word = isUp(task) ? "on trial" : state === "running" ? "not healthy yet" : state;
     return `the new task of slot ${slot} is ${word}`;
   }
@@ -119,11 +128,17 @@ function waitText(
   return delayMs > 0 ? `waits ${delayMs / 1000} s between tasks` : "waits for a node";
 }
 
-export function failureText(
+export function failureText(state: ClusterState, failure: NonNullable<Rollout["failure"]>): string {
+  const { version, service, slot } = failure;
+  return `version ${version} failed, because the new task of ${service}.${slot} ${causeText(state, failure)}`;
+}
+
+/** Says what has happened to a new task, such as `has ended (exited with code 1)`. */
+export function causeText(
   state: ClusterState,
-  { version, service, slot, cause, detail }: NonNullable<Rollout["failure"]>,
+  { cause, detail }: Pick<RolloutFailure, "cause" | "detail">,
 ): string {
   // Leave out "restarting in 5 s", because it does not say why the task failed.
   const text = messageText(detail, state).replace(/^restarting[^:]*: /u, "");
-  return `version ${version} failed, because the new task of ${service}.${slot} ${CAUSES[cause]}${text === "" ? "" : ` (${text})`}`;
+  return `${CAUSES[cause]}${text === "" ? "" : ` (${text})`}`;
 }

@@ -41,6 +41,8 @@ function entriesOf(scene: Scene, tasks: readonly Task[]): readonly TaskEntry[] {
     const service = named && task.version >= named.record.createdVersion ? named : undefined;
     const isRemoved = service === undefined || !mayHaveSlot(service.spec, task.slot);
     if (isRemoved && isTerminal(task.state)) return [];
+    // Swarm has no checks. One that has failed explains why the update has.
+    if (task.isCheck === true && task.state !== "rejected") return [];
     return { id: idOf(task), task, service, desired: isRemoved ? "remove" : desiredOf(task) };
   });
 }

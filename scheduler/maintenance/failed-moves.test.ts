@@ -1,0 +1,165 @@
+import { describe, expect, it } from "vitest";
+import { drainVerdict, type DrainVerdict } from "../../cli/drain-verdict.ts";
+import { present } from "../../lib/assert.ts";
+import { drainView, rebalanceView } from "../../node/core/views/maintenance.ts";
+import type { NodeRecord } from "../../state/node-record.ts";
+import { counts, isUp } from "../../state/rollout.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
+import { places, setAvailability, VOLUME } from "../../test/fixtures/maintenance.ts";
+import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";
+import { awaitsReplacement } from "./departures.ts";
+
+const STOP_FIRST: Partial<ServiceSpec> = { update: { order: "stop-first" } };
+const HOST_PORT: Partial<ServiceSpec> = { ports: [{ container: 80, host: 80, protocol: "tcp" }] };
+const NO_RESTART = { ...serviceSpec("s").restart, condition: "none" } as const;
+
+/** One task on the node a. The nodes b and c have this trouble. */
+function troubled(changes: Partial<ServiceSpec>, trouble: string, level = 2): RollingCluster {
+  const base = { replicas: 1, progressDeadlineMs: 20_000, ...changes };
+  const cluster = new RollingCluster(base, { featureLevel: level });
+  expect(places(cluster)).toBe("a");
+  for (const name of ["b", "c"]) cluster.troubles.set(idOf(name), trouble);
+  return cluster;
+}
+
+function nodeA({ state }: RollingCluster): NodeRecord {
+  return present(state.nodes.get(idOf("a")), "the node exists");
+}
+
+/** Does what `orch node drain a` does, for at most a minute. */
+function drain(cluster: RollingCluster): DrainVerdict {
+  setAvailability(cluster, "a", "draining");
+  for (let second = 0; ; second++) {
+    const verdict = drainVerdict(drainView(cluster.state, nodeA(cluster)));
+    if (verdict.kind !== "waiting" || second === 60) return verdict;
+    cluster.run(1);
+  }
+}
+
+describe.each([
+  ["start-first", {}],
+  ["stop-first", STOP_FIRST],
+  ["at-most-one", { partition: "at-most-one" }],
+  ["stop-first without restarts", { ...STOP_FIRST, restart: NO_RESTART }],
+] as const)("a drain of a task that is %s", (order, changes) => {
+  it.each([
+    ["missing", "could not start (no such image)"],
+    ["pulling", "was not healthy within the progress deadline"],
+    ["refused", "could not start (port is taken)"],
+    ["dies", "has ended (exit code 1)"],
+    ["sick", "was not healthy within the progress deadline"],
+  ])("fails with the reason if the other nodes say %s", (trouble, reason) => {
+    const cluster = troubled(changes, trouble);
+    const [old] = cluster.ids;
+    expect(drain(cluster)).toMatchObject({
+      kind: "failed",
+      tasks: [{ step: "stays", message: expect.stringContaining(reason) }],
+    });
+    const kept = cluster.task("j", "web", 1);
+    expect([kept.node, counts(kept)]).toEqual([idOf("a"), true]);
+    expect(kept.id === old).toBe(order === "start-first" || /missing|pulling/.test(trouble));
+    cluster.run(100);
+    expect(cluster.task("j", "web", 1).id).toBe(kept.id);
+
+    cluster.troubles.clear();
+    expect(drain(cluster)).toEqual({ kind: "done" });
+    expect(cluster.live("j").map((task) => [task.node === idOf("a"), counts(task)])).toEqual([
+      [false, true],
+    ]);
+  });
+
+  it.each(["b", "c"])("finds the one node that has the image: %s", (name) => {
+    const cluster = troubled(changes, "missing");
+    cluster.troubles.delete(idOf(name));
+    expect(drain(cluster)).toEqual({ kind: "done" });
+    expect(places(cluster)).toBe(name);
+  });
+});
+
+it("a drain fails at feature level 1 too, although the task does not return", () => {
+  expect(drain(troubled(STOP_FIRST, "missing", 1))).toMatchObject({
+    kind: "failed",
+    tasks: [{ step: "stops", message: expect.stringContaining("no such image") }],
+  });
+});
+
+it("a sidecar returns with its primary", () => {
+  const cluster = troubled({}, "v1");
+  const dependsOn = [
+    { service: "web", condition: "started", isRequired: true, restarts: false },
+  ] as const;
+  cluster.update(
+    "v1",
+    {},
+    serviceSpec("side", { options: { networkMode: "service:web" }, dependsOn }),
+  );
+  cluster.run(10);
+  for (const name of ["b", "c"]) cluster.troubles.set(idOf(name), "dies");
+  expect(drain(cluster).kind).toBe("failed");
+  cluster.run(20);
+  expect([places(cluster), cluster.live("j").every(isUp)]).toEqual(["aa", true]);
+});
+
+it("a task that cannot move restarts on its drained node", () => {
+  const cluster = troubled({}, "missing");
+  drain(cluster);
+  cluster.apply({ kind: "task-restart", task: cluster.task("j", "web", 1).id });
+  cluster.run(2);
+  expect(cluster.live("j").filter(isUp)).toMatchObject([{ node: idOf("a") }]);
+});
+
+it.each(["v1", "refused", "missing"])("a leaving node sees how a move ends: %s", (trouble) => {
+  const cluster = troubled(STOP_FIRST, trouble);
+  cluster.apply({ kind: "node-leave", node: idOf("a"), force: false });
+  cluster.run(2);
+  const isHeld = (): boolean => awaitsReplacement(cluster.state, nodeA(cluster), cluster.now);
+  const { tasks } = drainView(cluster.state, nodeA(cluster));
+  expect(tasks.map(({ hasFailed }) => hasFailed === true)).toEqual([trouble !== "v1"]);
+  expect(isHeld()).toBe(trouble !== "missing");
+  cluster.run(12);
+  expect(isHeld()).toBe(false);
+});
+
+it.each(["missing", "refused", "dies"])("a rebalance says why a task stays: %s", (trouble) => {
+  const cluster = troubled(STOP_FIRST, trouble);
+  cluster.apply({ kind: "rebalance", tasks: [cluster.task("j", "web", 1).id] });
+  const view = () => rebalanceView(cluster.state, null, cluster.now);
+  for (let second = 0; second < 60 && view().moving.length > 0; second++) cluster.run(1);
+  expect(view()).toMatchObject({ moving: [], failed: [{ slot: "j.web.1" }] });
+  expect(cluster.live("j").filter(counts)).toMatchObject([{ node: idOf("a") }]);
+});
+
+describe.each([
+  ["data", { volumes: [VOLUME] }],
+  ["a host port", HOST_PORT],
+  [
+    "at-most-one",
+    {
+      partition: "at-most-one",
+      constraints: [{ attribute: "node.name", operator: "==", value: "a" }],
+    },
+  ],
+  ["all memory", { reservations: { cpuMilli: 0, memoryMib: 8_000, diskMib: 0 }, ...STOP_FIRST }],
+] as const)("the update of a task with %s", (_, changes) => {
+  it.each(["missing", "pulling"])("to %s fails, and never stops it", (image) => {
+    const cluster = troubled(changes, image);
+    const { ids } = cluster;
+    cluster.update(image);
+    cluster.run(40);
+    expect(cluster.rollout).toMatchObject({ kind: "rollback", state: "done" });
+    expect([cluster.ids, cluster.fewest]).toEqual([ids, 1]);
+  });
+
+  it("stops it after the pull, and starts the next one at once on its node", () => {
+    const cluster = troubled(changes, "v1");
+    cluster.troubles.set(idOf("a"), "pulling");
+    cluster.update("v2");
+    cluster.run(15);
+    expect(cluster.fewest).toBe(1);
+    cluster.troubles.clear();
+    cluster.run(1);
+    expect(cluster.live("j")).toMatchObject([{ node: idOf("a"), version: 2, state: "running" }]);
+    expect(cluster.state.tasksOfJob("j")).toHaveLength(2);
+  });
+});

@@ -1,0 +1,95 @@
+import { drainVerdict } from "../../cli/drain-verdict.ts";
+import { assess } from "../../cli/job-progress.ts";
+import { jobView } from "../../node/core/views/job.ts";
+import { drainView } from "../../node/core/views/maintenance.ts";
+import { taskView } from "../../node/core/views/query.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import type { Command } from "../../state/command.ts";
+import type { Job } from "../../state/job.ts";
+import { openRollout } from "../../state/rollout.ts";
+import type { Task } from "../../state/task.ts";
+import { Violation } from "./violation.ts";
+
+/** The verdict on all jobs is costly, so only some entries get it. */
+const JOBS_EVERY = 25;
+const PLAN_AGE_MS = 5_000;
+
+/**
+ * Checks, while the log is replayed, that the commands which wait would report success only if the
+ * services run. It also checks that a task is stopped only for a replacement that was checked.
+ */
+export class SuccessCheck {
+  /** The tasks that a move has stopped while they worked, until their slots work again. */
+  readonly #moved: Set<Task> = new Set();
+  #retiring: readonly Task[] = [];
+
+  /** Call this before each entry. */
+  applying(state: ClusterState, command: Command): void {
+    const actions = command.kind === "plan" && state.featureLevel >= 2 ? command.actions : [];
+    this.#retiring = actions
+      .flatMap((action) => (action.kind === "retire" ? (state.tasks.get(action.task) ?? []) : []))
+      .filter(works);
+  }
+
+  /** Call this after each entry. */
+  applied(state: ClusterState, index: number): void {
+    for (const task of this.#retiring) {
+      const job = state.jobs.get(task.job);
+      if (job === undefined || state.tasks.get(task.id)?.hasTurn !== true) continue;
+      const slot = state.tasksOfSlot(task.job, task.service, task.slot);
+      const isChecked = slot.some(
+        (each) => each.isCheck === true && each.state === "complete" && each.previous === task.id,
+      );
+      // The plan may be older than the task's start or restart, when it had nothing to lose.
+      const isSettled = (task.startedAtMs ?? 0) + PLAN_AGE_MS < state.timeMs && task.attempts === 1;
+      if (!isChecked && isSettled && task.spec.image !== null && task.healthy === null)
+        throw new Violation("checked before stop", `${task.id} stops at ${index}`);
+      if (task.moving !== undefined && openRollout(job, task.service) === null)
+        this.#moved.add(task);
+    }
+    for (const task of this.#moved) this.#checkDrain(state, task, index);
+    if (index % JOBS_EVERY === 0)
+      for (const job of state.jobs.values()) checkJob(state, job, index);
+  }
+
+  #checkDrain(state: ClusterState, task: Task, index: number): void {
+    const job = state.jobs.get(task.job);
+    const service = job?.spec.services.find(({ name }) => name === task.service);
+    const current = state.tasksOfSlot(task.job, task.service, task.slot).at(-1);
+    const isAsked =
+      job?.stopped.includes(task.service) === false &&
+      task.slot <= (service?.replicas ?? 0) &&
+      task.version >= (job.serviceVersions[task.service] ?? Infinity);
+    if (!isAsked || current === undefined || works(current) || current.state === "complete") {
+      this.#moved.delete(task);
+      return;
+    }
+    const node = task.node === null ? undefined : state.nodes.get(task.node);
+    if (node?.availability !== "draining" || node.emptyByMs !== undefined) return;
+    if (drainVerdict(drainView(state, node)).kind !== "done") return;
+    const text = `the drain of ${node.id} succeeds at ${index}, but nothing replaces ${task.id}`;
+    throw new Violation("success means that it works", text);
+  }
+}
+
+function checkJob(state: ClusterState, job: Job, index: number): void {
+  const tasks = state.tasksOfJob(job.name).map((task) => taskView(state, task));
+  if (assess(jobView(state, job), tasks).kind !== "running") return;
+  for (const { name, type, replicas } of job.spec.services) {
+    if (type !== "service" || job.stopped.includes(name)) continue;
+    for (let slot = 1; slot <= replicas; slot++) {
+      const task = state.tasksOfSlot(job.name, name, slot).at(-1);
+      if (task !== undefined && (runs(task) || task.state === "complete")) continue;
+      const text = `${job.name} counts as running at ${index}, but ${name}.${slot} does not run`;
+      throw new Violation("success means that it works", text);
+    }
+  }
+}
+
+function runs({ state, desired, healthy, pause }: Task): boolean {
+  return state === "running" && desired === "running" && healthy !== false && pause === null;
+}
+
+function works(task: Task): boolean {
+  return runs(task) && task.trial === undefined;
+}
