@@ -1,8 +1,9 @@
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ContainerInspectInfo } from "dockerode";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { z } from "zod";
 import { OPTION_KEYS } from "../../compose/job/options.ts";
 import { taskId } from "../../state/ids.ts";
 import { EngineBench } from "../../test/compliance/engine.ts";
@@ -10,9 +11,10 @@ import { parseText } from "../../test/fixtures/compose.ts";
 import type { DockerEngine } from "../../test/fixtures/docker-engine.ts";
 import { startDockerEngine } from "../../test/fixtures/docker-engine.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
+import { ON_PODMAN, type OnPodman } from "../../test/fixtures/podman-keys.ts";
 import type { ContainerSpec } from "../engine.ts";
 import { config, host, MIB, type Part, SAME, TOP } from "../../test/fixtures/engine-keys.ts";
-import { connect } from "./client.ts";
+import { connect, isPodman } from "./client.ts";
 import { DockerDriver } from "./driver.ts";
 import { isOlder } from "./needs.ts";
 import { identityOf } from "../../test/fixtures/swarm-identity.ts";
@@ -23,6 +25,7 @@ import { identityOf } from "../../test/fixtures/swarm-identity.ts";
  */
 
 const IMAGE = "orch-test/busybox:1";
+const DONE = { kind: "done" };
 
 /**
  * Keys for which Docker Compose may set something else. Compose 2.26 has no `gpus`, accepts only
@@ -31,6 +34,10 @@ const IMAGE = "orch-test/busybox:1";
  */
 const DIFFERENT: typeof SAME = [
   [{ user: 1000 }, config({ User: "1000" })],
+  [
+    { network_mode: "bridge", mac_address: "02:42:ac:11:65:43" },
+    config({ MacAddress: "02:42:ac:11:65:43" }),
+  ],
   [{ cap_add: ["NET_ADMIN"] }, host({ CapAdd: ["NET_ADMIN"] })],
   [
     { security_opt: ["no-new-privileges:true", "seccomp=unconfined"] },
@@ -85,7 +92,7 @@ const KERNEL: readonly (readonly [keys: object, expected: Part, refusal: RegExp]
   [
     { blkio_config: { weight: 300, device_read_bps: [{ path: "/dev/sda", rate: "12mb" }] } },
     host({ BlkioDeviceReadBps: [{ Path: "/dev/sda", Rate: 12 * MIB }] }),
-    /blkio/i,
+    /blkio|throttle device/i,
   ],
   [{ storage_opt: { size: "1G" } }, host({ StorageOpt: { size: "1G" } }), /storage-opt/],
   [{ annotations: { a: "b" } }, host({ Annotations: { a: "b" } }), /annotations/],
@@ -93,10 +100,12 @@ const KERNEL: readonly (readonly [keys: object, expected: Part, refusal: RegExp]
 
 let engine: DockerEngine;
 let bench: EngineBench;
+let podman = false;
 
 beforeAll(async () => {
   engine = await startDockerEngine();
   await engine.importBusybox(IMAGE);
+  podman = await isPodman(connect(engine.address));
   bench = new EngineBench(new DockerDriver({ ...ownerOf("node-keys"), address: engine.address }));
 });
 afterAll(async () => {
@@ -150,13 +159,50 @@ async function inspect(spec: ContainerSpec): Promise<ContainerInspectInfo> {
   return client.getContainer(found?.Id ?? "").inspect();
 }
 
+/** Creates a container. Returns what Podman knows about it, and what the row expects of that. */
+async function tryOnPodman(
+  spec: ContainerSpec,
+  { shown, oci, refusal }: OnPodman,
+): Promise<readonly [found: object, expected: object]> {
+  const outcome = await bench.step({ kind: "create", spec });
+  if (outcome.kind === "failed" || (shown ?? oci) === undefined)
+    return [outcome, refusal ? { fault: { message: expect.stringMatching(refusal) } } : DONE];
+  if (oci !== undefined) await bench.does({ kind: "start", task: spec.task });
+  const found = await inspect(spec);
+  const path = `/v4.0.0/libpod/containers/${found.Id}/json`;
+  const request = { path, method: "GET", statusCodes: { 200: true } };
+  const answer = await new Promise((resolve) => {
+    connect(engine.address).modem.dial(request, (_, body) => resolve(body));
+  });
+  const libpod = z.looseObject({ OCIConfigPath: z.string().default("") }).parse(answer);
+  const given: unknown = oci && JSON.parse(readFileSync(libpod.OCIConfigPath, "utf8"));
+  return [
+    { ...found, libpod, oci: given },
+    { ...shown, oci },
+  ];
+}
+
+/** Creates a container. Returns what the engine says, and what this kind of engine must say. */
+async function tryKeys(
+  spec: ContainerSpec,
+  expected: Part,
+  onPodman: OnPodman | undefined,
+): Promise<readonly [found: object, expected: object]> {
+  if (podman && onPodman !== undefined) return tryOnPodman(spec, onPodman);
+  await bench.does({ kind: "create", spec });
+  return [await inspect(spec), expected];
+}
+
 describe("the engine understands", () => {
   test.each(KEYS.map(([keys, expected], i) => [JSON.stringify(keys), keys, expected, i] as const))(
     "%s",
-    async (_, keys, expected, i) => {
-      const spec = containerOf(keys, i + 1);
-      await bench.does({ kind: "create", spec });
-      expect(await inspect(spec)).toMatchObject(expected);
+    async (name, keys, expected, i) => {
+      const [found, wanted] = await tryKeys(
+        containerOf(keys, i + 1),
+        expected,
+        ON_PODMAN.get(name),
+      );
+      expect(found).toMatchObject(wanted);
     },
   );
 
@@ -186,15 +232,18 @@ test("a task finds its external volume, and is refused if there is none", async 
   await bench.does({ kind: "create", spec: withVolume("orch-test-there") });
 });
 
-test("a volume with a label of SELinux keeps its driver and its own labels", async () => {
+test.each([
+  ["labelled", { selinux: "z" }],
+  ["plain", {}],
+] as const)("a %s volume keeps its driver and its own labels", async (name, label) => {
   const folder = mkdtempSync(join(tmpdir(), "orch-volume-"));
   const options = { type: "none", o: "bind", device: folder };
-  const spec = containerOf({ volumes: ["/d"] }, 996);
-  const volume = { kind: "named", name: "disk", target: "/d", readOnly: false } as const;
+  const spec = containerOf({ volumes: ["/d"] }, name === "plain" ? 990 : 996);
+  const volume = { kind: "named", name, target: "/d", readOnly: false } as const;
   const driver = { name: "local", options };
-  const labelled = { ...volume, driver, labels: { a: "b" }, selinux: "z", shared: false } as const;
+  const labelled = { ...volume, driver, labels: { a: "b" }, ...label, shared: false } as const;
   await bench.does({ kind: "create", spec: { ...spec, volumes: [labelled] } });
-  const found = await connect(engine.address).getVolume(`${spec.job}_disk`).inspect();
+  const found = await connect(engine.address).getVolume(`${spec.job}_${name}`).inspect();
   expect(found).toMatchObject({ Driver: "local", Options: options, Labels: { a: "b" } });
   rmSync(folder, { recursive: true });
 });
@@ -248,18 +297,29 @@ test("a mounted image is pulled only if it is missing", async () => {
 
 test("a device of CDI is requested together with the GPUs", async () => {
   const spec = containerOf({ devices: ["example.com/card=0"], gpus: "all" }, 993);
-  await bench.does({ kind: "create", spec });
   const DeviceRequests = [{ Count: -1 }, { Driver: "cdi", DeviceIDs: ["example.com/card=0"] }];
-  expect(await inspect(spec)).toMatchObject(host({ Devices: [], DeviceRequests }));
+  const onPodman = { refusal: /needs gpus and devices of CDI/u };
+  const [found, wanted] = await tryKeys(spec, host({ Devices: [], DeviceRequests }), onPodman);
+  expect(found).toMatchObject(wanted);
 });
 
 test("a bind mount can leave out the mounts below it", async () => {
   const volumes = [{ type: "bind", source: "/dev", target: "/d", bind: { recursive: "disabled" } }];
   const spec = containerOf({ volumes }, 994);
-  await bench.does({ kind: "create", spec });
-  expect(await inspect(spec)).toMatchObject(
-    host({ Mounts: [{ BindOptions: { NonRecursive: true } }] }),
-  );
+  const expected = host({ Mounts: [{ BindOptions: { NonRecursive: true } }] });
+  const onPodman = {
+    shown: { libpod: { Mounts: [{ Options: expect.arrayContaining(["bind"]) }] } },
+  };
+  const [found, wanted] = await tryKeys(spec, expected, onPodman);
+  expect(found).toMatchObject(wanted);
+});
+
+test("a runtime that the engine does not have is refused", async () => {
+  const outcome = await bench.step({
+    kind: "create",
+    spec: containerOf({ runtime: "other" }, 991),
+  });
+  expect(outcome).toMatchObject({ fault: { message: expect.stringContaining("runtime") } });
 });
 
 test("an image of another platform is not used", async () => {

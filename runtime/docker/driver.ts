@@ -24,6 +24,7 @@ import { channelFault, openChannel } from "./channels.ts";
 import { requireMachine } from "./check.ts";
 import { withTimeout, CALL_MS, connect, statusOf, textOf, unavailable } from "./client.ts";
 import { dockerLogs, type LogSource, outputOf } from "./logs.ts";
+import { EngineSettings } from "./engine-settings.ts";
 import { Hooks } from "./hooks.ts";
 import { listeningPorts } from "../listening-ports.ts";
 import { hasProcess } from "./inner-port.ts";
@@ -32,6 +33,7 @@ import { Recorder } from "./recorder.ts";
 import { withContainerIds } from "./references.ts";
 import { Networks } from "./networks.ts";
 import { isNameTaken, PodmanChecks, requirePaths } from "./podman.ts";
+import { requireKeys, requirePlatform } from "./podman-keys.ts";
 import { createFolders, createLabelled, isOlder, requireNeeds } from "./needs.ts";
 import type { Owner } from "../owner.ts";
 import {
@@ -86,6 +88,7 @@ export class DockerDriver implements Driver {
   readonly #options: DockerDriverOptions;
   readonly #client: Docker;
   readonly #networks: Networks;
+  readonly #settings: EngineSettings;
   readonly #checks: PodmanChecks;
   readonly #survey: Survey;
   readonly #recorder: Recorder | null;
@@ -105,6 +108,7 @@ export class DockerDriver implements Driver {
     this.storage = new DockerStorage(this.#client, options);
     this.images = new Images(this.#client, this.storage);
     this.#networks = new Networks(this.#client, options);
+    this.#settings = new EngineSettings(this.#client);
     this.#checks = new PodmanChecks(this.#client, this.#closing.signal);
     const { address, recordFolder } = options;
     const isLocal = address.kind === "socket";
@@ -176,6 +180,7 @@ export class DockerDriver implements Driver {
       yield* dockerLogs(source, options);
     } catch (error) {
       if (statusOf(error) === 404) return;
+      if (error instanceof OrchError) throw error;
       throw new OrchError(
         unavailable(this.#options.address, `read the output of ${task}`, error),
         error,
@@ -319,14 +324,17 @@ export class DockerDriver implements Driver {
     { sources, attachment }: EngineStep & { kind: "create" },
     name: string,
   ): Promise<void> {
+    await requirePlatform(this.#client, this.images, spec);
     const query = { name, ...platformOf(spec) };
     const joined = await withContainerIds(this.#client, this.#options, spec);
     const whole = await withImageVolumes(this.#client, { ...joined, image: spec.image });
     const options = createOptions(whole, this.#options, sources);
     this.#hooks.note(spec.task, options.Labels);
+    const finish = await this.#settings.finisher(spec, attachment);
     const id = await this.#checks.create(options, (body) =>
-      this.#networks.createContainer(spec, query, body, attachment),
+      this.#networks.createContainer(spec, query, body, attachment, finish),
     );
+    await requireKeys(this.#client, id, spec);
     this.#survey.ids.set(spec.task, id);
     this.#survey.report(bareStatus(spec.task, "created"));
   }

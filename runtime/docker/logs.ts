@@ -2,14 +2,16 @@ import { Readable } from "node:stream";
 import { StringDecoder } from "node:string_decoder";
 import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
+import { fault, OrchError } from "../../lib/errors.ts";
 import { LineBuffer, MAX_LINE_CHARACTERS } from "../../lib/line-buffer.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { momentMs } from "../../lib/moment.ts";
 import type { LogLine, LogOptions } from "../engine.ts";
-import { withTimeout, CALL_MS } from "./client.ts";
+import { withTimeout, CALL_MS, statusOf } from "./client.ts";
 
 /** With `follow`, the delay before checking whether an ended container has restarted. */
 const FOLLOW_RETRY_MS = 500;
+const NOT_IMPLEMENTED = 501;
 const HEADER_BYTES = 8;
 const STDERR = 2;
 /**
@@ -53,10 +55,15 @@ export async function outputOf(
   container: Docker.Container,
   request: OutputRequest,
 ): Promise<OutputChunks> {
-  const { Config } = await withTimeout(CALL_MS, (abortSignal) =>
+  const { Config, HostConfig } = await withTimeout(CALL_MS, (abortSignal) =>
     container.inspect({ abortSignal }),
   );
-  const chunks = await chunksOf(container, request);
+  const chunks = await chunksOf(container, request).catch((error: unknown) => {
+    if (statusOf(error) !== NOT_IMPLEMENTED) throw error;
+    const message = `the engine keeps no output of this task, because its log driver is ${HostConfig.LogConfig?.Type}`;
+    const hint = "To read it with `orch logs`, set `logging: {driver: local}` for the service.";
+    throw new OrchError(fault("engine-refused", message, hint), error);
+  });
   return Config.Tty ? framesOf(chunks) : chunks;
 }
 

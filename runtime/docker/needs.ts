@@ -5,7 +5,7 @@ import { INTERFACE_OPTION } from "../../state/schemas/network.ts";
 import { engineVolumeName } from "../../state/volume.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { EngineAddress } from "./address.ts";
-import { CALL_MS, statusOf, withTimeout } from "./client.ts";
+import { CALL_MS, isPodman, statusOf, withTimeout } from "./client.ts";
 
 /** Prepares an engine for a container, and checks what the engine would not check itself. */
 
@@ -33,7 +33,7 @@ const NEWER: readonly {
   },
   {
     what: "a network without IPv4",
-    api: [1, 47],
+    api: [1, 48],
     isUsed: ({ networks = [] }) => networks.some(({ hasIpv4 }) => hasIpv4 === false),
   },
   {
@@ -100,15 +100,16 @@ export async function createFolders(address: EngineAddress, spec: ContainerSpec)
 }
 
 /**
- * Creates the volumes that have SELinux labels. Their mounts cannot name a volume driver, so the
- * engine would create an ordinary volume instead of, for example, a volume on a network file
- * system.
+ * Creates the volumes whose mounts cannot name a volume driver: those with SELinux labels, and all
+ * of Podman. The engine would create an ordinary volume instead of, for example, a volume on a
+ * network file system.
  */
 export async function createLabelled(client: Docker, spec: ContainerSpec): Promise<void> {
   for (const volume of spec.volumes) {
-    if (volume.kind !== "named" || volume.selinux === undefined) continue;
+    if (volume.kind !== "named") continue;
     const { driver, labels, isExternal } = volume;
     if (isExternal === true || (driver === null && labels === undefined)) continue;
+    if (volume.selinux === undefined && !(await isPodman(client))) continue;
     await withTimeout(CALL_MS, (abortSignal) =>
       client.createVolume({
         Name: engineVolumeName(spec.job, volume),

@@ -55,21 +55,24 @@ export class Networks {
 
   /**
    * Creates a container in its networks, and returns its id. Creates the networks that are missing.
-   * Throws OrchError `engine-refused` if it cannot.
+   * Throws OrchError `engine-refused` if it cannot. `finish` has the last word on the options.
    */
   async createContainer(
     spec: ContainerSpec,
     query: Readonly<Record<string, string>>,
     options: ContainerCreateOptions,
     attachment: Attachment | undefined,
+    finish: (options: ContainerCreateOptions) => ContainerCreateOptions,
   ): Promise<string> {
     if (attachment === undefined || spec.address === undefined)
-      return this.#join(spec, networksOf(spec), (ends) => this.#createIn(ends, query, options));
+      return this.#join(spec, networksOf(spec), (ends) =>
+        this.#createIn(ends, query, finish(options)),
+      );
     const networks: NetworkSpec[] = [];
     for (const network of networksOf(spec))
       if (needsEngine(network) || (await this.#isOperators(network))) networks.push(network);
     const settings = overlayEndpoint(spec.address, spec.options.macAddress);
-    const body = withNameServer(options, attachment, networks.length > 0);
+    const body = finish(withNameServer(options, attachment, networks.length > 0));
     return this.#join(spec, networks, (ends) =>
       this.#createIn([{ network: attachment.network, settings }, ...ends], query, body),
     );
