@@ -40,17 +40,17 @@ function prepareUser(): void {
 async function startEngine([program = "", ...words]: readonly string[]): Promise<void> {
   const logPath = join(folder, "engine.log");
   const log = openSync(logPath, "a");
-  const PATH = [process.env["NEWER_PATH"], process.env["PATH"]].filter(Boolean).join(":");
-  const options = { ...user, env: { ...env, PATH } };
-  const engine = spawn(program, words, { ...options, stdio: ["ignore", log, log] });
+  const engine = spawn(program, words, { ...user, env, stdio: ["ignore", log, log] });
   const untilMs = performance.now() + START_MS;
   while ((await askEngines([address], START_MS)).kind === "away") {
     if (engine.exitCode !== null || performance.now() > untilMs)
       throw new Error(`${program} does not start:\n${readFileSync(logPath, "utf8").slice(-2_000)}`);
     await delay(100);
   }
-  const { Version, ApiVersion } = await connect(address).version();
-  process.stdout.write(`${name}: version ${Version}, API ${ApiVersion}\n`);
+  const client = connect(address);
+  const { Version, ApiVersion } = await client.version();
+  const { Driver }: { Driver: string } = await client.info();
+  process.stdout.write(`${name}: version ${Version}, API ${ApiVersion}, storage ${Driver}\n`);
 }
 
 run("ip", "link", "set", "lo", "up");

@@ -1,9 +1,12 @@
 import { join } from "node:path";
+import { type DockerKind, dockerdOf } from "../fixtures/dockerd.ts";
 import type { Program } from "../needs/programs.ts";
 
 /** A kind of engine that `npm run test:engines` can start. */
 export interface EngineKind {
   readonly needs: readonly Program[];
+  /** Set if the tests need the newest Docker of Debian. */
+  readonly isNewest?: true;
   /** Whether the engine and orch run as an ordinary user. */
   readonly isRootless: boolean;
   /** Returns the command that starts the engine. Null if the tests start their own engines. */
@@ -12,17 +15,31 @@ export interface EngineKind {
 }
 
 const FILES = ["driver", "keys", "stack"].map((name) => `test/engines/${name}.test.ts`);
-/** A rootless engine cannot reach the registry of this test, which listens on the loopback. */
-const WITH_PULLS = [...FILES, "test/engines/disk.test.ts"];
+/** A rootless engine cannot reach a registry on the loopback, and cannot set limits here. */
+const AS_ROOT = [
+  ...FILES,
+  "test/engines/disk.test.ts",
+  "runtime/docker/compose-keys.system.test.ts",
+];
 
-function dockerd(folder: string, host: string): readonly string[] {
-  return ["dockerd", "--data-root", join(folder, "data"), "-H", host];
+function dockerd(kind: DockerKind, folder: string, host: string): readonly string[] {
+  return [...dockerdOf(kind), "--data-root", join(folder, "data"), "-H", host];
+}
+
+function docker(kind: DockerKind): EngineKind {
+  const command = (folder: string, host: string): readonly string[] => dockerd(kind, folder, host);
+  return { needs: ["dockerd", "docker-registry"], isRootless: false, command, files: AS_ROOT };
+}
+
+function withOwnEngines(name: string): EngineKind {
+  const files = [`test/engines/${name}.test.ts`];
+  return { needs: ["dockerd"], isNewest: true, isRootless: false, command: null, files };
 }
 
 function rootlessDockerd(folder: string, host: string): readonly string[] {
   const network = ["--net=slirp4netns", "--port-driver=builtin"];
   const mounts = ["--copy-up=/etc", "--copy-up=/run", "--propagation=rslave"];
-  return ["rootlesskit", ...network, ...mounts, ...dockerd(folder, host)];
+  return ["rootlesskit", ...network, ...mounts, ...dockerd("installed", folder, host)];
 }
 
 function podman(folder: string, host: string): readonly string[] {
@@ -32,7 +49,9 @@ function podman(folder: string, host: string): readonly string[] {
 }
 
 export const KINDS: Readonly<Record<string, EngineKind>> = {
-  docker: { needs: ["dockerd"], isRootless: false, command: dockerd, files: WITH_PULLS },
+  docker: docker("installed"),
+  newest: { ...docker("newest"), isNewest: true },
+  "newest-containerd": { ...docker("newest-containerd"), isNewest: true },
   rootless: {
     needs: ["dockerd", "rootlesskit", "slirp4netns", "newuidmap"],
     isRootless: true,
@@ -40,15 +59,18 @@ export const KINDS: Readonly<Record<string, EngineKind>> = {
     files: FILES,
   },
   podman: {
-    needs: ["podman", "runc", "/usr/lib/podman/netavark", "/usr/lib/podman/aardvark-dns"],
+    needs: [
+      "podman",
+      "runc",
+      "catatonit",
+      "/usr/lib/podman/netavark",
+      "/usr/lib/podman/aardvark-dns",
+      "docker-registry",
+    ],
     isRootless: false,
     command: podman,
-    files: WITH_PULLS,
+    files: AS_ROOT,
   },
-  upgrade: {
-    needs: ["dockerd"],
-    isRootless: false,
-    command: null,
-    files: ["test/engines/upgrade.test.ts"],
-  },
+  upgrade: withOwnEngines("upgrade"),
+  mixed: withOwnEngines("mixed"),
 };

@@ -2,9 +2,10 @@ import { expect, onTestFinished, test } from "vitest";
 import type { NodeView } from "../../node/core/views/types.ts";
 import { connect } from "../../runtime/docker/client.ts";
 import { startPrivateEngine } from "../fixtures/docker-engine.ts";
+import { newestDockerFolder } from "../needs/newer.ts";
 import { IMAGE, runStack, served, slowly, startNode, succeeds } from "./stack.ts";
 
-const { PATH = "", NEWER_PATH = "" } = process.env;
+const { PATH = "" } = process.env;
 
 test.each([true, false])(
   "tasks and data survive an upgrade of their engine (live-restore: %s)",
@@ -26,7 +27,7 @@ test.each([true, false])(
     await engine.shutDown();
     const node = (): Promise<NodeView> => cluster.node(1).get("/v1/nodes/n1");
     await expect.poll(node, slowly).toMatchObject({ driver: "" });
-    process.env["PATH"] = `${NEWER_PATH}:${PATH}`;
+    process.env["PATH"] = `${newestDockerFolder()}:${PATH}`;
     await engine.restart(isLive);
     expect((await client.version()).Version).not.toBe(oldVersion);
 

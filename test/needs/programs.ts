@@ -49,6 +49,7 @@ const RARE = {
   slirp4netns: "slirp4netns",
   newuidmap: "uidmap",
   podman: "podman",
+  catatonit: "catatonit",
   runc: "runc",
   "/usr/lib/podman/netavark": "netavark",
   "/usr/lib/podman/aardvark-dns": "aardvark-dns",
