@@ -4,6 +4,7 @@ import type { NodeView, WriteView } from "../../node/core/views/types.ts";
 import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { drainVerdict } from "../drain-verdict.ts";
+import { noteLeftBehind } from "../left-behind.ts";
 import { note, print, printJson } from "../output.ts";
 import { taskCount, waitForMoves } from "../wait-moves.ts";
 
@@ -24,6 +25,7 @@ export async function nodeDrain(
   const { node, name } = before;
   const path = pathOf("nodes", node, "/drain");
   const written = await client.write<WriteView>("POST", path, { force });
+  noteLeftBehind(before);
   if (force && !json && !quiet) {
     for (const { slot, step, message } of before.tasks)
       if (step === "stays") note(`${slot} stops: ${message}`);

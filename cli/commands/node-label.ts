@@ -1,8 +1,10 @@
 import { fault, OrchError } from "../../lib/errors.ts";
+import type { DrainView } from "../../node/core/views/maintenance-types.ts";
 import type { NodeView } from "../../node/core/views/types.ts";
 import { LABEL_KEY } from "../../state/names.ts";
 import { pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
+import { noteLeftBehind } from "../left-behind.ts";
 import { note, print, printJson } from "../output.ts";
 
 /** `orch node label NODE [KEY=VALUE|KEY-]…`. Prints the labels that the node has afterwards. */
@@ -15,7 +17,10 @@ export async function nodeLabel(
   const labels = Object.fromEntries(words.map(parseChange));
   let node = await client.get<NodeView>(pathOf("nodes", name));
   if (words.length > 0 || datacenter !== null) {
+    const drain = pathOf("nodes", node.id, "/drain");
+    const before = await client.get<DrainView>(drain);
     await client.write("POST", pathOf("nodes", node.id, "/labels"), { labels, datacenter });
+    if (before.leftBehind !== undefined) noteLeftBehind(before, await client.get<DrainView>(drain));
     node = await client.get<NodeView>(pathOf("nodes", node.id));
   }
   if (json) return printJson(node);

@@ -6,6 +6,7 @@ import { ChangeWatch } from "../change-watch.ts";
 import { pathOf } from "../client.ts";
 import type { Client } from "../client.ts";
 import type { CommandContext } from "../context.ts";
+import { noteLeftBehind } from "../left-behind.ts";
 import { note, print, printJson } from "../output.ts";
 import { startSpinner } from "../spinner.ts";
 import { taskCount } from "../wait-moves.ts";
@@ -44,6 +45,7 @@ export async function nodeLeave(
   const data = await dataOf(client, node);
   const before = await client.get<DrainView>(pathOf("nodes", node.id, "/drain"));
   const written = await client.write<WriteView>("POST", pathOf("nodes", node.id, "/leave"), {});
+  noteLeftBehind(before);
   if (!json && !quiet) {
     for (const { slot, step, message, hasFailed } of before.tasks)
       if (step === "stays" && hasFailed !== true) note(`${slot} stops: ${message}`);

@@ -16,6 +16,17 @@ const drainSchema: z.ZodType<DrainView> = z.object({
       hasFailed: z.literal(true).optional().describe("Set if its replacement cannot run"),
     }),
   ),
+  leftBehind: z
+    .array(
+      z.object({
+        task: z.string(),
+        slot: z.string(),
+        data: z.array(z.string()).describe("In words"),
+        isMisplaced: z.boolean().describe("The task's constraints no longer hold on the node"),
+      }),
+    )
+    .optional()
+    .describe("Anonymous volumes and files that stay on the node when a task moves away"),
 });
 
 const rebalanceSchema: z.ZodType<RebalanceView> = z.object({

@@ -324,7 +324,7 @@ describe("a field", () => {
   /** The fields of a service that only a few services have. */
   const optional = optionalFields(jsonSchemaOf(serviceSchema));
   const OPTIONAL_OF_DATA =
-    /(?:facts\.volumes|command\.(?:caller|cause|volumes(?:\.\d+\.cause)?)|container\.(?:volumesSinceMs|swarm))$/;
+    /(?:facts\.volumes|command\.(?:caller|cause|paths|volumes(?:\.\d+\.cause)?)|container\.(?:volumesSinceMs|swarm))$/;
   const OPTIONAL_OF_SCHEDULING =
     /(?:\.hasVolumes|\.containerId|facts\.(?:devices|gpuUse))$|command\.replicas\./;
   const OPTIONAL_OF_OBJECTS = /\.(?:engineVersion|hardware)$|command\.(?:labels|network\.(?!name))/;

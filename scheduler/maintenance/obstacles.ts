@@ -3,10 +3,12 @@ import type { Job } from "../../state/job.ts";
 import { PRIMARY_SLOT, primariesOf } from "../../state/sidecar.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
+import { pathName } from "../../state/volume.ts";
 import { NodeChoice } from "../placement/choice.ts";
 import { DataPlaces } from "../placement/data-places.ts";
 import type { NoNodeFits } from "../placement/filter.ts";
 import type { NodePool } from "../placement/node-pool.ts";
+import { overlapsOf } from "../placement/path-groups.ts";
 
 /** What binds a task to its node, whatever room the other nodes have. */
 type Bond =
@@ -43,13 +45,21 @@ export class Obstacles {
     return stays ? { code: "primary", service } : null;
   }
 
-  bondOf(job: Job, { spec, slot }: Task): Bond | null {
-    const data = this.#data.of(job, spec);
+  bondOf(job: Job, task: Task): Bond | null {
+    const data = this.#data.of(job, task.spec);
+    const volume = data?.placesOf(task.slot)[0]?.volume ?? this.#writtenBeside(job, task);
+    if (volume !== undefined) return { code: "data", volume };
     if (data === null) return null;
-    const [place] = data.placesOf(slot);
-    if (place !== undefined) return { code: "data", volume: place.volume };
     const primaries = new Set(data.group.services.flatMap(({ options }) => primariesOf(options)));
     return data.group.isOnOneNode || primaries.size > 1 ? { code: "group" } : null;
+  }
+
+  /** Returns the data that the task reads on its node, and that another service writes. */
+  #writtenBeside(job: Job, { spec, node }: Task): string | undefined {
+    if (this.#state.featureLevel < 2 || node === null) return undefined;
+    return overlapsOf(job, spec)
+      .map(({ written }) => pathName(job.name, written))
+      .find((name) => this.#data.hasData(node, name));
   }
 
   #lackOfRoom({ job, service, spec, node }: Task): NoNodeFits | null {

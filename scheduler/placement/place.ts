@@ -16,6 +16,7 @@ import { BEST, NodeChoice, type Placement, type Rating, SPARE } from "./choice.t
 import { apart, chooseFound, type FoundVolume } from "./found-data.ts";
 import type { NodeDraft } from "./node-draft.ts";
 import type { NodePool } from "./node-pool.ts";
+import { type PathHome, PathHomes } from "./path-homes.ts";
 import { Replicas } from "./replicas.ts";
 import { primariesOf } from "../../state/sidecar.ts";
 import { Primaries } from "../sidecars.ts";
@@ -24,6 +25,7 @@ import { Primaries } from "../sidecars.ts";
 export class Placer {
   readonly #pool: NodePool;
   readonly #data: DataPlaces;
+  readonly #homes: PathHomes;
   readonly #state: ClusterState;
   readonly #plannedPrimaries = new Map<string, NodeId>();
   readonly #limited = new Map<string, Replicas>();
@@ -32,6 +34,7 @@ export class Placer {
   constructor(state: ClusterState, pool: NodePool) {
     this.#state = state;
     this.#data = new DataPlaces(state);
+    this.#homes = new PathHomes(state, this.#data);
     this.#pool = pool;
   }
 
@@ -44,15 +47,13 @@ export class Placer {
    * which nodes it already runs.
    */
   for(job: Job, service: ServiceSpec, slots: Iterable<readonly Task[]>): ServicePlacer {
-    const data = this.#data.of(job, service);
-    const primaries = new Primaries(this.#state, job, this.#plannedPrimaries);
-    return new ServicePlacer(
-      this.#pool,
-      primaries,
-      data,
-      service,
-      this.#replicas(job, service, slots),
-    );
+    const ties = {
+      primaries: new Primaries(this.#state, job, this.#plannedPrimaries),
+      data: this.#data.of(job, service),
+      home: this.#homes.of(job, service),
+      keepsImageVolumes: this.#state.featureLevel >= 2,
+    };
+    return new ServicePlacer(this.#pool, ties, service, this.#replicas(job, service, slots));
   }
 
   /** All placers of a service with a limit per node count together, or each would use it up. */
@@ -65,6 +66,15 @@ export class Placer {
   }
 }
 
+/** What draws the tasks of a service to certain nodes. */
+interface Ties {
+  readonly primaries: Primaries;
+  readonly data: ServiceData | null;
+  readonly home: PathHome | null;
+  /** Whether a slot stays on its node for a volume that only its image declares. */
+  readonly keepsImageVolumes: boolean;
+}
+
 /** Places the tasks of one service. */
 export class ServicePlacer {
   readonly #pool: NodePool;
@@ -73,14 +83,15 @@ export class ServicePlacer {
   readonly #primaries: Primaries;
   /** The data that the tasks use. Null if they can run on any node. */
   readonly #data: ServiceData | null;
+  readonly #home: PathHome | null;
+  readonly #keepsImageVolumes: boolean;
   readonly #service: ServiceSpec;
   /** The node of each slot of a global service. Null until it is needed. */
   #ownNodes: ReadonlyMap<number, NodeDraft> | null = null;
 
   constructor(
     pool: NodePool,
-    primaries: Primaries,
-    data: ServiceData | null,
+    { primaries, data, home, keepsImageVolumes }: Ties,
     service: ServiceSpec,
     replicas: Replicas,
   ) {
@@ -89,6 +100,8 @@ export class ServicePlacer {
     this.#choice = new NodeChoice(pool, service, replicas);
     this.#primaries = primaries;
     this.#data = data;
+    this.#home = home;
+    this.#keepsImageVolumes = keepsImageVolumes;
     this.#service = service;
   }
 
@@ -118,6 +131,7 @@ export class ServicePlacer {
     if (place === null || "code" in place)
       place = home === undefined ? (place ?? choose()) : this.#choice.despiteDrain(home, choose);
     if ("code" in place) replicas.countSlot(earlier, 1);
+    else this.#home?.plan(slot, place.node);
     return place;
   }
 
@@ -170,10 +184,13 @@ export class ServicePlacer {
     before: NodeId | null,
     earlier: readonly Task[],
   ): Placement | Reason {
-    const home = this.#knownGood(earlier) ?? this.#pressedHome(slot, failed, earlier);
+    const good = this.#knownGood(earlier);
+    const near = good === undefined ? this.#placeNearFiles(slot, failed, before, earlier) : null;
+    if (near !== null) return near;
+    const home = good ?? this.#pressedHome(slot, failed, earlier);
     if (home !== undefined) return this.#choice.take(home, "earlier");
     return (
-      this.#placeAgain(before, failed) ??
+      this.#placeAgain(before, failed, earlier) ??
       this.#placeOnBest((node) => this.#rate(node, failed)) ??
       this.#choice.explainNoFit()
     );
@@ -190,7 +207,7 @@ export class ServicePlacer {
     const isTied =
       from === null ? data?.placesOf(slot).length !== 0 : data?.mayLeave(slot) !== true;
     if (data !== null && (isTied || data.foundFor(slot).length > 0)) return false;
-    return this.#drafts.some((draft) => {
+    return (this.#nearFiles(slot, failed, from) ?? this.#drafts).some((draft) => {
       const { id } = draft.record;
       if (id === from || failed.has(id) || data?.isTakenOn(id) === true) return false;
       return this.#choice.fits(draft);
@@ -222,7 +239,8 @@ export class ServicePlacer {
     before: NodeId | null,
     earlier: readonly Task[],
   ): Placement | Reason {
-    const placement = this.#placeInGroup(data, slot, failed, before, earlier);
+    const placement =
+      data.missingFor(slot, earlier) ?? this.#placeInGroup(data, slot, failed, before, earlier);
     if ("code" in placement) return placement;
     data.plan(slot, placement.node, placement.nodeName);
     this.#primaries.plan(this.#service.name, slot, placement.node);
@@ -258,7 +276,8 @@ export class ServicePlacer {
     );
     const first =
       placement ??
-      this.#placeAgain(mayStay ? before : null, failed) ??
+      this.#placeNearFiles(slot, failed, mayStay ? before : null, earlier) ??
+      this.#placeAgain(mayStay ? before : null, failed, earlier) ??
       this.#placeFirst(data, failed);
     const home = "code" in first ? this.#pressedHome(slot, failed, earlier) : undefined;
     if (home === undefined) return first;
@@ -301,15 +320,55 @@ export class ServicePlacer {
   }
 
   /**
-   * Places a task on the slot's earlier node, because its anonymous volumes are there. Any image
-   * may declare such volumes. If the service itself has none, an even spread is more important.
+   * Places a task on the slot's earlier node, because its anonymous volumes are there. If it is
+   * not known to have any, an even spread is more important.
    */
-  #placeAgain(before: NodeId | null, failed: FailedNodes): Placement | null {
+  #placeAgain(
+    before: NodeId | null,
+    failed: FailedNodes,
+    earlier: readonly Task[],
+  ): Placement | null {
     if (before === null || this.#service.image === null || failed.has(before)) return null;
     const draft = this.#pool.draftOf(before);
     if (draft === undefined || this.#choice.exclusionOf(draft) !== null) return null;
-    const isAsked = this.#service.volumes.some(({ kind }) => kind === "anonymous");
-    return isAsked || this.#choice.isAmongBest(draft) ? this.#choice.take(draft, "earlier") : null;
+    const stays = this.#hasVolumesOn(before, earlier) || this.#choice.isAmongBest(draft);
+    return stays ? this.#choice.take(draft, "earlier") : null;
+  }
+
+  #hasVolumesOn(id: NodeId | null, earlier: readonly Task[]): boolean {
+    if (this.#service.volumes.some(({ kind }) => kind === "anonymous")) return true;
+    return this.#keepsImageVolumes && earlier.some((task) => task.node === id && task.hasVolumes);
+  }
+
+  /** Returns the possible nodes that are nearest to the slot's files. Null if all are alike. */
+  #nearFiles(slot: number, failed: FailedNodes, from: NodeId | null): readonly NodeDraft[] | null {
+    if (this.#home === null) return null;
+    const isPossible = (draft: NodeDraft): boolean =>
+      draft.record.id === from ||
+      (this.#choice.exclusionOf(draft) === null && this.#data?.isTakenOn(draft.record.id) !== true);
+    return this.#home.best(slot, this.#drafts.filter(isPossible), failed);
+  }
+
+  /** Places a task that has no recorded data near its files. Null if no node is nearer. */
+  #placeNearFiles(
+    slot: number,
+    failed: FailedNodes,
+    before: NodeId | null,
+    earlier: readonly Task[],
+  ): Placement | null {
+    const near = this.#nearFiles(slot, failed, null) ?? [];
+    const [first] = near;
+    if (first === undefined) return null;
+    const ids = new Set<NodeId | null>(near.map(({ record }) => record.id));
+    const mayStay = ids.has(before) || this.#hasVolumesOn(before, earlier);
+    const placement =
+      this.#placeAgain(mayStay ? before : null, failed, earlier) ??
+      this.#placeOnBest((node) => (ids.has(node.id) ? this.#rate(node, failed) : null)) ??
+      this.#choice.take(first, "data");
+    const isByScore = typeof placement.decision !== "string" && near.length > 1;
+    return isByScore || placement.decision === "earlier"
+      ? placement
+      : { ...placement, decision: "data" };
   }
 
   /**

@@ -20,6 +20,7 @@ import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables.ts";
 import type { Task, TaskPort } from "../task.ts";
 import { isTerminal } from "../task.ts";
+import { anonymousData, dataMounts } from "../volume.ts";
 import { taskAddress } from "./addresses.ts";
 import { finishRemoval } from "./job-removal.ts";
 import { stopTask } from "./jobs.ts";
@@ -243,6 +244,10 @@ export function markMoving(
   const marked = task.movedFrom === undefined ? withFreshMove(task) : task;
   const next = reason === null ? unmarked : { ...marked, moving: reason };
   tables.putTask({ ...next, modifiedIndex: change.index }, change, reason ?? "stays on its node");
+  const isFirstMark = moving === null && reason?.code === "moves";
+  const left = isFirstMark && tables.cluster.featureLevel >= 2 ? anonymousData(task) : null;
+  if (left !== null && dataMounts(task.job, task.spec).length === 0)
+    tables.putTask({ ...next, modifiedIndex: change.index }, change, `moves without ${left}`);
   return true;
 }
 

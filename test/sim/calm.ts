@@ -19,6 +19,7 @@ export const CALM = {
   hasOnce: false,
   hasData: false,
   hasOldData: false,
+  hasPaths: false,
   hasOperator: false,
   hasPickyEngines: false,
   hasFiles: false,

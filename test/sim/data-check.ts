@@ -34,8 +34,11 @@ export class DataCheck {
   readonly #homes: Map<string, string> = new Map();
   /** The pairs of tasks that began to run together while the node could not know of one of them. */
   readonly #excused: Set<string> = new Set();
+  /** The machines on which the job with data has had a container. */
+  readonly #visited: Set<string> = new Set();
 
-  check(hosts: ReadonlyMap<NodeId, SimHost>): void {
+  check(hosts: ReadonlyMap<NodeId, SimHost>, options: SimOptions): void {
+    if (options.featureLevel >= 2 && !options.mixedLevels) this.#checkRequired(hosts);
     checkFiles(hosts);
     for (const host of hosts.values()) checkDevices(host);
     checkKinds(hosts);
@@ -60,6 +63,21 @@ export class DataCheck {
           this.#homes.set("1", oldHome(hosts) ?? machineName);
         this.#checkHome(spec.slot, spec.service === "reader", machineName);
       }
+    }
+  }
+
+  /** A real engine refuses a task that requires a volume which was never created. */
+  #checkRequired(hosts: ReadonlyMap<NodeId, SimHost>): void {
+    for (const { machineName, machine, facts } of hosts.values()) {
+      if (this.#visited.has(machineName) || facts.volumes !== undefined) continue;
+      const specs = [...machine.containers.values()].flatMap(({ spec }) =>
+        spec.job === DATA ? spec : [],
+      );
+      if (specs.length === 0) continue;
+      this.#visited.add(machineName);
+      if (specs.some(({ usedVolumes }) => usedVolumes.length === 0)) continue;
+      const text = `a task needs a volume on ${machineName}, which has never had one`;
+      throw new Violation("data keeps its service", text);
     }
   }
 

@@ -73,6 +73,8 @@ export interface SimOptions {
    * exists.
    */
   readonly hasOldData: boolean;
+  /** Whether a user runs jobs with paths that only one machine has. */
+  readonly hasPaths: boolean;
   /** Whether an operator drains, cordons and labels nodes, and rebalances tasks. */
   readonly hasOperator: boolean;
   /** Whether some engines cannot create or start the new containers of some jobs. */
@@ -230,6 +232,7 @@ export function drawOptions(seed: number): SimOptions {
     hasData: prng.chance(600),
     hasOperator: seed % 5 === 2,
     hasPickyEngines: seed % 10 === 2,
+    hasPaths: new Prng(seed ^ 0x9a74).chance(200),
     hasOldData: seed % 4 === 3,
     editsServices: new Prng(seed ^ 0x5e7c).chance(200),
     usesVerbs: new Prng(seed ^ 0x7e4b).chance(400),

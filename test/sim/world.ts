@@ -24,6 +24,7 @@ import type { SimOptions } from "./options.ts";
 import { convergence } from "./convergence.ts";
 import { checkOnce, StartCount, submitBilling } from "./once.ts";
 import { DataCheck, oldData } from "./data-check.ts";
+import { checkPaths, submitPaths } from "./paths.ts";
 import { HealthWatch } from "./health-check.ts";
 import { Registers } from "./registers.ts";
 import { Violation } from "./violation.ts";
@@ -102,6 +103,7 @@ export class SimWorld implements HostWorld {
     new ClockFaults(this, new Prng(this.options.seed ^ 0xc10c)).begin();
     troubleEngines(this);
     submitBilling(this);
+    submitPaths(this);
     this.#askLater();
     this.until(START_MS + this.options.safetyMs);
     this.#heal();
@@ -113,6 +115,7 @@ export class SimWorld implements HostWorld {
       this.#converge();
     }
     if (this.options.losesFolder && this.#loseFolder()) this.#converge();
+    if (this.options.hasPaths && checkPaths(this)) this.#converge();
     this.#verify();
     return {
       events: this.#events,
@@ -146,7 +149,7 @@ export class SimWorld implements HostWorld {
     if (inputs.some(({ kind }) => kind === "tick" || kind === "container")) {
       checkOnce(this.hosts);
       this.#starts.check(this.hosts);
-      this.#data.check(this.hosts);
+      this.#data.check(this.hosts, this.options);
     }
     if (!this.faultsOn) return;
     this.#storm.watch(host);

@@ -13,11 +13,23 @@ export interface DrainTaskView {
   readonly hasFailed?: true | undefined;
 }
 
+/** Data that stays on the node when a task moves away. */
+export interface LeftBehindView {
+  readonly task: string;
+  readonly slot: string;
+  /** In words. */
+  readonly data: readonly string[];
+  /** Whether the task moves even without a drain, because its constraints no longer hold. */
+  readonly isMisplaced: boolean;
+}
+
 export interface DrainView {
   readonly node: string;
   readonly name: string;
   readonly availability: "active" | "cordoned" | "draining";
   readonly tasks: readonly DrainTaskView[];
+  /** Absent if there is no such data. */
+  readonly leftBehind?: readonly LeftBehindView[] | undefined;
 }
 
 /** One move of a rebalance plan. `from` and `to` are names of nodes. */

@@ -14,6 +14,7 @@ import { isBatch, isGlobal } from "../../../state/slots.ts";
 import { startsOnce } from "../../../state/one-start.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import { isTerminal, type Task } from "../../../state/task.ts";
+import { leftBehind } from "./left-behind.ts";
 import type { DrainTaskView, DrainView, LossRuleView, RebalanceView } from "./maintenance-types.ts";
 import { departureSteps, failedStep, finalFailure, replacementText, type Step } from "./moves.ts";
 import { messageText } from "./reason.ts";
@@ -37,12 +38,14 @@ export function drainView(state: ClusterState, node: NodeRecord): DrainView {
     .tasksOfNode(node.id)
     .filter((task) => (isTerminal(task.state) ? mayReturn(state, node, task) : !task.isCheck));
   const left = departureSteps(state, node).filter(([task]) => !live.includes(task));
+  const behind = leftBehind(state, node, obstacles);
   const steps = [...live.map((task) => [task, stepOf(task)] as const), ...left];
   return {
     node: node.id,
     name: node.name,
     availability: isEmptying(node) ? "draining" : (node.availability ?? "active"),
     tasks: steps.map(([task, step]) => ({ ...namesOf(task), ...step })),
+    ...(behind.length > 0 && { leftBehind: behind }),
   };
 }
 

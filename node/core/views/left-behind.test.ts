@@ -1,0 +1,45 @@
+import { expect, test } from "vitest";
+import { present } from "../../../lib/assert.ts";
+import type { ServiceSpec } from "../../../state/spec.ts";
+import { idOf, jobPut, serviceSpec, type TestCluster } from "../../../test/fixtures/cluster.ts";
+import { bind, clusterAt } from "../../../test/fixtures/host-paths.ts";
+import { drainView } from "./maintenance.ts";
+
+const ANONYMOUS = { kind: "anonymous", target: "/cache", readOnly: false } as const;
+const NODE = idOf("a");
+
+function running(changes: Partial<ServiceSpec>, hasVolumes: boolean): TestCluster {
+  const cluster = clusterAt(2);
+  const paths = [{ path: "/srv/site", kind: "content", nodes: [NODE] }] as const;
+  cluster.apply({ ...jobPut("shop", serviceSpec("cache", changes)), paths });
+  cluster.settle();
+  if (hasVolumes) cluster.report(cluster.task("shop", "cache", 1), "running", { hasVolumes });
+  return cluster;
+}
+
+function left({ state }: TestCluster): ReturnType<typeof drainView>["leftBehind"] {
+  return drainView(state, present(state.nodes.get(NODE), "a is a member")).leftBehind;
+}
+
+test.each([
+  [[ANONYMOUS], true, ["its anonymous volume at /cache"]],
+  [[], true, ["the anonymous volume that its image declares"]],
+  [[bind("/srv/site:ro")], false, ["the files in /srv/site"]],
+  [[], false, []],
+  [[ANONYMOUS, bind("/srv/db")], true, []],
+])("a drain says what a task with the volumes %j leaves behind", (volumes, hasVolumes, data) => {
+  expect(left(running({ volumes }, hasVolumes))?.flatMap((each) => each.data) ?? []).toEqual(data);
+});
+
+test("a move after a change of labels has an event, and is listed even when it is over", () => {
+  const constraints = [{ attribute: "node.labels.old", operator: "!=", value: "yes" }] as const;
+  const cluster = running({ constraints }, true);
+  expect(left(cluster)).toMatchObject([{ isMisplaced: false }]);
+  cluster.apply({ kind: "node-labels", node: NODE, labels: { old: "yes" }, datacenter: null });
+  cluster.settle();
+  expect(cluster.task("shop", "cache", 1).node).toBe(idOf("b"));
+  expect(left(cluster)).toMatchObject([{ slot: "shop.cache.1", isMisplaced: true }]);
+  expect(cluster.events.map(({ message }) => message)).toContain(
+    "moves without the anonymous volume that its image declares",
+  );
+});

@@ -1,0 +1,44 @@
+import type { Obstacles } from "../../../scheduler/maintenance/obstacles.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import { constraintsOf, holds } from "../../../state/constraint.ts";
+import { foundPathsOf } from "../../../state/host-paths.ts";
+import { slotName } from "../../../state/ids.ts";
+import type { NodeRecord } from "../../../state/node-record.ts";
+import { isBatch, isGlobal } from "../../../state/slots.ts";
+import { isTerminal, type Task } from "../../../state/task.ts";
+import { anonymousData } from "../../../state/volume.ts";
+import type { LeftBehindView } from "./maintenance-types.ts";
+
+/** Lists what the node's tasks cannot take along, and what those that have moved did not. */
+export function leftBehind(
+  state: ClusterState,
+  node: NodeRecord,
+  obstacles: Obstacles,
+): readonly LeftBehindView[] {
+  return state
+    .tasksOfNode(node.id)
+    .filter(mayMove)
+    .flatMap((task) => {
+      const job = state.jobs.get(task.job);
+      if (job === undefined) return [];
+      const anonymous = anonymousData(task);
+      const paths = foundPathsOf(job, [task.spec]).filter(
+        ({ kind, nodes }) => kind === "content" && nodes.every((id) => id === node.id),
+      );
+      const data = [
+        ...(anonymous === null ? [] : [anonymous]),
+        ...paths.map(({ path }) => `the files in ${path}`),
+      ];
+      if (data.length === 0) return [];
+      // A task with recorded data waits for its node.
+      if (obstacles.bondOf(job, task)?.code === "data") return [];
+      const slot = slotName(task.job, task.service, task.slot);
+      const isMisplaced = !constraintsOf(task.spec).every((each) => holds(each, node));
+      return { task: task.id, slot, data, isMisplaced };
+    });
+}
+
+function mayMove({ spec, state, moving, isCheck }: Task): boolean {
+  if (isBatch(spec) || isGlobal(spec) || isCheck === true) return false;
+  return !isTerminal(state) || moving !== undefined;
+}

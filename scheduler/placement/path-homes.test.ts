@@ -1,0 +1,190 @@
+import { describe, expect, test } from "vitest";
+import type { FoundPath } from "../../state/host-paths.ts";
+import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
+import { idOf, jobPut, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
+import { bind, clusterAt, mounting, onNode } from "../../test/fixtures/host-paths.ts";
+import { planRebalance } from "../maintenance/rebalance.ts";
+
+function found(path: string, kind: FoundPath["kind"], ...names: readonly string[]): FoundPath {
+  return { path, kind, nodes: names.map(idOf) };
+}
+
+/** Lets the cluster settle. Returns the node of each task, sorted by service and slot. */
+function places(cluster: TestCluster): string {
+  cluster.now += 10_000;
+  cluster.settle();
+  return cluster
+    .live("shop")
+    .toSorted((a, b) => a.service.localeCompare(b.service) || a.slot - b.slot)
+    .map(({ node }) => node?.slice(3) ?? "-")
+    .join("");
+}
+
+function run(
+  cluster: TestCluster,
+  services: readonly ServiceSpec[],
+  ...paths: readonly FoundPath[]
+): string {
+  cluster.apply({ ...jobPut("shop", ...services), ...(paths.length > 0 && { paths }) });
+  return places(cluster);
+}
+
+function orders<T>(items: readonly T[]): readonly (readonly T[])[] {
+  if (items.length <= 1) return [items];
+  return items.flatMap((item, i) =>
+    orders(items.toSpliced(i, 1)).map((rest) => [item].concat(rest)),
+  );
+}
+
+const ON_C = found("/srv/db", "content", "c");
+const db = mounting("db", "/srv/db");
+const viewer = mounting("viewer", "/srv/db:ro");
+
+describe("a path that was found", () => {
+  const driver = { name: "local", options: { type: "none", o: "bind", device: "/srv/db" } };
+  const named = { kind: "named", name: "v", target: "/v", readOnly: false, shared: false } as const;
+
+  test.each<VolumeSpec>([
+    bind("/srv/db"),
+    bind("/srv/db:ro"),
+    bind("/srv//db/"),
+    { ...named, driver },
+  ])("gets the task that mounts %j", (volume) => {
+    expect(run(clusterAt(2), [serviceSpec("db", { volumes: [volume] })], ON_C)).toBe("c");
+  });
+
+  test("gets every reader, but only one writer", () => {
+    expect(run(clusterAt(2), [{ ...viewer, replicas: 3 }], ON_C)).toBe("ccc");
+    expect(run(clusterAt(2), [{ ...db, replicas: 3 }], ON_C)).toBe("cab");
+  });
+
+  test("gets the services that share a volume with its service", () => {
+    const volume = { ...named, driver: null };
+    const app = serviceSpec("app", { volumes: [volume] });
+    expect(run(clusterAt(2), [app, { ...db, volumes: [...db.volumes, volume] }], ON_C)).toBe("cc");
+  });
+
+  test("gives way to a constraint, a drain and a lack of room, but not to a cordon", () => {
+    expect(run(clusterAt(2), [{ ...db, ...onNode("b") }], ON_C)).toBe("b");
+    for (const [availability, node] of [
+      ["draining", "a"],
+      ["cordoned", "c"],
+    ] as const) {
+      const cluster = clusterAt(2);
+      cluster.apply({ kind: "node-availability", node: idOf("c"), availability });
+      expect(run(cluster, [db], ON_C)).toBe(node);
+    }
+    const reservations = { cpuMilli: 3000, memoryMib: 64, diskMib: 0 };
+    expect(run(clusterAt(2), [{ ...viewer, reservations, replicas: 2 }], ON_C)).toBe("ca");
+  });
+
+  test.each([
+    ["content", "c"],
+    ["empty", "a"],
+  ] as const)("with the kind %s gets the task after a rejection on %s", (kind, node) => {
+    const cluster = clusterAt(2);
+    cluster.apply({ ...jobPut("shop", db), paths: [found("/srv/db", kind, "c")] });
+    cluster.pass();
+    expect(cluster.task("shop", "db", 1).node).toBe(idOf("c"));
+    cluster.report(cluster.task("shop", "db", 1), "rejected");
+    cluster.pass();
+    expect(places(cluster)).toBe(node);
+  });
+
+  test("moves no running task, changes no version, and outlasts a submission without a search", () => {
+    const cluster = clusterAt(2);
+    expect(run(cluster, [viewer])).toBe("a");
+    expect(cluster.apply({ ...jobPut("shop", viewer), paths: [ON_C] })).toMatchObject({
+      changed: false,
+    });
+    expect(places(cluster)).toBe("a");
+    expect(run(cluster, [{ ...viewer, environment: { V: "2" } }])).toBe("c");
+    run(cluster, [viewer], found("/srv/db", "none"));
+    expect(cluster.state.jobs.get("shop")?.foundPaths ?? []).toEqual([]);
+  });
+
+  test("counts for a single service too, whose repeated write may find something else", () => {
+    const cluster = clusterAt(2);
+    const put = { kind: "service-put", job: "shop", service: db, ifIndex: 0 } as const;
+    cluster.apply({ ...put, paths: [ON_C] }, "key");
+    expect(cluster.state.cachedOutcome("key", put)).toMatchObject({ kind: "done" });
+    expect(places(cluster)).toBe("c");
+  });
+
+  test("is not left in a rebalance", () => {
+    const cluster = clusterAt(2);
+    run(cluster, [{ ...viewer, replicas: 3 }], ON_C);
+    expect(planRebalance(cluster.state, [...cluster.state.jobs.values()], cluster.now)).toEqual([]);
+  });
+});
+
+describe("services that see each other's files", () => {
+  const [one, two] = [mounting("one", "/srv/shop/one"), mounting("two", "/srv/shop/two")];
+  const copier = mounting("copier", "/srv/shop:ro");
+
+  test.each([
+    ["a reader and its writer", [db, viewer], "aa"],
+    ["a writer with a constraint", [{ ...db, ...onNode("c") }, viewer], "cc"],
+    ["more readers than writers", [db, { ...viewer, replicas: 3 }], "aaaa"],
+    ["a folder and its subfolders", [one, two, copier], "aaa"],
+    ["a reader below a writer", [db, mounting("viewer", "/srv/db/logs:ro")], "aa"],
+  ])("share a node in each order: %s", (_, services, nodes) => {
+    for (const order of orders(services)) expect(run(clusterAt(2), order)).toBe(nodes);
+  });
+
+  test("share a node slot by slot", () => {
+    for (const order of orders([one, copier].map((each) => ({ ...each, replicas: 2 }))))
+      expect(run(clusterAt(2), order)).toBe("abab");
+  });
+
+  test("go where the folder of one of them was found", () => {
+    for (const order of orders([one, two, copier]))
+      expect(run(clusterAt(2), order, found("/srv/shop/two", "content", "c"))).toBe("ccc");
+  });
+
+  test("join the one that runs already", () => {
+    for (const [first, second] of [
+      [one, copier],
+      [copier, one],
+    ] as const) {
+      const cluster = clusterAt(2);
+      run(cluster, [first]);
+      expect(run(cluster, [first, second])).toBe("aa");
+    }
+  });
+
+  test("all run although their constraints keep them apart", () => {
+    const services = [{ ...one, ...onNode("b") }, { ...two, ...onNode("c") }, copier];
+    expect(run(clusterAt(2), services)).toMatch(/^[bc]bc$/);
+  });
+
+  test("stay together in a drain", () => {
+    const cluster = clusterAt(2);
+    run(cluster, [one, copier]);
+    cluster.apply({ kind: "node-availability", node: idOf("a"), availability: "draining" });
+    expect(places(cluster)).toBe("aa");
+  });
+
+  test("are spread at feature level 1, and on a network file system", () => {
+    expect(run(clusterAt(1), [viewer, db])).toBe("ba");
+    expect(run(clusterAt(2), [copier, one], found("/srv/shop", "shared"))).toBe("ab");
+  });
+
+  test.each(["/:ro", "/proc:ro", "/var/run/docker.sock", "/srv/shopping:ro"])(
+    "do not include one that mounts %s",
+    (mount) => {
+      expect(run(clusterAt(2), [mounting("agent", mount), one])).toBe("ab");
+    },
+  );
+});
+
+test.each([
+  [1, "ab"],
+  [2, "aa"],
+])("at level %i, an update puts replicas with a volume of their image on %s", (level, nodes) => {
+  const cluster = clusterAt(level);
+  const cache = serviceSpec("cache", { replicas: 2 });
+  expect(run(cluster, [{ ...cache, ...onNode("a") }])).toBe("aa");
+  for (const task of cluster.live("shop")) cluster.report(task, "running", { hasVolumes: true });
+  expect(run(cluster, [cache]).split("").toSorted().join("")).toBe(nodes);
+});
