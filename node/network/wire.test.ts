@@ -342,6 +342,7 @@ describe("a field", () => {
             path.join("."),
           ),
         );
+        fc.pre(!/(?:command\.login|\.holders|[pP]in\.content)$/.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_DATA.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OBJECTS.test(path.join(".")));
         fc.pre(!OPTIONAL_OF_OVERLAY.test(path.join(".")));

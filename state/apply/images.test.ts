@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { jobSpec, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { idOf, jobPut, jobSpec, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
 import type { ImagePin, ResolvedImage } from "../image.ts";
 import type { Outcome } from "../outcome.ts";
 import type { ServiceSpec } from "../spec.ts";
@@ -8,6 +9,8 @@ const A = { digest: `sha256:${"a".repeat(64)}`, id: null };
 const B = { digest: `sha256:${"b".repeat(64)}`, id: null };
 const BUILT = { digest: null, id: `sha256:${"c".repeat(64)}` };
 const PUSHED = { ...A, id: BUILT.id };
+const HASHED = { ...BUILT, content: `sha256:${"d".repeat(64)}` };
+const IN_CONTAINERD = { ...HASHED, digest: B.digest, id: B.digest };
 const ALWAYS = { pull: { kind: "always" } } as const;
 
 type Found = readonly [ResolvedImage["source"], ImagePin] | null;
@@ -40,6 +43,8 @@ test.each<[string, Partial<ServiceSpec>, ImagePin, Found, ImagePin]>([
   ["a new build is an update", {}, A, ["engine", BUILT], BUILT],
   ["a build that was pushed gets its digest", {}, BUILT, ["engine", PUSHED], PUSHED],
   ["a loaded copy of the image changes nothing", {}, PUSHED, ["engine", BUILT], PUSHED],
+  ["the other store's copy changes nothing", {}, HASHED, ["engine", IN_CONTAINERD], HASHED],
+  ["a pin of an older version stays", {}, BUILT, ["engine", HASHED], BUILT],
   ["a pulled copy of the image changes nothing", {}, A, ["engine", PUSHED], A],
 ])("the same job again: %s", (_, fields, first, found, expected) => {
   const cluster = new TestCluster();
@@ -113,4 +118,57 @@ test.each<[string, Partial<ServiceSpec>, Found, Found, Outcome["kind"]]>([
   cluster.settle();
   expect(put(cluster, { ...fields, image: "app:2" }, after).kind).toBe(kind);
   expect(cluster.state.jobs.get("j")?.version).toBe(kind === "done" ? 2 : 1);
+});
+
+/** Submits a build that only the nodes `names` have, or all of them. */
+function putBuild(
+  cluster: TestCluster,
+  fields: Partial<ServiceSpec>,
+  names: string[] | null,
+): Outcome {
+  const holders = names && names.map((name) => idOf(name));
+  return cluster.apply({
+    ...jobPut("j", serviceSpec("s", { image: "app:1", ...fields })),
+    images: [{ service: "s", source: "engine", pin: HASHED, holders }],
+  });
+}
+
+test("replicas go where their build is, and elsewhere once it is there too", () => {
+  const cluster = new TestCluster();
+  for (const name of ["a", "b", "c"]) cluster.admit(name);
+  const nodeOf = (slot: number): unknown => cluster.task("j", "s", slot).node;
+  putBuild(cluster, { replicas: 3 }, ["b"]);
+  cluster.settle();
+  expect([1, 2, 3].map(nodeOf)).toEqual(["b", "b", "b"].map((name) => idOf(name)));
+  expect(putBuild(cluster, { replicas: 3 }, ["b", "c"])).toMatchObject({ changed: false });
+  cluster.apply({ kind: "job-scale", job: "j", replicas: { s: 4 }, ifVersion: null });
+  cluster.settle();
+  expect(nodeOf(4)).toBe(idOf("c"));
+});
+
+test("a slot that a missing build has left empty is a reason for a new version of the job", () => {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  putBuild(cluster, {}, []);
+  cluster.pass();
+  cluster.report(cluster.task("j", "s", 1), "rejected");
+  expect(putBuild(cluster, {}, [])).toMatchObject({ changed: false });
+  expect(putBuild(cluster, {}, null)).toMatchObject({ changed: true });
+  expect(cluster.state.jobs.get("j")?.serviceVersions).toEqual({ s: 1 });
+});
+
+test("a job that is refused leaves nothing behind", () => {
+  const cluster = new TestCluster();
+  cluster.admitWith("a", { overlay: OVERLAY_ON });
+  put(cluster, SINGLE, ["registry", A]);
+  cluster.settle();
+  const { state } = cluster;
+  const tables = [state.jobs, state.configs, state.secrets, state.networks, state.volumes];
+  const before = tables.map((table) => [...table.values()]);
+  const services = [serviceSpec("s", { image: "typo", ...SINGLE }), serviceSpec("added")];
+  const contents = [{ kind: "config", name: "site", data: "YQ" } as const];
+  expect(cluster.apply({ ...jobPut("j", ...services), contents })).toMatchObject({
+    fault: { details: { image: "typo" } },
+  });
+  expect(tables.map((table) => [...table.values()])).toEqual(before);
 });
