@@ -6,7 +6,7 @@ import { connected, parentsOf, sharedKeys } from "./data-groups.ts";
 /* Finds the services of a job that see each other's files only if they run on the same node. */
 
 /** A path of a service, and another service that writes to it, above it or below it. */
-export interface Overlap {
+interface Overlap {
   readonly mount: PathMount;
   readonly writer: ServiceSpec;
   readonly written: string;

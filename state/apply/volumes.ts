@@ -106,7 +106,7 @@ export function restoreData(
 }
 
 /**
- * Called when the state of a task has changed. Marks the task's volumes as used when it has started.
+ * Called when the state of a task has changed. Marks its volumes as used when it has started.
  * Removes their records if it ended without a start, because there is no data then. A lost task may
  * have started unobserved, so its slot stays on the node, but the next task may create the data.
  */
