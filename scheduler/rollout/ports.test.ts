@@ -19,16 +19,18 @@ interface Case {
   readonly next: (ranMs: number) => number[] | null;
   readonly isPublished?: boolean;
   readonly level?: number;
+  /** The number of replicas in the new version. */
+  readonly replicas?: number;
 }
 
 /** Updates two replicas. The workers probe only the tasks whose assignments ask for it. */
-function update({ order, old, next, isPublished = false, level = 2 }: Case) {
+function update({ order, old, next, isPublished = false, level = 2, replicas = 2 }: Case) {
   const cluster = clusterAtLevel(level, "a", "b");
   const base = { replicas: 2, ports: isPublished ? [...PUBLISHED] : [], update: { order } };
   cluster.put("j", serviceSpec("web", { ...base, image: "v1" }));
   cluster.settle();
   const beganMs = cluster.now;
-  cluster.put("j", serviceSpec("web", { ...base, image: "v2" }));
+  cluster.put("j", serviceSpec("web", { ...base, replicas, image: "v2" }));
   const { state } = cluster;
   const job = () => present(state.jobs.get("j"), "the job exists");
   const messages = new Set<string>();
@@ -71,6 +73,11 @@ describe.each(["start-first", "stop-first"] as const)(
       expect(images).toEqual(["v2", "v2"]);
       expect(tookS).toBe(usualS + 2 * 35);
       expect(messages).toContain("does not listen on port 80 yet");
+    });
+
+    test("takes no example from a new slot, which had no ports to wait for", () => {
+      const { tookS } = update({ order, old: [80, 9100], next: slow, replicas: 3 });
+      expect(tookS).toBeGreaterThanOrEqual(2 * 40);
     });
 
     test("fails if it never listens on a published port", () => {

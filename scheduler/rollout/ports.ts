@@ -16,7 +16,7 @@ export interface PortWait {
 
 /**
  * Returns the port for which a task on trial waits, or null. `slot`: the tasks of its slot.
- * `proven`: a task of its version that has passed, whose ports are enough.
+ * `proven`: a task of its version for which `hasWaitedOut` holds, so that its ports are enough.
  */
 export function portWait(task: Task, slot: readonly Task[], proven?: Task): PortWait | null {
   const { trial, healthy, listens = [], startedAtMs } = task;
@@ -33,6 +33,11 @@ export function portWait(task: Task, slot: readonly Task[], proven?: Task): Port
   const added = listens.filter((each) => each < FIRST_RANDOM_PORT && !old.includes(each));
   if (port === undefined || added.length > more.length) return null;
   return { port, untilMs: startedAtMs + PORT_WAIT_MS };
+}
+
+/** Whether a task passed only after the whole wait. One that passed earlier may open more ports. */
+export function hasWaitedOut({ startedAtMs, promotedAtMs = 0 }: Task): boolean {
+  return startedAtMs !== null && promotedAtMs >= startedAtMs + PORT_WAIT_MS;
 }
 
 function isDeclared({ spec }: Task, port: number): boolean {

@@ -25,7 +25,7 @@ import { isTerminal, type Task } from "../../state/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
 import { hasHostPort, startsFirst } from "../../state/update-order.ts";
 import { moveDueMs, moveFailed } from "./failed-moves.ts";
-import { portWait } from "./ports.ts";
+import { hasWaitedOut, portWait } from "./ports.ts";
 import type { Room } from "./room.ts";
 import { deadlineOf, failureOf, passesAt, patienceMs, startOf, type Terms } from "./trial.ts";
 import { needsAddress } from "../../state/overlay/membership.ts";
@@ -81,7 +81,7 @@ class Replacements {
   readonly #slots: readonly Slot[];
   /** When a task of this rollout last passed its trial. Null if none has. */
   #promotedAtMs: Millis | null = null;
-  /** A task of this rollout that has passed. */
+  /** A task of this rollout that shows which ports its version has. */
   #proven: Task | undefined;
 
   constructor(context: StepContext) {
@@ -107,7 +107,7 @@ class Replacements {
     for (const { current } of this.#slots)
       if (current.promotedAtMs !== undefined && this.#isNew(current)) {
         this.#promotedAtMs = Math.max(this.#promotedAtMs ?? 0, current.promotedAtMs);
-        this.#proven = current;
+        if (hasWaitedOut(current)) this.#proven = current;
       }
   }
 
