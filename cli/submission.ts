@@ -2,7 +2,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import { buffer as readAll } from "node:stream/consumers";
 import { documentData, type DocumentData } from "../compose/document/data.ts";
 import { withEnvFiles } from "../compose/document/dotenv.ts";
-import { readEnvText, readText, textFrom } from "../compose/document/files.ts";
+import { readEnvText, readText, textOfStdin } from "../compose/document/files.ts";
 import { MAX_FILE_BYTES } from "../compose/document/limits.ts";
 import { loadDocument, type MainFile } from "../compose/document/load.ts";
 import {
@@ -99,7 +99,7 @@ export async function readComposeFiles(choice: ComposeChoice): Promise<ReadJob> 
     ...(choice.profiles.length === 0 ? {} : { COMPOSE_PROFILES: choice.profiles.join(",") }),
   };
   const main: MainFile[] = [];
-  for (const path of paths) main.push(await readMain(path));
+  for (const path of paths) main.push(await readMain(path, reading));
   const defaultName = origin === null ? "" : jobNameFrom(basename(folder));
   const file = main[0]?.name ?? "stdin";
   const source = { main, folder, defaultName, files: MACHINE_FILES, variables };
@@ -165,14 +165,12 @@ function projectName(variables: Variables): string | null {
   return name;
 }
 
-async function readMain(file: string): Promise<MainFile> {
-  const path = file === "-" ? null : resolve(file);
-  const read =
-    path === null
-      ? textFrom(await readAll(process.stdin), "stdin")
-      : readText(MACHINE_FILES, path, MAX_FILE_BYTES);
-  if (read.kind === "text")
-    return { name: path === null ? "stdin" : nameOf(path), path, text: read.text };
+async function readMain(file: string, reading: Reading): Promise<MainFile> {
+  if (file === "-")
+    return { name: "stdin", path: null, text: textOfStdin(await readAll(process.stdin), reading) };
+  const path = resolve(file);
+  const read = readText(MACHINE_FILES, path, MAX_FILE_BYTES);
+  if (read.kind === "text") return { name: nameOf(path), path, text: read.text };
   const hint = "Name a Compose file. To run an image without a file, use `orch run --image IMAGE`.";
   throw new OrchError(fault("usage", capitalized(read.message), read.hint || hint));
 }

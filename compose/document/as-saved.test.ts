@@ -41,6 +41,15 @@ describe.each<[string, (text: string) => string | Uint8Array]>([
   });
 });
 
+test.each([
+  ["|\n      tr -d '\r'", "tr -d '\r'\n"],
+  ["sed s/\r//", "sed s/\r//"],
+  ["a\r", "a"],
+])("a carriage return in %j ends a line only if that gives valid YAML", (written, command) => {
+  const text = `services:\n  web:\n    command: ${written}${written.endsWith("\r") ? "" : "\n"}`;
+  expect(loadedWeb({ "compose.yaml": text })).toEqual({ command });
+});
+
 function withEnv(...parts: readonly Buffer[]): Folder {
   return { "compose.yaml": web("env_file: e"), e: Buffer.concat(parts) };
 }

@@ -61,22 +61,23 @@ export function readText(
   maxBytes: number,
 ): { readonly kind: "text"; readonly text: string } | FileProblem {
   const content = readBytes(files, path, maxBytes);
-  return content.kind === "file"
-    ? textFrom(content.bytes, `the file ${files.nameOf(path)}`)
-    : content;
-}
-
-/** Decodes UTF-8 or UTF-16, as Docker Compose does for YAML. `what` names the input in messages. */
-export function textFrom(
-  bytes: Uint8Array,
-  what: string,
-): { readonly kind: "text"; readonly text: string } | FileProblem {
-  const decoded = decodeText(bytes);
+  if (content.kind !== "file") return content;
+  const what = `the file ${files.nameOf(path)}`;
+  const decoded = decodeText(content.bytes);
   if (decoded === null) return notText(what);
   const [line] = decoded.guessedLines;
   return line === undefined
     ? { kind: "text", text: decoded.text }
     : notText(`line ${String(line)} of ${what}`);
+}
+
+/** Decodes UTF-8 or UTF-16. Other bytes are replaced, because releases accept them on stdin. */
+export function textOfStdin(bytes: Uint8Array, reading: Reading): string {
+  const decoded = decodeText(bytes);
+  if (decoded?.guessedLines.length === 0) return decoded.text;
+  const at = { file: "stdin", line: decoded?.guessedLines[0] ?? 1, column: 1 };
+  reading.warnings.add("", at, "this is not UTF-8, so some characters are lost", UTF8_HINT);
+  return new TextDecoder().decode(bytes);
 }
 
 /** Like `readText`, but also accepts Windows-1252. Warns if that is more than a comment. */

@@ -22,19 +22,18 @@ import { emptyTree, joinPath, quote, textTree, type MapEntry, type Tree } from "
  * can be problems in `reading`.
  */
 export function parseTrees(saved: string, file: string, reading: Reading): readonly Tree[] | null {
-  // In YAML a carriage return alone ends a line too, but the parser does not know that.
-  const text = saved.replaceAll(/\r(?!\n)/g, "\n");
   const start: Position = { file, line: 1, column: 1 };
   const { problems } = reading;
-  if (text.length > MAX_FILE_BYTES || Buffer.byteLength(text) > MAX_FILE_BYTES) {
+  if (saved.length > MAX_FILE_BYTES || Buffer.byteLength(saved) > MAX_FILE_BYTES) {
     const message = `the file is larger than ${String(MAX_FILE_BYTES)} bytes`;
     problems.addTooLarge(start, message);
     return null;
   }
-  if (!text.isWellFormed()) {
+  if (!saved.isWellFormed()) {
     problems.add("", start, "the file is not valid Unicode text", "Save it as UTF-8.");
     return null;
   }
+  const text = withLineFeeds(saved);
   const lines: Lines = { file, counter: new LineCounter() };
   const parsed = composeBounded(text, lines.counter);
   if (parsed.kind === "over") {
@@ -47,6 +46,20 @@ export function parseTrees(saved: string, file: string, reading: Reading): reado
   return parsed.documents.map(({ contents }) =>
     contents === null ? emptyTree(start) : new TreeBuilder(reading, lines).build(contents, ""),
   );
+}
+
+/**
+ * In YAML a carriage return alone ends a line too, but the parser does not know that. It stays a
+ * character in a file that is valid only then, such as one with a script that removes it.
+ */
+function withLineFeeds(saved: string): string {
+  const text = saved.replaceAll(/\r(?!\n)/g, "\n");
+  return text !== saved && saved.includes("\n") && !isValid(text) && isValid(saved) ? saved : text;
+}
+
+function isValid(text: string): boolean {
+  const parsed = composeBounded(text, new LineCounter());
+  return parsed.kind !== "over" && parsed.documents.every(({ errors }) => errors.length === 0);
 }
 
 /** Finds lines and columns in a file. */
