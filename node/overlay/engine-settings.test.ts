@@ -5,6 +5,7 @@ const DNS = { servers: ["192.0.2.1", "192.0.2.2"], search: ["corp.test"], option
 
 test.for([
   ["-D --dns 192.0.2.1 -H fd:// --dns=192.0.2.2 --dns-search corp.test --dns-opt=ndots:2", {}],
+  ["--dns 192.0.2.1,192.0.2.2 --dns-search corp.test --dns-opt=ndots:2", {}],
   ["--debug", { dns: DNS.servers, "dns-search": DNS.search, "dns-opts": DNS.options, mtu: 1400 }],
   ["--dns-opt ndots:2 --ip 0.0.0.0", { dns: DNS.servers, "dns-search": DNS.search, ip: null }],
 ] as const)("the DNS settings are found in %s and the file", ([flags, file]) => {

@@ -68,7 +68,7 @@ export function engineSettings(args: readonly string[], file: string): EngineSet
     ignore("iptables", "It publishes ports and masquerades with its own rules in nftables.");
   // The engine does not start if a setting is both a flag and in its file.
   const dns = {
-    servers: [...flag("dns"), ...(json.dns ?? [])],
+    servers: [...flag("dns").flatMap((list) => list.split(",")), ...(json.dns ?? [])],
     search: [...flag("dns-search"), ...(json["dns-search"] ?? [])],
     options: [...flag("dns-opt"), ...(json["dns-opts"] ?? [])],
   };
