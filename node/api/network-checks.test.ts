@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { fault, OrchError } from "../../lib/errors.ts";
 import type { NetworkSpec } from "../../state/spec.ts";
 import { jobSpec, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { overlayShop } from "../../test/fixtures/overlay-shop.ts";
@@ -50,4 +51,10 @@ test.for<readonly [Partial<NetworkSpec>, Partial<NetworkSpec>, boolean, string |
   });
   const named = warnings.map(({ message }) => /change of (.+) has no effect/.exec(message)?.[1]);
   expect(named).toEqual(keys === null ? [] : [keys]);
+});
+
+test("a job is accepted if its present version cannot be read", async () => {
+  const error = new OrchError(fault("too-large", "The answer is too large", "Ask for less."));
+  const spec = jobSpec("j", serviceSpec("db", { networks: [{ name: "n" }] }));
+  expect(await changeWarnings(spec, { read: () => Promise.reject(error) })).toEqual([]);
 });

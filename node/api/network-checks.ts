@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { OrchError } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import { listInWords } from "../../lib/words.ts";
 import { same } from "../../state/equal.ts";
@@ -82,10 +81,7 @@ export async function changeWarnings(
 ): Promise<readonly ProblemView[]> {
   const { name: job } = spec;
   if (spec.services.every((service) => networksOf(service).length === 0)) return [];
-  const read = await cluster.read({ kind: "job-spec", job }).catch((error: unknown) => {
-    if (error instanceof OrchError && error.fault.code === "not-found") return null;
-    throw error;
-  });
+  const read = await cluster.read({ kind: "job-spec", job }).catch(() => null);
   const old = z.object({ spec: jobSpecSchema }).safeParse(read?.body).data?.spec;
   if (old === undefined) return [];
   const isInOverlay = old.services.some(({ overlay }) => overlay !== undefined);
