@@ -1,7 +1,8 @@
 import { isLoopbackHost } from "../lib/loopback.ts";
 import { isPrivateHost, parseTcp } from "../lib/tcp-address.ts";
 import type { JobDiffView } from "../node/core/views/history-types.ts";
-import type { JobPutView, NodeView, TaskView } from "../node/core/views/types.ts";
+import type { JobPutView, JobView, NodeView, TaskView } from "../node/core/views/types.ts";
+import { RESTARTED } from "../state/task.ts";
 import { type Client, pathOf } from "./client.ts";
 import { taskUrls, urlLines } from "./port-views.ts";
 
@@ -26,6 +27,13 @@ export async function versionNotes(
     if (from === null || to === null) return [];
     return `This run changes the replicas of ${name}.${service} from ${from} to ${to}. A run replaces what \`orch scale\` has set.`;
   });
+}
+
+/** Says how well a job runs, when the wait for it is over. */
+export function runsText({ status, services }: JobView): string {
+  if (status !== "degraded") return "runs";
+  const unsteady = services.find(({ message }) => message.includes(RESTARTED));
+  return unsteady ? `runs, but ${unsteady.name} has failed repeatedly` : "runs only in part";
 }
 
 /** Like `urlLines`, with a second line for a port whose node also has a public address. */

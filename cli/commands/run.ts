@@ -6,7 +6,7 @@ import { noteEnded } from "../ended.ts";
 import { imageSubmission } from "../image-job.ts";
 import { note, paint, print, printJson } from "../output.ts";
 import { noteIdle } from "../batch.ts";
-import { reachableUrls, versionNotes } from "../run-notes.ts";
+import { reachableUrls, runsText, versionNotes } from "../run-notes.ts";
 import { readSubmission, submit } from "../submission.ts";
 import type { ComposeSubmission } from "../submission.ts";
 import { requireName } from "../target.ts";
@@ -69,7 +69,7 @@ export async function run(
   const outcome =
     job.status === "complete"
       ? `is complete (version ${job.version}`
-      : `runs${job.status === "degraded" ? " only in part" : ""} (version ${job.version}, ${count}`;
+      : `${runsText(job)} (version ${job.version}, ${count}`;
   note("Job ", paint("green", name), ` ${outcome}, ${seconds} s).`);
   noteIdle(job);
   // A new job that is over as a whole was a one-off command.
