@@ -89,6 +89,8 @@ export class SimHost {
   #backlog: NodeInput[] = [];
   /** Inputs for the next turn. */
   #inbox: NodeInput[] = [];
+  /** The step that this engine refuses for the job of drain-drill.ts. */
+  refuses: "create" | "start" | null = null;
   stalledUntilMs = 0;
   members: ReadonlySet<NodeId> = new Set();
   connect: ReadonlySet<NodeId> = new Set();
@@ -208,7 +210,7 @@ export class SimHost {
     const { engineFaultPerMille, hasPickyEngines } = this.#world.options;
     const delayMs = this.#prng.between(1, 50);
     const fails = this.#world.faultsOn && this.#prng.chance(engineFaultPerMille);
-    const refusal = hasPickyEngines && this.#world.faultsOn ? refusalOf(this, step) : null;
+    const refusal = hasPickyEngines ? refusalOf(this, step, this.#world.faultsOn) : null;
     return { delayMs, fault: fails || !this.hasEngine ? NO_ANSWER : refusal };
   }
 

@@ -3,6 +3,7 @@ import type { UserCommand } from "../../node/core/request.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { editIndex } from "../../state/maintenance.ts";
+import { MOVER } from "./picky-engines.ts";
 import { FILES } from "./workload.ts";
 import type { SimWorld } from "./world.ts";
 
@@ -63,6 +64,8 @@ export class Operator {
   /** Lets nodes take tasks again. A forced drain must first have emptied its node. */
   #reopen(): void {
     const state = this.#state;
+    // The drill with this job drains a node, and opens it again by itself.
+    if (state?.jobs.has(MOVER) === true) return;
     for (const { id, availability, emptyByMs } of state?.nodes.values() ?? []) {
       const isDone = emptyByMs === undefined || state?.allocated(id).tasks === 0;
       if (availability !== undefined && isDone)

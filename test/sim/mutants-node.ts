@@ -393,4 +393,18 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     find: "return startsOnce(spec) && node !== null && released !== null;",
     replace: "return startsOnce(spec) && node !== null && released === -1;",
   },
+  {
+    rule: "decision 0069",
+    name: "a drain succeeds before the replacements run",
+    file: "node/core/views/moves.ts",
+    find: "if (!node.leaving && !isGentlyDrained(node)) return [];",
+    replace: "if (!node.leaving) return [];",
+  },
+  {
+    rule: "decision 0069",
+    name: "a task stops before the node of its replacement was checked",
+    file: "scheduler/rollout/steps.ts",
+    find: "if (!needsCheck || node === null",
+    replace: "if (needsCheck || !needsCheck || node === null",
+  },
 ];

@@ -9,6 +9,7 @@ import type { NodeFacts } from "../../state/node-record.ts";
 import { factsOf } from "./facts.ts";
 import { ClockFaults } from "./clocks.ts";
 import { Checkers } from "./checkers.ts";
+import { drainOnPickyEngines } from "./drain-drill.ts";
 import { Drills } from "./drills.ts";
 import { troubleEngines } from "./engine-faults.ts";
 import { EventQueue } from "./event-queue.ts";
@@ -112,6 +113,11 @@ export class SimWorld implements HostWorld {
       // Wait until the last faults of single nodes have ended by themselves.
       this.until(this.queue.nowMs + STORM_MS);
       this.#drills.run(this.options.drill);
+      this.#converge();
+    }
+    if (this.options.hasPickyEngines) {
+      this.until(this.queue.nowMs + STORM_MS);
+      drainOnPickyEngines(this);
       this.#converge();
     }
     if (this.options.losesFolder && this.#loseFolder()) this.#converge();
