@@ -86,7 +86,9 @@ function assessTasks(job: JobView, tasks: readonly TaskView[]): Assessment {
       service.running + service.complete >= service.desired &&
       (service.outdated === 0 || service.rollout?.state === "paused"),
   );
-  const steady = live.every(isSteady);
+  // The task of a renamed service stays until one with the new name has passed its trial.
+  const names = new Set(job.services.map(({ name }) => name));
+  const steady = live.every((task) => isSteady(task) && names.has(task.service));
   return complete &&
     steady &&
     !job.services.some((each) => isBatch(each) && each.complete < each.desired)

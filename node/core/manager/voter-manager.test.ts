@@ -46,6 +46,7 @@ class Growing {
         hasSession: () => true,
         isUndialable: () => false,
         isBeingRemoved: () => false,
+        awaitsReplacement: () => false,
         propose: (command) => this.write(command),
         note: () => {},
       },
