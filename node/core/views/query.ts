@@ -95,7 +95,7 @@ export function answerQuery(
 ): QueryResult {
   switch (query.kind) {
     case "nodes":
-      return ok(sorted(state.nodes.values()).map((node) => nodeView(state, node, context)));
+      return ok(inOrder(state.nodes.values()).map((node) => nodeView(state, node, context)));
     case "node":
     case "drain": {
       const node = state.findNode(query.node);
@@ -106,7 +106,7 @@ export function answerQuery(
       if (query.job !== null && !state.jobs.has(query.job)) return noSuchJob(state, query.job);
       return ok(rebalanceView(state, query.job, context.timeMs));
     case "jobs":
-      return ok(sorted(state.jobs.values()).map((job) => jobView(state, job, context.timeMs)));
+      return ok(inOrder(state.jobs.values()).map((job) => jobView(state, job, context.timeMs)));
     case "job":
     case "job-spec": {
       const view = query.kind === "job" ? jobView : jobSpecView;
@@ -157,7 +157,7 @@ export function answerQuery(
   }
 }
 
-function sorted<Row extends { readonly name: string }>(rows: Iterable<Row>): readonly Row[] {
+function inOrder<Row extends { readonly name: string }>(rows: Iterable<Row>): readonly Row[] {
   return [...rows].toSorted(byName);
 }
 
