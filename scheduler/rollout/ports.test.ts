@@ -83,7 +83,7 @@ describe.each(["start-first", "stop-first"] as const)(
     test("fails if it never listens on a published port", () => {
       const outcome = update({ order, old: [80], next: () => [8080], isPublished: true });
       expect(outcome.images).toEqual(["v1", "v1"]);
-      expect(outcome.failure).toBe("it does not listen on port 80, as the old task did");
+      expect(outcome.failure).toContain("it does not listen on port 80, as the old task did");
       expect(outcome.tookS).toBeGreaterThanOrEqual(PROGRESS_DEADLINE_MS / 1_000);
     });
 

@@ -171,7 +171,8 @@ class Replacements {
     const failure = failureOf(task, this.#terms, this.#context.now);
     const wait = failure === null && isUp(task) ? portWait(task, tasks) : null;
     if (wait?.untilMs !== Infinity || !this.#isDue(deadlineOf(task, this.#terms))) return failure;
-    const detail = `it does not listen on port ${wait.port}, as the old task did`;
+    const hint = task.trial === "beside" ? "; if it waits for that task, use stop-first" : "";
+    const detail = `it does not listen on port ${wait.port}, as the old task did${hint}`;
     return { slot: task.slot, cause: "deadline", detail };
   }
 
