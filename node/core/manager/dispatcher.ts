@@ -202,7 +202,9 @@ export class Dispatcher implements ManagerPart {
       !liveness.isGoingDown(from) &&
       sessions.takeBatch(from, batch);
     if (isCurrent) sessions.reported(from, reports);
-    if (isCurrent && !this.#propose(from, message, now)) {
+    // A large batch would never find room if smaller ones could pass it.
+    const [first = from] = this.#waitingReports.keys();
+    if (isCurrent && (first !== from || !this.#propose(from, message, now))) {
       this.#waitingReports.set(from, message);
       return false;
     }
