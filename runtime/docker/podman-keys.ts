@@ -26,6 +26,8 @@ const inspectionSchema = z.object({
 export function inPodmansWords(body: ContainerCreateOptions): ContainerCreateOptions {
   const host = { ...body.HostConfig };
   if (host.MemorySwap === -1) host.MemorySwap = ENDLESS_SWAP_BYTES;
+  // A MAC address needs an endpoint, and Podman 4 has no network with the name `bridge`.
+  if (body.MacAddress !== undefined && host.NetworkMode === "bridge") host.NetworkMode = "default";
   if (host.MaskedPaths?.length === 0)
     host.SecurityOpt = [...(host.SecurityOpt ?? []), "unmask=ALL"];
   const mounts = host.Mounts ?? [];
