@@ -31,28 +31,28 @@ test.each([300, 1_000, 2_500, 4_000])(
 
 test("reports that wait for room in the log are not passed by later ones", () => {
   const { world, a: manager } = NodeWorld.founded();
-  const workers = ["b", "c"].map((name) => world.join(name, manager, { mayVote: false }));
+  const first = world.join("b", manager, { mayVote: false });
+  const second = world.join("c", manager, { mayVote: false });
   world.pass(1_000);
   manager.write(jobPut("j", serviceSpec("s", { replicas: 3 })), "job");
   world.pass(5_000);
   const { raft, state } = manager.node.replica;
-  const ids = workers.map((worker) => state.tasksOfNode(worker.id)[0].id);
+  const tasks = () => [first, second].flatMap(({ id }) => state.tasksOfNode(id));
   const propose = raft.propose.bind(raft);
-  const exit = (at: number): void => {
-    const status = { ...bareStatus(ids[at], "exited"), exitCode: 1, startedAtMs: world.now };
-    workers[at].deliver({ kind: "container", status });
-    world.pass(2 * TICK_MS);
-  };
 
   // Only the first worker's batch is too large for the room that is left.
   raft.propose = (data: Uint8Array) =>
-    Buffer.from(data).includes(workers[0].id)
+    Buffer.from(data).includes(first.id)
       ? { kind: "refused", reason: "overloaded" }
       : propose(data);
-  exit(0);
-  exit(1);
-  expect(ids.map((id) => state.tasks.get(id).exitCode)).toEqual([null, null]);
+  for (const { id, node } of tasks()) {
+    const status = { ...bareStatus(id, "exited"), exitCode: 1, startedAtMs: world.now };
+    (node === first.id ? first : second).deliver({ kind: "container", status });
+    world.pass(2 * TICK_MS);
+  }
+  expect(tasks().map(({ exitCode }) => exitCode)).toEqual([null, null]);
   raft.propose = propose;
   world.pass(2 * TICK_MS);
-  expect(ids.map((id) => state.tasks.get(id).exitCode)).toEqual([1, 1]);
+
+  expect(tasks().map(({ exitCode }) => exitCode)).toEqual([1, 1]);
 });
