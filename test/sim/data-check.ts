@@ -40,21 +40,17 @@ export class DataCheck {
   check(hosts: ReadonlyMap<NodeId, SimHost>, options: SimOptions): void {
     if (options.featureLevel >= 2 && !options.mixedLevels) this.#checkRequired(hosts);
     checkFiles(hosts);
-    for (const host of hosts.values()) checkDevices(host);
+    for (const host of hosts.values()) checkDevices(host, (a, b) => this.#isExcused(host, a, b));
     checkKinds(hosts);
     const running = new Map<string, readonly TaskId[]>();
-    for (const { machineName, machine, link } of hosts.values()) {
+    for (const host of hosts.values()) {
+      const { machineName, machine } = host;
       for (const { spec, status } of machine.containers.values()) {
         if (spec.job !== DATA || status.state !== "running") continue;
         const others = running.get(spec.slot) ?? [];
         // A service that only reads is updated start-first.
         for (const other of spec.service === "reader" ? [] : others) {
-          const pair = [spec.task, other].toSorted().join();
-          // orch cannot end a container that the engine leaves out of its list (decision 0032).
-          const isHidden = (task: TaskId): boolean =>
-            machine.containers.has(task) && link.hasAlwaysHidden(task);
-          if (isHidden(spec.task) || isHidden(other)) this.#excused.add(pair);
-          if (this.#excused.has(pair)) continue;
+          if (this.#isExcused(host, spec.task, other)) continue;
           const text = `${spec.task} and ${other} use the data of ${spec.slot} at the same time`;
           throw new Violation("data keeps its service", text);
         }
@@ -64,6 +60,14 @@ export class DataCheck {
         this.#checkHome(spec.slot, spec.service === "reader", machineName);
       }
     }
+  }
+
+  /** orch cannot end a container that the engine leaves out of its list (decision 0032). */
+  #isExcused({ machine, link }: SimHost, ...tasks: readonly TaskId[]): boolean {
+    const pair = tasks.toSorted().join();
+    if (tasks.some((task) => machine.containers.has(task) && link.hasAlwaysHidden(task)))
+      this.#excused.add(pair);
+    return this.#excused.has(pair);
   }
 
   /** A real engine refuses a task that requires a volume which was never created. */

@@ -3,6 +3,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeDevices } from "../../state/devices.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/task.ts";
+import type { TaskId } from "../../state/ids.ts";
 import type { SimHost } from "./host.ts";
 import type { SimOptions } from "./options.ts";
 import { Violation } from "./violation.ts";
@@ -28,15 +29,25 @@ export function withGpus(prng: Prng, name: string, { services }: JobSpec): JobSp
   return { name, services: services.map((service) => ({ ...service, ...demand })) };
 }
 
-/** Checks that the containers that run on a machine never have more than its one GPU. */
-export function checkDevices({ id, machine }: SimHost): void {
-  let sum = 0;
+/**
+ * Checks that the containers that run on a machine never have more than its one GPU. `isExcused`:
+ * whether the node could not know that these two tasks run together.
+ */
+export function checkDevices(
+  { id, machine }: SimHost,
+  isExcused: (a: TaskId, b: TaskId) => boolean,
+): void {
+  const shares = new Map<TaskId, number>();
   for (const { spec, status } of machine.containers.values()) {
     if (status.state !== "running" || !GPU_JOBS.includes(spec.job)) continue;
     if (spec.environment["DOCKER_RESOURCE_GPU"] !== "0")
       throw new Violation("no device twice", `${spec.task} runs on ${id} without a GPU`);
     // The cluster knows nothing about the containers of an earlier node of this machine.
-    if (spec.environment["ORCH_NODE"] === id) sum += Number(spec.environment["ORCH_GPU_SHARE"]);
+    if (spec.environment["ORCH_NODE"] !== id) continue;
+    const own = Number(spec.environment["ORCH_GPU_SHARE"]);
+    let sum = own;
+    for (const [other, share] of shares) if (!isExcused(spec.task, other)) sum += share;
+    shares.set(spec.task, own);
     if (sum > 1) throw new Violation("no device twice", `${spec.task} overbooks the GPU of ${id}`);
   }
 }

@@ -115,4 +115,11 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     find: "end.exitCode === 0 && end.isInterrupted !== true;",
     replace: "end.exitCode === 0;",
   },
+  {
+    rule: "decision 0053",
+    name: "a task's GPU is not counted",
+    file: "state/allocation.ts",
+    find: "withGrants(this.devices, task.devices, sign);",
+    replace: "withGrants(this.devices, [], sign);",
+  },
 ];
