@@ -5,7 +5,7 @@ import type { ContainerStatus } from "../engine.ts";
 import type { OtherContainer, Owner } from "../owner.ts";
 import { textOf, withTimeout } from "./client.ts";
 import type { Interruptions } from "./interruptions.ts";
-import { doubtsOf, type Inspection, LastStatuses, SURVEY_MS } from "./last-statuses.ts";
+import { asStarted, doubtsOf, type Inspection, LastStatuses, SURVEY_MS } from "./last-statuses.ts";
 import { isOwn, otherContainer, statusFrom, TASK_LABEL } from "./spec.ts";
 import { containerIdSchema } from "../../state/schemas/task.ts";
 
@@ -124,6 +124,13 @@ export class Survey {
     return withTimeout(limitMs, () => this.#parts.inspect(containerId, task)).catch(() => "failed");
   }
 
+  /** A list may show the end of a short run before the engine has confirmed its start. */
+  #reportMissedStart(task: TaskId, inspection: Inspection): void {
+    if (inspection === "failed" || inspection?.state !== "exited") return;
+    if (inspection.startedAtMs !== null && this.statuses.get(task)?.state === "created")
+      this.report(asStarted(inspection));
+  }
+
   #tell(status: ContainerStatus): void {
     if (status.state === "gone") {
       this.ids.delete(status.task);
@@ -173,6 +180,7 @@ export class Survey {
           this.#uninspected.add(task);
           if (id !== undefined && !own.has(task)) this.unlistedIds.set(task, id);
         } else this.#uninspected.delete(task);
+        if (purpose === "look") this.#reportMissedStart(task, inspection);
         const status = this.statuses.resolve(doubt, inspection, Date.now());
         if (
           status !== null &&

@@ -33,7 +33,10 @@ test.each([true, false])(
 
     const after = await served(cluster, "sesame");
     expect(after.map(({ id }) => id)).toEqual(before.map(({ id }) => id));
-    expect(after.map(({ attempts }) => attempts === 1)).toEqual([isLive, isLive]);
+    // A restarted container may answer before its report has arrived.
+    const areFirst = async (): Promise<boolean[]> =>
+      (await served(cluster, "sesame")).map(({ attempts }) => attempts === 1);
+    await expect.poll(areFirst, slowly).toEqual([isLive, isLive]);
     expect(await succeeds(cluster, "logs", "shop.db")).toContain("db is up");
     // A new container of the new engine must find the old network and the old volume.
     await runStack(cluster, "changed");
