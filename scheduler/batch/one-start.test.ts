@@ -215,6 +215,8 @@ test.each(["before", "after"])(
     cluster.after(1);
     fail(cluster.task("j", "work", 1));
     const { count } = cluster;
+    for (const task of cluster.live("j")) if (task.isCheck) cluster.report(task, "complete");
+    cluster.after(0);
     cluster.report(cluster.task("j", "web", 1), "stopped");
     cluster.after(1);
     fail(cluster.task("j", "web", 1));
