@@ -188,3 +188,30 @@ test.each([
   for (const task of cluster.live("shop")) cluster.report(task, "running", { hasVolumes: true });
   expect(run(cluster, [cache]).split("").toSorted().join("")).toBe(nodes);
 });
+
+describe("an update whose old task holds a port", () => {
+  const ports = [{ container: 80, host: 80, protocol: "tcp" }] as const;
+  const old = { ...viewer, ports };
+
+  function update(cluster: TestCluster, next: ServiceSpec, path: FoundPath): string {
+    run(cluster, [{ ...next, environment: { NEW: "1" } }], path);
+    for (let round = 0; round < 3; round++) places(cluster);
+    expect(cluster.task("shop", "viewer", 1).spec.environment).toEqual({ NEW: "1" });
+    return places(cluster);
+  }
+
+  test("stays with its anonymous volume although another node has its path too", () => {
+    const anonymous = { kind: "anonymous", target: "/state", readOnly: false } as const;
+    const service = { ...old, volumes: [...old.volumes, anonymous] };
+    const [cluster, path] = [clusterAt(2), found("/srv/db", "content", "a", "b")];
+    expect(run(cluster, [service], path)).toBe("a");
+    expect(update(cluster, service, path)).toBe("a");
+  });
+
+  test.each([viewer, db])("goes to a new path of $name that other nodes have", ({ volumes }) => {
+    const cluster = clusterAt(2);
+    expect(run(cluster, [{ ...old, volumes: [] }])).toBe("a");
+    const path = found("/srv/db", "content", "b", "c");
+    expect(update(cluster, { ...old, volumes }, path)).toMatch(/^[bc]$/);
+  });
+});

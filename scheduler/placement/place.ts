@@ -222,6 +222,15 @@ export class ServicePlacer {
     });
   }
 
+  /** Whether no other node is nearer to the slot's files than `from`. */
+  isNearFiles(slot: number, failed: FailedNodes, from: NodeId): boolean {
+    return this.#nearFiles(slot, failed, from)?.some(({ record }) => record.id === from) ?? true;
+  }
+
+  get hasData(): boolean {
+    return this.#data !== null;
+  }
+
   get #isSidecar(): boolean {
     return primariesOf(this.#service.options).length > 0;
   }

@@ -80,14 +80,18 @@ export class Room {
    */
   nodeAfter(old: Task, spec: ServiceSpec, place: Placement): NodeId {
     const draft = this.#placer().draftOf(old.node);
-    if (draft === undefined || typeof place.decision === "string") return place.node;
+    const placer = this.#for(spec);
+    // Without data, this tie only means that one other node has the service's paths.
+    const isTied = place.decision === "data" ? placer.hasData : typeof place.decision === "string";
+    if (draft === undefined || isTied) return place.node;
     const { id } = draft.record;
     if (old.moving !== undefined || this.#failed.has(id)) return place.node;
+    const isNear = placer.isNearFiles(old.slot, this.#failed, id);
     const [free, replicas] = this.#without(old, draft);
     const hasFiles = old.hasVolumes === true || spec.volumes.some((v) => v.kind === "anonymous");
     const stays = hasFiles
       ? exclusionOf(free, spec, replicas) === null
-      : fits(free, spec, replicas) && !fits(draft, spec, replicas + 1);
+      : isNear && fits(free, spec, replicas) && !fits(draft, spec, replicas + 1);
     return stays ? id : place.node;
   }
 
