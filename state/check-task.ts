@@ -56,6 +56,8 @@ export function checkSpec(
 /** Keeps a mount that the engine does not create. As a `shared` one, it is nobody's data. */
 function mustExist(volume: VolumeSpec, { dockerApi }: ServiceSpec): readonly VolumeSpec[] {
   if (volume.kind === "image") return [volume];
+  // A check has no labels, so it would fill such a template with the wrong text.
+  if (JSON.stringify(volume).includes(".Service.Labels")) return [];
   if (volume.kind === "named") return volume.isExternal ? [{ ...volume, shared: true }] : [];
   if (volume.kind !== "bind" || volume.selinux !== undefined) return [];
   const isRelayed = dockerApi !== undefined && volume.source.endsWith(".sock");
