@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { fault } from "../../lib/errors.ts";
 import { taskId } from "../../state/ids.ts";
 import { assignment, task, WorkerBench } from "../../test/fixtures/worker-bench.ts";
 
@@ -32,4 +33,18 @@ test("a job pulls four images at once, even if its first service has many replic
     "c",
     "d",
   ]);
+});
+
+test.each([
+  ["a task that no deadline watches", {}, "rejected"],
+  ["a task on trial", { probe: "often" }, "preparing"],
+  ["a check", { container: { ...assignment().container, isCheck: true } }, "preparing"],
+] as const)("while its registry stays busy, %s waits as long as it may", (_, fields, state) => {
+  const busy = fault("engine-unavailable", "The registry is busy", "", { image: "web" });
+  const bench = new WorkerBench().list().assign(assignment(fields));
+  for (let tries = 0; tries < 5; tries++) {
+    expect(bench.report.state).toBe("preparing");
+    bench.ended("create", { kind: "failed", fault: busy }).after(30_000);
+  }
+  expect(bench.report.state).toBe(state);
 });

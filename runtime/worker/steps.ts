@@ -22,6 +22,8 @@ import { endPull } from "./pulls.ts";
  */
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 30_000;
+/** This many retries take 15 s. */
+const PULL_RETRIES = 4;
 
 /**
  * The delay before retrying the stop of a leased task. It is short, because the task must end
@@ -160,7 +162,7 @@ function failStep(task: WorkerTask, kind: StepKind, reason: Fault, now: Millis):
     // The event stream has shown that the container was started, so the answer is wrong or late.
     if (task.container === "running" || task.container === "exited") return;
     task.container = "uncertain";
-    if (refused) return attemptRefused(task, reason, now);
+    if (refused || givesUpPull(task, reason)) return attemptRefused(task, reason, now);
   }
   if (kind === "start") {
     // The container may have run, even if it is gone by now.
@@ -193,6 +195,15 @@ function failStep(task: WorkerTask, kind: StepKind, reason: Fault, now: Millis):
     message,
     ...(isAttempt && { isFailing: isFailingAfter(task, task.retries, now) }),
   });
+}
+
+/**
+ * Whether a task has waited long enough for a busy registry, because another node may have its
+ * image. A check or a task on trial keeps waiting, because its deadline ends the wait.
+ */
+function givesUpPull(task: WorkerTask, { details }: Fault): boolean {
+  const hasDeadline = task.assignment?.probe === "often" || task.spec?.isCheck === true;
+  return "image" in details && !hasDeadline && task.retries >= PULL_RETRIES;
 }
 
 /**
