@@ -43,11 +43,11 @@ export async function nodeLeave(
   const wanted = name ?? (await client.get<HealthView>("/healthz")).id;
   const node = await client.get<NodeView>(pathOf("nodes", wanted));
   const data = await dataOf(client, node);
-  const before = await client.get<DrainView>(pathOf("nodes", node.id, "/drain"));
+  const before = await find<DrainView>(client, node, "/drain");
   const written = await client.write<WriteView>("POST", pathOf("nodes", node.id, "/leave"), {});
-  noteLeftBehind(before);
+  if (before !== null) noteLeftBehind(before);
   if (!json && !quiet) {
-    for (const { slot, step, message, hasFailed } of before.tasks)
+    for (const { slot, step, message, hasFailed } of before?.tasks ?? [])
       if (step === "stays" && hasFailed !== true) note(`${slot} stops: ${message}`);
     noteData(data, node);
   }
