@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { idOf, jobPut, jobSpec, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { clusterAtLevel } from "../../test/fixtures/node-names.ts";
 import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
 import type { ImagePin, ResolvedImage } from "../image.ts";
 import type { Outcome } from "../outcome.ts";
@@ -155,6 +156,27 @@ test("a slot that a missing build has left empty is a reason for a new version o
   expect(putBuild(cluster, {}, [])).toMatchObject({ changed: false });
   expect(putBuild(cluster, {}, null)).toMatchObject({ changed: true });
   expect(cluster.state.jobs.get("j")?.serviceVersions).toEqual({ s: 1 });
+});
+
+test("that new version does not start failed work without retries again", () => {
+  const cluster = clusterAtLevel(2, "a");
+  const restart = { condition: "none", delayMs: 0, maxAttempts: null, windowMs: 5000 } as const;
+  const work = serviceSpec("work", { type: "batch", restart });
+  const submit = (holders: [] | null): Outcome =>
+    cluster.apply({
+      ...jobPut("j", serviceSpec("s", { image: "app:1" }), work),
+      images: [{ service: "s", source: "engine", pin: HASHED, holders }],
+    });
+  submit([]);
+  cluster.pass();
+  const first = cluster.task("j", "work", 1);
+  cluster.report(first, "failed", { exitCode: 1, attempts: 1 });
+  cluster.report(cluster.task("j", "s", 1), "rejected");
+  expect(submit(null)).toMatchObject({ changed: true });
+  cluster.now += 60_000;
+  cluster.settle();
+  expect(cluster.task("j", "s", 1).state).toBe("running");
+  expect(cluster.task("j", "work", 1).id).toBe(first.id);
 });
 
 test("a job that is refused leaves nothing behind", () => {

@@ -69,8 +69,8 @@ export function applyJobPut(
     tables.putVolume(path, change, `the relative path ${path.name} stays on ${path.nodeName}`);
   // To submit a job again resumes its paused rollouts.
   const paused = old?.rollouts?.filter(({ state }) => state === "paused") ?? [];
-  const isAtRest = old?.stopped.length === 0 && paused.length === 0;
-  if (isAtRest && same(old.spec, spec) && !hasGotImage(tables, old, times)) {
+  const isUnchanged = old?.stopped.length === 0 && paused.length === 0 && same(old.spec, spec);
+  if (isUnchanged && !hasGotImage(tables, old, times)) {
     // If a folder was moved, one submission with the job's name is enough. After that, the name can
     // be guessed again.
     const next = { ...old, ...times, origin: origin ?? old.origin };
@@ -80,6 +80,7 @@ export function applyJobPut(
   }
   const version = (old?.version ?? tables.cluster.jobFloor) + 1;
   const job: Job = {
+    ...(isUnchanged && withoutSecondStarts(tables, old)),
     name: spec.name,
     version,
     spec,
