@@ -33,7 +33,8 @@ export async function examine(settings: NodeSettings, timeoutMs: number): Promis
     : null;
   const view = doctorSchema.safeParse(answer).data;
   if (view !== undefined) return view;
-  const [node, found] = answer?.code === "not-found" ? oldNode(settings) : silentNode(settings);
+  const unchecked = answer?.code === "not-found" ? oldNode : isAlive ? slowNode : silentNode;
+  const [node, found] = unchecked(settings);
   const { checkMachine } = await import("./machine.ts");
   const subject = { settings, node, site: savedSite(dataDir), overlay: null, isAlone: false };
   const { findings } = await checkMachine(subject, "full");
@@ -48,6 +49,12 @@ function oldNode(settings: NodeSettings): [Subject["node"], Finding[]] {
   const message = "The node runs an older release, so the other nodes were not checked";
   const fix = `${nodeCommand("stop", settings)} && ${nodeCommand("start --detach", settings)}`;
   return ["runs", [note("node", message, fix, "This upgrades it: see docs/upgrade.md.")]];
+}
+
+function slowNode(): [Subject["node"], Finding[]] {
+  const message = "The node answers, but its check of the cluster did not end";
+  const hint = "If that does not help, the node's log has the reason.";
+  return ["runs", [problem("node", message, "orch doctor --timeout 2m", hint)]];
 }
 
 function silentNode(settings: NodeSettings): [Subject["node"], Finding[]] {

@@ -152,7 +152,9 @@ async function taken(port: string, message: string, hint: string): Promise<Findi
   const [listener] = await findListeners(nothingHeld, [port]).catch(() => []);
   const pid = /\(pid (\d+)\)$/.exec(listener?.program ?? "")?.[1];
   if (pid === undefined) return problem("ports", message, null, hint);
-  return problem("ports", `${message}: ${listener?.program}`, `kill ${pid}`, hint);
+  // Process 1 holds the ports of systemd's socket units.
+  const fix = pid === "1" ? "systemctl list-sockets" : `kill ${pid}`;
+  return problem("ports", `${message}: ${listener?.program}`, fix, hint);
 }
 
 async function isFreeUdp(port: number): Promise<boolean> {
