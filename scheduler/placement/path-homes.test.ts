@@ -189,16 +189,16 @@ test.each([
   expect(run(cluster, [cache]).split("").toSorted().join("")).toBe(nodes);
 });
 
+function update(cluster: TestCluster, next: ServiceSpec, path: FoundPath): string {
+  run(cluster, [{ ...next, environment: { NEW: "1" } }], path);
+  for (let round = 0; round < 3; round++) places(cluster);
+  expect(cluster.task("shop", "viewer", 1).spec.environment).toEqual({ NEW: "1" });
+  return places(cluster);
+}
+
 describe("an update whose old task holds a port", () => {
   const ports = [{ container: 80, host: 80, protocol: "tcp" }] as const;
   const old = { ...viewer, ports };
-
-  function update(cluster: TestCluster, next: ServiceSpec, path: FoundPath): string {
-    run(cluster, [{ ...next, environment: { NEW: "1" } }], path);
-    for (let round = 0; round < 3; round++) places(cluster);
-    expect(cluster.task("shop", "viewer", 1).spec.environment).toEqual({ NEW: "1" });
-    return places(cluster);
-  }
 
   test("stays with its anonymous volume although another node has its path too", () => {
     const anonymous = { kind: "anonymous", target: "/state", readOnly: false } as const;
