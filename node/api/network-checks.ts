@@ -81,7 +81,7 @@ export async function changeWarnings(
 ): Promise<readonly ProblemView[]> {
   const { name: job } = spec;
   if (spec.services.every((service) => networksOf(service).length === 0)) return [];
-  const read = await cluster.read({ kind: "job-spec", job }).catch(() => null);
+  const read = await cluster.read({ kind: "present-spec", job }).catch(() => null);
   const old = z.object({ spec: jobSpecSchema }).safeParse(read?.body).data?.spec;
   if (old === undefined) return [];
   const isInOverlay = old.services.some(({ overlay }) => overlay !== undefined);

@@ -49,6 +49,8 @@ export type Query =
   | { readonly kind: "job"; readonly job: string }
   /** Asks for a job with everything that was submitted, except the contents of secrets. */
   | { readonly kind: "job-spec"; readonly job: string }
+  /** Asks for the spec of a job that need not exist. No similar names are searched for. */
+  | { readonly kind: "present-spec"; readonly job: string }
   | HistoryQuery
   /** Asks what this command would do. */
   | { readonly kind: "job-plan"; readonly command: CommandOf<"job-put"> }

@@ -113,6 +113,8 @@ export function answerQuery(
       const job = state.jobs.get(query.job);
       return job === undefined ? noSuchJob(state, query.job) : ok(view(state, job, context.timeMs));
     }
+    case "present-spec":
+      return ok({ spec: state.jobs.get(query.job)?.spec });
     case "job-history":
     case "job-versions":
       return state.jobs.has(query.job) ? answerHistory(state, query) : noSuchJob(state, query.job);
