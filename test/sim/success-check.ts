@@ -22,9 +22,15 @@ export class SuccessCheck {
   /** The tasks that a move has stopped while they worked, until their slots work again. */
   readonly #moved: Set<Task> = new Set();
   #retiring: readonly Task[] = [];
+  /** When a report last found each task not working. */
+  readonly #idleAtMs: Map<string, number> = new Map();
 
   /** Call this before each entry. */
   applying(state: ClusterState, command: Command): void {
+    for (const { task: id } of command.kind === "task-reports" ? command.reports : []) {
+      const task = state.tasks.get(id);
+      if (task !== undefined && !works(task)) this.#idleAtMs.set(id, state.timeMs);
+    }
     const actions = command.kind === "plan" && state.featureLevel >= 2 ? command.actions : [];
     this.#retiring = actions
       .flatMap((action) => (action.kind === "retire" ? (state.tasks.get(action.task) ?? []) : []))
@@ -40,8 +46,9 @@ export class SuccessCheck {
       const isChecked = slot.some(
         (each) => each.isCheck === true && each.state === "complete" && each.previous === task.id,
       );
-      // The plan may be older than the task's start or restart, when it had nothing to lose.
-      const isSettled = (task.startedAtMs ?? 0) + PLAN_AGE_MS < state.timeMs && task.attempts === 1;
+      // The plan may be older than the report that the task works, so it had nothing to lose.
+      const sinceMs = Math.max(task.startedAtMs ?? 0, this.#idleAtMs.get(task.id) ?? 0);
+      const isSettled = sinceMs + PLAN_AGE_MS < state.timeMs && task.attempts === 1;
       if (!isChecked && isSettled && task.spec.image !== null && task.healthy === null)
         throw new Violation("checked before stop", `${task.id} stops at ${index}`);
       if (task.moving !== undefined && openRollout(job, task.service) === null)
