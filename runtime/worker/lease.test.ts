@@ -137,6 +137,12 @@ describe("a leased task", () => {
     expect(bench.granted(2 * LEASE_MS).steps).toEqual(["start"]);
   });
 
+  it("counts as stopped only after a stop, if the node has lost its memory of it", () => {
+    const bench = new WorkerBench().list().assign(assignment({ ...LEASED, desired: "stopped" }));
+    expect(bench.steps).toEqual(["stop"]);
+    expect(bench.ended("stop").report.state).toBe("stopped");
+  });
+
   it("is stopped immediately by a process without a lease", () => {
     const bench = leased().reborn(0);
     bench.list(status("running", { startedAtMs: T0 }));

@@ -263,7 +263,9 @@ export function newTask(
     healthySinceMs: null,
     unhealthy: null,
     container: running ? "running" : "absent",
-    mayLinger: false,
+    // The node may have lost its folder, and a list may leave the container out.
+    mayLinger:
+      remembered === null && assignment?.leased === true && assignment.desired === "stopped",
     step: null,
     isProbed: false,
     nextProbeMs: 0,
