@@ -46,7 +46,7 @@ export interface Sources {
   readonly registry: () => Promise<RegistryAnswer>;
 }
 
-/** Returns null if the service gets no pin, and that is no reason for a warning. */
+/** Returns null if the service needs neither a pin nor a warning. */
 export async function chooseImage(service: ServiceSpec, sources: Sources): Promise<Choice | null> {
   const { local, present } = sources;
   if (service.pull?.kind === "never") return local && found("engine", { ...local, digest: null });

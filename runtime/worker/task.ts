@@ -166,7 +166,7 @@ export interface WorkerTask {
   step: StepKind | null;
   /** Whether a probe is in flight. */
   isProbed: boolean;
-  /** When the next probe is due. 0 if the assignment has had none yet, null if it needs no more. */
+  /** When the next probe is due. 0 means at once, and null that the assignment needs no probe. */
   nextProbeMs: Millis | null;
   /** When the pull of this step was first reported, and when it may be reported again. */
   pull: { readonly sinceMs: Millis; readonly nextMs: Millis } | null;

@@ -40,7 +40,7 @@ export const MAX_WORDS = 1000;
  * and has firewall entries for each port, and every task lists them.
  */
 export const MAX_PORTS = 4096;
-/** Feature level 1 allows no more. A service with more ports has a wide range. */
+/** The limit on ports at feature level 1. A service with more ports has a wide range. */
 export const MAX_NARROW_PORTS = 256;
 /** The ports of all replicas with a wide range. A worker may get them all in one message. */
 const MAX_WIDE_TASK_PORTS = 3 * MAX_PORTS;
