@@ -84,21 +84,72 @@ it("a drain fails at feature level 1 too, although the task does not return", ()
   });
 });
 
-it("a sidecar returns with its primary", () => {
+function withSidecar(image = "v1"): RollingCluster {
   const cluster = troubled({}, "v1");
+  cluster.troubles.clear();
   const dependsOn = [
     { service: "web", condition: "started", isRequired: true, restarts: false },
   ] as const;
-  cluster.update(
-    "v1",
-    {},
-    serviceSpec("side", { options: { networkMode: "service:web" }, dependsOn }),
-  );
+  const options = { networkMode: "service:web" };
+  cluster.update("v1", {}, serviceSpec("side", { image, options, dependsOn }));
   cluster.run(10);
-  for (const name of ["b", "c"]) cluster.troubles.set(idOf(name), "dies");
-  expect(drain(cluster).kind).toBe("failed");
-  cluster.run(20);
-  expect([places(cluster), cluster.live("j").every(isUp)]).toEqual(["aa", true]);
+  return cluster;
+}
+
+describe("a primary and its sidecar", () => {
+  it.each([
+    ["web", "dies", "has ended (exit code 1)"],
+    ["side", "missing", "could not start (its sidecar side: no such image)"],
+    ["side", "refused", "could not start (its sidecar side: port is taken)"],
+    ["side", "dies", "its sidecar side: exit code 1"],
+    ["side", "pulling", "its sidecar side"],
+  ])("return together if %s says %s on the other nodes", (service, trouble, reason) => {
+    const cluster = withSidecar();
+    for (const name of ["b", "c"]) cluster.troubles.set(`${idOf(name)} ${service}`, trouble);
+    expect(drain(cluster)).toMatchObject({
+      kind: "failed",
+      tasks: expect.arrayContaining([
+        expect.objectContaining({ slot: "j.web.1", message: expect.stringContaining(reason) }),
+      ]),
+    });
+    cluster.run(20);
+    expect([places(cluster), cluster.live("j").every(isUp)]).toEqual(["aa", true]);
+
+    cluster.troubles.clear();
+    expect(drain(cluster)).toEqual({ kind: "done" });
+    expect(cluster.live("j").filter(isUp)).toHaveLength(2);
+  });
+
+  it("move although the sidecar did not run before", () => {
+    expect(drain(withSidecar("missing"))).toEqual({ kind: "done" });
+  });
+
+  it("tell a leaving node that the sidecar cannot run", () => {
+    const cluster = withSidecar();
+    for (const name of ["b", "c"]) cluster.troubles.set(`${idOf(name)} side`, "missing");
+    cluster.apply({ kind: "node-leave", node: idOf("a"), force: false });
+    const failed = () =>
+      drainView(cluster.state, nodeA(cluster)).tasks.filter(({ hasFailed }) => hasFailed);
+    cluster.run(1);
+    while (failed().length === 0 && awaitsReplacement(cluster.state, nodeA(cluster), cluster.now))
+      cluster.run(1);
+    expect(failed()).toMatchObject([{ slot: "j.side.1" }]);
+  });
+});
+
+it.each(["refused", "dies", "sick"])("a move in a paused rollout returns: %s", (trouble) => {
+  const cluster = troubled({ update: { order: "stop-first", failureAction: "pause" } }, "v1");
+  cluster.troubles.clear();
+  cluster.update("missing");
+  cluster.run(30);
+  expect([cluster.rollout?.state, places(cluster)]).toEqual(["paused", "a"]);
+  for (const name of ["b", "c"]) cluster.troubles.set(idOf(name), trouble);
+  expect(drain(cluster)).toMatchObject({ kind: "failed", tasks: [{ step: "stays" }] });
+  expect([places(cluster), cluster.images]).toEqual(["a", "v1"]);
+
+  cluster.troubles.clear();
+  expect(drain(cluster)).toEqual({ kind: "done" });
+  expect(cluster.live("j").filter(counts)).toMatchObject([{ spec: { image: "v1" } }]);
 });
 
 it("a task that cannot move restarts on its drained node", () => {

@@ -4,6 +4,7 @@ import type { RolloutFailure } from "../../state/rollout.ts";
 import { MAX_MOVE_TRIES } from "../../state/schemas/move.ts";
 import type { Task } from "../../state/task.ts";
 import type { Room } from "./room.ts";
+import { failureOf } from "./trial.ts";
 
 /** The wait before a move is tried again after its new task has failed. */
 const MOVE_RETRY_MS = 30_000;
@@ -34,6 +35,24 @@ export function moveFailed(
     task,
     failure: { task, nodeName, cause, detail, atMs, nodes, retry },
   };
+}
+
+/** Returns how the first of these sidecars has failed on the new node of `primary`, or null. */
+export function sidecarFailure(
+  primary: Task,
+  sidecars: readonly Task[],
+  isLate: boolean,
+  now: Millis,
+): RolloutFailure | null {
+  for (const task of sidecars) {
+    const terms = { service: task.spec, wait: null, mustLast: false };
+    const own = task.node === primary.node ? failureOf(task, terms, now) : null;
+    if (own === null && !isLate) continue;
+    const why = typeof task.message === "string" && task.message !== "" ? `: ${task.message}` : "";
+    const detail = `its sidecar ${task.service}${why}`;
+    return { slot: primary.slot, cause: own?.cause ?? "deadline", detail };
+  }
+  return null;
 }
 
 /** Returns when the move of a task may begin. `successor`: its last one, which has ended. */

@@ -4,10 +4,12 @@ import type { PlanAction } from "../../state/command.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
 import type { Reason } from "../../state/reason.ts";
-import { primariesOf } from "../../state/sidecar.ts";
+import { isUp } from "../../state/rollout.ts";
+import { PRIMARY_SLOT, primariesOf } from "../../state/sidecar.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
 import { avoiding, type FailedNodes, NO_FAILED_NODES } from "../failed-nodes.ts";
+import { isWanted } from "../maintenance/departures.ts";
 import type { Placement } from "../placement/choice.ts";
 import { exclusionOf, fits } from "../placement/filter.ts";
 import type { NodeDraft } from "../placement/node-draft.ts";
@@ -47,6 +49,24 @@ export class Room {
   /** Whether the slot of this task can go back to the node that it has left. */
   mayReturn(task: Task): boolean {
     return this.#for(task.spec).mayReturn(task.movedFrom ?? null);
+  }
+
+  /** The current tasks of the sidecars that worked before `primary` moved, and do not yet again. */
+  missingSidecars({ job, service, slot, node, movedFrom }: Task): readonly Task[] {
+    const sidecars = this.#job.spec.services.filter(
+      ({ options }) => slot === PRIMARY_SLOT && primariesOf(options).includes(service),
+    );
+    const slots = this.#state.slotsOfJob(job);
+    return sidecars
+      .flatMap(({ name }) => [...(slots.get(name)?.values() ?? [])])
+      .flatMap((tasks) => {
+        const [left, current] = [tasks.findLast((each) => each.node === movedFrom), tasks.at(-1)];
+        if (left === undefined || current === undefined || !isWanted(this.#state, left)) return [];
+        const isOver = left.state === "complete" || left.state === "failed";
+        if (left.startedAtMs === null || left.isFailing || isOver) return [];
+        const works = isUp(current) || current.state === "complete";
+        return current.node === node && works ? [] : current;
+      });
   }
 
   /** Whether nodes check ahead, and failed moves are recorded. Both came with feature level 2. */

@@ -24,7 +24,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
 import { hasHostPort, startsFirst } from "../../state/update-order.ts";
-import { moveDueMs, moveFailed } from "./failed-moves.ts";
+import { moveDueMs, moveFailed, sidecarFailure } from "./failed-moves.ts";
 import { hasWaitedOut, portWait } from "./ports.ts";
 import type { Room } from "./room.ts";
 import { deadlineOf, failureOf, passesAt, patienceMs, startOf, type Terms } from "./trial.ts";
@@ -184,9 +184,10 @@ class Replacements {
   #judge(slot: Slot): void {
     const { job, add } = this.#context;
     const { current, successor } = slot;
-    const isMoving = isAway(current) && !mayAdvance(this.#rollout, current.slot);
-    if (isMoving && this.#failsMove(current, slot)) return;
-    if (current.trial === "alone" && !isOutdated(job, current)) this.#promote(current, slot);
+    const isMoving = current.movedFrom !== undefined && !mayAdvance(this.#rollout, current.slot);
+    if (isMoving && isAway(current) && this.#holdsMove(slot)) return;
+    if (current.trial === "alone" && (isMoving || !isOutdated(job, current)))
+      this.#promote(current, slot);
     if (successor === undefined) return;
     const isUpdate = this.#needsUpdate(slot);
     const isMove = current.moving !== undefined && isLive(current);
@@ -199,15 +200,25 @@ class Replacements {
       add({ kind: "stop", task: successor.id, reason: { code: "trial-ended" } });
   }
 
+  /** Whether a task that has moved may not pass now. Its sidecars must run beside it first. */
+  #holdsMove(slot: Slot): boolean {
+    const { room, now } = this.#context;
+    const { current } = slot;
+    const missing = isUp(current) ? room.missingSidecars(current) : [];
+    const isLate = missing.length > 0 && this.#isDue(deadlineOf(current, this.#terms));
+    const failure = sidecarFailure(current, missing, isLate, now);
+    return this.#failsMove(current, slot, failure) || (missing.length > 0 && !isLate);
+  }
+
   /** Records it if this replacement of a moving task has just failed. Returns whether it has. */
-  #failsMove(failed: Task, slot: Slot): boolean {
+  #failsMove(failed: Task, slot: Slot, ofSidecar: RolloutFailure | null = null): boolean {
     const { room, now, add } = this.#context;
     const { current } = slot;
     if (!room.looksAhead || current.moveFailure?.task === failed.id) return false;
     const isRejected = failed.state === "rejected" && failed.desired === "running";
     const failure = isRejected
       ? ({ slot: failed.slot, cause: "rejected", detail: failed.message } as const)
-      : this.#failureOf(failed, slot);
+      : (this.#failureOf(failed, slot) ?? ofSidecar);
     if (failure !== null) add(moveFailed({ current, failed, failure }, room, now));
     return failure !== null;
   }

@@ -195,7 +195,9 @@ function versionFor(
       return null;
     const next = versionAfter(job, service, last);
     if (tables.cluster.featureLevel < 2) return next;
-    if (next.trial !== undefined) return { ...next, ...openMove(last) };
+    // A move is on trial even if a paused rollout keeps the slot at its old version.
+    if ((next.trial ?? last?.movedFrom) !== undefined)
+      return { ...next, trial: "alone", ...openMove(last) };
     const isHeir = hasForerunner(job, next.spec, tables.tasks.services(job.name));
     return isHeir ? { ...next, trial: "alone" } : next;
   }
