@@ -31,6 +31,15 @@ test("a task that stops first is probed before its stop, also if the probe fails
   }
 });
 
+test.each([
+  ["once", ["probe"]],
+  ["often", []],
+] as const)("of the tasks with a health check, only the old one is probed: %s", (probe, steps) => {
+  const bench = new WorkerBench().running().seen("running", { health: "healthy" });
+  expect(bench.report.healthy).toBe(true);
+  expect(bench.assign(assignment({ probe })).steps).toEqual(steps);
+});
+
 test("a probe does not hold up the stop of a task whose lease has expired", () => {
   const bench = new WorkerBench().granted(10_000).running({ leased: true });
   bench.assign(assignment({ leased: true, desired: "stopped", probe: "once" }));

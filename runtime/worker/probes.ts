@@ -13,7 +13,9 @@ const PROBE_EVERY_MS = 1_000;
 /** Returns when the task's next probe is due. Null if it needs none, or one is in flight. */
 export function probeAtMs(task: WorkerTask): Millis | null {
   if (task.isProbed || task.assignment?.probe === undefined || task.step !== null) return null;
-  if (task.container !== "running" || task.report.healthy !== null) return null;
+  // An old task is probed despite its health check, because the next version may have none.
+  const isChecked = task.report.healthy !== null && task.assignment.probe === "often";
+  if (task.container !== "running" || isChecked) return null;
   const goal = goalOf(task);
   if (goal === "run") return task.nextProbeMs;
   return goal === "stop" && task.nextProbeMs === 0 ? 0 : null;
