@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { jobView, taskView } from "../test/fixtures/views.ts";
 import { every } from "../test/fixtures/calendar.ts";
 import { tasksOfBatchRuns } from "./batch.ts";
-import { assess, changeLines, newestOfSlots } from "./job-progress.ts";
+import { assess, changeLines, newestOfSlots, onlySlot } from "./job-progress.ts";
 
 test("a job runs when all its tasks run", () => {
   expect(assess(jobView(), [taskView()])).toEqual({ kind: "running" });
@@ -30,6 +30,20 @@ test("a job runs when its services run or have completed, in their newest versio
   const done = { running: 0, healthy: 0, complete: 1 };
   expect(assess(jobView({}, done), [taskView()]).kind).toBe("running");
   expect(assess(jobView({}, { outdated: 1 }), [taskView()]).kind).toBe("waiting");
+});
+
+test.each([
+  ["running", [{ state: "running" }]],
+  ["waiting", []],
+  ["waiting", [{ state: "preparing" }]],
+  ["waiting", [{ state: "running", healthy: false }]],
+  ["failed", [{ state: "failed" }]],
+] as const)("a restarted slot is %s by its new tasks alone: %j", (kind, changes) => {
+  const earlier = ["a-1", "a-2", "a-3"].map((id) => taskView({ id, state: "failed" }));
+  const broken = taskView({ id: "b-1", slot: "j.db.1", service: "db", state: "failed" });
+  const tasks = [...earlier, broken, ...changes.map((each) => taskView({ ...each, id: "c-1" }))];
+  const job = jobView({ status: "failed" }, { desired: 3, running: 1 });
+  expect(assess(...onlySlot(job, tasks, earlier)).kind).toBe(kind);
 });
 
 test("a job has failed if a task waits for a service that will never be ready", () => {

@@ -55,6 +55,30 @@ export function assess(whole: JobView, allTasks: readonly TaskView[]): Assessmen
   return others.kind === "failed" ? others : { kind: "waiting", summary: rollouts.join("; ") };
 }
 
+/** Returns the job as if it had only the slot of the `earlier` tasks, and only its later tasks. */
+export function onlySlot(
+  job: JobView,
+  all: readonly TaskView[],
+  earlier: readonly TaskView[],
+): [JobView, readonly TaskView[]] {
+  const tasks = all.filter(
+    ({ id, slot }) => slot === earlier[0]?.slot && earlier.every((each) => each.id !== id),
+  );
+  const count = (wanted: TaskView["state"]): number =>
+    newestOfSlots(tasks).filter(({ state }) => state === wanted).length;
+  const counts = {
+    running: count("running"),
+    complete: count("complete"),
+    failed: count("failed"),
+  };
+  const services = job.services
+    .filter(({ name }) => name === earlier[0]?.service)
+    .map(({ rollout: _rollout, unknown: _unknown, ...service }) =>
+      Object.assign(service, counts, { desired: 1, outdated: 0 }),
+    );
+  return [{ ...job, status: "running", services }, tasks];
+}
+
 function assessTasks(job: JobView, tasks: readonly TaskView[]): Assessment {
   if (["failed", "stopped", "removing"].includes(job.status)) {
     return {

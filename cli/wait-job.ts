@@ -4,7 +4,7 @@ import { isOver, stateWord } from "./boundary.ts";
 import { ChangeWatch } from "./change-watch.ts";
 import { pathOf } from "./client.ts";
 import type { Client } from "./client.ts";
-import { assess, changeLines } from "./job-progress.ts";
+import { assess, changeLines, onlySlot } from "./job-progress.ts";
 import type { Assessment } from "./job-progress.ts";
 import { note } from "./output.ts";
 import { startSpinner } from "./spinner.ts";
@@ -21,6 +21,8 @@ export interface WaitOptions {
   readonly name: string;
   /** The version that the command has made. Absent means the one that the job has now. */
   readonly version?: number | null;
+  /** The tasks of one slot. If set, only the later tasks of that slot count. */
+  readonly earlier?: readonly TaskView[];
   readonly timeoutMs: number;
   /** Whether the timeout begins again with each slot that a rollout updates. */
   readonly isPatient?: boolean;
@@ -60,7 +62,8 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
   });
   try {
     for (let isTimeUp = false; ;) {
-      const [job, tasks] = await readJob(client, name);
+      const whole = await readJob(client, name);
+      const [job, tasks] = options.earlier ? onlySlot(...whole, options.earlier) : whole;
       scheduled = job.services.flatMap((each) => (each.schedule ? each.name : []));
       const assessment = assess(job, tasks);
       report.look(tasks, assessment, rolloutProgress(job));
@@ -88,7 +91,7 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
 }
 
 /** Reads the job and all its tasks, including those that have ended. */
-function readJob(client: Client, name: string): Promise<[JobView, readonly TaskView[]]> {
+export function readJob(client: Client, name: string): Promise<[JobView, readonly TaskView[]]> {
   const query = new URLSearchParams({ job: name, all: "true" });
   return Promise.all([
     client.get<JobView>(pathOf("jobs", name)),

@@ -6,7 +6,7 @@ import type { CommandContext } from "../context.ts";
 import { noteEnded } from "../ended.ts";
 import { note, paint, print, printJson } from "../output.ts";
 import { findTarget, parseTarget, preferService } from "../target.ts";
-import { waitForJob } from "../wait-job.ts";
+import { readJob, waitForJob } from "../wait-job.ts";
 import { parseVersion } from "./job-history.ts";
 import { taskVerb } from "./task.ts";
 
@@ -60,17 +60,23 @@ async function onlyService(client: Client, job: string): Promise<string> {
 /** `orch restart JOB|JOB.SERVICE|SLOT` */
 export async function restart(context: CommandContext, text: string, wait: boolean): Promise<void> {
   const target = await findTarget(context.client, text);
-  if (target.kind === "slot") {
-    await taskVerb(context, "restart", text);
-    if (!wait) return;
-    const { client, json, quiet, timeoutMs } = context;
-    const options = { timeoutMs: timeoutMs ?? WAIT_MS, progress: !json && !quiet, signal: null };
-    const { status } = await client.get<JobView>(pathOf("jobs", target.job));
-    if (status !== "stopped") await waitForJob(client, { name: target.job, ...options });
-    return;
-  }
+  if (target.kind === "slot") return restartSlot(context, target.job, text, wait);
   if (target.kind === "job-or-task") return change(context, target.name, "/restart", {}, wait);
   return change(context, target.job, "/restart", { service: target.service }, wait);
+}
+
+async function restartSlot(
+  context: CommandContext,
+  name: string,
+  slot: string,
+  wait: boolean,
+): Promise<void> {
+  const { client, json, quiet, timeoutMs } = context;
+  const [, all] = await readJob(client, name);
+  await taskVerb(context, "restart", slot);
+  const earlier = all.filter((task) => task.slot === slot);
+  const options = { timeoutMs: timeoutMs ?? WAIT_MS, progress: !json && !quiet, signal: null };
+  if (wait) await waitForJob(client, { name, earlier, ...options });
 }
 
 /** `orch rollback JOB [--to VERSION]` */
