@@ -1,10 +1,8 @@
-import { listInWords } from "../../lib/words.ts";
+import { someInWords } from "../../lib/words.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { valueAt } from "../document/tree.ts";
 import { type Field, warn } from "./reading.ts";
-
-const NAMES_SHOWN = 5;
 
 /**
  * Warns about the services of a stack that Swarm would start again after exit code 0, and orch does
@@ -32,9 +30,8 @@ export function noteStackRestarts(
   });
   const [first] = concerned;
   if (first === undefined) return;
-  const names = concerned.slice(0, NAMES_SHOWN).map(({ name }) => name);
-  if (concerned.length > NAMES_SHOWN) names.push(`${concerned.length - NAMES_SHOWN} more`);
-  const message = `without deploy or restart, ${listInWords(names)} will stay down after exit code 0, unlike under Docker Swarm`;
+  const names = someInWords(concerned.map(({ name }) => name));
+  const message = `without deploy or restart, ${names} will stay down after exit code 0, unlike under Docker Swarm`;
   warn(
     reading,
     first.field,

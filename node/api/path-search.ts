@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { listInWords } from "../../lib/words.ts";
+import { someInWords } from "../../lib/words.ts";
 import type { CommandOf } from "../../state/command.ts";
 import { type FoundPath, searchedMounts } from "../../state/host-paths.ts";
 import { nodeIdSchema } from "../../state/schemas/ids.ts";
@@ -131,8 +131,7 @@ async function planWarnings(
 }
 
 function namesOf(nodes: readonly Seen[]): string {
-  const names = [...new Set(nodes.map(({ name }) => name))].toSorted();
-  return names.length > 5 ? `${names.length} nodes` : listInWords(names);
+  return someInWords([...new Set(nodes.map(({ name }) => name))].toSorted());
 }
 
 function warning(path: string, message: string, hint: string): ProblemView {

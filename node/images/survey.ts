@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { someInWords } from "../../lib/words.ts";
 import type { ImageSource } from "../../runtime/engine.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { imagePinSchema, localImageSchema } from "../../state/schemas/image.ts";
@@ -7,8 +8,6 @@ import type { Remark } from "../api/backend.ts";
 import type { Copies } from "./choice.ts";
 
 /* Finds out which nodes have an image that no registry has. */
-
-const MAX_NAMES = 5;
 
 export const imageQuestionSchema = z.object({
   kind: z.literal("image"),
@@ -67,7 +66,5 @@ export function whereRemark(service: string, image: string, nodes: readonly Surv
 }
 
 function namesOf(nodes: readonly Surveyed[]): string {
-  const names = nodes.map(({ name }) => name).toSorted();
-  const more = names.length > MAX_NAMES ? ` and ${names.length - MAX_NAMES} more` : "";
-  return names.slice(0, MAX_NAMES).join(", ") + more;
+  return someInWords(nodes.map(({ name }) => name).toSorted());
 }

@@ -24,7 +24,7 @@ export class PullProgress {
   /**
    * Takes one line, and throws if it reports a failure. The HTTP status cannot show such a failure,
    * because the engine has already sent it. Returns whether the line shows progress: the containerd
-   * store repeats its lines while a download stands still.
+   * store repeats its last line while a download makes no progress.
    */
   add(line: string): boolean {
     if (line.trim() === "") return false;

@@ -1,5 +1,5 @@
 import { present } from "../../../lib/assert.ts";
-import { listInWords } from "../../../lib/words.ts";
+import { someInWords } from "../../../lib/words.ts";
 import { overlapsOf } from "../../../scheduler/placement/path-groups.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { constraintsOf, holds } from "../../../state/constraint.ts";
@@ -88,7 +88,7 @@ export function pathWarnings(
   const starts = (service: ServiceSpec): boolean =>
     tasks.get(service.name)?.some(({ id, node }) => before.tasks.get(id)?.node !== node) === true;
   const names = (ids: readonly NodeId[]): string =>
-    namesInWords(ids.map((id) => after.nodes.get(id)?.name ?? id));
+    someInWords(ids.map((id) => after.nodes.get(id)?.name ?? id).toSorted());
   return job.spec.services.flatMap((service) => {
     const own = nodesOf(service);
     const without = (starts(service) ? foundPathsOf(job, [service]) : []).flatMap((found) => {
@@ -115,8 +115,4 @@ export function pathWarnings(
 /** Returns the nodes on which the job has had the path as its data. */
 function usersOf(state: ClusterState, job: string, path: string): readonly NodeId[] {
   return state.volumes.where(nameOfVolume, pathName(job, path)).map(({ node }) => node);
-}
-
-function namesInWords(names: readonly string[]): string {
-  return names.length > 5 ? `${names.length} nodes` : listInWords(names.toSorted());
 }
