@@ -2,8 +2,10 @@ import { expect, test } from "vitest";
 import { fault } from "../lib/errors.ts";
 import { taskId } from "../state/ids.ts";
 import { ownerOf } from "../test/fixtures/owner.ts";
+import { status as statusOf } from "../test/fixtures/worker-bench.ts";
+import type { DriverName } from "../state/spec.ts";
 import { specOf } from "../test/compliance/engine.ts";
-import type { EngineStep, StepOutcome } from "./engine.ts";
+import type { ContainerStatus, EngineStep, ListOutcome, StepOutcome } from "./engine.ts";
 import { Engines } from "./engines.ts";
 import { MemoryDriver } from "./memory/driver.ts";
 import { memoryMachine } from "./memory/engine.ts";
@@ -58,4 +60,47 @@ test("a stop reaches a container that no list has shown", () => {
   }
   expect(outcomes).toEqual(["done", "done", "failed", "done"]);
   expect([...machine.containers.values()].map(({ status }) => status.state)).toEqual(["exited"]);
+});
+
+/** A driver whose lists and events the test gives by hand. */
+class HandDriver extends MemoryDriver {
+  override readonly name: DriverName;
+  answer: (...statuses: ContainerStatus[]) => void = () => {};
+  tell: (status: ContainerStatus) => void = () => {};
+
+  constructor(name: DriverName) {
+    super(memoryMachine(), ownerOf("a"));
+    this.name = name;
+  }
+
+  override list(done: (outcome: ListOutcome) => void): void {
+    this.answer = (...statuses) => done({ kind: "listed", statuses, others: [] });
+  }
+
+  override watch(listener: (status: ContainerStatus) => void): void {
+    this.tell = listener;
+  }
+}
+
+test.for([
+  ["starting", "healthy"],
+  ["healthy", "unhealthy"],
+  ["unhealthy", "healthy"],
+] as const)("a list that waits for a slow driver does not undo a change from %s to %s", (row) => {
+  const [before, after] = [
+    statusOf("running", { health: row[0] }),
+    statusOf("running", { health: row[1] }),
+  ];
+  for (const isLate of [false, true]) {
+    const [fast, slow] = [new HandDriver("docker"), new HandDriver("process")];
+    const engines = new Engines("c", isLate ? [slow] : [fast, slow]);
+    const told: ContainerStatus[] = [];
+    engines.watch((each) => told.push(each));
+    if (isLate) engines.add(fast);
+    engines.list((outcome) => told.push(...(outcome.kind === "listed" ? outcome.statuses : [])));
+    fast.answer(before);
+    fast.tell(after);
+    slow.answer();
+    expect(told).toEqual([after, after]);
+  }
 });

@@ -35,6 +35,8 @@ export class Engines {
   readonly #drivers: Map<DriverName, Driver>;
   /** For each task, the driver that has its container. */
   readonly #owners: Map<TaskId, Driver> = new Map();
+  /** What the drivers have answered so far, for each list that still waits for another driver. */
+  readonly #openLists: Set<Map<TaskId, ContainerStatus>> = new Set();
   #listener: ((status: ContainerStatus) => void) | null = null;
 
   constructor(clusterId: string, drivers: readonly Driver[]) {
@@ -73,16 +75,17 @@ export class Engines {
    * assume that the missing containers were removed.
    */
   list(done: (outcome: ListOutcome) => void): void {
-    const statuses: ContainerStatus[] = [];
+    const statuses = new Map<TaskId, ContainerStatus>();
     const others: OtherContainer[] = [];
     let waiting = this.#drivers.size;
     let failure: ListOutcome | null = null;
-    if (waiting === 0) done({ kind: "listed", statuses, others });
+    if (waiting === 0) return done({ kind: "listed", statuses: [], others });
+    this.#openLists.add(statuses);
     for (const driver of this.#drivers.values()) {
       driver.list((outcome) => {
         if (outcome.kind === "failed") failure = outcome;
         else {
-          statuses.push(...outcome.statuses);
+          for (const status of outcome.statuses) statuses.set(status.task, status);
           others.push(...outcome.others);
           for (const { status, owner } of outcome.others) {
             // The tasks of another cluster may have the same ids.
@@ -91,14 +94,20 @@ export class Engines {
           for (const { task } of outcome.statuses) this.#owners.set(task, driver);
         }
         waiting -= 1;
-        if (waiting === 0) done(failure ?? { kind: "listed", statuses, others });
+        if (waiting > 0) return;
+        this.#openLists.delete(statuses);
+        done(failure ?? { kind: "listed", statuses: [...statuses.values()], others });
       });
     }
   }
 
   watch(listener: (status: ContainerStatus) => void): void {
-    this.#listener = listener;
-    for (const driver of this.#drivers.values()) driver.watch(listener);
+    this.#listener = (status) => {
+      // Otherwise the list would undo this event, and no driver tells a change twice.
+      for (const list of this.#openLists) if (list.has(status.task)) list.set(status.task, status);
+      listener(status);
+    };
+    for (const driver of this.#drivers.values()) driver.watch(this.#listener);
   }
 
   /** Undefined if the node has no driver for Docker. */
