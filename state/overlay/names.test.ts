@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { allRows, service, task } from "../../test/fixtures/named-rows.ts";
-import { nodeId } from "../ids.ts";
+import { nodeId, taskId } from "../ids.ts";
 import { Directory } from "./directory.ts";
 import { Names } from "./names.ts";
 
@@ -99,6 +99,33 @@ test.each(["db", "db2", "other-db"])("the name of the address %s leads back to i
   const names = namesAfter(ROWS);
   expect(names.resolve(web, names.nameOf(web, address) ?? "")).toEqual([address]);
   expect(names.nameOf(blog, address)).toBeNull();
+});
+
+test.for([
+  ["has a template", { hostname: "mq-1" }, [], "mq-1"],
+  ["is a name of its dnsrr service", { hostname: "pool" }, [], "pool"],
+  ["is a name of its service's address", { hostname: "db" }, [], "shop-mq-1"],
+  ["is shared by the replicas", { hostname: "pool" }, ["pool"], "shop-mq-1"],
+  ["is made by orch", { hostname: "mq-4k-0", task: taskId("4k-0") }, [], "shop-mq-1"],
+] as const)("the address of a task whose host name %s has a name that leads back", (row) => {
+  const [, more, others, wanted] = row;
+  const networks = [{ key: "shop_default", aliases: ["pool"] }];
+  const names = namesAfter([
+    web,
+    service("shop.db", "db"),
+    service("shop.mq", "mq", { isDnsrr: true, networks }),
+    task("shop.mq", "mq1", more),
+    ...others.map((hostname) => task("shop.mq", "mq2", { slot: 2, hostname })),
+  ]);
+  expect(names.nameOf(web, "mq1")).toBe(wanted);
+  expect(names.resolve(web, wanted)).toEqual(["mq1"]);
+});
+
+test("a task that replaces another has a name that leads back to it, not to the old one", () => {
+  const next = task("shop.db", "new", { state: "unready", name: "shop_db.1.new" });
+  const names = namesAfter([...ROWS, next]);
+  expect(names.nameOf(web, "new")).toBe("shop_db.1.new");
+  expect(names.resolve(web, "shop_db.1.new")).toEqual(["new"]);
 });
 
 test("an address belongs to the live task, not to a lost one", () => {

@@ -71,11 +71,24 @@ export class Names {
   nameOf(caller: EndpointRow, address: string): string | null {
     if (address === this.#nodeAddress) return OWN_NODE_NAME;
     const task = this.taskAt(address);
-    if (task !== undefined) return sharesNetwork(caller, task) ? replicaName(task, "-") : null;
+    if (task !== undefined)
+      return sharesNetwork(caller, task) ? this.#nameOfTask(caller, task) : null;
     const service = this.#servicesAt
       .get(address)
       .find(({ networks }) => networks.some(({ key }) => caller.networks.includes(key)));
     return service === undefined ? null : `${service.name}.${service.job}`;
+  }
+
+  /**
+   * Hadoop and Kerberos expect the host name of a peer. But programs also check that the name leads
+   * back, which that of a service does not, nor that of a slot during an update.
+   */
+  #nameOfTask(caller: EndpointRow, row: EndpointRow): string {
+    const replica = replicaName(row, "-");
+    // Scripts read the number of a replica from its name, which a host name made by orch lacks.
+    const chosen = row.hostname?.endsWith(`-${row.task}`) === true ? null : row.hostname;
+    const names = [chosen, replica, row.hostname, row.name].flatMap((name) => name ?? []);
+    return names.find((name) => this.resolve(caller, name)?.join() === row.address) ?? replica;
   }
 
   #asService(caller: EndpointRow, name: string): readonly Meaning[] {
