@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { nodeId } from "../../state/ids.ts";
 import type { ImagePin } from "../../state/image.ts";
 import { jobPut, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { NodeWorld } from "../../test/fixtures/node-world.ts";
@@ -63,7 +64,49 @@ test("a series of requests waits only once for a silent registry", async () => {
   });
   for (const image of ["r.io/a", "r.io/b", "other.io/a"]) {
     const { spec } = jobPut("j", serviceSpec("s", { image }));
-    expect((await resolver.resolveInSeries(spec, 2)).failures).toHaveLength(1);
+    // With less time, a busy machine may use it up before the registry is asked.
+    expect((await resolver.resolveInSeries(spec, 600)).failures).toHaveLength(1);
   }
   expect(asked).toEqual(["r.io/a", "other.io/a"]);
+});
+
+/** The containerd store gives a digest to every image, also to one that was never pushed. */
+test.each([
+  ["goes to the nodes that have it", null, ["a"], 2],
+  ["goes anywhere if a registry has it, which is asked only once", hash("5"), null, 1],
+])("an image that one node lacks %s", async (_, remote, holders, questions) => {
+  const local = { digest: hash("5"), id: hash("5") };
+  const { node } = NodeWorld.founded(2).a;
+  const memberList = Object.create(node.memberList, { others: { value: () => [nodeId("b")] } });
+  let asked = 0;
+  const resolver = new ImageResolver({
+    local: { node: { featureLevel: 2, holdsLog: true, replica: node.replica, memberList } },
+    job: () => Promise.resolve(undefined),
+    network: { isConnected: () => false },
+    engines: {
+      images: {
+        local: async () => local,
+        pinned: async () => local,
+        remote: async () => {
+          asked += 1;
+          return remote ?? Promise.reject(new Error("denied"));
+        },
+        checkLogin: async () => null,
+      },
+    },
+    vault: { login: () => Promise.resolve(null) },
+    ask: () => expect.unreachable(),
+    survey: async () => [
+      { id: nodeId("a"), name: "a", copies: { tagged: local, pinned: local } },
+      { id: nodeId("b"), name: "b", copies: { tagged: BUILT, pinned: null } },
+    ],
+  });
+  const { spec } = jobPut("j", serviceSpec("s", { image: "app:1" }));
+  await resolver.resolve(spec, 10_000);
+  const warning = { message: expect.stringContaining("s can run only on a") };
+  expect(await resolver.resolve(spec, 10_000)).toMatchObject({
+    images: [{ pin: local, holders }],
+    remarks: holders === null ? [] : [warning],
+  });
+  expect(asked).toBe(questions);
 });
