@@ -34,3 +34,8 @@ test("pressure ends only well above the limit at which it begins", () => {
   });
   expect(seen).toEqual([false, true, true, true, false, false]);
 });
+
+test("pressure lasts while any of the engine's disks is short", () => {
+  const before = { disk: "engine", lacks: "bytes" } as const;
+  expect(diskPressure([disk({}), disk({ bavail: 2100 })], before, null)).toEqual(before);
+});

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
+import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
@@ -26,10 +26,17 @@ const CONTAINERD = {
 };
 const OTHER = { ...CLASSIC, Id: hash("3"), Config: { Cmd: ["other"] } };
 const PLATFORM = "linux/amd64";
+const INFO = {
+  Name: hostname(),
+  DockerRootDir: "/d",
+  DriverStatus: [["driver-type", "io.containerd.snapshotter.v1"]],
+  Containerd: { Address: "/var/run/docker/containerd/containerd.sock" },
+};
 
 let known: Readonly<Record<string, { readonly Id: string }>> = {};
 let refusal = { status: 404, message: "pull access denied" };
 let images: Images;
+let storage: DockerStorage;
 
 beforeAll(async () => {
   const folder = mkdtempSync(join(tmpdir(), "orch-images-"));
@@ -39,11 +46,13 @@ beforeAll(async () => {
     const all = Object.values(known);
     const body = name === undefined ? all : (known[name] ?? all.find(({ Id }) => Id === name));
     if (method === "POST") answer.writeHead(refusal.status).end(JSON.stringify(refusal));
+    else if (url === "/info") answer.end(JSON.stringify(INFO));
     else answer.writeHead(body === undefined ? 404 : 200).end(JSON.stringify(body ?? {}));
   });
   await once(server.listen(path), "listening");
   const client = connect({ kind: "socket", path });
-  images = new Images(client, new DockerStorage(client, { folder }));
+  storage = new DockerStorage(client, { folder });
+  images = new Images(client, storage);
   return () => {
     server.close();
     rmSync(folder, { recursive: true });
@@ -121,8 +130,11 @@ test.each([
   ["/var/run/containerd/containerd.sock", 'version = 2\nroot = "/data/c"', "/data/c"],
   ["/var/run/docker/containerd/containerd.sock", 'root = "/data/c"', "/d/containerd"],
 ])("the folder of the containerd at %s", (Address, config, expected) => {
-  const DriverStatus = [["driver-type", "io.containerd.snapshotter.v1"]];
-  const info = { Name: "", DockerRootDir: "/d", DriverStatus, Containerd: { Address } };
+  const info = { ...INFO, Containerd: { Address } };
   expect(containerdFolders(info, config)).toEqual([expected]);
   expect(containerdFolders({ ...info, DriverStatus: [] }, config)).toEqual([]);
+});
+
+test("the folders of an engine include that of its containerd", async () => {
+  expect(await storage.folders()).toEqual(["/d", "/d/containerd"]);
 });

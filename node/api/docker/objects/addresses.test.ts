@@ -2,14 +2,22 @@ import { expect, test } from "vitest";
 import { serviceSpec, TestCluster } from "../../../../test/fixtures/cluster.ts";
 import { warningsOf, webFile } from "../../../../test/fixtures/compose.ts";
 import { dockerRequest as send } from "../../../../test/fixtures/docker-api.ts";
-import { ipAddressOf } from "./node-shape.ts";
 
 /* Since Docker 29, a client refuses a whole answer if a field for an address has another text. */
 
-test("a node that advertises a name is a peer with its IP address, or with none", () => {
-  const name = "/dns/one.example/tcp/7400";
-  expect(ipAddressOf({ addresses: [name, "/ip6/fd00::7/tcp/7400"] })).toBe("fd00::7");
-  expect(ipAddressOf({ addresses: [name] })).toBe("");
+const NAME = "/dns/one.example/tcp/7400";
+
+test.each([
+  [[NAME, "/ip6/fd00::7/tcp/7400"], "fd00::7"],
+  [[NAME], ""],
+])("a node that advertises %j is a peer with the address %j", async (addresses, IP) => {
+  const cluster = new TestCluster();
+  cluster.admitWith("a", { addresses });
+  cluster.put("shop", serviceSpec("web"));
+  cluster.settle();
+  const { body } = await send(cluster, "GET /networks/shop_default?verbose=true");
+  expect(body.Peers).toEqual([{ Name: "a", IP }]);
+  expect(body.Services.shop_web.Tasks).toMatchObject([{ Info: { "Host IP": IP } }]);
 });
 
 test("a name server that is no address is warned about, not shown, and kept by an update", async () => {
