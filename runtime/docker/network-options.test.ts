@@ -1,12 +1,7 @@
 import { expect, test } from "vitest";
 import { taskId } from "../../state/ids.ts";
 import { specOf } from "../../test/compliance/engine.ts";
-import {
-  endpointSettings,
-  networkRefused,
-  withEndpoints,
-  withNameServer,
-} from "./network-options.ts";
+import { endpointSettings, networkRefused, withEndpoints } from "./network-options.ts";
 import { refusal } from "./spec.ts";
 
 const spec = specOf({ image: "a", commands: { forever: [] } }, taskId("1-0"));
@@ -23,23 +18,6 @@ test.each([
 test("a container has the names that Docker Compose and Swarm give it", () => {
   const db = { ...spec, job: "shop", service: "db", slot: "shop.db.2" };
   expect(endpointSettings(db, { name: "default" }).Aliases).toEqual(["db", "shop_db", "shop-db-2"]);
-});
-
-test.for([
-  [undefined, { "net.ipv4.ip_nonlocal_bind": "1" }],
-  [{ "net.core.somaxconn": "9" }, { "net.ipv4.ip_nonlocal_bind": "1", "net.core.somaxconn": "9" }],
-  [{ "net.ipv4.ip_nonlocal_bind": "0" }, { "net.ipv4.ip_nonlocal_bind": "0" }],
-])("a server may bind to all addresses of its name, unless its sysctls %j forbid it", (row) => {
-  const [Sysctls, wanted] = row;
-  const attachment = { network: "n", nameServer: "10.193.0.2", resolvConf: "/r" };
-  for (const hasEngineNetworks of [false, true]) {
-    const { HostConfig } = withNameServer(
-      { HostConfig: { Sysctls } },
-      attachment,
-      hasEngineNetworks,
-    );
-    expect(HostConfig?.Sysctls).toEqual(wanted);
-  }
 });
 
 test("any other refusal has the engine's own words", () => {

@@ -93,9 +93,6 @@ export function overlayEndpoint(address: string, macAddress?: string): EndpointS
  * Makes a container use the name server of the overlay. It bypasses the engine's own resolver,
  * which since Docker 25 answers with the `hostname` of any container on the bridge, even one of
  * another job. Only a container with `hasEngineNetworks` needs that resolver.
- *
- * This server answers a task's own name with all replicas, and nginx binds to each address of a
- * name. So the container may bind to addresses that it does not have. Such a socket gets nothing.
  */
 export function withNameServer(
   options: ContainerCreateOptions,
@@ -109,9 +106,7 @@ export function withNameServer(
     Binds.some((bind) => bind.split(":")[1] === Target);
   const file = { Type: "bind", Source: resolvConf, Target, ReadOnly: ReadonlyRootfs } as const;
   const all = hasOwn || hasEngineNetworks ? Mounts : [...Mounts, file];
-  const Sysctls = { "net.ipv4.ip_nonlocal_bind": "1", ...options.HostConfig?.Sysctls };
-  const HostConfig = { ...options.HostConfig, Dns: [nameServer], Mounts: all, Sysctls };
-  return { ...options, HostConfig };
+  return { ...options, HostConfig: { ...options.HostConfig, Dns: [nameServer], Mounts: all } };
 }
 
 /** Adds endpoints to the options with which a container is created. */
