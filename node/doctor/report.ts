@@ -1,18 +1,12 @@
 import { styleText } from "node:util";
 import { plain, plainJson } from "../../lib/plain.ts";
-import { listInWords } from "../../lib/words.ts";
+import { someInWords } from "../../lib/words.ts";
 import type { DoctorView, FindingView } from "../core/views/doctor-types.ts";
 
 /* Shows the findings of `orch doctor`. Both the CLI and the node's program use it. */
 
-const MAX_NAMES = 4;
 /** More than fit on a screen would scroll the first problems away. */
 const MAX_SHOWN = 20;
-
-export function someNames(names: readonly string[]): string {
-  if (names.length <= MAX_NAMES) return listInWords(names);
-  return listInWords([...names.slice(0, MAX_NAMES - 1), `${names.length - MAX_NAMES + 1} more`]);
-}
 
 /** Prints the report to stdout, and sets the exit code. `quiet` prints the nodes with problems. */
 export function printReport(
@@ -34,7 +28,7 @@ export function reportLines({ scope, checked, findings }: DoctorView): string[] 
     ...Map.groupBy(findings, ({ node: _node, ...rest }) => JSON.stringify(rest)).values(),
   ];
   const lines = groups.slice(0, MAX_SHOWN).flatMap((group) => {
-    const place = scope === "machine" ? "" : ` on ${someNames(group.map(({ node }) => node))}`;
+    const place = scope === "machine" ? "" : ` on ${someInWords(group.map(({ node }) => node))}`;
     return group.slice(0, 1).flatMap((finding) => findingLines(finding, place));
   });
   if (groups.length > MAX_SHOWN) lines.push(`--json shows ${groups.length - MAX_SHOWN} more.`);

@@ -63,7 +63,7 @@ test("in 300 nodes, each is tried by 8, and one machine's fault is one finding",
     new Set([8]),
   );
   expect(judgeCluster(visits)).toMatchObject([
-    { node: "n5", severity: "problem", message: expect.stringContaining("and 5 more cannot") },
+    { node: "n5", severity: "problem", message: expect.stringContaining("and 3 more cannot") },
     { node: "n100", severity: "problem", message: expect.stringContaining("UDP port 7400") },
     { node: "n200", fix: "ip link set dev of-n200 mtu 1400" },
   ]);
@@ -79,9 +79,9 @@ test("nodes that hang end with the time limit, and the report stays short", asyn
   );
   const lines = reportLines(doctorView("cluster", ["n0"], judgeCluster(visits)));
   expect(lines).toEqual([
-    "Problem on n100, n101, n102 and 197 more (node): The time was up before the node had answered",
+    "Problem on n100, n101, n102, n103, n104 and 195 more (node): The time was up before the node had answered",
     "  Run:  orch doctor --timeout 5m",
-    "Note on n0, n1, n2 and 97 more (kernel): Slow",
+    "Note on n0, n1, n2, n3, n4 and 95 more (kernel): Slow",
     "Checked 1 node: 1 problem.",
   ]);
 });

@@ -1,3 +1,4 @@
+import { someInWords } from "../../lib/words.ts";
 import { describePressure } from "../../state/disk-pressure.ts";
 import type { Finding } from "../api/doctor-schemas.ts";
 import type { FindingView } from "../core/views/doctor-types.ts";
@@ -5,7 +6,6 @@ import type { NodeView } from "../core/views/types.ts";
 import { hostOf } from "../overlay/tunnel/paths.ts";
 import type { Checkup, Path } from "./checkup.ts";
 import { note, problem, shellWord } from "./finding.ts";
-import { someNames } from "./report.ts";
 import type { Visit } from "./visits.ts";
 
 /* Compares what the nodes have found, and decides which machine must be mended. No I/O. */
@@ -109,7 +109,7 @@ function judgePort(visit: Visit, inbound: readonly Tried[]): Finding[] {
   const barriers = barriersOf(visit, "tcp");
   // The node itself has reported a sure barrier.
   if (first === undefined || barriers.some(({ isSure }) => isSure)) return [];
-  const who = someNames(failed.map(({ from }) => from.node.name));
+  const who = someInWords(failed.map(({ from }) => from.node.name));
   const message = `${who} cannot connect to TCP ${first.address} (${first.failure})`;
   const [barrier] = barriers;
   if (!visit.node.holdsLog && failed.every(({ mayBeBehindNat }) => mayBeBehindNat))
@@ -145,7 +145,9 @@ function blame(paths: readonly Tried[], bonus: (end: Visit) => number): Map<Visi
 }
 
 function othersOf(end: Visit, paths: readonly Tried[]): string {
-  return someNames([...new Set(paths.map(({ from, to }) => (from === end ? to : from).node.name))]);
+  return someInWords([
+    ...new Set(paths.map(({ from, to }) => (from === end ? to : from).node.name)),
+  ]);
 }
 
 function portOf(end: Visit): number | null {
@@ -175,7 +177,8 @@ function judgeTunnels(tried: readonly Tried[]): FindingView[] {
           end,
           note("ports", message, barrier?.fix ?? null, "This is normal between nodes behind NAT."),
         );
-      const hint = "Allow the port in both directions, in the firewall of your provider or router.";
+      const hint =
+        "Allow the port in both directions, in the firewall of your provider or router. If you have just done so, check again in a minute.";
       return on(end, problem("ports", message, barrier?.fix ?? null, barrier?.hint ?? hint));
     },
   );

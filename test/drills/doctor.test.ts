@@ -161,6 +161,9 @@ describe("in a cluster", () => {
       node: "m3",
       message: expect.stringContaining("UDP port 7400"),
     });
+    // A report of the cut lasts a few seconds. After the repair, it would reach the next test.
+    for (const machine of machines.all)
+      await expect.poll(() => machine.log("node")).toContain("gets no answer on UDP");
     await mend(finding);
   });
 

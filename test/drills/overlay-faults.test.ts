@@ -114,9 +114,10 @@ test("after kill -9 of orch, no request and no lookup fails", async () => {
 });
 
 test("a firewall that drops the tunnel's port is reported by name", async () => {
-  const rule = "INPUT -i eth0 -p udp --dport 7400 -j DROP";
+  // The table `inet` also closes the way over IPv6.
+  const chain = "chain input { type filter hook input priority 0; udp dport 7400 drop; }";
   const before = one.log("node").length;
-  await two.sh(`iptables -I ${rule}`);
+  await two.sh(`nft 'table inet closed { ${chain}; }'`);
   try {
     await expect
       .poll(() => one.log("node").slice(before), { timeout: 15_000 })
@@ -125,7 +126,7 @@ test("a firewall that drops the tunnel's port is reported by name", async () => 
     expect(stdout + stderr).toMatch(/UDP.*7400/);
     expect(code).toBe(1);
   } finally {
-    await two.sh(`iptables -D ${rule}`);
+    await two.sh("nft delete table inet closed");
   }
 });
 
