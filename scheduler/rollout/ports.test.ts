@@ -3,6 +3,7 @@ import { present } from "../../lib/assert.ts";
 import { messageText } from "../../node/core/views/reason.ts";
 import { rolloutField } from "../../node/core/views/rollout.ts";
 import { assignmentChange } from "../../runtime/worker/assignment.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
 import { serviceSpec } from "../../test/fixtures/cluster.ts";
 import { clusterAtLevel } from "../../test/fixtures/node-names.ts";
 import { PORT_WAIT_MS } from "./ports.ts";
@@ -10,6 +11,7 @@ import { PROGRESS_DEADLINE_MS } from "./trial.ts";
 
 const PUBLISHED = [{ container: 80, host: null, protocol: "tcp" }] as const;
 
+const to = (container: number) => [{ container, host: 8015, protocol: "tcp" }] as const;
 const slow = (ranMs: number) => (ranMs < 40_000 ? [9100] : [80, 9100]);
 
 interface Case {
@@ -19,18 +21,27 @@ interface Case {
   readonly next: (ranMs: number) => number[] | null;
   readonly isPublished?: boolean;
   readonly level?: number;
+  /** The ports of the old and of the new version, if they differ. */
+  readonly published?: readonly [ServiceSpec["ports"], ServiceSpec["ports"]];
   /** The number of replicas in the new version. */
   readonly replicas?: number;
 }
 
 /** Updates two replicas. The workers probe only the tasks whose assignments ask for it. */
-function update({ order, old, next, isPublished = false, level = 2, replicas = 2 }: Case) {
+function update({ order, old, next, isPublished, published, level = 2, replicas = 2 }: Case) {
   const cluster = clusterAtLevel(level, "a", "b");
-  const base = { replicas: 2, ports: isPublished ? [...PUBLISHED] : [], update: { order } };
+  const base = {
+    replicas: 2,
+    ports: published?.[0] ?? (isPublished ? [...PUBLISHED] : []),
+    update: { order },
+  };
   cluster.put("j", serviceSpec("web", { ...base, image: "v1" }));
   cluster.settle();
   const beganMs = cluster.now;
-  cluster.put("j", serviceSpec("web", { ...base, replicas, image: "v2" }));
+  cluster.put(
+    "j",
+    serviceSpec("web", { ...base, replicas, image: "v2", ports: published?.[1] ?? base.ports }),
+  );
   const { state } = cluster;
   const job = () => present(state.jobs.get("j"), "the job exists");
   const messages = new Set<string>();
@@ -83,8 +94,17 @@ describe.each(["start-first", "stop-first"] as const)(
     test("fails if it never listens on a published port", () => {
       const outcome = update({ order, old: [80], next: () => [8080], isPublished: true });
       expect(outcome.images).toEqual(["v1", "v1"]);
-      expect(outcome.failure).toContain("it does not listen on port 80, as the old task did");
+      expect(outcome.failure).toContain("it does not listen on port 80");
       expect(outcome.tookS).toBeGreaterThanOrEqual(PROGRESS_DEADLINE_MS / 1_000);
+    });
+
+    test.each([
+      { what: "a port that does not listen", old: [80], next: [80], images: ["v1", "v1"] },
+      { what: "the server's new port", old: [80], next: [8080], images: ["v2", "v2"] },
+      { what: "nothing, as before", old: [], next: [], images: ["v2", "v2"] },
+    ])("is judged by its published port, which now leads to $what", ({ old, next, images }) => {
+      const published = [to(80), to(8080)] as const;
+      expect(update({ order, old, next: () => next, published }).images).toEqual(images);
     });
 
     test("waits only once for a port that its version has dropped", () => {

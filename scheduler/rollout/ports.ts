@@ -22,9 +22,12 @@ export function portWait(task: Task, slot: readonly Task[], proven?: Task): Port
   const { trial, healthy, listens = [], startedAtMs } = task;
   if (trial === undefined || healthy !== null || listens === null || startedAtMs === null)
     return null;
-  const old = slot.findLast((each) => each.trial === undefined)?.listens ?? [];
+  const before = slot.findLast((each) => each.trial === undefined);
+  const old = before?.listens ?? [];
   const missing = old.filter((port) => !listens.includes(port));
-  const declared = missing.find((port) => isDeclared(task, port));
+  const declared =
+    missing.find((port) => isDeclared(task, port)) ??
+    servedPorts(task, before).find((port) => !listens.includes(port));
   if (declared !== undefined) return { port: declared, untilMs: Infinity };
   const isNeeded = (port: number): boolean =>
     port < FIRST_RANDOM_PORT && (proven === undefined || proven.listens?.includes(port) === true);
@@ -38,6 +41,20 @@ export function portWait(task: Task, slot: readonly Task[], proven?: Task): Port
 /** Whether a task passed only after the whole wait. One that passed earlier may open more ports. */
 export function hasWaitedOut({ startedAtMs, promotedAtMs = 0 }: Task): boolean {
   return startedAtMs !== null && promotedAtMs >= startedAtMs + PORT_WAIT_MS;
+}
+
+/** The ports of `task` behind the published ports that `before` has answered. */
+function servedPorts({ spec }: Task, before: Task | undefined): readonly number[] {
+  const answered = new Set(
+    before?.spec.ports
+      .filter(
+        ({ container, protocol }) => protocol === "tcp" && before.listens?.includes(container),
+      )
+      .flatMap(({ host }) => host ?? []),
+  );
+  return spec.ports
+    .filter(({ host, protocol }) => protocol === "tcp" && host !== null && answered.has(host))
+    .map(({ container }) => container);
 }
 
 function isDeclared({ spec }: Task, port: number): boolean {
