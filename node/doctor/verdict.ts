@@ -178,7 +178,7 @@ function judgeTunnels(tried: readonly Tried[]): FindingView[] {
           note("ports", message, barrier?.fix ?? null, "This is normal between nodes behind NAT."),
         );
       const hint =
-        "Allow the port in both directions, in the firewall of your provider or router. If you have just done so, check again in a minute.";
+        "Allow the port in both directions: in the machine's rules for outgoing packets, and in the firewall of your provider or router. If you have just done so, check again in a minute.";
       return on(end, problem("ports", message, barrier?.fix ?? null, barrier?.hint ?? hint));
     },
   );
