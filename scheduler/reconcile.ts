@@ -2,7 +2,7 @@ import { unreachable } from "../lib/assert.ts";
 import type { Millis } from "../lib/millis.ts";
 import { isPassedCheck } from "../state/check-task.ts";
 import { type Job, retryVersion } from "../state/job.ts";
-import { homeOf, isAway as hasLeft } from "../state/maintenance.ts";
+import { homeOf, isAway as hasLeft, outlivesNode } from "../state/maintenance.ts";
 import type { Reason } from "../state/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { firstSlots, type SlotSet, surplusReason } from "./slots.ts";
@@ -110,6 +110,7 @@ export function reconcile(
     const check = tasks.findLast((task) => isNeededCheck(job, task, newest));
     collectHistory(diff, check ? tasks.filter((task) => task !== check) : tasks, NEEDED_MS, now);
     diff.isReplacing ||= (newest.moving ?? newest.trial) !== undefined || tasks.some(isSuccessor);
+    if (outlivesNode(tasks)) continue;
     if (isTerminal(newest.state)) settleEnded(diff, fresh, tasks, newest, desired);
     else if (newest.desired === "stopped") continue;
     else if (newest.state === "pending") waitOn(diff, newest, version, job);

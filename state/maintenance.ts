@@ -1,5 +1,6 @@
 import type { NodeId } from "./ids.ts";
 import type { NodeFacts, NodeRecord } from "./node-record.ts";
+import { isSuccessor, isUp } from "./rollout.ts";
 import { primariesOf } from "./sidecar.ts";
 import type { JobSpec, ServiceSpec } from "./spec.ts";
 import { isTerminal, type Task } from "./task.ts";
@@ -68,6 +69,13 @@ export function withoutDeadline(node: NodeRecord): NodeRecord {
 /** Whether the task is on trial on another node than the one that its slot has left for it. */
 export function isAway({ movedFrom, node, trial }: Task): boolean {
   return movedFrom !== undefined && node !== null && node !== movedFrom && trial !== undefined;
+}
+
+/** Whether the slot's task was lost while it moved, and its successor runs. That move goes on. */
+export function outlivesNode(slot: readonly Task[]): boolean {
+  const current = slot.at(-1);
+  if (current?.state !== "lost" || current.moving === undefined) return false;
+  return slot.some((task) => isSuccessor(task) && isUp(task) && task.previous === current.id);
 }
 
 /** Returns the node on which the slot's next task belongs, because a move from there has failed. */

@@ -25,7 +25,8 @@ export async function nodeDrain(
   const { node, name } = before;
   const path = pathOf("nodes", node, "/drain");
   const written = await client.write<WriteView>("POST", path, { force });
-  noteLeftBehind(before);
+  const leaving = before.tasks.filter(({ step }) => force || step !== "stays");
+  noteLeftBehind({ ...before, tasks: leaving });
   if (force && !json && !quiet) {
     for (const { slot, step, message } of before.tasks)
       if (step === "stays") note(`${slot} stops: ${message}`);
@@ -41,8 +42,12 @@ export async function nodeDrain(
     `The drain goes on. ${undo} cancels it.`,
   );
   const verdict = drainVerdict(view);
-  if (verdict.kind === "done")
+  if (verdict.kind === "done") {
+    const { status } = await client.get<NodeView>(pathOf("nodes", node));
+    if (status === "down")
+      note(`Warning: ${name} is down. Containers that still run there stop when it is back.`);
     return report(context, view, node, `Node ${name} is empty. ${undo} lets it take tasks again.`);
+  }
   if (verdict.kind === "failed") throw notDrained(context, view, verdict.tasks);
   const hint = "`orch events` shows when. Tasks that have moved stay on their new nodes.";
   throw new OrchError(fault("conflict", `The drain of ${name} was cancelled`, hint, { node }));

@@ -20,7 +20,8 @@ export interface Departure {
 export function departures(state: ClusterState, node: NodeRecord): readonly Departure[] {
   const found = new Map<Task, Departure>();
   for (const left of state.tasksOfNode(node.id)) {
-    const isReplaced = left.hasTurn === true || left.mustRestart === true;
+    const wasMoving = left.state === "lost" && left.moving !== undefined;
+    const isReplaced = left.hasTurn === true || left.mustRestart === true || wasMoving;
     if (!isReplaced || !isTerminal(left.state) || !isWanted(state, left)) continue;
     const slot = state.tasksOfSlot(left.job, left.service, left.slot);
     const current = slot.at(-1) ?? left;

@@ -152,6 +152,50 @@ it.each(["refused", "dies", "sick"])("a move in a paused rollout returns: %s", (
   expect(cluster.live("j").filter(counts)).toMatchObject([{ spec: { image: "v1" } }]);
 });
 
+function lost(trouble: string): RollingCluster {
+  const cluster = troubled({}, trouble);
+  setAvailability(cluster, "a", "draining");
+  cluster.run(2);
+  cluster.liveness("a", "down");
+  cluster.run(1);
+  return cluster;
+}
+
+describe("a node that is lost during its drain", () => {
+  it("is empty only when the replacement that had begun has passed", () => {
+    const cluster = lost("v1");
+    const { ids } = cluster;
+    expect(cluster.live("j")).toMatchObject([{ trial: "beside" }]);
+    expect(drainVerdict(drainView(cluster.state, nodeA(cluster))).kind).toBe("waiting");
+    expect(drain(cluster)).toEqual({ kind: "done" });
+    expect([cluster.ids, cluster.live("j").every(counts)]).toEqual([ids, true]);
+  });
+
+  it.each(["dies", "pulling", "sick"])("gets another task if that replacement %s", (trouble) => {
+    const cluster = lost(trouble);
+    cluster.run(2);
+    expect(cluster.task("j", "web", 1).node).not.toBe(idOf("a"));
+    cluster.troubles.clear();
+    cluster.apply({ kind: "task-restart", task: cluster.task("j", "web", 1).id });
+    cluster.run(10);
+    expect(cluster.live("j").map(counts)).toEqual([true]);
+  });
+
+  it("does not take its task back from a replacement that runs", () => {
+    const cluster = lost("v1");
+    const old = cluster.state.tasksOfNode(idOf("a")).map(({ id }) => id);
+    cluster.run(10);
+    const { ids } = cluster;
+    cluster.liveness("a", "ready", old);
+    expect(
+      cluster
+        .live("j")
+        .filter(isUp)
+        .map(({ id }) => id),
+    ).toEqual(ids);
+  });
+});
+
 it("a task that cannot move restarts on its drained node", () => {
   const cluster = troubled({}, "missing");
   drain(cluster);

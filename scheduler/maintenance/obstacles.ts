@@ -1,14 +1,17 @@
 import type { ClusterState } from "../../state/cluster.ts";
+import { pathMounts } from "../../state/host-paths.ts";
 import type { Job } from "../../state/job.ts";
 import { PRIMARY_SLOT, primariesOf } from "../../state/sidecar.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
 import { pathName } from "../../state/volume.ts";
+import { NO_FAILED_NODES } from "../failed-nodes.ts";
 import { NodeChoice } from "../placement/choice.ts";
 import { DataPlaces } from "../placement/data-places.ts";
-import type { NoNodeFits } from "../placement/filter.ts";
+import { isEligible, type NoNodeFits } from "../placement/filter.ts";
 import type { NodePool } from "../placement/node-pool.ts";
 import { overlapsOf } from "../placement/path-groups.ts";
+import { PathHomes } from "../placement/path-homes.ts";
 
 /** What binds a task to its node, whatever room the other nodes have. */
 type Bond =
@@ -17,19 +20,27 @@ type Bond =
   | { readonly code: "group" }
   | { readonly code: "primary"; readonly service: string };
 
-export type Obstacle = Bond | NoNodeFits;
+/** The nodes that have room lack these paths, or the services that use them too. */
+interface Files {
+  readonly code: "files";
+  readonly paths: readonly string[];
+}
+
+export type Obstacle = Bond | Files | NoNodeFits;
 
 /** Finds out why tasks cannot move to another node. It reserves nothing. */
 export class Obstacles {
   readonly #state: ClusterState;
   readonly #pool: () => NodePool;
   readonly #data: DataPlaces;
+  readonly #homes: PathHomes;
   readonly #choices = new Map<ServiceSpec, NodeChoice>();
 
   constructor(state: ClusterState, pool: () => NodePool) {
     this.#state = state;
     this.#pool = pool;
     this.#data = new DataPlaces(state);
+    this.#homes = new PathHomes(state, this.#data);
   }
 
   /** Returns why the task cannot move now, or null if it can. */
@@ -38,7 +49,7 @@ export class Obstacles {
     const bond = this.bondOf(job, task);
     if (bond !== null) return bond;
     const [service] = primariesOf(task.spec.options);
-    if (service === undefined) return this.#lackOfRoom(task);
+    if (service === undefined) return this.#lackOfRoom(task) ?? this.#lackOfFiles(job, task);
     const primary = this.#state.tasksOfSlot(job.name, service, PRIMARY_SLOT).at(-1);
     if (primary?.node !== task.node || primary.desired === "stopped") return null;
     const stays = isTerminal(primary.state) || this.#lackOfRoom(primary) !== null;
@@ -60,6 +71,20 @@ export class Obstacles {
     return overlapsOf(job, spec)
       .map(({ written }) => pathName(job.name, written))
       .find((name) => this.#data.hasData(node, name));
+  }
+
+  /** Call this after `#lackOfRoom`. The placer keeps such a task on its node for the same reason. */
+  #lackOfFiles(job: Job, { spec, slot, node }: Task): Files | null {
+    const [home, choice] = [this.#homes.of(job, spec), this.#choices.get(spec)];
+    if (home === null || choice === undefined) return null;
+    const possible = this.#pool().drafts.filter((draft) =>
+      draft.record.id === node
+        ? isEligible(draft.record, spec)
+        : choice.exclusionOf(draft) === null,
+    );
+    const best = home.best(slot, possible, NO_FAILED_NODES);
+    const stays = best?.every(({ record }) => record.id === node) === true;
+    return stays ? { code: "files", paths: pathMounts(spec).map(({ path }) => path) } : null;
   }
 
   #lackOfRoom({ job, service, spec, node }: Task): NoNodeFits | null {

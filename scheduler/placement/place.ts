@@ -14,6 +14,7 @@ import { type DataPlace, DataPlaces, type ServiceData } from "./data-places.ts";
 import { isGlobal, slotOfNode } from "../../state/slots.ts";
 import { type FailedNodes, NO_FAILED_NODES } from "../failed-nodes.ts";
 import { BEST, NodeChoice, type Placement, type Rating, SPARE } from "./choice.ts";
+import { isEligible } from "./filter.ts";
 import { apart, chooseFound, type FoundVolume } from "./found-data.ts";
 import type { NodeDraft } from "./node-draft.ts";
 import type { NodePool } from "./node-pool.ts";
@@ -362,7 +363,7 @@ export class ServicePlacer {
   #nearFiles(slot: number, failed: FailedNodes, from: NodeId | null): readonly NodeDraft[] | null {
     if (this.#home === null) return null;
     const isPossible = (draft: NodeDraft): boolean =>
-      draft.record.id === from ||
+      (draft.record.id === from && isEligible(draft.record, this.#service)) ||
       (this.#choice.exclusionOf(draft) === null && this.#data?.isTakenOn(draft.record.id) !== true);
     return this.#home.best(slot, this.#drafts.filter(isPossible), failed);
   }

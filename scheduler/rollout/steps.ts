@@ -3,7 +3,7 @@ import { isWorking, passedCheck } from "../../state/check-task.ts";
 import type { PlanAction } from "../../state/command.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
-import { isAway } from "../../state/maintenance.ts";
+import { isAway, outlivesNode } from "../../state/maintenance.ts";
 import {
   counts,
   hasOldVersion,
@@ -172,7 +172,7 @@ class Replacements {
     const wait = failure === null && isUp(task) ? portWait(task, tasks) : null;
     if (wait?.untilMs !== Infinity || !this.#isDue(deadlineOf(task, this.#terms))) return failure;
     const hint = task.trial === "beside" ? "; if it waits for that task, use stop-first" : "";
-    const detail = `it does not listen on port ${wait.port}, as the old task did${hint}`;
+    const detail = `it does not listen on port ${wait.port}, so it cannot serve what the old task did${hint}`;
     return { slot: task.slot, cause: "deadline", detail };
   }
 
@@ -190,11 +190,11 @@ class Replacements {
       this.#promote(current, slot);
     if (successor === undefined) return;
     const isUpdate = this.#needsUpdate(slot);
-    const isMove = current.moving !== undefined && isLive(current);
+    const isMove = current.moving !== undefined && (isLive(current) || outlivesNode(slot.tasks));
     const isWanted = isUpdate
       ? !isOutdated(job, successor)
       : isMove && isOutdated(job, successor) === isOutdated(job, current);
-    if (isWanted && !isUpdate && this.#failsMove(successor, slot)) return;
+    if (isWanted && !isUpdate && isLive(current) && this.#failsMove(successor, slot)) return;
     if (isWanted && this.#failureOf(successor, slot) === null) this.#promote(successor, slot);
     else if (isLive(successor))
       add({ kind: "stop", task: successor.id, reason: { code: "trial-ended" } });

@@ -7,7 +7,7 @@ import { areFree, asksOf } from "../devices.ts";
 import { stopTask } from "./jobs.ts";
 import { hasRoom, mayRun } from "./plan.ts";
 import { dataElsewhere } from "./volumes.ts";
-import { isOutdated } from "../rollout.ts";
+import { counts, isOutdated } from "../rollout.ts";
 
 /**
  * Called when a node that was declared down returns and its worker reports lost tasks as still
@@ -114,6 +114,9 @@ function refusalReason(tables: Tables, task: Task): string | null {
     if (placed !== undefined && placed.node !== null) return `${placed.id} has taken its place`;
   } else if (active !== undefined) {
     if (!isLater(active, task)) return `the slot's older task ${active.id} is running`;
+    const hasMoved =
+      tables.cluster.featureLevel >= 2 && task.moving !== undefined && counts(active);
+    if (hasMoved) return `it has moved, and ${active.id} runs`;
   } else if (last !== undefined && last !== task && !isUnreplaced(last)) {
     return `${last.id}, which took its place, is ${last.state}`;
   }

@@ -3,6 +3,7 @@ import { present } from "../../../lib/assert.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { idOf, jobPut, serviceSpec, type TestCluster } from "../../../test/fixtures/cluster.ts";
 import { bind, clusterAt } from "../../../test/fixtures/host-paths.ts";
+import { setAvailability } from "../../../test/fixtures/maintenance.ts";
 import { drainView } from "./maintenance.ts";
 
 const ANONYMOUS = { kind: "anonymous", target: "/cache", readOnly: false } as const;
@@ -29,6 +30,26 @@ test.each([
   [[ANONYMOUS, bind("/srv/db")], true, []],
 ])("a drain says what a task with the volumes %j leaves behind", (volumes, hasVolumes, data) => {
   expect(left(running({ volumes }, hasVolumes))?.flatMap((each) => each.data) ?? []).toEqual(data);
+});
+
+test("a task whose files no other node has stays in a drain, and the drain says why", () => {
+  const cluster = running({ volumes: [bind("/srv/site:ro")] }, false);
+  setAvailability(cluster, "a", "draining");
+  cluster.settle();
+  expect(drainView(cluster.state, present(cluster.state.nodes.get(NODE), "a")).tasks).toMatchObject(
+    [{ step: "stays", message: expect.stringContaining("/srv/site") }],
+  );
+  setAvailability(cluster, "a", "forced");
+  cluster.settle();
+  expect(cluster.task("shop", "cache", 1).node).toBe(idOf("b"));
+});
+
+test("a task leaves its files if its constraints no longer hold", () => {
+  const constraints = [{ attribute: "node.labels.old", operator: "!=", value: "yes" }] as const;
+  const cluster = running({ constraints, volumes: [bind("/srv/site:ro")] }, false);
+  cluster.apply({ kind: "node-labels", node: NODE, labels: { old: "yes" }, datacenter: null });
+  cluster.settle();
+  expect(cluster.task("shop", "cache", 1).node).toBe(idOf("b"));
 });
 
 test("a move after a change of labels has an event, and is listed even when it is over", () => {

@@ -1,5 +1,6 @@
 import { present } from "../../../lib/assert.ts";
 import type { Millis } from "../../../lib/millis.ts";
+import { someInWords } from "../../../lib/words.ts";
 import { isWanted } from "../../../scheduler/maintenance/departures.ts";
 import { type Obstacle, Obstacles } from "../../../scheduler/maintenance/obstacles.ts";
 import { planRebalance } from "../../../scheduler/maintenance/rebalance.ts";
@@ -58,6 +59,8 @@ function mayReturn(state: ClusterState, node: NodeRecord, task: Task): boolean {
 
 function obstacleText(state: ClusterState, node: NodeRecord, obstacle: Obstacle): string {
   if (obstacle.code === "data") return `its volume ${obstacle.volume} is on ${node.name}`;
+  if (obstacle.code === "files")
+    return `no other node has ${someInWords(obstacle.paths) || "its files"}; if you have copied the files, run the job again`;
   if (obstacle.code === "group")
     return "it can move only together with the services that share its network or containers";
   if (obstacle.code === "primary")
