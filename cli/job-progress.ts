@@ -141,6 +141,31 @@ function keepsEnding({ state, attempts, exitCode, pause }: TaskView): boolean {
   return attempts >= MAX_FAILURES && !wasOnlyInterrupted;
 }
 
+/** A task that has run for this long counts as running, however long its last run was. */
+const PROVEN_MS = 30_000;
+
+/**
+ * Returns a line for each task of this version that was started again, and has not yet outlasted
+ * its last run by half. `firstStarts` has the first start of a task if it was seen; otherwise
+ * that run may have begun when the task was created. `nowMs` is the cluster's date.
+ */
+export function unproven(
+  job: JobView,
+  tasks: readonly TaskView[],
+  firstStarts: ReadonlyMap<string, string>,
+  nowMs: number,
+): readonly string[] {
+  return tasks.flatMap(({ id, slot, version, attempts, exitCode, createdAt, startedAt }) => {
+    if (attempts < 2 || exitCode === null || startedAt === null || version !== job.version)
+      return [];
+    const startMs = Date.parse(startedAt);
+    const lastRunMs = startMs - Date.parse(firstStarts.get(id) ?? createdAt);
+    return nowMs - startMs >= Math.min(1.5 * lastRunMs, PROVEN_MS)
+      ? []
+      : `${slot} has ended before (exit ${exitCode}), and has not run for long enough yet`;
+  });
+}
+
 /** Whether the task waits for a service that will not be ready by itself. */
 function isBlocked({ reason }: TaskView): boolean {
   return reason?.code === "waits-for" && reason.trouble !== "";

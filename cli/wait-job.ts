@@ -4,9 +4,11 @@ import { isOver, stateWord } from "./boundary.ts";
 import { ChangeWatch } from "./change-watch.ts";
 import { pathOf } from "./client.ts";
 import type { Client } from "./client.ts";
-import { assess, changeLines, onlySlot } from "./job-progress.ts";
+import { assess, changeLines, onlySlot, unproven } from "./job-progress.ts";
 import type { Assessment } from "./job-progress.ts";
 import { note } from "./output.ts";
+import { PortWatch } from "./port-watch.ts";
+import { requireNotReplaced } from "./replaced.ts";
 import { startSpinner } from "./spinner.ts";
 import type { Spinner } from "./spinner.ts";
 import { rolloutError, rolloutProgress, timeoutHint } from "./rollout.ts";
@@ -21,6 +23,10 @@ export interface WaitOptions {
   readonly name: string;
   /** The version that the command has made. Absent means the one that the job has now. */
   readonly version?: number | null;
+  /** Whether the command has changed the job. If so, no later version may undo that. */
+  readonly changed?: boolean;
+  /** What was known about the ports before the command. */
+  readonly ports?: PortWatch;
   /** The tasks of one slot. If set, only the later tasks of that slot count. */
   readonly earlier?: readonly TaskView[];
   readonly timeoutMs: number;
@@ -45,14 +51,18 @@ const SETTLE_MS = 1_000;
 /**
  * Waits until all tasks of a submitted job are running and nothing has changed for a moment. Reads
  * the job at the start, after each event about it, every few seconds, and when the time is up.
- * Throws OrchError `cannot-place` if the job cannot run, or is not running in time, and
- * `rollout-failed` if its update is paused or was rolled back.
+ * Throws OrchError `cannot-place` if the job cannot run, or is not running in time,
+ * `rollout-failed` if its update is paused or was rolled back, and `conflict` if a later version
+ * has replaced the change.
  */
 export async function waitForJob(client: Client, options: WaitOptions): Promise<JobSnapshot> {
-  const { name, timeoutMs, signal } = options;
+  const { name, timeoutMs, signal, ports = new PortWatch() } = options;
   let { version } = options;
   let deadlineMs = performance.now() + timeoutMs;
   let updated = 0;
+  let compared = version;
+  let doubts: readonly string[] = [];
+  const firstStarts = new Map<string, string>();
   const report = startReport(name, options.progress);
   let scheduled: readonly (string | null)[] = [];
   const changes = new ChangeWatch(client, {
@@ -66,9 +76,14 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
       const [job, tasks] = options.earlier ? onlySlot(...whole, options.earlier) : whole;
       scheduled = job.services.flatMap((each) => (each.schedule ? each.name : []));
       const assessment = assess(job, tasks);
-      report.look(tasks, assessment, rolloutProgress(job));
+      report.look(tasks, assessment, [...rolloutProgress(job), ...doubts]);
       const error = rolloutError(job, (version ??= job.version));
       if (error !== null) throw error;
+      if (options.changed === true && job.version !== compared)
+        await requireNotReplaced(client, job, version);
+      compared = job.version;
+      for (const { id, attempts, startedAt } of tasks)
+        if (attempts === 1 && startedAt !== null) firstStarts.set(id, startedAt);
       const before = updated;
       updated = job.services.reduce((sum, { rollout }) => sum + (rollout?.updated ?? 0), 0);
       if (options.isPatient === true && updated !== before)
@@ -78,9 +93,19 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
       if (isTimeUp && !isRunning) throw tooLate(job, timeoutMs, tasks);
       const leftMs = Math.max(0, deadlineMs - performance.now());
       const hasChanged = await changes.next(isRunning ? SETTLE_MS : leftMs);
-      if (isRunning && !hasChanged)
-        return { job, tasks: tasks.filter((task) => task.state === "running") };
-      if (isTimeUp) throw tooLate(job, timeoutMs, tasks);
+      if (!isRunning) doubts = [];
+      else if (!hasChanged) {
+        const running = tasks.filter((task) => task.state === "running");
+        const serving = running.filter((task) => !scheduled.includes(task.service));
+        doubts = unproven(job, serving, firstStarts, client.dateMs);
+        await ports.look(client, serving);
+        doubts = [...doubts, ...ports.closed(serving)];
+        if (doubts.length === 0) {
+          report.end(ports.notes(serving));
+          return { job, tasks: running };
+        }
+      }
+      if (isTimeUp) throw tooLate(job, timeoutMs, tasks, doubts);
       // When the time is up, one more read provides the reasons for the error message.
       isTimeUp = performance.now() >= deadlineMs;
     }
@@ -100,8 +125,8 @@ export function readJob(client: Client, name: string): Promise<[JobView, readonl
 }
 
 interface Report {
-  look(tasks: readonly TaskView[], assessment: Assessment, rollouts: readonly string[]): void;
-  end(): void;
+  look(tasks: readonly TaskView[], assessment: Assessment, waits: readonly string[]): void;
+  end(notes?: readonly string[]): void;
 }
 
 /**
@@ -110,29 +135,33 @@ interface Report {
  */
 function startReport(name: string, wanted: boolean): Report {
   const seen = new Map<string, string>();
-  const spinner: Spinner | null =
+  let spinner: Spinner | null =
     wanted && process.stderr.isTTY ? startSpinner(`${name}: submitted`) : null;
   let first = true;
   let told: readonly string[] = [];
   return {
-    look(tasks, assessment, rollouts) {
+    look(tasks, assessment, waits) {
       if (!wanted) return;
       // Tasks that ended before this command began are not part of its progress.
       if (first) changeLines(tasks.filter(isOver), seen);
       const lines = changeLines(tasks, seen);
       if (spinner === null) {
         for (const line of lines) note(line);
-        for (const line of rollouts) if (!told.includes(line)) note(line);
-        told = rollouts;
+        for (const line of waits) if (!told.includes(line)) note(line);
+        told = waits;
       } else if (assessment.kind !== "failed") {
         const text =
-          assessment.kind === "waiting" ? assessment.summary : "running, checking that it stays up";
+          assessment.kind === "waiting"
+            ? assessment.summary
+            : (waits[0] ?? "running, checking that it stays up");
         spinner.update(`${name}: ${text || "submitted"}`);
       }
       first = false;
     },
-    end() {
+    end(notes = []) {
       spinner?.end();
+      spinner = null;
+      if (wanted) for (const line of notes) note(line);
     },
   };
 }
@@ -164,11 +193,17 @@ function failure(
   );
 }
 
-function tooLate(job: JobView, timeoutMs: number, tasks: readonly TaskView[]): OrchError {
+function tooLate(
+  job: JobView,
+  timeoutMs: number,
+  tasks: readonly TaskView[],
+  doubts: readonly string[] = [],
+): OrchError {
   const { name } = job;
   const rollouts = rolloutProgress(job).map((line) => `  ${line}`);
   const waiting = tasks.filter((task) => task.finishedAt === null && task.state !== "running");
-  const usual = waiting.length === 0 ? "ready or complete" : "running";
+  const ready = doubts.length > 0 ? "ready" : "ready or complete";
+  const usual = waiting.length === 0 ? ready : "running";
   const goal = rollouts.length > 0 ? "updated" : usual;
   const seconds = Math.round(timeoutMs / 1_000);
   return new OrchError(
@@ -177,6 +212,7 @@ function tooLate(job: JobView, timeoutMs: number, tasks: readonly TaskView[]): O
       [
         `Job ${name} is not ${goal} after ${seconds} s`,
         ...rollouts,
+        ...doubts.slice(0, 10).map((line) => `  ${line}`),
         ...waiting.slice(0, 10).map(taskLine),
       ].join("\n"),
       timeoutHint(job),

@@ -240,3 +240,123 @@ test("the progress shows waiting tasks whatever their messages say, but no task 
   expect(done.stderr).toContain(`hello.web.1 starting on n1: ${message}\n`);
   expect(done.stderr).not.toContain("old");
 });
+
+const RUNNING = {
+  "PUT /v1/jobs/hello": submitted,
+  "GET /v1/jobs/hello": sendJson(jobView()),
+  "GET /v1/tasks": sendJson([taskView()]),
+  "GET /v1/events": sendEvents("other"),
+};
+const LISTENERS = "GET /v1/jobs/hello/listeners";
+
+/** The answer for the tasks c-1, c-2 and so on, which publish port 8080. */
+function listening(...lists: readonly (readonly number[] | null)[]): unknown {
+  return lists.map((ports, i) => ({ task: `c-${i + 1}`, service: "web", ports }));
+}
+
+describe("published ports", () => {
+  const two = sendJson([taskView(), taskView({ id: "c-2", slot: "hello.web.2" })]);
+
+  test("a task must open the port on which another task of its service listens", async () => {
+    const answer = changing(listening([8_080], []), listening([8_080], [8_080]));
+    const api = await serve({ ...RUNNING, "GET /v1/tasks": two, [LISTENERS]: answer });
+    const done = await orch(RUN, { ORCH_HOST: api.host });
+    expect(done.code).toBe(0);
+    expect(done.stderr).toContain("hello.web.2 does not listen on port 8080 yet\n");
+    expect(count(api, LISTENERS)).toBe(2);
+  });
+
+  test("a port that was closed does not count as open when its node falls silent", async () => {
+    const answer = changing(listening([8_080], []), listening([8_080], null));
+    const api = await serve({ ...RUNNING, "GET /v1/tasks": two, [LISTENERS]: answer });
+    const done = await orch([...RUN, "--timeout", "2s"], { ORCH_HOST: api.host });
+    expect(done.code).toBe(1);
+    expect(done.stderr).toContain("not ready after 2 s\n  hello.web.2 does not listen on port");
+  });
+
+  test("a restarted slot must open the port that it had before", async () => {
+    let id = "c-1";
+    const api = await serve({
+      ...RUNNING,
+      "GET /v1/tasks": (...args) => sendJson([taskView({ id })])(...args),
+      "GET /v1/tasks/hello.web.1": sendJson(taskView()),
+      [LISTENERS]: changing(listening([8_080]), listening(null, [])),
+      "*": (...args) => {
+        if (args[0].method === "POST") id = "c-2";
+        sendJson({ version: null, changed: true })(...args);
+      },
+    });
+    const done = await orch(["restart", "hello.web.1", "--timeout", "1s"], { ORCH_HOST: api.host });
+    expect(done.code).toBe(1);
+    expect(done.stderr).toContain("hello.web.1 does not listen on port 8080 yet");
+  });
+
+  test.each([
+    [[], "Nothing listens on port 8080 of hello.web yet."],
+    [[80], "Nothing listens on port 8080 of hello.web yet. It listens on port 80."],
+    [[8_080], undefined],
+    [null, undefined],
+  ])("a service that listens on %j delays nothing, and gets the note %j", async (ports, text) => {
+    const api = await serve({ ...RUNNING, [LISTENERS]: sendJson(listening(ports)) });
+    const done = await orch(RUN, { ORCH_HOST: api.host });
+    expect(done.code).toBe(0);
+    expect(/Nothing listens.*/.exec(done.stderr)?.[0]).toBe(text);
+    expect(count(api, LISTENERS)).toBe(1);
+  });
+
+  test.each([{ ports: [] }, { healthy: true }])("nobody is asked about %j", async (task) => {
+    const api = await serve({ ...RUNNING, "GET /v1/tasks": sendJson([taskView(task)]) });
+    expect(await orch(RUN, { ORCH_HOST: api.host })).toMatchObject({ code: 0 });
+    expect(count(api, LISTENERS)).toBe(0);
+  });
+});
+
+/** A diff in which one key of one service differs. */
+function diff(service: string, key: string, change = "changed"): unknown {
+  return { from: 0, services: [{ service, change, keys: [{ key, from: "a", to: "b" }] }] };
+}
+
+test.each([
+  ["the same key", diff("web", "image"), diff("web", "image"), true],
+  ["the whole service", diff("web", "image"), diff("web", "", "removed"), true],
+  ["a removal", diff("web", "", "removed"), diff("web", "image", "added"), true],
+  ["another service", diff("web", "image"), diff("db", "image"), false],
+  ["the replicas", diff("web", "image"), diff("web", "deploy.replicas"), false],
+  ["new replicas", diff("web", "deploy.replicas", "added"), diff("web", "deploy.replicas"), false],
+  ["a restart", diff("web", "forced updates"), diff("web", "forced updates"), false],
+])("a later version that changes %s", async (_, own, later, isReplaced) => {
+  const api = await serve({
+    ...RUNNING,
+    "GET /v1/jobs/hello": sendJson(jobView({ version: 2 })),
+    "GET /v1/jobs/hello/diff": (...args) =>
+      sendJson(args[0].url.includes("from=1") ? later : own)(...args),
+  });
+  const done = await orch(RUN, { ORCH_HOST: api.host });
+  expect(done.stderr.includes("version 1 was replaced by version 2")).toBe(isReplaced);
+  expect(done.code === 0).toBe(!isReplaced);
+});
+
+test("an automatic rollback is a failed update, and no conflict", async () => {
+  const rollout = { kind: "rollback", version: 2, updated: 0, message: "", failure: "x" } as const;
+  const job = (state: "running" | "done"): unknown =>
+    jobView({ version: 2 }, { rollout: { ...rollout, state } });
+  const api = await serve({
+    ...RUNNING,
+    "GET /v1/jobs/hello": changing(job("running"), job("done")),
+    "GET /v1/jobs/hello/diff": sendJson(diff("web", "image")),
+    "GET /v1/events": sendEvents("hello", 42),
+  });
+  expect((await orch(RUN, { ORCH_HOST: api.host })).stderr).toContain("was rolled back");
+});
+
+test.each([
+  ["just now must first last longer than before", 0, 1],
+  ["long ago delays nothing", 60_000, 0],
+])("a task that has failed %s", async (_, agoMs, code) => {
+  const ago = (ms: number): string => new Date(Date.now() - agoMs - ms).toISOString();
+  const task = taskView({ attempts: 2, exitCode: 1, createdAt: ago(900_000), startedAt: ago(0) });
+  const api = await serve({ ...RUNNING, "GET /v1/tasks": sendJson([task]) });
+  const done = await orch([...RUN, "--timeout", "2s"], { ORCH_HOST: api.host });
+  expect(done.code).toBe(code);
+  expect(done.stderr.includes("hello.web.1 has ended before")).toBe(code === 1);
+});

@@ -5,6 +5,7 @@ import { type Client, pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { noteEnded } from "../ended.ts";
 import { note, paint, print, printJson } from "../output.ts";
+import { PortWatch } from "../port-watch.ts";
 import { findTarget, parseTarget, preferService } from "../target.ts";
 import { readJob, waitForJob } from "../wait-job.ts";
 import { parseVersion } from "./job-history.ts";
@@ -73,10 +74,12 @@ async function restartSlot(
 ): Promise<void> {
   const { client, json, quiet, timeoutMs } = context;
   const [, all] = await readJob(client, name);
-  await taskVerb(context, "restart", slot);
   const earlier = all.filter((task) => task.slot === slot);
+  const ports = new PortWatch();
+  if (wait) await ports.look(client, earlier);
+  await taskVerb(context, "restart", slot);
   const options = { timeoutMs: timeoutMs ?? WAIT_MS, progress: !json && !quiet, signal: null };
-  if (wait) await waitForJob(client, { name, earlier, ...options });
+  if (wait) await waitForJob(client, { name, earlier, ports, ...options });
 }
 
 /** `orch rollback JOB [--to VERSION]` */
@@ -123,6 +126,7 @@ async function change(
   const options = {
     name,
     version,
+    changed,
     isPatient: timeoutMs === null,
     timeoutMs: timeoutMs ?? WAIT_MS,
     progress,

@@ -58,6 +58,7 @@ export async function run(
     name,
     timeoutMs: context.timeoutMs ?? DEFAULT_WAIT_MS,
     version: written.version,
+    changed: written.changed,
     isPatient: context.timeoutMs === null,
     progress: !silent,
     signal: null,

@@ -22,6 +22,7 @@ export async function start({ client, json, quiet }: CommandContext, text: strin
   if (json) return printJson(written);
   if (quiet) return print(text);
   const what = `${isService ? "Service" : "Job"} ${text}`;
-  note(written.changed ? `${what} is starting.` : `${what} was not stopped.`);
+  const asked = `${what} was asked to start. \`orch job status ${name}\` shows whether it runs.`;
+  note(written.changed ? asked : `${what} was not stopped.`);
   noteEnded(await client.get<JobView>(pathOf("jobs", name)));
 }

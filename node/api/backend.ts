@@ -6,8 +6,15 @@ import type { ChannelRequest, LogLine } from "../../runtime/engine.ts";
 import type { Login, ResolvedImage } from "../../state/image.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import type { DoctorView } from "../core/views/doctor-types.ts";
-import type { CheckStepView, LiveOverlayView, Trial } from "../core/views/overlay-types.ts";
+import type {
+  CheckStepView,
+  ListenerView,
+  LiveOverlayView,
+  Trial,
+} from "../core/views/overlay-types.ts";
 import type { FedEvent } from "./event-feed.ts";
+
+export const MAX_PROBED = 100;
 
 /** What the HTTP API needs from its node. Every call works on every node of the cluster. */
 export interface Backend {
@@ -123,6 +130,8 @@ export interface Inspector {
     paths: readonly string[],
     leftMs: number,
   ): Promise<ReadonlyMap<string, readonly PathLook[]>>;
+  /** Asks the nodes of at most `MAX_PROBED` tasks on which ports these listen. Never throws. */
+  listenersOf(tasks: readonly TaskView[], leftMs: number): Promise<readonly ListenerView[]>;
   /** Throws OrchError `unreachable`. */
   status(node: NamedNode, leftMs: number): Promise<LiveOverlayView>;
   /** Throws OrchError `unreachable`. */

@@ -106,7 +106,8 @@ export type LocalNode = Pick<
   "node" | "request" | "watch" | "hasLeft" | "counts" | "diskWrites" | "overlay"
 >;
 type PeerStreams = Pick<Network, "self" | "isConnected" | "bulk" | "channel" | "counters">;
-type TaskOutput = Pick<Engines, "logs" | "open" | "measure"> & Partial<Pick<Engines, "images">>;
+type TaskOutput = Pick<Engines, "logs" | "open" | "measure"> &
+  Partial<Pick<Engines, "images" | "perform">>;
 type SavedSnapshots = Pick<Disk, "findSnapshot" | "readSnapshot">;
 type Secrets = Pick<Vault, "answer" | "login" | "open" | "seal">;
 

@@ -7,11 +7,13 @@ import {
 import { portNumberSchema } from "../../state/schemas/service.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import type { ProblemView } from "../core/views/types.ts";
+import { MAX_PROBED } from "./backend.ts";
 import { json, NO_BODY, type Route, route, type Cluster } from "./call.ts";
 import { changeWarnings, checkPaths, externalWarnings } from "./network-checks.ts";
 import { pathSchema, proxiedSchema } from "./overlay-schemas.ts";
 import { NAME_SCHEMA, NO_PARAMS, READ_QUERY, readRoute } from "./plain-routes.ts";
-import { nodeSchema } from "./schemas.ts";
+import { nodeSchema, taskSchema } from "./schemas.ts";
+import { portsToWatch } from "../../lib/watched-ports.ts";
 import { listInWords } from "../../lib/words.ts";
 
 export const OVERLAY_ROUTES: readonly Route[] = [
@@ -68,6 +70,31 @@ export const OVERLAY_ROUTES: readonly Route[] = [
         cluster.inspector.tryPath(trial, cluster.left()),
       );
       return json(check, read.headers);
+    },
+  }),
+  route({
+    id: "listListeners",
+    method: "GET",
+    path: "/v1/jobs/{name}/listeners",
+    summary: "Asks on which ports the newest tasks with TCP ports and no health check listen",
+    params: z.strictObject({ name: NAME_SCHEMA }),
+    query: READ_QUERY,
+    headers: ["orch-timeout"],
+    body: NO_BODY,
+    answer: { kind: "list", shape: "Listener" },
+    faults: ["not-found", "no-manager"],
+    run: async ({ cluster, params: { name: job } }, { backend }) => {
+      const read = { kind: "tasks", job, service: null, node: null, all: false } as const;
+      const { body, headers } = await cluster.read(read);
+      // At level 1, a node may not know the question.
+      if (backend.featureLevel < 2) return json([], headers);
+      const tasks = z
+        .array(taskSchema)
+        .parse(body)
+        .filter((task) => portsToWatch(task).length > 0)
+        .toSorted((a, b) => Date.parse(b.createdAt) - Date.parse(a.createdAt))
+        .slice(0, MAX_PROBED);
+      return json(await cluster.inspector.listenersOf(tasks, cluster.left()), headers);
     },
   }),
   route({

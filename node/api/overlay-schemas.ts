@@ -3,6 +3,7 @@ import type { ProxiedService } from "../../state/overlay/traefik/configuration.t
 import { endpointRowSchema, ingressPortSchema } from "../../state/schemas/overlay.ts";
 import type {
   CheckStepView,
+  ListenerView,
   LiveOverlayView,
   NetworkCheckView,
   NetworkView,
@@ -119,7 +120,14 @@ export const proxiedSchema: z.ZodType<readonly ProxiedService[]> = z.array(
   z.object({ key: text, labels: z.record(text, text), port: z.int().nullable(), addresses: texts }),
 );
 
+const listenerSchema: z.ZodType<ListenerView> = z.object({
+  task: text,
+  service: text,
+  ports: z.array(z.int()).nullable().describe("Null if the node cannot tell, or does not answer"),
+});
+
 export const OVERLAY_SHAPES: Readonly<Record<string, z.ZodType>> = {
+  Listener: listenerSchema,
   LiveOverlay: liveOverlaySchema,
   ServiceAddress: serviceAddressSchema,
   Network: networkSchema,

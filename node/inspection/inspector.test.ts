@@ -3,6 +3,7 @@ import { MemoryNode } from "../../test/fixtures/api-server.ts";
 import { idOf, jobSpec, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { NodeWorld } from "../../test/fixtures/node-world.ts";
 import { overlayShop, tcpPort } from "../../test/fixtures/overlay-shop.ts";
+import { taskView } from "../../test/fixtures/views.ts";
 import type { PortSpec } from "../../state/spec.ts";
 import { newPorts } from "../core/views/overlay.ts";
 import { NodeInspector } from "./inspector.ts";
@@ -68,4 +69,31 @@ test.each([
 ])("the process %i after this one is called %s", (offset, name) => {
   const line = `tcp LISTEN 0 511 *:7400 *:* users:(("MainThread",pid=${process.pid + offset},fd=4))`;
   expect(parseListeners(line, null)[0]?.program).toContain(name);
+});
+
+test("each task's ports come from its own node, and a silent node gives null", async () => {
+  const { world, a } = NodeWorld.founded();
+  const inspector = new NodeInspector({
+    self: idOf("c"),
+    local: new MemoryNode(world, a),
+    engines: { perform: (_step, done) => done({ kind: "done", ports: [20_000] }) },
+    paths: {
+      async *read(node, _what, open) {
+        yield* open(node, null);
+      },
+    },
+    job: async () => undefined,
+    async *send(peer) {
+      if (peer === idOf("a")) await new Promise(() => {});
+      yield [null, [20_000], null];
+    },
+  });
+  const tasks = [
+    taskView({ node: idOf("a") }),
+    taskView({ node: idOf("b"), image: "nginx" }),
+    taskView({ node: idOf("c") }),
+  ];
+  const views = await inspector.listenersOf(tasks, 400);
+  // The last task is a process, whose port on the machine stands for the one in its file.
+  expect(views.map(({ ports }) => ports)).toEqual([null, [20_000], [8_080]]);
 });

@@ -2,17 +2,23 @@ import { setMaxListeners } from "node:events";
 import { z } from "zod";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { Engines } from "../../runtime/engines.ts";
-import { type NodeId, nodeId } from "../../state/ids.ts";
+import { type NodeId, nodeId, taskId } from "../../state/ids.ts";
 import { takenPorts } from "../../state/overlay/handover.ts";
 import { fixedIngressPorts } from "../../state/overlay/networks.ts";
 import { MAX_FOUND_PATHS } from "../../state/schemas/job.ts";
 import { since } from "../../state/schemas/levels.ts";
 import { pathSchema } from "../../state/schemas/service.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
-import type { Inspector, NamedNode, PathLook } from "../api/backend.ts";
+import { type Inspector, MAX_PROBED, type NamedNode, type PathLook } from "../api/backend.ts";
 import { liveOverlaySchema, stepsSchema, trialSchema } from "../api/overlay-schemas.ts";
 import type { DoctorView } from "../core/views/doctor-types.ts";
-import type { CheckStepView, LiveOverlayView, Trial } from "../core/views/overlay-types.ts";
+import type {
+  CheckStepView,
+  ListenerView,
+  LiveOverlayView,
+  Trial,
+} from "../core/views/overlay-types.ts";
+import type { TaskView } from "../core/views/types.ts";
 import type { NodeLoop } from "../event-loop.ts";
 import {
   copiesOn,
@@ -29,6 +35,8 @@ import { tryPath } from "./trial.ts";
 
 /** How long a submission waits for all nodes together. */
 const SURVEY_MS = 5_000;
+/** How long a command that waits for a job waits for the ports of its tasks. */
+const PROBE_MS = 2_000;
 /** All questions may pass through one relay, which limits the streams of a peer. */
 const PARALLEL_NODES = 24;
 
@@ -39,10 +47,12 @@ export const questionSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("trial"), trial: trialSchema }),
   since(2, z.object({ kind: z.literal("checkup"), peers: z.array(z.string()).max(16) })),
   since(2, imageQuestionSchema),
+  since(2, z.object({ kind: z.literal("probe"), tasks: z.array(z.string()).max(MAX_PROBED) })),
 ]);
 type Question = z.infer<typeof questionSchema>;
 
 const listenersSchema = z.array(z.object({ port: z.string(), program: z.string() }));
+const probesSchema = z.array(z.array(z.int()).nullable());
 const looksSchema = z.array(
   z.object({
     kind: z.enum(["content", "empty", "missing", "unknown"]),
@@ -71,7 +81,7 @@ export interface Doctor {
 interface Parts {
   readonly self: NodeId;
   readonly local: Pick<NodeLoop, "request"> & { readonly overlay: LocalOverlay };
-  readonly engines?: Partial<Pick<Engines, "images">>;
+  readonly engines?: Partial<Pick<Engines, "images" | "perform">>;
   readonly paths: Pick<PeerPaths, "read">;
   readonly job: (
     name: string,
@@ -129,6 +139,32 @@ export class NodeInspector implements Inspector {
   ): Promise<ReadonlyMap<string, readonly PathLook[]>> {
     const limitMs = Math.min(SURVEY_MS, Math.ceil(leftMs / 4));
     return this.#askAll(nodes, { kind: "paths", paths: [...paths] }, looksSchema, limitMs);
+  }
+
+  async listenersOf(tasks: readonly TaskView[], leftMs: number): Promise<readonly ListenerView[]> {
+    const names = new Map(tasks.map(({ node, nodeName }) => [node, nodeName]));
+    const nodes = [...names].flatMap(([id, name]) => (id === null ? [] : { id, name: name ?? id }));
+    const question: Question = { kind: "probe", tasks: tasks.map(({ id }) => id) };
+    const limitMs = Math.min(PROBE_MS, Math.ceil(leftMs / 2));
+    const answers = await this.#askAll(nodes, question, probesSchema, limitMs);
+    return tasks.map(({ id, service, node, image, ports }, i) => {
+      // A process listens on a port of the machine, which is another one for each task.
+      const inSpec = (port: number): number =>
+        (image === null ? ports.find(({ host }) => host === port)?.container : port) ?? port;
+      return { task: id, service, ports: answers.get(node ?? "")?.[i]?.map(inSpec) ?? null };
+    });
+  }
+
+  /** Returns null for a task of another node. */
+  #probe(task: string): Promise<readonly number[] | null> {
+    const { engines } = this.#parts;
+    return new Promise((resolve) => {
+      if (engines?.perform === undefined) resolve(null);
+      else
+        engines.perform({ kind: "probe", task: taskId(task) }, (outcome) =>
+          resolve(outcome.kind === "done" ? (outcome.ports ?? null) : null),
+        );
+    });
   }
 
   async requireFreePorts(
@@ -230,6 +266,7 @@ export class NodeInspector implements Inspector {
   async answer(question: Question): Promise<unknown> {
     const { overlay } = this.#parts.local;
     if (question.kind === "listeners") return findListeners(overlay, question.ports);
+    if (question.kind === "probe") return Promise.all(question.tasks.map((id) => this.#probe(id)));
     if (question.kind === "paths") return this.#looks.at(question.paths);
     if (question.kind === "image") return copiesOn(this.#parts.engines?.images, question);
     if (question.kind === "checkup") return this.#doctor.answer(question.peers);

@@ -131,7 +131,7 @@ function jobReads(round: Round): void {
   const { job, number } = round;
   round.add("planJob, putJob", { body: { compose: composeOf(number) } }, "new");
   round.add("planJob, putJob", { body: { compose: composeOf(number, "nginx:2") } }, "changed");
-  round.add("getJob, getJobSpec, getJobHistory, getJobDiff, getJoinToken");
+  round.add("getJob, getJobSpec, getJobHistory, getJobDiff, listListeners, getJoinToken");
   round.add("listTasks, listTaskStats, planRebalance", { query: { job } }, "of a job");
   round.add("listTasks", { query: { node: job } }, "of a node");
   round.add("getNetwork", { id: `${job}_default` });

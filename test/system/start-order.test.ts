@@ -188,7 +188,10 @@ test("a stopped job starts again, without its migration", async () => {
   const [web, db] = [newest(ends, "web.1"), newest(ends, "db.1")];
   expect(Date.parse(db.finishedAt ?? "")).toBeGreaterThanOrEqual(Date.parse(web.finishedAt ?? ""));
   const again = await cluster().node(3).orch("start", "shop");
-  expect(again).toMatchObject({ code: 0, stderr: "Job shop is starting.\n" });
+  expect(again).toMatchObject({
+    code: 0,
+    stderr: "Job shop was asked to start. `orch job status shop` shows whether it runs.\n",
+  });
   await settled();
   expect((await tasks()).filter(({ service }) => service === "setup")).toHaveLength(1);
   const backup = join(cluster().folder, "backup");

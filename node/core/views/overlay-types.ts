@@ -46,6 +46,14 @@ export interface TaskPortView {
   readonly mode: "ingress" | "host";
 }
 
+/** The TCP ports on which a running task takes connections from outside. */
+export interface ListenerView {
+  readonly task: string;
+  readonly service: string;
+  /** Null if the task's node cannot tell, or does not answer. */
+  readonly ports: readonly number[] | null;
+}
+
 export interface ServiceAddressView {
   /** `<job>.<service>` */
   readonly name: string;
