@@ -73,7 +73,7 @@ export class Obstacles {
       .find((name) => this.#data.hasData(node, name));
   }
 
-  /** Call this after `#lackOfRoom`. The placer keeps such a task on its node for the same reason. */
+  /** Call this after `#lackOfRoom`. The placer keeps such a task on its node too. */
   #lackOfFiles(job: Job, { spec, slot, node }: Task): Files | null {
     const [home, choice] = [this.#homes.of(job, spec), this.#choices.get(spec)];
     if (home === null || choice === undefined) return null;

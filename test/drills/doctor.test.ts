@@ -162,7 +162,7 @@ describe("in a cluster", () => {
       message: expect.stringContaining("UDP port 7400"),
     });
     // A report of the cut lasts a few seconds. After the repair, it would reach the next test.
-    await expect.poll(() => one.sh("cat $ORCH_DATA_DIR/node.log")).toContain("no answer on UDP");
+    await expect.poll(() => one.sh("cat $ORCH_DATA_DIR.log")).toContain("no answer on UDP");
     for (const machine of [two, three])
       await expect.poll(() => machine.log("node")).toContain("no answer on UDP");
     await mend(finding);
