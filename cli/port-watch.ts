@@ -1,10 +1,12 @@
 import { portsToWatch } from "../lib/watched-ports.ts";
-import { listInWords } from "../lib/words.ts";
+import { someInWords } from "../lib/words.ts";
 import type { ListenerView } from "../node/core/views/overlay-types.ts";
 import type { TaskView } from "../node/core/views/types.ts";
 import { type Client, pathOf } from "./client.ts";
 
 const ASK_MS = 4_000;
+/** No command waits for a task that has run for this long. Perhaps only a leader listens. */
+const PATIENCE_MS = 120_000;
 
 /** Remembers on which ports the tasks of a job were seen to listen. */
 export class PortWatch {
@@ -26,8 +28,14 @@ export class PortWatch {
     }
   }
 
-  /** Returns a line for each task that lacks a published port which its service has opened. */
-  closed(tasks: readonly TaskView[]): readonly string[] {
+  /** Returns a line for each young task that lacks a port which its service has opened. */
+  awaited(tasks: readonly TaskView[], nowMs: number): readonly string[] {
+    const isYoung = ({ startedAt }: TaskView): boolean =>
+      nowMs - Date.parse(startedAt ?? "") < PATIENCE_MS;
+    return this.#closed(tasks.filter(isYoung));
+  }
+
+  #closed(tasks: readonly TaskView[]): readonly string[] {
     return tasks.flatMap((task) => {
       const known = this.#known.get(task.id);
       const ports = this.#expected(task).filter((port) => known?.includes(port) === false);
@@ -35,7 +43,7 @@ export class PortWatch {
     });
   }
 
-  /** Returns a line for each service that listens on none of its published ports. */
+  /** Returns lines about closed ports, also of services that listen on no published port. */
   notes(tasks: readonly TaskView[]): readonly string[] {
     const lines = tasks.flatMap((task) => {
       const ports = portsToWatch(task);
@@ -45,7 +53,7 @@ export class PortWatch {
       const instead = others.length === 0 ? "" : ` It listens on ${inWords(others)}.`;
       return `Nothing listens on ${inWords(ports)} of ${task.job}.${task.service} yet.${instead}`;
     });
-    return [...new Set(lines)];
+    return [...new Set(lines), ...this.#closed(tasks).map((line) => `${line}.`)];
   }
 
   #expected(task: TaskView): readonly number[] {
@@ -54,7 +62,5 @@ export class PortWatch {
 }
 
 function inWords(ports: readonly number[]): string {
-  const more = ports.length > 5 ? [`${ports.length - 5} more`] : [];
-  const words = listInWords([...ports.slice(0, 5).map(String), ...more]);
-  return `${ports.length === 1 ? "port" : "ports"} ${words}`;
+  return `${ports.length === 1 ? "port" : "ports"} ${someInWords(ports.map(String))}`;
 }

@@ -99,7 +99,7 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
         const serving = running.filter((task) => !scheduled.includes(task.service));
         doubts = unproven(job, serving, firstStarts, client.dateMs);
         await ports.look(client, serving);
-        doubts = [...doubts, ...ports.closed(serving)];
+        doubts = [...doubts, ...ports.awaited(serving, client.dateMs)];
         if (doubts.length === 0) {
           report.end(ports.notes(serving));
           return { job, tasks: running };

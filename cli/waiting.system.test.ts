@@ -255,7 +255,18 @@ function listening(...lists: readonly (readonly number[] | null)[]): unknown {
 }
 
 describe("published ports", () => {
-  const two = sendJson([taskView(), taskView({ id: "c-2", slot: "hello.web.2" })]);
+  // A task with this start stays young, however long the tests take.
+  const startedAt = "2999-01-01T00:00:00.000Z";
+  const two = sendJson([taskView(), taskView({ id: "c-2", slot: "hello.web.2", startedAt })]);
+
+  test("a task that has run for minutes without the port gets only a note", async () => {
+    const tasks = sendJson([taskView(), taskView({ id: "c-2", slot: "hello.web.2" })]);
+    const answer = sendJson(listening([8_080], []));
+    const api = await serve({ ...RUNNING, "GET /v1/tasks": tasks, [LISTENERS]: answer });
+    const done = await orch(RUN, { ORCH_HOST: api.host });
+    expect([done.code, count(api, LISTENERS)]).toEqual([0, 1]);
+    expect(done.stderr).toContain("hello.web.2 does not listen on port 8080 yet.");
+  });
 
   test("a task must open the port on which another task of its service listens", async () => {
     const answer = changing(listening([8_080], []), listening([8_080], [8_080]));
@@ -278,7 +289,7 @@ describe("published ports", () => {
     let id = "c-1";
     const api = await serve({
       ...RUNNING,
-      "GET /v1/tasks": (...args) => sendJson([taskView({ id })])(...args),
+      "GET /v1/tasks": (...args) => sendJson([taskView({ id, startedAt })])(...args),
       "GET /v1/tasks/hello.web.1": sendJson(taskView()),
       [LISTENERS]: changing(listening([8_080]), listening(null, [])),
       "*": (...args) => {
