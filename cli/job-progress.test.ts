@@ -34,6 +34,7 @@ test("a job runs when its services run or have completed, in their newest versio
 
 test.each([
   ["running", [{ state: "running" }]],
+  ["running", [{ state: "running" }, { state: "stopped" }]],
   ["waiting", []],
   ["waiting", [{ state: "preparing" }]],
   ["waiting", [{ state: "running", healthy: false }]],

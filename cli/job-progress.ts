@@ -67,7 +67,7 @@ export function onlySlot(
   const count = (wanted: TaskView["state"]): number =>
     newestOfSlots(tasks).filter(({ state }) => state === wanted).length;
   const counts = {
-    running: count("running"),
+    running: tasks.filter(isSteady).length,
     complete: count("complete"),
     failed: count("failed"),
   };

@@ -1,6 +1,7 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { VersionView } from "../../node/core/views/history-types.ts";
-import type { JobView, WriteView } from "../../node/core/views/types.ts";
+import type { JobView, TaskView, WriteView } from "../../node/core/views/types.ts";
+import { isOver } from "../boundary.ts";
 import { type Client, pathOf } from "../client.ts";
 import type { CommandContext } from "../context.ts";
 import { noteEnded } from "../ended.ts";
@@ -74,7 +75,9 @@ async function restartSlot(
 ): Promise<void> {
   const { client, json, quiet, timeoutMs } = context;
   const [, all] = await readJob(client, name);
-  const earlier = all.filter((task) => task.slot === slot);
+  const { id } = await client.get<TaskView>(pathOf("tasks", slot));
+  // A task on trial beside the restarted one may become its replacement.
+  const earlier = all.filter((task) => task.slot === slot && (task.id === id || isOver(task)));
   const ports = new PortWatch();
   if (wait) await ports.look(client, earlier);
   await taskVerb(context, "restart", slot);

@@ -84,14 +84,14 @@ it("a drain fails at feature level 1 too, although the task does not return", ()
   });
 });
 
-function withSidecar(image = "v1"): RollingCluster {
+function withSidecar(image = "v1", changes: Partial<ServiceSpec> = {}): RollingCluster {
   const cluster = troubled({}, "v1");
   cluster.troubles.clear();
   const dependsOn = [
     { service: "web", condition: "started", isRequired: true, restarts: false },
   ] as const;
   const options = { networkMode: "service:web" };
-  cluster.update("v1", {}, serviceSpec("side", { image, options, dependsOn }));
+  cluster.update("v1", {}, serviceSpec("side", { image, options, dependsOn, ...changes }));
   cluster.run(10);
   return cluster;
 }
@@ -122,6 +122,19 @@ describe("a primary and its sidecar", () => {
 
   it("move although the sidecar did not run before", () => {
     expect(drain(withSidecar("missing"))).toEqual({ kind: "done" });
+  });
+
+  it("move although a user has stopped the sidecar for good", () => {
+    const cluster = withSidecar("v1", { restart: NO_RESTART });
+    cluster.apply({ kind: "task-stop", task: cluster.task("j", "side", 1).id });
+    cluster.run(2);
+    expect(drain(cluster)).toEqual({ kind: "done" });
+  });
+
+  it("do not return for a sidecar that was unhealthy before", () => {
+    const cluster = withSidecar("sick");
+    drain(cluster);
+    expect(places(cluster)).not.toContain("a");
   });
 
   it("tell a leaving node that the sidecar cannot run", () => {

@@ -52,7 +52,9 @@ export class Obstacles {
     if (service === undefined) return this.#lackOfRoom(task) ?? this.#lackOfFiles(job, task);
     const primary = this.#state.tasksOfSlot(job.name, service, PRIMARY_SLOT).at(-1);
     if (primary?.node !== task.node || primary.desired === "stopped") return null;
-    const stays = isTerminal(primary.state) || this.#lackOfRoom(primary) !== null;
+    const stays =
+      isTerminal(primary.state) ||
+      (this.#lackOfRoom(primary) ?? this.#lackOfFiles(job, primary)) !== null;
     return stays ? { code: "primary", service } : null;
   }
 

@@ -223,6 +223,12 @@ export class ServicePlacer {
     });
   }
 
+  /** Whether another node is at least as near to the slot's files as `from`. */
+  hasFilesElsewhere(slot: number, from: NodeId | null): boolean {
+    const near = this.#nearFiles(slot, NO_FAILED_NODES, from);
+    return near?.some(({ record }) => record.id !== from) ?? true;
+  }
+
   /** Whether no other node is nearer to the slot's files than `from`. */
   isNearFiles(slot: number, failed: FailedNodes, from: NodeId): boolean {
     return this.#nearFiles(slot, failed, from)?.some(({ record }) => record.id === from) ?? true;

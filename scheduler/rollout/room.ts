@@ -1,10 +1,11 @@
 import { NodeAllocation } from "../../state/allocation.ts";
+import { isWorking } from "../../state/check-task.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { PlanAction } from "../../state/command.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/job.ts";
 import type { Reason } from "../../state/reason.ts";
-import { isUp } from "../../state/rollout.ts";
+import { isLive } from "../../state/rollout.ts";
 import { PRIMARY_SLOT, primariesOf } from "../../state/sidecar.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/task.ts";
@@ -36,7 +37,8 @@ export class Room {
   mayMove(old: Task, spec: ServiceSpec): boolean {
     // The sidecars of a primary do not hold it back, because they follow it.
     const services = this.#state.jobs.get(old.job)?.spec.services ?? [];
-    if (services.some(({ options }) => primariesOf(options).includes(old.service))) return true;
+    if (services.some(({ options }) => primariesOf(options).includes(old.service)))
+      return this.#for(spec).hasFilesElsewhere(old.slot, old.node);
     return this.#for(spec).hasUntried(old.slot, NO_FAILED_NODES, old.node);
   }
 
@@ -62,9 +64,10 @@ export class Room {
       .flatMap((tasks) => {
         const [left, current] = [tasks.findLast((each) => each.node === movedFrom), tasks.at(-1)];
         if (left === undefined || current === undefined || !isWanted(this.#state, left)) return [];
-        const isOver = left.state === "complete" || left.state === "failed";
+        const isOver = isTerminal(left.state) && left.mustRestart !== true && left === current;
         if (left.startedAtMs === null || left.isFailing || isOver) return [];
-        const works = isUp(current) || current.state === "complete";
+        // Health does not count, because the stop has erased the earlier one.
+        const works = (isLive(current) && isWorking(current)) || current.state === "complete";
         return current.node === node && works ? [] : current;
       });
   }

@@ -9,10 +9,14 @@ import { drainView } from "./maintenance.ts";
 const ANONYMOUS = { kind: "anonymous", target: "/cache", readOnly: false } as const;
 const NODE = idOf("a");
 
-function running(changes: Partial<ServiceSpec>, hasVolumes: boolean): TestCluster {
+function running(
+  changes: Partial<ServiceSpec>,
+  hasVolumes: boolean,
+  ...others: ServiceSpec[]
+): TestCluster {
   const cluster = clusterAt(2);
   const paths = [{ path: "/srv/site", kind: "content", nodes: [NODE] }] as const;
-  cluster.apply({ ...jobPut("shop", serviceSpec("cache", changes)), paths });
+  cluster.apply({ ...jobPut("shop", serviceSpec("cache", changes), ...others), paths });
   cluster.settle();
   if (hasVolumes) cluster.report(cluster.task("shop", "cache", 1), "running", { hasVolumes });
   return cluster;
@@ -42,6 +46,15 @@ test("a task whose files no other node has stays in a drain, and the drain says 
   setAvailability(cluster, "a", "forced");
   cluster.settle();
   expect(cluster.task("shop", "cache", 1).node).toBe(idOf("b"));
+});
+
+test("a sidecar stays with a primary that stays with its files", () => {
+  const side = serviceSpec("side", { options: { networkMode: "service:cache" } });
+  const cluster = running({ volumes: [bind("/srv/site:ro")] }, false, side);
+  setAvailability(cluster, "a", "draining");
+  cluster.settle();
+  const { tasks } = drainView(cluster.state, present(cluster.state.nodes.get(NODE), "a"));
+  expect(tasks.map(({ step }) => step)).toEqual(["stays", "stays"]);
 });
 
 test("a task leaves its files if its constraints no longer hold", () => {
