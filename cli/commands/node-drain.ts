@@ -25,8 +25,7 @@ export async function nodeDrain(
   const { node, name } = before;
   const path = pathOf("nodes", node, "/drain");
   const written = await client.write<WriteView>("POST", path, { force });
-  const leaving = before.tasks.filter(({ step }) => force || step !== "stays");
-  noteLeftBehind({ ...before, tasks: leaving });
+  noteLeftBehind(before);
   if (force && !json && !quiet) {
     for (const { slot, step, message } of before.tasks)
       if (step === "stays") note(`${slot} stops: ${message}`);

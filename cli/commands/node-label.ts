@@ -20,7 +20,7 @@ export async function nodeLabel(
     const drain = pathOf("nodes", node.id, "/drain");
     const before = await client.get<DrainView>(drain);
     await client.write("POST", pathOf("nodes", node.id, "/labels"), { labels, datacenter });
-    if (before.leftBehind !== undefined) noteLeftBehind(before, await client.get<DrainView>(drain));
+    if (before.tasks.length > 0) noteLeftBehind(before, await client.get<DrainView>(drain));
     node = await client.get<NodeView>(pathOf("nodes", node.id));
   }
   if (json) return printJson(node);

@@ -29,7 +29,7 @@ function left({ state }: TestCluster): ReturnType<typeof drainView>["leftBehind"
 test.each([
   [[ANONYMOUS], true, ["its anonymous volume at /cache"]],
   [[], true, ["the anonymous volume that its image declares"]],
-  [[bind("/srv/site:ro")], false, ["the files in /srv/site"]],
+  [[bind("/srv/site:ro")], false, []],
   [[], false, []],
   [[ANONYMOUS, bind("/srv/db")], true, []],
 ])("a drain says what a task with the volumes %j leaves behind", (volumes, hasVolumes, data) => {
@@ -61,6 +61,7 @@ test("a task leaves its files if its constraints no longer hold", () => {
   const constraints = [{ attribute: "node.labels.old", operator: "!=", value: "yes" }] as const;
   const cluster = running({ constraints, volumes: [bind("/srv/site:ro")] }, false);
   cluster.apply({ kind: "node-labels", node: NODE, labels: { old: "yes" }, datacenter: null });
+  expect(left(cluster)).toMatchObject([{ data: ["the files in /srv/site"], isMisplaced: true }]);
   cluster.settle();
   expect(cluster.task("shop", "cache", 1).node).toBe(idOf("b"));
 });

@@ -4,6 +4,7 @@ import { constraintsOf, holds } from "../../../state/constraint.ts";
 import { foundPathsOf } from "../../../state/host-paths.ts";
 import { slotName } from "../../../state/ids.ts";
 import type { NodeRecord } from "../../../state/node-record.ts";
+import { isLive } from "../../../state/rollout.ts";
 import { isBatch, isGlobal } from "../../../state/slots.ts";
 import { isTerminal, type Task } from "../../../state/task.ts";
 import { anonymousData } from "../../../state/volume.ts";
@@ -25,9 +26,11 @@ export function leftBehind(
       const paths = foundPathsOf(job, [task.spec]).filter(
         ({ kind, nodes }) => kind === "content" && nodes.every((id) => id === node.id),
       );
+      // Only force stops a task that stays with its files, and the command then names them.
+      const stays = paths.length > 0 && isLive(task) && obstacles.of(job, task)?.code === "files";
       const data = [
         ...(anonymous === null ? [] : [anonymous]),
-        ...paths.map(({ path }) => `the files in ${path}`),
+        ...(stays ? [] : paths).map(({ path }) => `the files in ${path}`),
       ];
       if (data.length === 0) return [];
       // A task with recorded data waits for its node.
