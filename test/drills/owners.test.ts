@@ -137,7 +137,9 @@ test("a node that lost its data folder and joins again replaces what its earlier
   expect(await strangers()).toHaveLength(2);
   expect(victim.logEnd()).toMatch(/Found \d containers? of node/u);
   expect(existsSync(`${victim.dataDir}.damaged/runtime/tasks`)).toBe(true);
-  expect(await helper.orch("node", "rm", before)).toMatchObject({ code: 0 });
+  // The new node has taken the old one's name, and so its place.
+  const members = await helper.get<{ id: string }[]>("/v1/nodes");
+  expect(members.map(({ id }) => id)).not.toContain(before);
 }, 240_000);
 
 test("a node that was removed while it was down ends its tasks when it starts again, even if its engine comes later", async () => {
