@@ -1,5 +1,5 @@
 import type { ClusterState } from "../state/cluster.ts";
-import { dataMounts, type VolumeRecord } from "../state/volume.ts";
+import { dataMounts, type VolumeRecord } from "../state/tasks/volume.ts";
 
 export interface RestorableData {
   /** The records that make restored services wait for their data. */

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { fault, OrchError } from "../lib/errors.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import { type BackupHead, BackupReader } from "../state/snapshot/backup.ts";
-import { SnapshotError } from "../state/snapshot/error.ts";
+import { SnapshotError } from "../state/collections/snapshot-error.ts";
 import { isRecord, parseAnswer } from "./boundary.ts";
 import { parseFault } from "./client.ts";
 

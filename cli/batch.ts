@@ -1,5 +1,5 @@
 import type { JobView, TaskView } from "../node/core/views/types.ts";
-import { isBatch } from "../state/slots.ts";
+import { isBatch } from "../state/services/slots.ts";
 import { formatAge } from "./duration.ts";
 import { note, print, printTable } from "./output.ts";
 

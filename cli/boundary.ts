@@ -1,5 +1,5 @@
 import type { Fault } from "../lib/errors.ts";
-import { TRANSITIONS } from "../state/task.ts";
+import { TRANSITIONS } from "../state/tasks/task.ts";
 import type { TaskView } from "../node/core/views/types.ts";
 
 /** Reads data from outside this program: system errors and answers of nodes. */

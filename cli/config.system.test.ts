@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { ERRORS, fault } from "../lib/errors.ts";
-import { MAX_CONFIG_BYTES } from "../state/config.ts";
+import { MAX_CONFIG_BYTES } from "../state/services/config.ts";
 import { finished, orch, sendJson, startOrch, TestApi } from "../test/fixtures/api.ts";
 import type { ApiHandler, Finished } from "../test/fixtures/api.ts";
 import { configView } from "../test/fixtures/views.ts";

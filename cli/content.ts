@@ -1,6 +1,6 @@
 import { createReadStream } from "node:fs";
 import { fault, messageOf, OrchError } from "../lib/errors.ts";
-import { type ConfigKind, configTooLarge, maxBytesOf } from "../state/config.ts";
+import { type ConfigKind, configTooLarge, maxBytesOf } from "../state/services/config.ts";
 import { codeOf } from "./boundary.ts";
 
 /**

@@ -1,8 +1,8 @@
 import { isOver, stateWord } from "./boundary.ts";
 import type { JobView, TaskView } from "../node/core/views/types.ts";
 import { isBatchTask, withoutSchedules } from "./batch.ts";
-import { isBatch } from "../state/slots.ts";
-import { PULLS } from "../state/image.ts";
+import { isBatch } from "../state/services/slots.ts";
+import { PULLS } from "../state/services/image.ts";
 import { rolloutProgress } from "./rollout.ts";
 
 /** How far a job has come. */

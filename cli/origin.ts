@@ -11,7 +11,7 @@ import {
 } from "node:fs";
 import { homedir, hostname } from "node:os";
 import { basename, dirname, isAbsolute, join, resolve } from "node:path";
-import type { Origin } from "../state/job.ts";
+import type { Origin } from "../state/jobs/job.ts";
 import { codeOf } from "./boundary.ts";
 
 /**

@@ -2,7 +2,7 @@ import { isLoopbackHost } from "../lib/loopback.ts";
 import { isPrivateHost, parseTcp } from "../lib/tcp-address.ts";
 import type { JobDiffView } from "../node/core/views/history-types.ts";
 import type { JobPutView, JobView, NodeView, TaskView } from "../node/core/views/types.ts";
-import { RESTARTED } from "../state/task.ts";
+import { RESTARTED } from "../state/tasks/task.ts";
 import { type Client, pathOf } from "./client.ts";
 import { taskUrls, urlLines } from "./port-views.ts";
 

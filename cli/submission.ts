@@ -19,7 +19,7 @@ import { fault, OrchError } from "../lib/errors.ts";
 import { bootId } from "../node/machine/boot-id.ts";
 import type { PlanView } from "../node/core/views/history-types.ts";
 import type { JobPutView } from "../node/core/views/types.ts";
-import type { Origin } from "../state/job.ts";
+import type { Origin } from "../state/jobs/job.ts";
 import { jobNameFrom } from "../state/names.ts";
 import { problemText } from "./boundary.ts";
 import { pathOf } from "./client.ts";

@@ -1,5 +1,5 @@
 import { fault, OrchError } from "../lib/errors.ts";
-import { type Device, GPU, kindOf } from "../state/devices.ts";
+import { type Device, GPU, kindOf } from "../state/services/devices.ts";
 import { problemOf } from "../state/schemas/data.ts";
 import { deviceSchema, MAX_DEVICES } from "../state/schemas/device.ts";
 

@@ -1,7 +1,7 @@
 import { statfs } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Engines } from "../runtime/engines.ts";
-import { describePressure, type DiskPressure } from "../state/disk-pressure.ts";
+import { describePressure, type DiskPressure } from "../state/nodes/disk-pressure.ts";
 import type { NodeLoop } from "./event-loop.ts";
 import { type DiskFigures, diskPressure } from "./machine/disk-pressure.ts";
 import type { NodeSettings } from "./settings.ts";

@@ -9,7 +9,7 @@ import {
 } from "../runtime/engines.ts";
 import type { Owner } from "../runtime/owner.ts";
 import type { WatchdogClient } from "../runtime/lease-watchdog/client.ts";
-import type { NodeFacts } from "../state/node-record.ts";
+import type { NodeFacts } from "../state/nodes/node-record.ts";
 import type { NodeLoop } from "./event-loop.ts";
 import type { Overlay } from "./overlay/overlay.ts";
 import { reportVolumes, volumeFacts } from "./volume-follower.ts";

@@ -18,7 +18,7 @@ import { messageOf } from "../lib/errors.ts";
 import { withNewSettings } from "../lib/old-names.ts";
 import { allowed } from "./storage/format-1/settings.ts";
 import { MASS_FAILURE_PERCENT, REPLACE_AFTER_MS } from "./core/timing.ts";
-import { DEFAULT_DATACENTER } from "../state/node-record.ts";
+import { DEFAULT_DATACENTER } from "../state/nodes/node-record.ts";
 import { isLine, LABEL_KEY, NODE_NAME } from "../state/names.ts";
 
 /**

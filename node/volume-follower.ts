@@ -1,5 +1,5 @@
 import type { EnginePresence } from "../runtime/docker/presence.ts";
-import type { NodeFacts } from "../state/node-record.ts";
+import type { NodeFacts } from "../state/nodes/node-record.ts";
 import { MAX_NODE_VOLUMES } from "../state/schemas/node.ts";
 import type { NodeLoop } from "./event-loop.ts";
 

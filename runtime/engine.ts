@@ -6,7 +6,7 @@ import type { TaskId } from "../state/ids.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 import type { containerSchema } from "../state/schemas/task.ts";
 import type { OtherContainer } from "./owner.ts";
-import type { ImagePin, LocalImage, Login } from "../state/image.ts";
+import type { ImagePin, LocalImage, Login } from "../state/services/image.ts";
 
 /**
  * This file defines the interface between a worker and the engine that runs its tasks. Each task

@@ -1,5 +1,5 @@
 import type { NodeId } from "../state/ids.ts";
-import type { NodeRecord } from "../state/node-record.ts";
+import type { NodeRecord } from "../state/nodes/node-record.ts";
 
 /** What a node measures about its whole machine. */
 export interface MeasuredUse {

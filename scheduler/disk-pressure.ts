@@ -1,6 +1,6 @@
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
-import { isTerminal, type Task } from "../state/task.ts";
+import { isTerminal, type Task } from "../state/tasks/task.ts";
 import { isRemembered, type ServiceDiff } from "./reconcile.ts";
 
 /**

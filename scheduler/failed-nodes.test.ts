@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { VolumeSpec } from "../state/spec.ts";
-import { isTerminal } from "../state/task.ts";
+import { isTerminal } from "../state/tasks/task.ts";
 import { idOf, serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
 
 const NAMES = Array.from({ length: 12 }, (_, i) => `n${i + 1}`);

@@ -1,13 +1,13 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { portKey } from "../state/allocation.ts";
+import { portKey } from "../state/jobs/allocation.ts";
 import { ClusterState, decodeEnvelope, encodeEnvelope } from "../state/cluster.ts";
 import type { Command, Envelope, PlanAction } from "../state/command.ts";
 import type { NodeId } from "../state/ids.ts";
 import type { Outcome } from "../state/outcome.ts";
-import type { Task, TaskState } from "../state/task.ts";
-import { isTerminal, TRANSITIONS } from "../state/task.ts";
-import { usesData } from "../state/volume.ts";
+import type { Task, TaskState } from "../state/tasks/task.ts";
+import { isTerminal, TRANSITIONS } from "../state/tasks/task.ts";
+import { usesData } from "../state/tasks/volume.ts";
 import { nodeFacts, serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
 import { action, JOBS, NODES, perform, STATES, VOLUMES } from "../test/fixtures/random-cluster.ts";
 import { HISTORY_MS } from "./reconcile.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import type { TaskMessage, Reason } from "../state/reason.ts";
-import type { Task } from "../state/task.ts";
+import type { TaskMessage, Reason } from "../state/tasks/reason.ts";
+import type { Task } from "../state/tasks/task.ts";
 import { idOf, serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
 import { HISTORY_MS } from "./reconcile.ts";
 import { schedule } from "./schedule.ts";

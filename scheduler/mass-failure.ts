@@ -1,8 +1,8 @@
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import type { Index, NodeId } from "../state/ids.ts";
-import { isCounted } from "../state/node-record.ts";
-import type { Task } from "../state/task.ts";
+import { isCounted } from "../state/nodes/node-record.ts";
+import type { Task } from "../state/tasks/task.ts";
 
 /**
  * If several nodes go down within this time, there is probably a common cause, such as a switch, a

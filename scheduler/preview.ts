@@ -1,12 +1,12 @@
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import type { Command, CommandOf } from "../state/command.ts";
-import type { Job } from "../state/job.ts";
+import type { Job } from "../state/jobs/job.ts";
 import type { Outcome, StateEvent } from "../state/outcome.ts";
-import type { TaskMessage } from "../state/reason.ts";
-import { isOutdated } from "../state/rollout.ts";
-import { isBatch } from "../state/slots.ts";
-import { isTerminal, type Task, type TaskReport } from "../state/task.ts";
+import type { TaskMessage } from "../state/tasks/reason.ts";
+import { isOutdated } from "../state/jobs/rollout.ts";
+import { isBatch } from "../state/services/slots.ts";
+import { isTerminal, type Task, type TaskReport } from "../state/tasks/task.ts";
 import { PassCache } from "./pass-cache.ts";
 import { type PassOptions, schedule } from "./schedule.ts";
 

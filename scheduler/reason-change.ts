@@ -1,5 +1,5 @@
 import { same } from "../state/equal.ts";
-import type { Exclusion, TaskMessage, Reason } from "../state/reason.ts";
+import type { Exclusion, TaskMessage, Reason } from "../state/tasks/reason.ts";
 
 /**
  * Whether the reason of a pending task has changed so much that it should be stored again, which

@@ -1,13 +1,13 @@
 import { unreachable } from "../lib/assert.ts";
 import type { Millis } from "../lib/millis.ts";
-import { isPassedCheck } from "../state/check-task.ts";
-import { type Job, retryVersion } from "../state/job.ts";
-import { homeOf, isAway as hasLeft, outlivesNode } from "../state/maintenance.ts";
-import type { Reason } from "../state/reason.ts";
+import { isPassedCheck } from "../state/tasks/check-task.ts";
+import { type Job, retryVersion } from "../state/jobs/job.ts";
+import { homeOf, isAway as hasLeft, outlivesNode } from "../state/tasks/maintenance.ts";
+import type { Reason } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { firstSlots, type SlotSet, surplusReason } from "./slots.ts";
-import type { Task } from "../state/task.ts";
-import { isTerminal } from "../state/task.ts";
+import type { Task } from "../state/tasks/task.ts";
+import { isTerminal } from "../state/tasks/task.ts";
 import { failedNodes, type FailedNodes, NO_FAILED_NODES } from "./failed-nodes.ts";
 import {
   hasOldVersion,
@@ -17,7 +17,7 @@ import {
   mayAdvance,
   openRollout,
   versionAfter,
-} from "../state/rollout.ts";
+} from "../state/jobs/rollout.ts";
 import { mayRetry } from "./rollout/trial.ts";
 
 /** How many ended tasks a slot keeps besides its newest task. */

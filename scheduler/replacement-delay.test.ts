@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { replacementDelayMs, LEASE_MS } from "../state/lease.ts";
+import { replacementDelayMs, LEASE_MS } from "../state/nodes/lease.ts";
 import { serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
 import { schedule } from "./schedule.ts";
 

@@ -1,12 +1,12 @@
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
-import { neededDriver } from "../state/engine.ts";
+import { neededDriver } from "../state/tasks/engine.ts";
 import type { TaskId } from "../state/ids.ts";
-import { replacementDelayMs } from "../state/lease.ts";
-import type { NodeRecord } from "../state/node-record.ts";
-import type { Reason } from "../state/reason.ts";
+import { replacementDelayMs } from "../state/nodes/lease.ts";
+import type { NodeRecord } from "../state/nodes/node-record.ts";
+import type { Reason } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
-import type { Task } from "../state/task.ts";
+import type { Task } from "../state/tasks/task.ts";
 
 /**
  * Returns when this process learned that a task was lost or orphaned, by the process's own clock.

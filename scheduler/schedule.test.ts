@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { ServiceSpec } from "../state/spec.ts";
-import type { Task } from "../state/task.ts";
+import type { Task } from "../state/tasks/task.ts";
 import { idOf, serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
 import { schedule } from "./schedule.ts";
 

@@ -1,13 +1,13 @@
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import type { PlanAction } from "../state/command.ts";
-import { isUnknown } from "../state/engine.ts";
+import { isUnknown } from "../state/tasks/engine.ts";
 import { taskId } from "../state/ids.ts";
-import type { Job } from "../state/job.ts";
-import { mayHaveBegun } from "../state/one-start.ts";
-import type { Reason } from "../state/reason.ts";
+import type { Job } from "../state/jobs/job.ts";
+import { mayHaveBegun } from "../state/tasks/one-start.ts";
+import type { Reason } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
-import type { Task } from "../state/task.ts";
+import type { Task } from "../state/tasks/task.ts";
 import type { BusyNodes } from "./busy-nodes.ts";
 import { type MassFailureHold, massFailureHold, holdsReplacement } from "./mass-failure.ts";
 import { type Calendar, timetableSteps } from "./batch/timetable.ts";
@@ -32,7 +32,7 @@ import {
   replacementDelay,
 } from "./replacement-delay.ts";
 import { firstWait, type IsSeenRunning, isWaiting, mayRollOut, releasedAt } from "./start-order.ts";
-import { openRollout, versionAfter } from "../state/rollout.ts";
+import { openRollout, versionAfter } from "../state/jobs/rollout.ts";
 import { Room } from "./rollout/room.ts";
 import { serviceAhead } from "./rollout/sequence.ts";
 import { planReplacements } from "./rollout/steps.ts";

@@ -1,14 +1,19 @@
 import type { ClusterState } from "../state/cluster.ts";
-import { isUnknown } from "../state/engine.ts";
+import { isUnknown } from "../state/tasks/engine.ts";
 import { type NodeId, slotName } from "../state/ids.ts";
-import type { Job } from "../state/job.ts";
-import { homeOfPrimary } from "../state/maintenance.ts";
-import type { Reason } from "../state/reason.ts";
-import { PRIMARY_SLOT, primariesOf, type Reference, referencesOf } from "../state/sidecar.ts";
+import type { Job } from "../state/jobs/job.ts";
+import { homeOfPrimary } from "../state/tasks/maintenance.ts";
+import type { Reason } from "../state/tasks/reason.ts";
+import {
+  PRIMARY_SLOT,
+  primariesOf,
+  type Reference,
+  referencesOf,
+} from "../state/services/sidecar.ts";
 import type { ServiceSpec } from "../state/spec.ts";
-import { isTerminal, type Task } from "../state/task.ts";
+import { isTerminal, type Task } from "../state/tasks/task.ts";
 import type { ServiceDiff } from "./reconcile.ts";
-import { isOutdated, openRollout } from "../state/rollout.ts";
+import { isOutdated, openRollout } from "../state/jobs/rollout.ts";
 
 /** Knows where the primaries of one job are, including those that this pass has placed. */
 export class Primaries {

@@ -1,12 +1,12 @@
 import type { ClusterState } from "../state/cluster.ts";
-import type { Job } from "../state/job.ts";
-import { isBatch, isGlobal, slotOfNode } from "../state/slots.ts";
-import { openRuns, type Run } from "../state/timetable.ts";
-import { isTerminal, type Task } from "../state/task.ts";
-import { isEmptying } from "../state/node-record.ts";
+import type { Job } from "../state/jobs/job.ts";
+import { isBatch, isGlobal, slotOfNode } from "../state/services/slots.ts";
+import { openRuns, type Run } from "../state/services/timetable.ts";
+import { isTerminal, type Task } from "../state/tasks/task.ts";
+import { isEmptying } from "../state/nodes/node-record.ts";
 import type { ServiceSpec } from "../state/spec.ts";
-import type { Reason } from "../state/reason.ts";
-import { hasUnknownOutcome } from "../state/one-start.ts";
+import type { Reason } from "../state/tasks/reason.ts";
+import { hasUnknownOutcome } from "../state/tasks/one-start.ts";
 import { isAtWork } from "./batch/result.ts";
 import { isEligible } from "./placement/filter.ts";
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
 import type { Dependency, ServiceSpec } from "../state/spec.ts";
-import type { Task, TaskReport } from "../state/task.ts";
+import type { Task, TaskReport } from "../state/tasks/task.ts";
 import { firstWait } from "./start-order.ts";
 
 function waitsFor(service: string, changes: Partial<Dependency> = {}): Dependency {

@@ -1,15 +1,15 @@
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
-import { isUnknown } from "../state/engine.ts";
-import { type Job, retryVersion } from "../state/job.ts";
-import type { Reason } from "../state/reason.ts";
-import { startsOnce } from "../state/one-start.ts";
+import { isUnknown } from "../state/tasks/engine.ts";
+import { type Job, retryVersion } from "../state/jobs/job.ts";
+import type { Reason } from "../state/tasks/reason.ts";
+import { startsOnce } from "../state/tasks/one-start.ts";
 import { resultOf } from "./batch/result.ts";
 import { wantedSlots } from "./slots.ts";
 import type { Dependency, ServiceSpec } from "../state/spec.ts";
-import type { Task } from "../state/task.ts";
-import { isTerminal } from "../state/task.ts";
-import { openRollout } from "../state/rollout.ts";
+import type { Task } from "../state/tasks/task.ts";
+import { isTerminal } from "../state/tasks/task.ts";
+import { openRollout } from "../state/jobs/rollout.ts";
 
 /*
  * Services of a job that depend on others (`depends_on`). Their tasks are placed at once, so that

@@ -1,5 +1,5 @@
 import type { Millis } from "../lib/millis.ts";
-import type { Patch } from "./snapshot/patch.ts";
+import type { Patch } from "./tables/patch.ts";
 import type { Index } from "./ids.ts";
 import type { commandSchema, planActionSchema } from "./schemas/command.ts";
 import type { DataOf } from "./schemas/data.ts";

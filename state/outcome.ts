@@ -1,6 +1,6 @@
 import type { Millis } from "../lib/millis.ts";
 import type { Index, NodeId, TaskId } from "./ids.ts";
-import type { TaskMessage } from "./reason.ts";
+import type { TaskMessage } from "./tasks/reason.ts";
 import type { cachedOutcomeSchema, outcomeSchema } from "./schemas/cluster.ts";
 import type { DataOf } from "./schemas/data.ts";
 import type { SwarmEvent } from "./swarm/events.ts";

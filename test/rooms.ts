@@ -88,13 +88,13 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   "compose/document/": { imports: ["lib/", "state/names.ts"] },
   "compose/job/": {
     imports: [
-      "state/constraint.ts",
+      "state/services/constraint.ts",
       "lib/",
       "compose/document/",
-      "state/devices.ts",
+      "state/services/devices.ts",
       "state/names.ts",
-      "state/sidecar.ts",
-      "state/slots.ts",
+      "state/services/sidecar.ts",
+      "state/services/slots.ts",
       "state/swarm/socket.ts",
       SCHEMAS,
     ],
@@ -249,7 +249,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   },
   "node/docker-follower.ts": {
     imports: ["lib/", "runtime/", "node/volume-follower.ts"],
-    types: ["state/node-record.ts", "node/event-loop.ts", "node/overlay/"],
+    types: ["state/nodes/node-record.ts", "node/event-loop.ts", "node/overlay/"],
   },
   "node/device-settings.ts": { imports: ["lib/", "state/"] },
   "node/docker-settings.ts": { imports: [] },

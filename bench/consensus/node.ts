@@ -38,7 +38,7 @@ import { Vault } from "../../node/secrets/vault.ts";
 import { FileStore } from "../../runtime/file-store.ts";
 import { ClusterState } from "../../state/cluster.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { admitWorkers, placeJobs } from "../scheduler/in-manager.ts";
 import { encodeFrame, FRAME, KEY_BYTES, takeFrame } from "./frames.ts";
 import type { NodeArguments, NodeAsk, NodeStatus, NodeWatched } from "./messages.ts";

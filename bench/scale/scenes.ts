@@ -1,6 +1,6 @@
 import { present } from "../../lib/assert.ts";
 import type { NodeId } from "../../state/ids.ts";
-import { isTerminal } from "../../state/task.ts";
+import { isTerminal } from "../../state/tasks/task.ts";
 import { jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import type { SimHost } from "../../test/sim/host.ts";
 import { quantile } from "../consensus/numbers.ts";

@@ -10,7 +10,7 @@ import type { Response, UserCommand } from "../../node/core/request.ts";
 import { encodeMessage } from "../../node/network/wire.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { type NodeId, nodeId } from "../../state/ids.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { StateEvent } from "../../state/outcome.ts";
 import { nodeFacts } from "../../test/fixtures/cluster.ts";
 import { EventQueue } from "../../test/sim/event-queue.ts";

@@ -1,11 +1,11 @@
 import { parseArgs } from "node:util";
 import { messageOf } from "../../lib/errors.ts";
 import { Prng } from "../../lib/prng.ts";
-import { GPU } from "../../state/devices.ts";
+import { GPU } from "../../state/services/devices.ts";
 import { WHOLE_MILLI } from "../../state/schemas/device.ts";
 import { NodePool } from "../../scheduler/placement/node-pool.ts";
 import { NO_FAILED_NODES } from "../../scheduler/failed-nodes.ts";
-import type { Job } from "../../state/job.ts";
+import type { Job } from "../../state/jobs/job.ts";
 import { MAX_REPLICAS } from "../../state/schemas/service.ts";
 import { present } from "../../lib/assert.ts";
 import { Placer } from "../../scheduler/placement/place.ts";

@@ -1,4 +1,4 @@
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { Constraint, ServiceSpec } from "../../state/spec.ts";
 import { nodeFacts, serviceSpec } from "../../test/fixtures/cluster.ts";
 

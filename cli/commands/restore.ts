@@ -4,9 +4,9 @@ import type { ConfigView, JobView, NodeView, WriteView } from "../../node/core/v
 import type { NetworkView } from "../../node/core/views/overlay-types.ts";
 import { openBackup } from "../../node/secrets/sealing.ts";
 import { presentData } from "../../state/apply/pins.ts";
-import { type Config, configKey } from "../../state/config.ts";
+import { type Config, configKey } from "../../state/services/config.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";
-import { dataNames, type VolumeRecord } from "../../state/volume.ts";
+import { dataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
 import { type Backup, readBackup } from "../backup-file.ts";
 import { restorableData } from "../backup-data.ts";
 import { codeOf } from "../boundary.ts";

@@ -1,4 +1,4 @@
-import { dataMounts, volumeKey } from "../../state/volume.ts";
+import { dataMounts, volumeKey } from "../../state/tasks/volume.ts";
 import type { Move } from "./service-plan.ts";
 
 /** Says that one node of orch has the data of one replica. */

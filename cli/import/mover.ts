@@ -3,7 +3,7 @@ import { faultOf, messageOf, OrchError } from "../../lib/errors.ts";
 import type { JobSpecView } from "../../node/core/views/types.ts";
 import { same } from "../../state/equal.ts";
 import { swarmServiceName } from "../../state/swarm/names.ts";
-import { dataMounts } from "../../state/volume.ts";
+import { dataMounts } from "../../state/tasks/volume.ts";
 import { type Client, pathOf } from "../client.ts";
 import { type Docker, readContainers } from "./docker.ts";
 import { homesOf, type Memo, memoOf, parked, returning, unparked } from "./parking.ts";

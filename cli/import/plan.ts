@@ -7,7 +7,7 @@ import {
   type ServiceReference,
 } from "../../node/api/docker/spec/references.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
-import { engineVolumeName, hostPath } from "../../state/volume.ts";
+import { engineVolumeName, hostPath } from "../../state/tasks/volume.ts";
 import { type Place, placeData } from "./data.ts";
 import { type Machine, matchMachines } from "./machines.ts";
 import { type Move, planService, type ServicePlan } from "./service-plan.ts";

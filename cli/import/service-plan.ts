@@ -6,7 +6,7 @@ import type { TakenPort } from "../../state/overlay/rows.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
 import { DOCKER_API_LABEL, isEngineSocket, isSocketPath } from "../../state/swarm/socket.ts";
-import { hostPath } from "../../state/volume.ts";
+import { hostPath } from "../../state/tasks/volume.ts";
 import { constraintHere, type Machine } from "./machines.ts";
 import { objectObstacles, rangeObstacles, runObstacles } from "./obstacles.ts";
 import {

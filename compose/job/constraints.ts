@@ -1,5 +1,5 @@
 import { nodeArchitecture } from "../../lib/architecture.ts";
-import { isOrdered, takesList } from "../../state/constraint.ts";
+import { isOrdered, takesList } from "../../state/services/constraint.ts";
 import { LABEL_KEY } from "../../state/names.ts";
 import { constraintSchema } from "../../state/schemas/placement.ts";
 import type { Constraint } from "../../state/spec.ts";

@@ -1,4 +1,4 @@
-import { asksOf, GPU } from "../../state/devices.ts";
+import { asksOf, GPU } from "../../state/services/devices.ts";
 import {
   deviceKindSchema,
   MAX_DEVICE_NAMES,

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { withSocketAt } from "../../state/swarm/socket.ts";
-import { dataMounts } from "../../state/volume.ts";
+import { dataMounts } from "../../state/tasks/volume.ts";
 import { serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { problemsOf, webFile, webOf } from "../../test/fixtures/compose.ts";
 

@@ -1,7 +1,7 @@
 import { MAX_RUN_HISTORY } from "../../state/schemas/batch.ts";
 import { kindProblems } from "../../state/schemas/kind-rules.ts";
 import { MAX_DURATION_MS, MAX_REPLICAS, MAX_RESTARTS } from "../../state/schemas/service.ts";
-import { isBatch } from "../../state/slots.ts";
+import { isBatch } from "../../state/services/slots.ts";
 import type { RestartPolicy, ServiceSpec } from "../../state/spec.ts";
 import { MODES } from "../document/limits.ts";
 import type { Reading } from "../document/problem.ts";

@@ -7,7 +7,7 @@ import {
 import { problemOf } from "../../state/schemas/data.ts";
 import { MAX_SERVICES } from "../../state/schemas/job.ts";
 import { MAX_NARROW_PORTS, serviceSchema } from "../../state/schemas/service.ts";
-import { isBatch } from "../../state/slots.ts";
+import { isBatch } from "../../state/services/slots.ts";
 import type { JobContent, JobSpec, ServiceSpec } from "../../state/spec.ts";
 import { NO_FILES } from "../document/files.ts";
 import { loadDocument } from "../document/load.ts";

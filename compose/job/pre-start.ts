@@ -5,7 +5,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { DEFAULT_RESTART } from "./deploy.ts";
 import { keyOf } from "./depends-on.ts";
-import { asksOf } from "../../state/devices.ts";
+import { asksOf } from "../../state/services/devices.ts";
 import { NO_CHECK } from "./health.ts";
 import { MAX_HOOKS, readHook } from "./hooks.ts";
 import { readImage } from "./program.ts";

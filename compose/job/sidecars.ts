@@ -1,4 +1,9 @@
-import { primariesOf, type Reference, referencesOf, withReferences } from "../../state/sidecar.ts";
+import {
+  primariesOf,
+  type Reference,
+  referencesOf,
+  withReferences,
+} from "../../state/services/sidecar.ts";
 import type { Dependency, ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";

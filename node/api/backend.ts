@@ -3,7 +3,7 @@ import type { Request, Response } from "../core/request.ts";
 import type { HistogramView } from "../../lib/histogram.ts";
 import type { Moment } from "../../lib/moment.ts";
 import type { ChannelRequest, LogLine } from "../../runtime/engine.ts";
-import type { Login, ResolvedImage } from "../../state/image.ts";
+import type { Login, ResolvedImage } from "../../state/services/image.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import type { DoctorView } from "../core/views/doctor-types.ts";
 import type {

@@ -1,14 +1,14 @@
 import { createHash } from "node:crypto";
 import { setImmediate as turn } from "node:timers/promises";
 import type { ClusterState } from "../../state/cluster.ts";
-import { configKey } from "../../state/config.ts";
+import { configKey } from "../../state/services/config.ts";
 import {
   type BackupEnd,
   type BackupHead,
   backupLines,
   type SealedSecrets,
 } from "../../state/snapshot/backup.ts";
-import type { FrozenState } from "../../state/tables.ts";
+import type { FrozenState } from "../../state/tables/tables.ts";
 import { seal } from "../secrets/sealing.ts";
 import type { BackupSecrets } from "./backend.ts";
 

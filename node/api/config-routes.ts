@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { MAX_CONFIG_BYTES } from "../../state/config.ts";
+import { MAX_CONFIG_BYTES } from "../../state/services/config.ts";
 import type { HttpResult, ClusterReply, Route } from "./call.ts";
 import { json, NO_BODY, route } from "./call.ts";
 import {

@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { ERRORS } from "../../lib/errors.ts";
 import type { ErrorCode, Fault } from "../../lib/errors.ts";
-import { MAX_CONFIG_BYTES } from "../../state/config.ts";
+import { MAX_CONFIG_BYTES } from "../../state/services/config.ts";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
 import { configContentSchema, faultSchema } from "./schemas.ts";
 

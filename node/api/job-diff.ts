@@ -1,7 +1,7 @@
 import { topVolume } from "../../compose/export/mounts.ts";
 import { topNetwork } from "../../compose/export/networks.ts";
 import { serviceEntry } from "../../compose/export/service.ts";
-import { isGlobal } from "../../state/slots.ts";
+import { isGlobal } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { ServiceDiffView } from "../core/views/history-types.ts";
 

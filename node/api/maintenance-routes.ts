@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { MAX_REPLICAS } from "../../state/schemas/service.ts";
 import { taskId } from "../../state/ids.ts";
-import { MAX_REBALANCE_MOVES } from "../../state/maintenance.ts";
+import { MAX_REBALANCE_MOVES } from "../../state/tasks/maintenance.ts";
 import { NODE_NAME, NODE_NAME_RULE } from "../../state/names.ts";
 import { labelChangeSchema } from "../../state/schemas/node.ts";
 import { NO_BODY, type Route, route } from "./call.ts";

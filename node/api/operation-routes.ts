@@ -20,7 +20,7 @@ import { configLabelsSchema } from "../../state/schemas/cluster.ts";
 import { newNetworkSchema } from "../../state/schemas/network.ts";
 import { contentSchema } from "../../state/schemas/command.ts";
 import { configNameSchema, nameSchema } from "../../state/schemas/service.ts";
-import { configKey } from "../../state/config.ts";
+import { configKey } from "../../state/services/config.ts";
 import type { JobContent } from "../../state/spec.ts";
 import { backupKeySchema, sealContents } from "./sealed.ts";
 import { specInputSchema } from "./spec-input.ts";

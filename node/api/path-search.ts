@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { someInWords } from "../../lib/words.ts";
 import type { CommandOf } from "../../state/command.ts";
-import { type FoundPath, searchedMounts } from "../../state/host-paths.ts";
+import { type FoundPath, searchedMounts } from "../../state/jobs/host-paths.ts";
 import { nodeIdSchema } from "../../state/schemas/ids.ts";
 import { MAX_PATH_NODES } from "../../state/schemas/job.ts";
 import type { JobSpec } from "../../state/spec.ts";

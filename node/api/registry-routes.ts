@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
-import { registryHost } from "../../state/image.ts";
+import { registryHost } from "../../state/services/image.ts";
 import { isLoginName, LOGIN_PREFIX } from "../../state/names.ts";
 import { loginSchema, registryHostSchema } from "../../state/schemas/image.ts";
 import type { ProblemView } from "../core/views/types.ts";

@@ -4,7 +4,7 @@ import { diskPressureSchema } from "../../state/schemas/node.ts";
 import { ERRORS } from "../../lib/errors.ts";
 import type { Fault } from "../../lib/errors.ts";
 import { jobSpecSchema, originSchema } from "../../state/schemas/job.ts";
-import { TRANSITIONS } from "../../state/task.ts";
+import { TRANSITIONS } from "../../state/tasks/task.ts";
 import { scheduleViewSchema } from "./schedule-schema.ts";
 import type {
   MassFailureHoldView,

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { configKey } from "../../state/config.ts";
+import { configKey } from "../../state/services/config.ts";
 import type { JobContent } from "../../state/spec.ts";
 import { KEY_BYTES } from "../secrets/sealing.ts";
 import type { Cluster } from "./call.ts";

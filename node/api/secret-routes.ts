@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { MAX_SECRET_BYTES } from "../../state/config.ts";
+import { MAX_SECRET_BYTES } from "../../state/services/config.ts";
 import { configLabelsSchema } from "../../state/schemas/cluster.ts";
 import { restoredVersionSchema } from "../../state/schemas/job.ts";
 import { configNameSchema, storedNameSchema } from "../../state/schemas/service.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { Origin } from "../../state/job.ts";
+import type { Origin } from "../../state/jobs/job.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";
 import {
   parseCompose,

@@ -4,7 +4,7 @@ import type { Millis } from "../../lib/millis.ts";
 import { encodeEnvelope } from "../../state/cluster.ts";
 import type { Command } from "../../state/command.ts";
 import type { NodeId } from "../../state/ids.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { type DiskWrite, type Identity, NO_WRITE } from "./ports/disk.ts";
 
 /**

@@ -5,7 +5,7 @@ import type { SnapshotId, SnapshotMeta } from "../../consensus/snapshot.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
 import type { LeaseGuard } from "../../runtime/worker/lease.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { OverlayChange } from "../../state/overlay/rows.ts";
 import type { StateEvent } from "../../state/outcome.ts";
 import type { DiskWrite } from "./ports/disk.ts";

@@ -2,9 +2,9 @@ import type { Message } from "../../consensus/message.ts";
 import type { DiskPosition } from "../../consensus/wire.ts";
 import type { Usage } from "../../runtime/engine.ts";
 import type { NodeId } from "../../state/ids.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { OverlayUpdate } from "../../state/overlay/rows.ts";
-import type { TaskReport } from "../../state/task.ts";
+import type { TaskReport } from "../../state/tasks/task.ts";
 import type { Request, Response } from "./request.ts";
 import type { SectionChanges } from "./sections.ts";
 

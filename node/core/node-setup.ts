@@ -1,6 +1,6 @@
 import type { Calendar } from "../../scheduler/batch/timetable.ts";
 import type { Millis } from "../../lib/millis.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { Identity } from "./ports/disk.ts";
 import type { LOG_BOUNDS } from "./timing.ts";
 

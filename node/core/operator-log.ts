@@ -2,7 +2,7 @@ import type { Millis } from "../../lib/millis.ts";
 import { type MassFailureHold, massFailureHold } from "../../scheduler/mass-failure.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Index } from "../../state/ids.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { dateOf } from "./views/date.ts";
 
 /*

@@ -15,8 +15,8 @@ import { TERM_RISE_MAX } from "../../consensus/raft-state.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { type ClusterState, decodeEnvelope, encodeEnvelope } from "../../state/cluster.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
-import { isTerminal } from "../../state/task.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
+import { isTerminal } from "../../state/tasks/task.ts";
 import { type DiskImage, type DiskWrite, type Identity, NO_WRITE } from "./ports/disk.ts";
 
 /*

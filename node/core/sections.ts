@@ -1,7 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { AssignmentChange } from "../../runtime/worker/assignment.ts";
 import type { Worker, WorkerOutput } from "../../runtime/worker/worker.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { changeSchema, type SchemaOf } from "../../state/schemas/data.ts";
 import { taskIdSchema } from "../../state/schemas/ids.ts";
 import { assignmentSchema } from "../../state/schemas/task.ts";

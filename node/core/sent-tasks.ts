@@ -5,10 +5,10 @@ import {
 } from "../../runtime/worker/assignment.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { TaskId } from "../../state/ids.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { NodeTaskReader } from "../../state/node-task-reader.ts";
-import type { Task } from "../../state/task.ts";
-import { compareCreation } from "../../state/task-table.ts";
+import type { Task } from "../../state/tasks/task.ts";
+import { compareCreation } from "../../state/tables/task-table.ts";
 
 /** What the assignments are made from. */
 export interface Source {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { LEASE_MS } from "../../state/lease.ts";
+import { LEASE_MS } from "../../state/nodes/lease.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { taskId } from "../../state/ids.ts";
-import type { TaskReport } from "../../state/task.ts";
+import type { TaskReport } from "../../state/tasks/task.ts";
 import { idOf, nodeFacts, taskReport, USAGE } from "../../test/fixtures/cluster.ts";
 import { REPORTS_RETRY_MS, SESSION_BEAT_MS, SESSION_OPEN_MS, SESSION_SILENT_MS } from "./timing.ts";
 import type { NodeMessage, AssignmentUpdate } from "./message.ts";

@@ -1,12 +1,12 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { Usage } from "../../runtime/engine.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
-import { LEASE_MS } from "../../state/lease.ts";
+import { LEASE_MS } from "../../state/nodes/lease.ts";
 import { same } from "../../state/equal.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { newerPart } from "../../state/schemas/levels.ts";
 import { nodeFactsSchema } from "../../state/schemas/node.ts";
-import type { TaskReport } from "../../state/task.ts";
+import type { TaskReport } from "../../state/tasks/task.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import type { Effect } from "./effect.ts";
 import type { NodeMessage, AssignmentUpdate } from "./message.ts";

@@ -1,6 +1,6 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { Effect } from "./effect.ts";
 import { DISK_HUNG_MS, REMOVED_NOTE_MS } from "./timing.ts";
 

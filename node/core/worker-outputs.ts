@@ -2,7 +2,7 @@ import type { Millis } from "../../lib/millis.ts";
 import { assert } from "../../lib/assert.ts";
 import type { EngineStep } from "../../runtime/engine.ts";
 import type { Worker, WorkerOutput } from "../../runtime/worker/worker.ts";
-import { isTerminal, type TaskReport } from "../../state/task.ts";
+import { isTerminal, type TaskReport } from "../../state/tasks/task.ts";
 import type { Effect } from "./effect.ts";
 import { leaseNote } from "./operator-log.ts";
 import type { Replica, ReplicaOutput } from "./replica.ts";

@@ -1,5 +1,5 @@
 import { someInWords } from "../../lib/words.ts";
-import { describePressure } from "../../state/disk-pressure.ts";
+import { describePressure } from "../../state/nodes/disk-pressure.ts";
 import type { Finding } from "../api/doctor-schemas.ts";
 import type { FindingView } from "../core/views/doctor-types.ts";
 import type { NodeView } from "../core/views/types.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { ImagePin, LocalImage } from "../../state/image.ts";
+import type { ImagePin, LocalImage } from "../../state/services/image.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { serviceSpec } from "../../test/fixtures/cluster.ts";
 import { chooseImage, type Copies, type Sources } from "./choice.ts";

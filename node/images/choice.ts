@@ -4,7 +4,7 @@ import {
   isPublished,
   type LocalImage,
   type ResolvedImage,
-} from "../../state/image.ts";
+} from "../../state/services/image.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 
 /* Decides which image the tag of one service stands for. See docs/decisions/0043 and 0070. */

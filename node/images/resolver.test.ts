@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { nodeId } from "../../state/ids.ts";
-import type { ImagePin } from "../../state/image.ts";
+import type { ImagePin } from "../../state/services/image.ts";
 import { jobPut, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { NodeWorld } from "../../test/fixtures/node-world.ts";
 import { ImageResolver } from "./resolver.ts";

@@ -9,8 +9,8 @@ import {
   type Login,
   parseImage,
   type ResolvedImage,
-} from "../../state/image.ts";
-import type { Job } from "../../state/job.ts";
+} from "../../state/services/image.ts";
+import type { Job } from "../../state/jobs/job.ts";
 import { imageDigestSchema } from "../../state/schemas/image.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
 import type { DigestLookup, Registries, Remark, Resolution } from "../api/backend.ts";

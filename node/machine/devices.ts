@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { type Device, GPU, type NodeDevices } from "../../state/devices.ts";
+import { type Device, GPU, type NodeDevices } from "../../state/services/devices.ts";
 import { problemOf } from "../../state/schemas/data.ts";
 import { deviceSchema, MAX_DEVICES } from "../../state/schemas/device.ts";
 import type { NodeSettings } from "../settings.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { DiskPressure } from "../../state/disk-pressure.ts";
+import type { DiskPressure } from "../../state/nodes/disk-pressure.ts";
 import { type DiskFigures, diskPressure } from "./disk-pressure.ts";
 
 /** A disk of 4 TB with blocks of one MiB, of which a hundredth is free. */

@@ -1,7 +1,7 @@
 import { statfsSync } from "node:fs";
 import { arch, availableParallelism, networkInterfaces, platform, totalmem } from "node:os";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { MAX_ADDRESSES } from "../../state/schemas/node.ts";
 import { deviceFacts, searchGpus } from "./devices.ts";
 import type { Resources } from "../../state/spec.ts";

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
 import { nodeId, type NodeId } from "../../state/ids.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { withoutNewer } from "../../state/schemas/levels.ts";
 import { MAX_ADDRESSES, nodeFactsSchema } from "../../state/schemas/node.ts";
 import type { Node } from "../core/node.ts";

@@ -1,6 +1,6 @@
 import type { PrivateKey } from "@libp2p/interface";
 import { OrchError } from "../../lib/errors.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { Identity } from "../core/ports/disk.ts";
 import { encodeHello, identityFrom } from "./admission.ts";
 import { requestJoin } from "./libp2p/join.ts";

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { Entry, Message } from "../../consensus/message.ts";
 import { nodeId } from "../../state/ids.ts";
 import { serviceSchema } from "../../state/schemas/service.ts";
-import { TRANSITIONS } from "../../state/task.ts";
+import { TRANSITIONS } from "../../state/tasks/task.ts";
 import { jsonSchemaOf, optionalFields } from "../../test/fixtures/from-schema.ts";
 import { anyJson, anyMessage, anyRaft, JSON_KINDS, RAFT } from "../../test/fixtures/messages.ts";
 import type { NodeMessage } from "../core/message.ts";

@@ -1,7 +1,7 @@
 import { createCipheriv, createDecipheriv, createHmac, timingSafeEqual } from "node:crypto";
 import { assert } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { configBytes, SEAL_BYTES } from "../../state/config.ts";
+import { configBytes, SEAL_BYTES } from "../../state/services/config.ts";
 
 /*
  * A sealed secret, in base64url without padding:

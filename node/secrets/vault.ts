@@ -1,18 +1,18 @@
 import { z } from "zod";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
-import { configKey } from "../../state/config.ts";
+import { configKey } from "../../state/services/config.ts";
 import { dataOf, keyOfFile } from "../../state/apply/pins.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { fileSchema } from "../../state/schemas/service.ts";
 import type { ServiceFile } from "../../state/spec.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isTerminal } from "../../state/task.ts";
+import { isTerminal } from "../../state/tasks/task.ts";
 import type { NodeMessage } from "../core/message.ts";
 import type { Node } from "../core/node.ts";
 import type { Network } from "../core/ports/network.ts";
 import { open, seal } from "./sealing.ts";
 import type { SealingKey } from "./sealing-key.ts";
-import { type Login, parseImage, registryHost } from "../../state/image.ts";
+import { type Login, parseImage, registryHost } from "../../state/services/image.ts";
 import { LOGIN_PREFIX } from "../../state/names.ts";
 import { loginSchema } from "../../state/schemas/image.ts";
 

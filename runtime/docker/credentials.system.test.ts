@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import type { Login } from "../../state/image.ts";
+import type { Login } from "../../state/services/image.ts";
 import { type Credentials, credentialsFor } from "./credentials.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "orch-credentials-"));

@@ -4,7 +4,7 @@ import { homedir } from "node:os";
 import { join } from "node:path";
 import { z } from "zod";
 import { messageOf } from "../../lib/errors.ts";
-import { DOCKER_HUB, type Login, registryHost, TOKEN_USER } from "../../state/image.ts";
+import { DOCKER_HUB, type Login, registryHost, TOKEN_USER } from "../../state/services/image.ts";
 import { helperNameSchema } from "../../state/schemas/image.ts";
 
 /** How long a credential helper may take. Many of them ask a service in the network. */

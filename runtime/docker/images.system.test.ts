@@ -7,7 +7,7 @@ import { beforeAll, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { faultOf } from "../../lib/errors.ts";
 import { taskId } from "../../state/ids.ts";
-import type { ImagePin } from "../../state/image.ts";
+import type { ImagePin } from "../../state/services/image.ts";
 import { specOf } from "../../test/compliance/engine.ts";
 import { connect } from "./client.ts";
 import { Images } from "./images.ts";

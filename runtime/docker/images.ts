@@ -7,7 +7,7 @@ import {
   type LocalImage,
   type Login,
   parseImage,
-} from "../../state/image.ts";
+} from "../../state/services/image.ts";
 import { imageDigestSchema } from "../../state/schemas/image.ts";
 import type { ContainerSpec, ImageSource, PullContext } from "../engine.ts";
 import { CALL_MS, statusOf, textOf, withTimeout } from "./client.ts";

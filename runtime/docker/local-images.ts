@@ -1,7 +1,12 @@
 import { createHash } from "node:crypto";
 import type Docker from "dockerode";
 import { z } from "zod";
-import { type ImagePin, isPublished, type LocalImage, parseImage } from "../../state/image.ts";
+import {
+  type ImagePin,
+  isPublished,
+  type LocalImage,
+  parseImage,
+} from "../../state/services/image.ts";
 import { imageDigestSchema } from "../../state/schemas/image.ts";
 import { CALL_MS, statusOf, withTimeout } from "./client.ts";
 

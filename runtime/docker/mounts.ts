@@ -3,7 +3,7 @@ import type { HostConfig, MountSettings } from "dockerode";
 import { present } from "../../lib/assert.ts";
 import type { VolumeSpec } from "../../state/spec.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
-import { engineVolumeName } from "../../state/volume.ts";
+import { engineVolumeName } from "../../state/tasks/volume.ts";
 import type { ContainerSpec } from "../engine.ts";
 
 const MIB = 1024 * 1024;

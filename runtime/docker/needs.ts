@@ -2,7 +2,7 @@ import { mkdir } from "node:fs/promises";
 import type Docker from "dockerode";
 import { type Fault, fault, OrchError } from "../../lib/errors.ts";
 import { INTERFACE_OPTION } from "../../state/schemas/network.ts";
-import { engineVolumeName } from "../../state/volume.ts";
+import { engineVolumeName } from "../../state/tasks/volume.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { EngineAddress } from "./address.ts";
 import { CALL_MS, isPodman, statusOf, withTimeout } from "./client.ts";

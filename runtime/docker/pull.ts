@@ -1,7 +1,7 @@
 import type Docker from "dockerode";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { LineDecoder } from "../../lib/line-buffer.ts";
-import { isPublished, parseImage } from "../../state/image.ts";
+import { isPublished, parseImage } from "../../state/services/image.ts";
 import type { ContainerSpec, PullContext } from "../engine.ts";
 import { CALL_MS, statusOf, textOf, withTimeout } from "./client.ts";
 import { type Credentials, credentialsFor } from "./credentials.ts";

@@ -1,7 +1,12 @@
 import type Docker from "dockerode";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { slotName } from "../../state/ids.ts";
-import { PRIMARY_SLOT, type Reference, referencesOf, withReferences } from "../../state/sidecar.ts";
+import {
+  PRIMARY_SLOT,
+  type Reference,
+  referencesOf,
+  withReferences,
+} from "../../state/services/sidecar.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { Owner } from "../owner.ts";
 import { CALL_MS, statusOf, withTimeout } from "./client.ts";

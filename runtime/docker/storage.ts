@@ -4,7 +4,7 @@ import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import type Docker from "dockerode";
 import { z } from "zod";
-import { parseImage } from "../../state/image.ts";
+import { parseImage } from "../../state/services/image.ts";
 import type { EngineStorage } from "../engine.ts";
 import type { Owner } from "../owner.ts";
 import { CALL_MS, statusOf, textOf, withTimeout } from "./client.ts";

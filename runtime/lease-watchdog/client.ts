@@ -2,7 +2,7 @@ import { mkdirSync } from "node:fs";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { TaskId } from "../../state/ids.ts";
-import { LEASE_START_MS } from "../../state/lease.ts";
+import { LEASE_START_MS } from "../../state/nodes/lease.ts";
 import { machineUptimeMs } from "../clock.ts";
 import { startDaemon } from "../daemon/launch.ts";
 import { buildId } from "../installation.ts";

@@ -2,7 +2,7 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { TaskPort } from "../../state/task.ts";
+import type { TaskPort } from "../../state/tasks/task.ts";
 
 /**
  * Checks that no program listens on the host ports of a task. Otherwise the task would start, fail

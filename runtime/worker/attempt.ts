@@ -1,5 +1,5 @@
 import type { Millis } from "../../lib/millis.ts";
-import { isTerminal, RESTARTED, type TaskReport } from "../../state/task.ts";
+import { isTerminal, RESTARTED, type TaskReport } from "../../state/tasks/task.ts";
 import type { ContainerStatus } from "../engine.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { healthOf, withHealth } from "./health.ts";

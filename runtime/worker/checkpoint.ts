@@ -1,7 +1,7 @@
 import type { TaskId } from "../../state/ids.ts";
 import type { DataOf } from "../../state/schemas/data.ts";
 import type { assignmentSchema } from "../../state/schemas/task.ts";
-import type { TaskReport } from "../../state/task.ts";
+import type { TaskReport } from "../../state/tasks/task.ts";
 
 /** What a worker is told to do with one task. */
 export interface Assignment extends DataOf<typeof assignmentSchema> {}

@@ -1,4 +1,4 @@
-import { engineVolumeName, writtenData } from "../../state/volume.ts";
+import { engineVolumeName, writtenData } from "../../state/tasks/volume.ts";
 import type { ContainerSpec } from "../engine.ts";
 
 /**

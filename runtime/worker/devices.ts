@@ -1,7 +1,7 @@
-import { asksOf, GPU, kindOf } from "../../state/devices.ts";
+import { asksOf, GPU, kindOf } from "../../state/services/devices.ts";
 import { WHOLE_MILLI } from "../../state/schemas/device.ts";
 import type { Options } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import type { ContainerSpec } from "../engine.ts";
 
 const RESOURCE = "DOCKER_RESOURCE_";

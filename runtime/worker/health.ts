@@ -1,5 +1,5 @@
 import type { Millis } from "../../lib/millis.ts";
-import type { TaskReport } from "../../state/task.ts";
+import type { TaskReport } from "../../state/tasks/task.ts";
 import type { ContainerStatus } from "../engine.ts";
 import type { EndedAttempt } from "./attempt.ts";
 import type { WorkerTask } from "./task.ts";

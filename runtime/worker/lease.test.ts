@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { LEASE_MS, LEASE_START_MS } from "../../state/lease.ts";
+import { LEASE_MS, LEASE_START_MS } from "../../state/nodes/lease.ts";
 import {
   assignment,
   WorkerBench,

@@ -1,7 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { TaskId } from "../../state/ids.ts";
-import { LEASE_START_MS } from "../../state/lease.ts";
-import { isTerminal } from "../../state/task.ts";
+import { LEASE_START_MS } from "../../state/nodes/lease.ts";
+import { isTerminal } from "../../state/tasks/task.ts";
 import { endBackOff, goalOf, type WorkerTask } from "./task.ts";
 
 /** A task that must end when its lease expires. */

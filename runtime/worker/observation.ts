@@ -3,7 +3,7 @@ import type { ContainerStatus } from "../engine.ts";
 import type { EndedAttempt } from "./attempt.ts";
 import { endAttempt, addExitCode, recordStart } from "./attempt.ts";
 import { type Run, updateReport, type WorkerTask } from "./task.ts";
-import { isTerminal } from "../../state/task.ts";
+import { isTerminal } from "../../state/tasks/task.ts";
 
 /**
  * This file updates a task when the engine reports something about its container, in a list or in

@@ -1,4 +1,4 @@
-import { isTerminal } from "../../state/task.ts";
+import { isTerminal } from "../../state/tasks/task.ts";
 import { writeSameData } from "./data.ts";
 import { useSameDevice } from "./devices.ts";
 import { goalOf, nextStep, type WorkerTask } from "./task.ts";

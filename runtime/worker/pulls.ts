@@ -1,5 +1,5 @@
 import type { Millis } from "../../lib/millis.ts";
-import { PULLS } from "../../state/image.ts";
+import { PULLS } from "../../state/services/image.ts";
 import { updateReport, type WorkerTask } from "./task.ts";
 
 /**

@@ -1,7 +1,7 @@
 import { assert } from "../../lib/assert.ts";
 import type { Fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
-import { isTerminal } from "../../state/task.ts";
+import { isTerminal } from "../../state/tasks/task.ts";
 import type { StepOutcome } from "../engine.ts";
 import { endAttempt, endUnassigned, hasRun, isFailingAfter, recordStart } from "./attempt.ts";
 import type { Assignment } from "./checkpoint.ts";

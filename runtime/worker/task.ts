@@ -2,8 +2,13 @@ import { assert } from "../../lib/assert.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { plain } from "../../lib/plain.ts";
 import type { TaskId } from "../../state/ids.ts";
-import type { TaskReport, TaskState } from "../../state/task.ts";
-import { MAX_MESSAGE_CHARACTERS, RESTARTED, TRANSITIONS, isTerminal } from "../../state/task.ts";
+import type { TaskReport, TaskState } from "../../state/tasks/task.ts";
+import {
+  MAX_MESSAGE_CHARACTERS,
+  RESTARTED,
+  TRANSITIONS,
+  isTerminal,
+} from "../../state/tasks/task.ts";
 import type { ContainerSpec, ContainerStatus, EngineStep } from "../engine.ts";
 import type { Assignment } from "./checkpoint.ts";
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { fault } from "../../lib/errors.ts";
 import { taskId } from "../../state/ids.ts";
-import { MAX_MESSAGE_CHARACTERS } from "../../state/task.ts";
+import { MAX_MESSAGE_CHARACTERS } from "../../state/tasks/task.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { MAX_CREATING, MAX_STARTING } from "./start-places.ts";
 import { Worker } from "./worker.ts";

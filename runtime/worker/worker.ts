@@ -1,9 +1,9 @@
 import { present } from "../../lib/assert.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { TaskId } from "../../state/ids.ts";
-import { IndexedMap } from "../../state/indexed-map.ts";
-import type { TaskReport } from "../../state/task.ts";
-import { isTerminal } from "../../state/task.ts";
+import { IndexedMap } from "../../state/collections/indexed-map.ts";
+import type { TaskReport } from "../../state/tasks/task.ts";
+import { isTerminal } from "../../state/tasks/task.ts";
 import type { ContainerStatus, EngineStep, StepOutcome } from "../engine.ts";
 import { hasRun } from "./attempt.ts";
 import { requiringData } from "./data.ts";

@@ -6,7 +6,7 @@ import { taskView } from "../../node/core/views/query.ts";
 import type { JobView, TaskView } from "../../node/core/views/types.ts";
 import { whyView } from "../../node/core/views/why.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import { every } from "../../test/fixtures/calendar.ts";
 import { idOf, nodeFacts, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 

@@ -2,9 +2,14 @@ import type { Millis } from "../../lib/millis.ts";
 import { isoTime } from "../../lib/time.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { PlanAction } from "../../state/command.ts";
-import type { Job } from "../../state/job.ts";
+import type { Job } from "../../state/jobs/job.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { type CronSchedule, openRuns, type Run, type Timetable } from "../../state/timetable.ts";
+import {
+  type CronSchedule,
+  openRuns,
+  type Run,
+  type Timetable,
+} from "../../state/services/timetable.ts";
 import { slotsOfRun } from "../slots.ts";
 import { runState, tasksOfRun } from "./lost-runs.ts";
 import { resultOf, taskAtWork } from "./result.ts";

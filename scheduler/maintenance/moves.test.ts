@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { EMPTYING_MS } from "../../state/maintenance.ts";
+import { EMPTYING_MS } from "../../state/tasks/maintenance.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { idOf, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
 import {
@@ -9,7 +9,7 @@ import {
   setAvailability,
   VOLUME,
 } from "../../test/fixtures/maintenance.ts";
-import { isUp } from "../../state/rollout.ts";
+import { isUp } from "../../state/jobs/rollout.ts";
 import { schedule } from "../schedule.ts";
 
 const ON_SSD = [{ attribute: "node.labels.disk", operator: "==", value: "ssd" }] as const;

@@ -1,18 +1,18 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { PlanAction } from "../../state/command.ts";
-import { constraintsOf, holds } from "../../state/constraint.ts";
-import { isUnknown } from "../../state/engine.ts";
+import { constraintsOf, holds } from "../../state/services/constraint.ts";
+import { isUnknown } from "../../state/tasks/engine.ts";
 import { same } from "../../state/equal.ts";
-import type { Job } from "../../state/job.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
-import type { Reason } from "../../state/reason.ts";
-import { primariesOf } from "../../state/sidecar.ts";
-import { isBatch } from "../../state/slots.ts";
-import { isTerminal, type Task } from "../../state/task.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
+import type { Reason } from "../../state/tasks/reason.ts";
+import { primariesOf } from "../../state/services/sidecar.ts";
+import { isBatch } from "../../state/services/slots.ts";
+import { isTerminal, type Task } from "../../state/tasks/task.ts";
 import type { BusyNodes } from "../busy-nodes.ts";
 import { NodePool } from "../placement/node-pool.ts";
-import { isUp } from "../../state/rollout.ts";
+import { isUp } from "../../state/jobs/rollout.ts";
 import { isPlaced, Obstacles } from "./obstacles.ts";
 import { AUTO_PAUSE_MS, automaticMove } from "./rebalance.ts";
 

@@ -1,10 +1,10 @@
 import type { ClusterState } from "../../state/cluster.ts";
-import { pathMounts } from "../../state/host-paths.ts";
-import type { Job } from "../../state/job.ts";
-import { PRIMARY_SLOT, primariesOf } from "../../state/sidecar.ts";
+import { pathMounts } from "../../state/jobs/host-paths.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import { PRIMARY_SLOT, primariesOf } from "../../state/services/sidecar.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isTerminal, type Task } from "../../state/task.ts";
-import { pathName } from "../../state/volume.ts";
+import { isTerminal, type Task } from "../../state/tasks/task.ts";
+import { pathName } from "../../state/tasks/volume.ts";
 import { NO_FAILED_NODES } from "../failed-nodes.ts";
 import { NodeChoice } from "../placement/choice.ts";
 import { DataPlaces } from "../placement/data-places.ts";

@@ -1,9 +1,9 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import { isEmptying, type NodeRecord } from "../../state/node-record.ts";
-import type { Reason } from "../../state/reason.ts";
+import { isEmptying, type NodeRecord } from "../../state/nodes/node-record.ts";
+import type { Reason } from "../../state/tasks/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 
 /** How long the service waits for this node or its engine. Nobody waits for a drained node. */
 export function patienceMs(service: ServiceSpec | undefined, node: NodeRecord): number {

@@ -1,7 +1,7 @@
 import type { NodeId } from "../../state/ids.ts";
-import type { Decision, Exclusion, Tie } from "../../state/reason.ts";
+import type { Decision, Exclusion, Tie } from "../../state/tasks/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task, TaskPort } from "../../state/task.ts";
+import type { Task, TaskPort } from "../../state/tasks/task.ts";
 import { exclusionOf, fits, type NoNodeFits } from "./filter.ts";
 import type { NodeDraft } from "./node-draft.ts";
 import type { NodePool } from "./node-pool.ts";

@@ -1,8 +1,13 @@
 import { isOnOneNode, networksOf } from "../../state/overlay/networks.ts";
 import type { JobSpec, ServiceSpec, VolumeSpec } from "../../state/spec.ts";
-import { dataMounts, type DataMount, engineVolumeName, hostPath } from "../../state/volume.ts";
-import { isGlobal } from "../../state/slots.ts";
-import { primariesOf } from "../../state/sidecar.ts";
+import {
+  dataMounts,
+  type DataMount,
+  engineVolumeName,
+  hostPath,
+} from "../../state/tasks/volume.ts";
+import { isGlobal } from "../../state/services/slots.ts";
+import { primariesOf } from "../../state/services/sidecar.ts";
 
 /**
  * Services of one job that use the same data: the same volume, or a path of the machine that one of

@@ -1,11 +1,11 @@
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
-import { nameOfVolume } from "../../state/indexes.ts";
-import type { Job } from "../../state/job.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
-import type { Reason } from "../../state/reason.ts";
+import { nameOfVolume } from "../../state/tables/indexes.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
+import type { Reason } from "../../state/tasks/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isTerminal, type Task } from "../../state/task.ts";
+import { isTerminal, type Task } from "../../state/tasks/task.ts";
 import {
   type DataMount,
   dataMounts,
@@ -14,7 +14,7 @@ import {
   lacksVolume,
   recordOf,
   volumeKey,
-} from "../../state/volume.ts";
+} from "../../state/tasks/volume.ts";
 import { type DataGroup, dataGroups, type GroupMount } from "./data-groups.ts";
 import { isEligible } from "./filter.ts";
 import type { FoundVolume } from "./found-data.ts";

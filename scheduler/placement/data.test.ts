@@ -1,8 +1,8 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { VolumeSpec } from "../../state/spec.ts";
-import { isTerminal } from "../../state/task.ts";
-import { dataMounts, volumeKey } from "../../state/volume.ts";
+import { isTerminal } from "../../state/tasks/task.ts";
+import { dataMounts, volumeKey } from "../../state/tasks/volume.ts";
 import { idOf, nodeFacts, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 
 const DATA = {

@@ -3,8 +3,8 @@ import { expect, test } from "vitest";
 import { parseCompose } from "../../compose/job/parse.ts";
 import { present } from "../../lib/assert.ts";
 import { assignmentChange } from "../../runtime/worker/assignment.ts";
-import type { NodeDevices } from "../../state/devices.ts";
-import { isTerminal } from "../../state/task.ts";
+import type { NodeDevices } from "../../state/services/devices.ts";
+import { isTerminal } from "../../state/tasks/task.ts";
 import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { gpuCluster, gpus, gpuService } from "../../test/fixtures/gpus.ts";
 

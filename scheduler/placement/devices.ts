@@ -6,9 +6,9 @@ import {
   GPU,
   grantsOn,
   hasModel,
-} from "../../state/devices.ts";
-import type { GpuShape } from "../../state/gpu-mix.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
+} from "../../state/services/devices.ts";
+import type { GpuShape } from "../../state/services/gpu-mix.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { WHOLE_MILLI } from "../../state/schemas/device.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Rule } from "./filter.ts";

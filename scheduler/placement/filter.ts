@@ -1,12 +1,12 @@
-import { constraintsOf, constraintText, holds } from "../../state/constraint.ts";
-import { hasDriver, neededDriver } from "../../state/engine.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
+import { constraintsOf, constraintText, holds } from "../../state/services/constraint.ts";
+import { hasDriver, neededDriver } from "../../state/tasks/engine.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { carries, ingressHost, overlayHasRoom } from "../../state/overlay/membership.ts";
-import { isGlobal } from "../../state/slots.ts";
+import { isGlobal } from "../../state/services/slots.ts";
 import { deviceFilter, hasDevices } from "./devices.ts";
 import { claimRules } from "../preemption/claim-filter.ts";
-import { asksOf } from "../../state/devices.ts";
-import type { Exclusion, Reason } from "../../state/reason.ts";
+import { asksOf } from "../../state/services/devices.ts";
+import type { Exclusion, Reason } from "../../state/tasks/reason.ts";
 import type { Resources, ServiceSpec } from "../../state/spec.ts";
 import type { NodeDraft } from "./node-draft.ts";
 

@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { idOf, jobSpec, nodeFacts, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { ROOM_WAIT_MS } from "../rollout/steps.ts";

@@ -1,6 +1,6 @@
-import type { NodeRecord } from "../../state/node-record.ts";
-import type { Reason } from "../../state/reason.ts";
-import { engineKey } from "../../state/volume.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
+import type { Reason } from "../../state/tasks/reason.ts";
+import { engineKey } from "../../state/tasks/volume.ts";
 
 /** A volume that exists without a record, for example because Docker Compose has made it. */
 export interface FoundVolume {

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { listVolumes } from "../../node/core/views/volumes.ts";
 import { assignmentChange } from "../../runtime/worker/assignment.ts";
 import { present } from "../../lib/assert.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import { idOf, nodeFacts, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
 import { bind, clusterAt, onNode } from "../../test/fixtures/host-paths.ts";
 

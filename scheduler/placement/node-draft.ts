@@ -1,11 +1,11 @@
-import type { Allocation } from "../../state/allocation.ts";
-import { isFromNodeRange, portKey } from "../../state/allocation.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
+import type { Allocation } from "../../state/jobs/allocation.ts";
+import { isFromNodeRange, portKey } from "../../state/jobs/allocation.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { ingressHost, needsAddress } from "../../state/overlay/membership.ts";
-import type { GpuShape } from "../../state/gpu-mix.ts";
-import { type DeviceUse, grantsOn, withGrants } from "../../state/devices.ts";
+import type { GpuShape } from "../../state/services/gpu-mix.ts";
+import { type DeviceUse, grantsOn, withGrants } from "../../state/services/devices.ts";
 import type { Resources, ServiceSpec } from "../../state/spec.ts";
-import type { TaskPort } from "../../state/task.ts";
+import type { TaskPort } from "../../state/tasks/task.ts";
 import type { NodeLoad } from "../busy-nodes.ts";
 
 /**

@@ -1,13 +1,13 @@
 import { ChangeLog } from "../../lib/change-log.ts";
-import { NOTHING_ALLOCATED, portKey } from "../../state/allocation.ts";
+import { NOTHING_ALLOCATED, portKey } from "../../state/jobs/allocation.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
-import type { Job } from "../../state/job.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { ingressPorts } from "../../state/overlay/membership.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { same } from "../../state/equal.ts";
-import type { GpuShape } from "../../state/gpu-mix.ts";
+import type { GpuShape } from "../../state/services/gpu-mix.ts";
 import { type BusyNodes, NO_LOAD } from "../busy-nodes.ts";
 import { classOf, needsPortChoice, rulesOf } from "./filter.ts";
 import { type DraftOwner, NodeDraft } from "./node-draft.ts";

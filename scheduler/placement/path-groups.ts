@@ -1,5 +1,5 @@
-import { type PathMount, pathMounts } from "../../state/host-paths.ts";
-import type { Job } from "../../state/job.ts";
+import { type PathMount, pathMounts } from "../../state/jobs/host-paths.ts";
+import type { Job } from "../../state/jobs/job.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { connected, parentsOf, sharedKeys } from "./data-groups.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import type { FoundPath } from "../../state/host-paths.ts";
+import type { FoundPath } from "../../state/jobs/host-paths.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { idOf, jobPut, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
 import { bind, clusterAt, mounting, onNode } from "../../test/fixtures/host-paths.ts";

@@ -1,11 +1,11 @@
 import type { ClusterState } from "../../state/cluster.ts";
-import { type FoundPath, foundPathsOf } from "../../state/host-paths.ts";
+import { type FoundPath, foundPathsOf } from "../../state/jobs/host-paths.ts";
 import { type NodeId, slotName } from "../../state/ids.ts";
-import type { Job } from "../../state/job.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
-import { isLive } from "../../state/rollout.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
+import { isLive } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { dataMounts } from "../../state/volume.ts";
+import { dataMounts } from "../../state/tasks/volume.ts";
 import type { FailedNodes } from "../failed-nodes.ts";
 import type { DataPlaces } from "./data-places.ts";
 import { isEligible } from "./filter.ts";

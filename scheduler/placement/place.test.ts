@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import type { Exclusion, TaskMessage, Reason } from "../../state/reason.ts";
+import type { Exclusion, TaskMessage, Reason } from "../../state/tasks/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 
 /** Creates a cluster of the nodes a, b and c, which run service `s` of job `j`. */

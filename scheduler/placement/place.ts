@@ -1,17 +1,17 @@
 import { present } from "../../lib/assert.ts";
 import { lacksImage } from "../../state/apply/images.ts";
-import { passedCheck } from "../../state/check-task.ts";
+import { passedCheck } from "../../state/tasks/check-task.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
-import type { Job } from "../../state/job.ts";
-import { homeOf, isGentlyDrained, mayReturnTo } from "../../state/maintenance.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
-import type { Reason } from "../../state/reason.ts";
-import { isLive } from "../../state/rollout.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import { homeOf, isGentlyDrained, mayReturnTo } from "../../state/tasks/maintenance.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
+import type { Reason } from "../../state/tasks/reason.ts";
+import { isLive } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import { type DataPlace, DataPlaces, type ServiceData } from "./data-places.ts";
-import { isGlobal, slotOfNode } from "../../state/slots.ts";
+import { isGlobal, slotOfNode } from "../../state/services/slots.ts";
 import { type FailedNodes, NO_FAILED_NODES } from "../failed-nodes.ts";
 import { BEST, NodeChoice, type Placement, type Rating, SPARE } from "./choice.ts";
 import { isEligible } from "./filter.ts";
@@ -20,7 +20,7 @@ import type { NodeDraft } from "./node-draft.ts";
 import type { NodePool } from "./node-pool.ts";
 import { type PathHome, PathHomes } from "./path-homes.ts";
 import { Replicas } from "./replicas.ts";
-import { primariesOf } from "../../state/sidecar.ts";
+import { primariesOf } from "../../state/services/sidecar.ts";
 import { Primaries } from "../sidecars.ts";
 
 /** Places tasks during one pass. It keeps track of how the nodes fill up. */

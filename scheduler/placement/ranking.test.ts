@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { attributeOf } from "../../state/constraint.ts";
+import { attributeOf } from "../../state/services/constraint.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { inZone, reserving, ZONE } from "../../test/fixtures/placement.ts";

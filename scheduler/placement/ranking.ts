@@ -1,7 +1,7 @@
 import { present } from "../../lib/assert.ts";
 import type { ChangeReader } from "../../lib/change-log.ts";
 import type { NodeId } from "../../state/ids.ts";
-import type { Decision } from "../../state/reason.ts";
+import type { Decision } from "../../state/tasks/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { type NoNodeFits, type Rules, rulesOf } from "./filter.ts";
 import type { NodeDraft } from "./node-draft.ts";

@@ -1,5 +1,5 @@
 import type { NodeId } from "../../state/ids.ts";
-import { isTerminal, type Task } from "../../state/task.ts";
+import { isTerminal, type Task } from "../../state/tasks/task.ts";
 
 /** Counts the tasks of one service on each node, including those that this pass has planned. */
 export class Replicas {

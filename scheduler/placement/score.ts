@@ -1,4 +1,4 @@
-import { holds } from "../../state/constraint.ts";
+import { holds } from "../../state/services/constraint.ts";
 import type { Resources, ServiceSpec } from "../../state/spec.ts";
 import { gpuSharingOf, gpuWasteOf } from "./devices.ts";
 import { DEFAULT_ASK, type NodeDraft } from "./node-draft.ts";

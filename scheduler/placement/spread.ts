@@ -1,4 +1,4 @@
-import { attributeOf } from "../../state/constraint.ts";
+import { attributeOf } from "../../state/services/constraint.ts";
 import type { NodeDraft } from "./node-draft.ts";
 
 /** The nodes with the same values for a spread preference, and for all preferences before it. */

@@ -1,10 +1,10 @@
-import { asksOf } from "../../state/devices.ts";
+import { asksOf } from "../../state/services/devices.ts";
 import { same } from "../../state/equal.ts";
 import { ingressHost } from "../../state/overlay/membership.ts";
-import { priorityOf } from "../../state/priority.ts";
-import { isBatch } from "../../state/slots.ts";
+import { priorityOf } from "../../state/jobs/priority.ts";
+import { isBatch } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import type { Rule } from "../placement/filter.ts";
 
 /** Keeps tasks away from the room that a pending task has claimed. */

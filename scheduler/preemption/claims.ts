@@ -4,20 +4,20 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { PlanAction } from "../../state/command.ts";
 import { same } from "../../state/equal.ts";
 import type { NodeId } from "../../state/ids.ts";
-import type { Job } from "../../state/job.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import {
   type Claim,
   PRIORITY_GAP,
   priorityOf,
   serviceOf,
   taskPriority,
-} from "../../state/priority.ts";
+} from "../../state/jobs/priority.ts";
 import { PRIORITIES } from "../../state/schemas/device.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isBatch, isGlobal } from "../../state/slots.ts";
-import type { Task } from "../../state/task.ts";
-import { compareCreation } from "../../state/task-table.ts";
+import { isBatch, isGlobal } from "../../state/services/slots.ts";
+import type { Task } from "../../state/tasks/task.ts";
+import { compareCreation } from "../../state/tables/task-table.ts";
 import { DataPlaces } from "../placement/data-places.ts";
 import { classOf } from "../placement/filter.ts";
 import { compete } from "./claim-filter.ts";

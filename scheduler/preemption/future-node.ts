@@ -1,7 +1,7 @@
-import { NodeAllocation } from "../../state/allocation.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
+import { NodeAllocation } from "../../state/jobs/allocation.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isTerminal, type Task } from "../../state/task.ts";
+import { isTerminal, type Task } from "../../state/tasks/task.ts";
 import { NO_LOAD } from "../busy-nodes.ts";
 import { fits } from "../placement/filter.ts";
 import { NodeDraft } from "../placement/node-draft.ts";

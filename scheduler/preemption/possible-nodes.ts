@@ -1,7 +1,7 @@
 import type { ClusterState } from "../../state/cluster.ts";
-import type { Job } from "../../state/job.ts";
-import type { NodeRecord } from "../../state/node-record.ts";
-import { isGlobal, slotOfNode } from "../../state/slots.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
+import { isGlobal, slotOfNode } from "../../state/services/slots.ts";
 import type { ServiceData } from "../placement/data-places.ts";
 import { isEligible } from "../placement/filter.ts";
 import { Primaries } from "../sidecars.ts";

@@ -1,8 +1,8 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { PlanAction } from "../../state/command.ts";
-import type { RolloutFailure } from "../../state/rollout.ts";
+import type { RolloutFailure } from "../../state/jobs/rollout.ts";
 import { MAX_MOVE_TRIES } from "../../state/schemas/move.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import type { Room } from "./room.ts";
 import { failureOf } from "./trial.ts";
 

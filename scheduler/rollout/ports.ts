@@ -1,5 +1,5 @@
 import type { Millis } from "../../lib/millis.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 
 /* Without a health check, a task on trial waits for the ports of the old task (decision 0075). */
 

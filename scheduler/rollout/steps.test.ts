@@ -1,10 +1,10 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import { isSuccessor } from "../../state/rollout.ts";
+import { isSuccessor } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
-import { TaskTable } from "../../state/task-table.ts";
+import type { Task } from "../../state/tasks/task.ts";
+import { TaskTable } from "../../state/tables/task-table.ts";
 import { serviceSpec } from "../../test/fixtures/cluster.ts";
 import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";
 import { schedule } from "../schedule.ts";

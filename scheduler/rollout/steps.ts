@@ -1,9 +1,9 @@
 import type { Millis } from "../../lib/millis.ts";
-import { isWorking, passedCheck } from "../../state/check-task.ts";
+import { isWorking, passedCheck } from "../../state/tasks/check-task.ts";
 import type { PlanAction } from "../../state/command.ts";
 import type { NodeId } from "../../state/ids.ts";
-import type { Job } from "../../state/job.ts";
-import { isAway, outlivesNode } from "../../state/maintenance.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import { isAway, outlivesNode } from "../../state/tasks/maintenance.ts";
 import {
   counts,
   hasOldVersion,
@@ -19,11 +19,11 @@ import {
   type RolloutRules,
   rulesOf,
   versionBeside,
-} from "../../state/rollout.ts";
+} from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isTerminal, type Task } from "../../state/task.ts";
+import { isTerminal, type Task } from "../../state/tasks/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
-import { hasHostPort, startsFirst } from "../../state/update-order.ts";
+import { hasHostPort, startsFirst } from "../../state/jobs/update-order.ts";
 import { moveDueMs, moveFailed, sidecarFailure } from "./failed-moves.ts";
 import { hasWaitedOut, portWait } from "./ports.ts";
 import type { Room } from "./room.ts";

@@ -1,8 +1,8 @@
 import type { Millis } from "../../lib/millis.ts";
-import { isPassedCheck } from "../../state/check-task.ts";
-import { isLive, isUp, MONITOR_MS, type RolloutFailure } from "../../state/rollout.ts";
+import { isPassedCheck } from "../../state/tasks/check-task.ts";
+import { isLive, isUp, MONITOR_MS, type RolloutFailure } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import type { Wait } from "../start-order.ts";
 
 /* Judges the new tasks of rollouts and moves. */

@@ -1,9 +1,9 @@
 import type { PlanAction } from "../command.ts";
-import { type Job, retryVersion } from "../job.ts";
+import { type Job, retryVersion } from "../jobs/job.ts";
 import type { ServiceSpec } from "../spec.ts";
-import type { Change, Tables } from "../tables.ts";
-import type { Task } from "../task.ts";
-import { openRuns, runOfSlot, timetableKey } from "../timetable.ts";
+import type { Change, Tables } from "../tables/tables.ts";
+import type { Task } from "../tasks/task.ts";
+import { openRuns, runOfSlot, timetableKey } from "../services/timetable.ts";
 
 /**
  * Stores the next revision of a timetable. Returns false if the timetable or its job has changed

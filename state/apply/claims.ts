@@ -1,9 +1,9 @@
 import type { PlanAction } from "../command.ts";
 import { same } from "../equal.ts";
 import { slotName } from "../ids.ts";
-import { PRIORITY_GAP, taskPriority } from "../priority.ts";
-import type { Change, Tables } from "../tables.ts";
-import type { Task } from "../task.ts";
+import { PRIORITY_GAP, taskPriority } from "../jobs/priority.ts";
+import type { Change, Tables } from "../tables/tables.ts";
+import type { Task } from "../tasks/task.ts";
 import { stopTask } from "./jobs.ts";
 
 /** Sets or clears the claim of a pending task, and stops its victims. Returns whether it did. */

@@ -1,9 +1,9 @@
 import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
-import { isCounted } from "../node-record.ts";
-import { withoutDeadline } from "../maintenance.ts";
+import { isCounted } from "../nodes/node-record.ts";
+import { withoutDeadline } from "../tasks/maintenance.ts";
 import type { Outcome } from "../outcome.ts";
-import type { Change, Tables } from "../tables.ts";
+import type { Change, Tables } from "../tables/tables.ts";
 import { noSuchNode, removeNode } from "./nodes.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 

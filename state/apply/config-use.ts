@@ -1,9 +1,9 @@
-import { type Config, configBytes, configKey, type ConfigKind } from "../config.ts";
-import { filesOfJob, filesOfTask, fileTerm, keyOfTerm } from "../file-users.ts";
-import { filesOfHistory } from "../job-history.ts";
-import { filesOfPrevious } from "../service-record.ts";
+import { type Config, configBytes, configKey, type ConfigKind } from "../services/config.ts";
+import { filesOfJob, filesOfTask, fileTerm, keyOfTerm } from "../jobs/file-users.ts";
+import { filesOfHistory } from "../jobs/job-history.ts";
+import { filesOfPrevious } from "../jobs/service-record.ts";
 import type { ServiceSpec } from "../spec.ts";
-import type { Change, Tables } from "../tables.ts";
+import type { Change, Tables } from "../tables/tables.ts";
 
 /* A version of a config or secret stays as long as a job, its history or a task names it. */
 

@@ -1,7 +1,12 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { TestCluster } from "../../test/fixtures/cluster.ts";
-import { configBytes, MAX_CONFIG_BYTES, MAX_CONFIGS, MAX_CONFIGS_BYTES } from "../config.ts";
+import {
+  configBytes,
+  MAX_CONFIG_BYTES,
+  MAX_CONFIGS,
+  MAX_CONFIGS_BYTES,
+} from "../services/config.ts";
 
 function code(outcome: ReturnType<TestCluster["apply"]>): string {
   return outcome.kind === "refused"

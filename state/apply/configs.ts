@@ -11,10 +11,10 @@ import {
   MAX_CONFIGS,
   MAX_CONFIGS_BYTES,
   titleOf,
-} from "../config.ts";
+} from "../services/config.ts";
 import type { Outcome } from "../outcome.ts";
 import { swarmServiceName } from "../swarm/names.ts";
-import type { Change, Tables } from "../tables.ts";
+import type { Change, Tables } from "../tables/tables.ts";
 import { CHANGED, refused } from "./outcomes.ts";
 import {
   hasUser,

@@ -1,9 +1,9 @@
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
-import { foundPathsOf } from "../host-paths.ts";
+import { foundPathsOf } from "../jobs/host-paths.ts";
 import type { Outcome } from "../outcome.ts";
 import { MAX_FOUND_PATHS } from "../schemas/job.ts";
-import type { Change, Tables } from "../tables.ts";
+import type { Change, Tables } from "../tables/tables.ts";
 
 /**
  * Calls `put`, and stores in the job where its paths were found. A path that was not searched for

@@ -1,8 +1,8 @@
 import type { NodeId } from "../ids.ts";
-import type { NodeFacts, NodeRecord } from "../node-record.ts";
+import type { NodeFacts, NodeRecord } from "../nodes/node-record.ts";
 import { MAX_NODE_VOLUMES } from "../schemas/node.ts";
-import type { Change, Tables } from "../tables.ts";
-import { engineKey } from "../volume.ts";
+import type { Change, Tables } from "../tables/tables.ts";
+import { engineKey } from "../tasks/volume.ts";
 
 /**
  * How long a node may take to report a volume that its engine has made for a task. A volume that

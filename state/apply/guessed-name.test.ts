@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { jobSpec, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
-import type { Job, Origin } from "../job.ts";
+import type { Job, Origin } from "../jobs/job.ts";
 import type { Outcome } from "../outcome.ts";
 
 const X: Origin = { kind: "file", machine: "m1", host: "pc", path: "/x/deploy/compose.yaml" };

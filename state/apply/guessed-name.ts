@@ -1,6 +1,6 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import { plain } from "../../lib/plain.ts";
-import type { Job, Origin } from "../job.ts";
+import type { Job, Origin } from "../jobs/job.ts";
 
 /**
  * Returns a fault if a submission with a guessed name may not update this job. The update is

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { idOf, jobPut, jobSpec, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { clusterAtLevel } from "../../test/fixtures/node-names.ts";
 import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
-import type { ImagePin, ResolvedImage } from "../image.ts";
+import type { ImagePin, ResolvedImage } from "../services/image.ts";
 import type { Outcome } from "../outcome.ts";
 import type { ServiceSpec } from "../spec.ts";
 

@@ -1,12 +1,12 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { NodeId } from "../ids.ts";
-import { type ImagePin, isPublished, parseImage, type ResolvedImage } from "../image.ts";
-import type { Job } from "../job.ts";
+import { type ImagePin, isPublished, parseImage, type ResolvedImage } from "../services/image.ts";
+import type { Job } from "../jobs/job.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
-import type { Tables } from "../tables.ts";
-import type { Task } from "../task.ts";
-import { startsFirst } from "../update-order.ts";
+import type { Tables } from "../tables/tables.ts";
+import type { Task } from "../tasks/task.ts";
+import { startsFirst } from "../jobs/update-order.ts";
 
 /**
  * Chooses the pin of each service of a submitted job: either its pin in `old` or the newly resolved

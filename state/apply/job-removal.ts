@@ -2,7 +2,7 @@ import { fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import type { Outcome } from "../outcome.ts";
-import type { Change, Tables } from "../tables.ts";
+import type { Change, Tables } from "../tables/tables.ts";
 import { applyJobStop } from "./jobs.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 

@@ -2,16 +2,16 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
 import { slotName } from "../ids.ts";
-import { type Job, retryingAll } from "../job.ts";
-import { findVersion, type JobVersion, rollbackTarget } from "../job-history.ts";
+import { type Job, retryingAll } from "../jobs/job.ts";
+import { findVersion, type JobVersion, rollbackTarget } from "../jobs/job-history.ts";
 import type { Outcome } from "../outcome.ts";
 import { problemOf } from "../schemas/data.ts";
 import { jobSpecSchema } from "../schemas/job.ts";
-import { isGlobal, mayHaveSlot } from "../slots.ts";
+import { isGlobal, mayHaveSlot } from "../services/slots.ts";
 import { checkModes } from "./mode-change.ts";
 import type { ServiceSpec } from "../spec.ts";
-import type { Change, Tables } from "../tables.ts";
-import { isTerminal, type Task } from "../task.ts";
+import type { Change, Tables } from "../tables/tables.ts";
+import { isTerminal, type Task } from "../tasks/task.ts";
 import { joinOverlay } from "./job-overlay.ts";
 import {
   beingRemoved,

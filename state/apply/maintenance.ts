@@ -9,10 +9,10 @@ import {
   mayRebalance,
   withLabels,
   withoutDeadline,
-} from "../maintenance.ts";
-import type { NodeRecord } from "../node-record.ts";
+} from "../tasks/maintenance.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
 import type { Outcome } from "../outcome.ts";
-import type { Change, Tables } from "../tables.ts";
+import type { Change, Tables } from "../tables/tables.ts";
 import { retryMoves } from "./moves.ts";
 import { noSuchNode } from "./nodes.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";

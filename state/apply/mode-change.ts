@@ -1,5 +1,5 @@
 import { type Fault, fault } from "../../lib/errors.ts";
-import type { Job } from "../job.ts";
+import type { Job } from "../jobs/job.ts";
 import type { JobSpec } from "../spec.ts";
 
 /**

@@ -1,11 +1,11 @@
 import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import type { NodeId } from "../ids.ts";
-import { edited } from "../maintenance.ts";
-import type { NodeRecord } from "../node-record.ts";
-import { nodeOfVolume } from "../indexes.ts";
+import { edited } from "../tasks/maintenance.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
+import { nodeOfVolume } from "../tables/indexes.ts";
 import type { Outcome } from "../outcome.ts";
-import type { Change, Tables } from "../tables.ts";
+import type { Change, Tables } from "../tables/tables.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 
 /**

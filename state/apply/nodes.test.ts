@@ -5,8 +5,8 @@ import { idOf, nodeFacts, serviceSpec, TestCluster } from "../../test/fixtures/c
 import type { ClusterState } from "../cluster.ts";
 import type { Outcome } from "../outcome.ts";
 import { SnapshotDecoder, snapshotChunks } from "../snapshot/snapshot.ts";
-import { Tables } from "../tables.ts";
-import type { Task } from "../task.ts";
+import { Tables } from "../tables/tables.ts";
+import type { Task } from "../tasks/task.ts";
 import { refuseRemoval } from "./nodes.ts";
 
 /** Returns the state as another node restores it from a snapshot. */

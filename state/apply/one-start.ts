@@ -1,9 +1,9 @@
-import type { Job } from "../job.ts";
-import type { NodeRecord } from "../node-record.ts";
-import { mayHaveBegun, startsOnce } from "../one-start.ts";
-import type { Change, Tables } from "../tables.ts";
-import { isTerminal, type Task } from "../task.ts";
-import { openRuns, timetableKey } from "../timetable.ts";
+import type { Job } from "../jobs/job.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
+import { mayHaveBegun, startsOnce } from "../tasks/one-start.ts";
+import type { Change, Tables } from "../tables/tables.ts";
+import { isTerminal, type Task } from "../tasks/task.ts";
+import { openRuns, timetableKey } from "../services/timetable.ts";
 
 /** Whether the task has not ended, and no other task may do its work. False at feature level 1. */
 export function isIrreplaceable(tables: Tables, task: Task): boolean {

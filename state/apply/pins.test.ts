@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { jobPut, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
-import { MAX_VERSIONS } from "../job-history.ts";
+import { MAX_VERSIONS } from "../jobs/job-history.ts";
 import type { JobContent, ServiceFile, ServiceSpec } from "../spec.ts";
 
 const file = (changes: Partial<ServiceFile> = {}): ServiceFile => ({

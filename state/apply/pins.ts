@@ -1,7 +1,7 @@
 import { type Fault, fault } from "../../lib/errors.ts";
-import { checkConfig, type Config, configKey, type ConfigKind } from "../config.ts";
+import { checkConfig, type Config, configKey, type ConfigKind } from "../services/config.ts";
 import type { JobContent, JobSpec, ServiceFile, ServiceSpec } from "../spec.ts";
-import type { Tables } from "../tables.ts";
+import type { Tables } from "../tables/tables.ts";
 
 /*
  * A service names the exact version of each config and secret that its tasks have. The state keeps

@@ -1,26 +1,26 @@
 import { unreachable } from "../../lib/assert.ts";
-import { isFromNodeRange, portKey } from "../allocation.ts";
-import { checkSpec } from "../check-task.ts";
+import { isFromNodeRange, portKey } from "../jobs/allocation.ts";
+import { checkSpec } from "../tasks/check-task.ts";
 import type { CommandOf, PlanAction } from "../command.ts";
-import { isUnknown } from "../engine.ts";
+import { isUnknown } from "../tasks/engine.ts";
 import { same } from "../equal.ts";
 import type { NodeId } from "../ids.ts";
 import { taskId } from "../ids.ts";
-import { isRemoved, type Job } from "../job.ts";
-import { homeOfPrimary, isGentlyDrained, mayReturnTo } from "../maintenance.ts";
-import { hasForerunner } from "../overlay/heirs.ts";
+import { isRemoved, type Job } from "../jobs/job.ts";
+import { homeOfPrimary, isGentlyDrained, mayReturnTo } from "../tasks/maintenance.ts";
+import { hasForerunner } from "../jobs/heirs.ts";
 import { ingressHost, overlayHasRoom } from "../overlay/membership.ts";
-import type { Reason } from "../reason.ts";
-import { chooseDevices, grantsOn } from "../devices.ts";
+import type { Reason } from "../tasks/reason.ts";
+import { chooseDevices, grantsOn } from "../services/devices.ts";
 import { batchFields, putTimetable } from "./batch.ts";
 import { applyClaim } from "./claims.ts";
-import { PRIMARY_SLOT } from "../sidecar.ts";
-import { isBatch, isGlobal, hasChangingSlots, mayHaveSlot } from "../slots.ts";
+import { PRIMARY_SLOT } from "../services/sidecar.ts";
+import { isBatch, isGlobal, hasChangingSlots, mayHaveSlot } from "../services/slots.ts";
 import type { ServiceSpec } from "../spec.ts";
-import type { Change, Tables } from "../tables.ts";
-import type { Task, TaskPort } from "../task.ts";
-import { isTerminal } from "../task.ts";
-import { anonymousData, dataMounts } from "../volume.ts";
+import type { Change, Tables } from "../tables/tables.ts";
+import type { Task, TaskPort } from "../tasks/task.ts";
+import { isTerminal } from "../tasks/task.ts";
+import { anonymousData, dataMounts } from "../tasks/volume.ts";
 import { taskAddress } from "./addresses.ts";
 import { finishRemoval } from "./job-removal.ts";
 import { stopTask } from "./jobs.ts";
@@ -34,7 +34,7 @@ import {
   type TaskVersion,
   versionAfter,
   versionBeside,
-} from "../rollout.ts";
+} from "../jobs/rollout.ts";
 import { advanceRollout, promote, retire } from "./rollout-steps.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { ServiceSpec } from "../spec.ts";
-import type { Task } from "../task.ts";
+import type { Task } from "../tasks/task.ts";
 import { idOf, nodeFacts, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 
 /**

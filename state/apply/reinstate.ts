@@ -1,13 +1,13 @@
 import type { TaskId } from "../ids.ts";
-import type { NodeRecord } from "../node-record.ts";
-import type { Change, Tables } from "../tables.ts";
-import { isTerminal, type Task } from "../task.ts";
-import { compareCreation } from "../task-table.ts";
-import { areFree, asksOf } from "../devices.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
+import type { Change, Tables } from "../tables/tables.ts";
+import { isTerminal, type Task } from "../tasks/task.ts";
+import { compareCreation } from "../tables/task-table.ts";
+import { areFree, asksOf } from "../services/devices.ts";
 import { stopTask } from "./jobs.ts";
 import { hasRoom, mayRun } from "./plan.ts";
 import { dataElsewhere } from "./volumes.ts";
-import { counts, isOutdated } from "../rollout.ts";
+import { counts, isOutdated } from "../jobs/rollout.ts";
 
 /**
  * Called when a node that was declared down returns and its worker reports lost tasks as still

@@ -5,7 +5,7 @@ import { idOf, jobPut, TestCluster } from "../../test/fixtures/cluster.ts";
 import { loadFolder } from "../../test/fixtures/document.ts";
 import type { Outcome } from "../outcome.ts";
 import type { JobSpec } from "../spec.ts";
-import { newMounts } from "../volume.ts";
+import { newMounts } from "../tasks/volume.ts";
 
 const TOP = "volumes: {db: , folder: {driver_opts: {type: none, o: bind, device: ./data}}}";
 

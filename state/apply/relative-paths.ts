@@ -1,8 +1,8 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { NodeId } from "../ids.ts";
-import type { NodeRecord } from "../node-record.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
 import type { JobSpec, ServiceSpec, VolumeSpec } from "../spec.ts";
-import type { Change, Tables } from "../tables.ts";
+import type { Change, Tables } from "../tables/tables.ts";
 import {
   dataMounts,
   dataNames,
@@ -10,7 +10,7 @@ import {
   pathName,
   type VolumeRecord,
   volumeKey,
-} from "../volume.ts";
+} from "../tasks/volume.ts";
 import { newRecord } from "./volumes.ts";
 
 /** A job in which each relative path is tied to the node that has its files. */

@@ -1,12 +1,12 @@
 import type { Millis } from "../../lib/millis.ts";
 import { plain } from "../../lib/plain.ts";
 import type { CommandOf } from "../command.ts";
-import type { TaskMessage } from "../reason.ts";
-import type { Change, Tables } from "../tables.ts";
-import type { Task, TaskReport } from "../task.ts";
-import { isTerminal, MAX_MESSAGE_CHARACTERS, TRANSITIONS } from "../task.ts";
+import type { TaskMessage } from "../tasks/reason.ts";
+import type { Change, Tables } from "../tables/tables.ts";
+import type { Task, TaskReport } from "../tasks/task.ts";
+import { isTerminal, MAX_MESSAGE_CHARACTERS, TRANSITIONS } from "../tasks/task.ts";
 import { updateData } from "./volumes.ts";
-import { PULLS } from "../image.ts";
+import { PULLS } from "../services/image.ts";
 
 /**
  * Stores what a worker reports about its own tasks. Reports that are out of date are skipped: those

@@ -1,12 +1,19 @@
 import type { Millis } from "../../lib/millis.ts";
-import type { Job } from "../job.ts";
-import { counts, isLive, isOutdated, MONITOR_MS, openRollout, type Rollout } from "../rollout.ts";
+import type { Job } from "../jobs/job.ts";
+import {
+  counts,
+  isLive,
+  isOutdated,
+  MONITOR_MS,
+  openRollout,
+  type Rollout,
+} from "../jobs/rollout.ts";
 import { serviceSchema } from "../schemas/service.ts";
-import { hasSameTasks } from "../service-change.ts";
-import { isBatch } from "../slots.ts";
+import { hasSameTasks } from "../services/service-change.ts";
+import { isBatch } from "../services/slots.ts";
 import type { ServiceSpec } from "../spec.ts";
-import type { Change, Tables } from "../tables.ts";
-import type { Task } from "../task.ts";
+import type { Change, Tables } from "../tables/tables.ts";
+import type { Task } from "../tasks/task.ts";
 
 /** What a new version of a job is for. */
 export interface Intent {

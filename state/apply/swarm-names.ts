@@ -1,8 +1,8 @@
 import { type Fault, fault } from "../../lib/errors.ts";
-import type { Job } from "../job.ts";
+import type { Job } from "../jobs/job.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
 import { swarmServiceName } from "../swarm/names.ts";
-import type { Tables } from "../tables.ts";
+import type { Tables } from "../tables/tables.ts";
 import { same } from "../equal.ts";
 
 /** Refuses a job if Docker's tools would see two services of one name. They ignore case. */

@@ -2,12 +2,12 @@ import { fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import type { NodeId } from "../ids.ts";
-import { dataOfTask, nameOfVolume, nodeOfVolume } from "../indexes.ts";
-import type { NodeRecord } from "../node-record.ts";
+import { dataOfTask, nameOfVolume, nodeOfVolume } from "../tables/indexes.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
 import type { Outcome } from "../outcome.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
-import type { Change, Tables } from "../tables.ts";
-import { isTerminal, type Task } from "../task.ts";
+import type { Change, Tables } from "../tables/tables.ts";
+import { isTerminal, type Task } from "../tasks/task.ts";
 import {
   type DataMount,
   dataMounts,
@@ -18,7 +18,7 @@ import {
   usesData,
   type VolumeRecord,
   volumeKey,
-} from "../volume.ts";
+} from "../tasks/volume.ts";
 import { ignoreVolume } from "./found-volumes.ts";
 import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 

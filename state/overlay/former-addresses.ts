@@ -1,7 +1,7 @@
 import type { DataOf } from "../schemas/data.ts";
 import { formerAddressSchema } from "../schemas/overlay.ts";
 import type { JobSpec } from "../spec.ts";
-import { plainRows, type Table, type TableDescriptor } from "../table.ts";
+import { plainRows, type Table, type TableDescriptor } from "../collections/table.ts";
 
 /*
  * The addresses of removed services, the oldest first. A service that returns gets its address

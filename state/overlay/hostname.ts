@@ -1,5 +1,5 @@
 import type { Options } from "../spec.ts";
-import type { Task } from "../task.ts";
+import type { Task } from "../tasks/task.ts";
 
 /**
  * Returns a task's options with a host name that all nodes can resolve, because programs such as

@@ -1,4 +1,4 @@
-import type { NodeRecord } from "../node-record.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { TASKS_PER_SUBNET } from "./addresses.ts";
 import type { IngressPort } from "./rows.ts";

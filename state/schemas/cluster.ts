@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { BASE64URL, MAX_CONFIG_CHARACTERS } from "../config.ts";
+import { BASE64URL, MAX_CONFIG_CHARACTERS } from "../services/config.ts";
 import { faultSchema } from "./fault.ts";
 import { countSchema } from "./ids.ts";
 import { keySchema, textSchema } from "./options.ts";

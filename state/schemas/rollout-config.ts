@@ -4,7 +4,7 @@ import { countSchema } from "./ids.ts";
 /** At most one day. */
 const durationMs = countSchema.max(86_400_000);
 
-/** `update_config` or `rollback_config`. state/rollout.ts has the defaults of absent fields. */
+/** `update_config` or `rollback_config`. state/jobs/rollout.ts has the defaults of absent fields. */
 const configSchema = z.strictObject({
   /** How many slots are replaced at the same time. 0 means all. */
   parallelism: countSchema.max(100_000).optional(),

@@ -161,7 +161,7 @@ export const taskSchema = z.object({
   modifiedIndex: countSchema,
   containerId: containerIdSchema,
   listens: listensSchema,
-  /** Set if the task only checks its node, and never runs. See state/check-task.ts. */
+  /** Set if the task only checks its node, and never runs. See state/tasks/check-task.ts. */
   isCheck: since(2, z.literal(true).optional()),
   /** The node on which a move has stopped the slot's task. It goes when a trial has passed. */
   movedFrom: since(2, nodeIdSchema.optional()),

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { nodeFacts, idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { backupLines, BackupReader } from "./backup.ts";
-import { SnapshotError } from "./error.ts";
+import { SnapshotError } from "../collections/snapshot-error.ts";
 
 const ABOUT = { index: 7, time: "2026-01-31T12:00:00.000Z", orchVersion: "0.1.0" };
 

@@ -1,10 +1,10 @@
 import type { ClusterState } from "../cluster.ts";
-import type { Config } from "../config.ts";
+import type { Config } from "../services/config.ts";
 import { backupEndSchema, backupHeadSchema } from "../schemas/cluster.ts";
 import type { DataOf } from "../schemas/data.ts";
-import { freezeRows } from "../table.ts";
-import type { FrozenState } from "../tables.ts";
-import { accept, check, SnapshotError } from "./error.ts";
+import { freezeRows } from "../collections/table.ts";
+import type { FrozenState } from "../tables/tables.ts";
+import { accept, check, SnapshotError } from "../collections/snapshot-error.ts";
 import { SnapshotDecoder, snapshotChunks } from "./snapshot.ts";
 
 /*

@@ -4,12 +4,12 @@ import { AssertionError, present } from "../../lib/assert.ts";
 import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { action, JOBS, NODES, perform, STATES } from "../../test/fixtures/random-cluster.ts";
 import { RollingHash } from "../../lib/rolling-hash.ts";
-import { portKey } from "../allocation.ts";
+import { portKey } from "../jobs/allocation.ts";
 import { ClusterState, decodeEnvelope, encodeEnvelope, MAX_KEYS } from "../cluster.ts";
 import { FEATURE_LEVEL } from "../feature-level.ts";
 import type { Envelope, PlanAction } from "../command.ts";
 import { taskId } from "../ids.ts";
-import { SnapshotError } from "./error.ts";
+import { SnapshotError } from "../collections/snapshot-error.ts";
 import { MAX_CHUNK_BYTES, snapshotChunks, SnapshotDecoder } from "./snapshot.ts";
 
 function write(state: ClusterState): readonly Uint8Array[] {

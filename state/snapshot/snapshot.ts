@@ -3,10 +3,10 @@ import { RollingHash } from "../../lib/rolling-hash.ts";
 import { ClusterState } from "../cluster.ts";
 import { FEATURE_LEVEL } from "../feature-level.ts";
 import { snapshotHeadSchema } from "../schemas/cluster.ts";
-import type { FrozenSection } from "../table.ts";
-import { type FrozenState, Tables } from "../tables.ts";
-import { accept, check, SnapshotError } from "./error.ts";
-import { ServiceNumbers, SharedParts } from "./shared-parts.ts";
+import type { FrozenSection } from "../collections/table.ts";
+import { type FrozenState, Tables } from "../tables/tables.ts";
+import { accept, check, SnapshotError } from "../collections/snapshot-error.ts";
+import { ServiceNumbers, SharedParts } from "../collections/shared-parts.ts";
 
 /*
  * A snapshot is a sequence of chunks. Each chunk is a JSON object in UTF-8:

@@ -1,12 +1,12 @@
-import type { Config, ConfigKind } from "../config.ts";
-import type { Job } from "../job.ts";
+import type { Config, ConfigKind } from "../services/config.ts";
+import type { Job } from "../jobs/job.ts";
 import { isLoginName } from "../names.ts";
-import type { NetworkRecord } from "../network-record.ts";
-import type { NodeRecord } from "../node-record.ts";
-import type { Rollout } from "../rollout.ts";
+import type { NetworkRecord } from "../services/network-record.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
+import type { Rollout } from "../jobs/rollout.ts";
 import type { DataOf } from "../schemas/data.ts";
 import type { swarmEventSchema } from "../schemas/swarm.ts";
-import type { ServiceRecord } from "../service-record.ts";
+import type { ServiceRecord } from "../jobs/service-record.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { swarmConfigId, swarmNetworkId, swarmNodeId, swarmServiceId } from "./ids.ts";
 import { swarmConfigName, swarmServiceName } from "./names.ts";

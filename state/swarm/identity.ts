@@ -1,8 +1,8 @@
 import type { ClusterState } from "../cluster.ts";
 import type { DataOf } from "../schemas/data.ts";
 import type { swarmIdentitySchema } from "../schemas/swarm.ts";
-import { isBatch, isGlobal } from "../slots.ts";
-import type { Task } from "../task.ts";
+import { isBatch, isGlobal } from "../services/slots.ts";
+import type { Task } from "../tasks/task.ts";
 import { swarmNodeId, swarmServiceId, swarmTaskId } from "./ids.ts";
 import { STACK_LABEL, swarmServiceName } from "./names.ts";
 

@@ -1,7 +1,7 @@
-import type { Config, ConfigKind } from "../config.ts";
-import type { NetworkRecord } from "../network-record.ts";
-import type { ServiceRecord } from "../service-record.ts";
-import type { Task } from "../task.ts";
+import type { Config, ConfigKind } from "../services/config.ts";
+import type { NetworkRecord } from "../services/network-record.ts";
+import type { ServiceRecord } from "../jobs/service-record.ts";
+import type { Task } from "../tasks/task.ts";
 
 /*
  * The ids that Docker's tools see: 25 digits in base 36. They must never change, because running

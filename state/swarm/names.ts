@@ -1,4 +1,4 @@
-import type { Config } from "../config.ts";
+import type { Config } from "../services/config.ts";
 import type { ServiceSpec } from "../spec.ts";
 
 /** The label by which Docker's tools find everything that belongs to a stack. */

@@ -1,10 +1,10 @@
 import { engineArchitecture } from "../../lib/architecture.ts";
-import type { NodeRecord } from "../node-record.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
 import type { Options, VolumeSpec } from "../spec.ts";
-import type { Task } from "../task.ts";
+import type { Task } from "../tasks/task.ts";
 import type { ClusterState } from "../cluster.ts";
 import { containerFields } from "../schemas/service.ts";
-import { isGlobal } from "../slots.ts";
+import { isGlobal } from "../services/slots.ts";
 import { type SwarmIdentity, swarmIdentity, swarmTaskName } from "./identity.ts";
 import { swarmNodeId } from "./ids.ts";
 import { stackLabels } from "./names.ts";

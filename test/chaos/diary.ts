@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { engineVolumeName } from "../../state/volume.ts";
+import { engineVolumeName } from "../../state/tasks/volume.ts";
 import type { PrivateEngine } from "../fixtures/docker-engine.ts";
 import type { ProcessCluster } from "../fixtures/process-cluster.ts";
 import { IMAGE } from "./crates.ts";

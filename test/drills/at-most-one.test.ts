@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import type { TaskView } from "../../node/core/views/types.ts";
-import { replacementDelayMs, LEASE_MS } from "../../state/lease.ts";
+import { replacementDelayMs, LEASE_MS } from "../../state/nodes/lease.ts";
 import { type NodeProcess, until } from "../fixtures/node-process.ts";
 import { type TaskProcess, taskProcesses } from "../fixtures/orch-process.ts";
 import { ProcessCluster } from "../fixtures/process-cluster.ts";

@@ -5,7 +5,7 @@ import type { Effect, NodeInput } from "../../node/core/effect.ts";
 import type { Replica } from "../../node/core/replica.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { ClusterState, decodeEnvelope } from "../../state/cluster.ts";
-import { ServiceNumbers } from "../../state/snapshot/shared-parts.ts";
+import { ServiceNumbers } from "../../state/collections/shared-parts.ts";
 import type { DiskImage } from "../../node/core/ports/disk.ts";
 import { ChangeChecks, checkLevel } from "./change-checks.ts";
 import type { SimDisk } from "./disk.ts";

@@ -4,15 +4,15 @@ import { membersOf } from "../../node/core/membership/connection-plan.ts";
 import type { Member } from "../../node/core/message.ts";
 import type { Replica } from "../../node/core/replica.ts";
 import { type NodeId, slotName } from "../../state/ids.ts";
-import { openRuns } from "../../state/timetable.ts";
+import { openRuns } from "../../state/services/timetable.ts";
 import { lacksGpu } from "./devices.ts";
 import { slotsToFill, unfinishedWork } from "./kinds.ts";
-import type { Job } from "../../state/job.ts";
+import type { Job } from "../../state/jobs/job.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import type { SimHost } from "./host.ts";
-import { PRIMARY_SLOT, primariesOf } from "../../state/sidecar.ts";
-import { openRollout } from "../../state/rollout.ts";
+import { PRIMARY_SLOT, primariesOf } from "../../state/services/sidecar.ts";
+import { openRollout } from "../../state/jobs/rollout.ts";
 
 /** Says why a cluster has not converged after all faults ended; null if it has converged. */
 export function convergence(hosts: ReadonlyMap<NodeId, SimHost>): string | null {

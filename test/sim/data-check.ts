@@ -1,5 +1,5 @@
 import { type NodeId, nodeId, type TaskId } from "../../state/ids.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { checkFiles } from "./files-check.ts";
 import type { SimHost } from "./host.ts";
 import { checkKinds } from "./kinds.ts";

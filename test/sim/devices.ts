@@ -1,8 +1,8 @@
 import type { Prng } from "../../lib/prng.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import type { NodeDevices } from "../../state/devices.ts";
+import type { NodeDevices } from "../../state/services/devices.ts";
 import type { JobSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { SimHost } from "./host.ts";
 import type { SimOptions } from "./options.ts";

@@ -3,7 +3,7 @@ import type { UserCommand } from "../../node/core/request.ts";
 import { drainView } from "../../node/core/views/maintenance.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
-import { counts } from "../../state/rollout.ts";
+import { counts } from "../../state/jobs/rollout.ts";
 import { jobPut, liveOf, managerBut, waitFor } from "./partition-drills.ts";
 import { MOVER } from "./picky-engines.ts";
 import { Violation } from "./violation.ts";

@@ -1,4 +1,4 @@
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 
 /** The facts of the n-th simulated machine, before the options of a run change them. */
 export function factsOf(n: number): NodeFacts {

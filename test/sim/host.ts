@@ -16,7 +16,7 @@ import {
 import type { EngineStep } from "../../runtime/engine.ts";
 import type { SnapshotMeta } from "../../consensus/snapshot.ts";
 import type { NodeId } from "../../state/ids.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { calendar } from "../fixtures/calendar.ts";
 import { Away } from "./away.ts";
 import { SimClocks } from "./clocks.ts";

@@ -2,7 +2,7 @@ import { Prng } from "../../lib/prng.ts";
 import type { UserCommand } from "../../node/core/request.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
-import { editIndex } from "../../state/maintenance.ts";
+import { editIndex } from "../../state/tasks/maintenance.ts";
 import { MOVER } from "./picky-engines.ts";
 import { FILES } from "./workload.ts";
 import type { SimWorld } from "./world.ts";

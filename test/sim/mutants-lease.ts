@@ -8,7 +8,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0026",
     name: "a lost task is replaced without a delay",
-    file: "state/lease.ts",
+    file: "state/nodes/lease.ts",
     find: "return latestMs + Math.ceil(latestMs / DRIFT_SHARE) + SLACK_MS;",
     replace: "return latestMs < 0 ? DRIFT_SHARE + SLACK_MS : 0;",
   },
@@ -118,7 +118,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0053",
     name: "a task's GPU is not counted",
-    file: "state/allocation.ts",
+    file: "state/jobs/allocation.ts",
     find: "withGrants(this.devices, task.devices, sign);",
     replace: "withGrants(this.devices, [], sign);",
   },

@@ -5,7 +5,7 @@ import type { NodeMessage } from "../../node/core/message.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
 import { Directory } from "../../state/overlay/directory.ts";
-import { isTerminal, type Task } from "../../state/task.ts";
+import { isTerminal, type Task } from "../../state/tasks/task.ts";
 import type { HostWorld } from "./host-world.ts";
 import type { SimHost } from "./host.ts";
 import { Violation } from "./violation.ts";

@@ -1,10 +1,10 @@
 import type { Prng } from "../../lib/prng.ts";
 import type { UserCommand } from "../../node/core/request.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import { isUnknown } from "../../state/engine.ts";
+import { isUnknown } from "../../state/tasks/engine.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Partition } from "../../state/spec.ts";
-import type { Task } from "../../state/task.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import type { SimHost } from "./host.ts";
 import { Violation } from "./violation.ts";
 import { ONCE } from "./workload.ts";

@@ -1,6 +1,6 @@
-import { isUnknown } from "../../state/engine.ts";
+import { isUnknown } from "../../state/tasks/engine.ts";
 import type { TaskId } from "../../state/ids.ts";
-import type { TaskReport } from "../../state/task.ts";
+import type { TaskReport } from "../../state/tasks/task.ts";
 import type { SimHost } from "./host.ts";
 import { Violation } from "./violation.ts";
 import type { SimWorld } from "./world.ts";

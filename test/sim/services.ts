@@ -2,8 +2,8 @@ import type { Prng } from "../../lib/prng.ts";
 import type { UserCommand } from "../../node/core/request.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { same } from "../../state/equal.ts";
-import { isRemoved } from "../../state/job.ts";
-import { isLive } from "../../state/rollout.ts";
+import { isRemoved } from "../../state/jobs/job.ts";
+import { isLive } from "../../state/jobs/rollout.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import { Violation } from "./violation.ts";
 

@@ -5,9 +5,9 @@ import { drainView } from "../../node/core/views/maintenance.ts";
 import { taskView } from "../../node/core/views/query.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Command } from "../../state/command.ts";
-import type { Job } from "../../state/job.ts";
-import { openRollout } from "../../state/rollout.ts";
-import type { Task } from "../../state/task.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import { openRollout } from "../../state/jobs/rollout.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import { Violation } from "./violation.ts";
 
 /** The verdict on all jobs is costly, so only some entries get it. */

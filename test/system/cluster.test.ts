@@ -12,7 +12,7 @@ import type {
   TaskView,
   WriteView,
 } from "../../node/core/views/types.ts";
-import { MAX_CONFIG_BYTES } from "../../state/config.ts";
+import { MAX_CONFIG_BYTES } from "../../state/services/config.ts";
 import { patient, RealCluster, sleepers } from "../fixtures/real-cluster.ts";
 
 let cluster: RealCluster;

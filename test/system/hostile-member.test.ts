@@ -15,7 +15,7 @@ import type { Network, NetworkHandlers } from "../../node/core/ports/network.ts"
 import type { Identity } from "../../node/core/ports/disk.ts";
 import { decodeMessage, encodeMessage } from "../../node/network/wire.ts";
 import { nodeId } from "../../state/ids.ts";
-import type { NodeFacts } from "../../state/node-record.ts";
+import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { recorder } from "../compliance/network.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { nodeFacts, taskReport, USAGE } from "../fixtures/cluster.ts";

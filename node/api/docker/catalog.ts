@@ -1,14 +1,14 @@
 import { presentData } from "../../../state/apply/pins.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { type Config, configKey, type ConfigKind } from "../../../state/config.ts";
-import type { IndexOf, Rows } from "../../../state/indexed-map.ts";
-import { networksOfJob } from "../../../state/indexes.ts";
-import type { Job } from "../../../state/job.ts";
+import { type Config, configKey, type ConfigKind } from "../../../state/services/config.ts";
+import type { IndexOf, Rows } from "../../../state/collections/indexed-map.ts";
+import { networksOfJob } from "../../../state/tables/indexes.ts";
+import type { Job } from "../../../state/jobs/job.ts";
 import { isLoginName } from "../../../state/names.ts";
-import type { NetworkRecord } from "../../../state/network-record.ts";
-import type { NodeRecord } from "../../../state/node-record.ts";
+import type { NetworkRecord } from "../../../state/services/network-record.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { networkKey, networksOf } from "../../../state/overlay/networks.ts";
-import type { ServiceRecord } from "../../../state/service-record.ts";
+import type { ServiceRecord } from "../../../state/jobs/service-record.ts";
 import type { NetworkSpec, ServiceSpec } from "../../../state/spec.ts";
 import {
   swarmConfigId,

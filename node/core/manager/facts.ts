@@ -1,5 +1,5 @@
 import { same } from "../../../state/equal.ts";
-import { isOwnName, type NodeFacts, type NodeRecord } from "../../../state/node-record.ts";
+import { isOwnName, type NodeFacts, type NodeRecord } from "../../../state/nodes/node-record.ts";
 
 /** Whether the facts that a node reports equal those in its record, at the cluster's level. */
 export function sameFacts(

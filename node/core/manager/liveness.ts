@@ -1,9 +1,9 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
-import { mayStillServe } from "../../../state/lost-task.ts";
-import type { NodeRecord } from "../../../state/node-record.ts";
-import { isLive } from "../../../state/rollout.ts";
-import type { Task } from "../../../state/task.ts";
+import { mayStillServe } from "../../../state/jobs/lost-task.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import { isLive } from "../../../state/jobs/rollout.ts";
+import type { Task } from "../../../state/tasks/task.ts";
 import { downAtMs, soonestDownAtMs } from "../failure-detector/down-deadline.ts";
 import { describeDown } from "../failure-detector/down-reason.ts";
 import { flapNote } from "../operator-log.ts";

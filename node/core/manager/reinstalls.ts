@@ -1,7 +1,7 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { CommandOf } from "../../../state/command.ts";
-import { findPredecessor } from "../../../state/reinstall.ts";
+import { findPredecessor } from "../../../state/nodes/reinstall.ts";
 import type { NodeLiveness } from "./liveness.ts";
 
 type Admit = CommandOf<"node-admit">;

@@ -1,4 +1,4 @@
-import type { Task, TaskReport } from "../../../state/task.ts";
+import type { Task, TaskReport } from "../../../state/tasks/task.ts";
 
 /**
  * Whether a report differs from the task's record. Times don't count, because they change only with

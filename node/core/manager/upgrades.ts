@@ -1,7 +1,7 @@
 import type { Millis } from "../../../lib/millis.ts";
 import { type Upgrade, unfinishedFault } from "../../../state/feature-level.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import type { NodeFacts, NodeRecord } from "../../../state/node-record.ts";
+import type { NodeFacts, NodeRecord } from "../../../state/nodes/node-record.ts";
 import type { Outcome } from "../../../state/outcome.ts";
 import type { ManagerContext } from "./part.ts";
 import type { Proposals } from "./proposals.ts";

@@ -2,7 +2,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import { NodeTaskReader } from "../../../state/node-task-reader.ts";
 import { networkKeys } from "../../../state/overlay/networks.ts";
-import { isTerminal, type Task } from "../../../state/task.ts";
+import { isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { EVERYWHERE, jobTopic, networkTopic } from "./topics.ts";
 
 /** The topics that a node follows because of its tasks. */

@@ -1,19 +1,19 @@
 import { fillTemplates } from "../../../state/swarm/templates.ts";
-import { portKey } from "../../../state/allocation.ts";
+import { portKey } from "../../../state/jobs/allocation.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { isUnknown } from "../../../state/engine.ts";
-import { portsOfJob } from "../../../state/indexes.ts";
-import type { Job } from "../../../state/job.ts";
-import type { NodeRecord } from "../../../state/node-record.ts";
+import { isUnknown } from "../../../state/tasks/engine.ts";
+import { portsOfJob } from "../../../state/tables/indexes.ts";
+import type { Job } from "../../../state/jobs/job.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { carries, ingressPorts } from "../../../state/overlay/membership.ts";
-import { mayStillServe } from "../../../state/lost-task.ts";
+import { mayStillServe } from "../../../state/jobs/lost-task.ts";
 import { takenPorts } from "../../../state/overlay/handover.ts";
-import { heirOf } from "../../../state/overlay/heirs.ts";
+import { heirOf } from "../../../state/jobs/heirs.ts";
 import { withHostname } from "../../../state/overlay/hostname.ts";
 import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, IngressPort, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { swarmIdentity, swarmTaskName } from "../../../state/swarm/identity.ts";
-import { isTerminal, type Task } from "../../../state/task.ts";
+import { isTerminal, type Task } from "../../../state/tasks/task.ts";
 
 /* Derives the rows of the overlay from the replicated state. */
 

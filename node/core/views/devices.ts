@@ -1,6 +1,11 @@
-import { deviceKey, type DeviceUse, GPU, type NodeDevices } from "../../../state/devices.ts";
+import {
+  deviceKey,
+  type DeviceUse,
+  GPU,
+  type NodeDevices,
+} from "../../../state/services/devices.ts";
 import { WHOLE_MILLI } from "../../../state/schemas/device.ts";
-import type { Task } from "../../../state/task.ts";
+import type { Task } from "../../../state/tasks/task.ts";
 import type { DeviceView, TaskView } from "./types.ts";
 
 export function deviceViews({ devices = [] }: NodeDevices, use: DeviceUse): readonly DeviceView[] {

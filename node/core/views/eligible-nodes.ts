@@ -1,6 +1,6 @@
 import { isEligible } from "../../../scheduler/placement/filter.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import type { NodeRecord } from "../../../state/node-record.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 
 /** The nodes that are up and may run the service, whether or not they have room now. */

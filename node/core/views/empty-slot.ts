@@ -1,7 +1,7 @@
 import type { ClusterState } from "../../../state/cluster.ts";
-import type { Task } from "../../../state/task.ts";
+import type { Task } from "../../../state/tasks/task.ts";
 import { wantedSlots } from "../../../scheduler/slots.ts";
-import { isTerminal } from "../../../state/task.ts";
+import { isTerminal } from "../../../state/tasks/task.ts";
 import { hasEndedService } from "./ended.ts";
 
 /**

@@ -1,7 +1,7 @@
 import type { ClusterState } from "../../../state/cluster.ts";
-import { isBatch } from "../../../state/slots.ts";
-import { isOutdated } from "../../../state/rollout.ts";
-import type { Task } from "../../../state/task.ts";
+import { isBatch } from "../../../state/services/slots.ts";
+import { isOutdated } from "../../../state/jobs/rollout.ts";
+import type { Task } from "../../../state/tasks/task.ts";
 import { wantedSlots } from "../../../scheduler/slots.ts";
 
 /**

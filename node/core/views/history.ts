@@ -1,6 +1,6 @@
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
-import { findVersion, type JobVersion, rollbackTarget } from "../../../state/job-history.ts";
+import { findVersion, type JobVersion, rollbackTarget } from "../../../state/jobs/job-history.ts";
 import type { HistoryQuery } from "../request.ts";
 import { dateOf } from "./date.ts";
 import type { VersionView } from "./history-types.ts";

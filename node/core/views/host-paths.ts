@@ -2,15 +2,15 @@ import { present } from "../../../lib/assert.ts";
 import { someInWords } from "../../../lib/words.ts";
 import { overlapsOf } from "../../../scheduler/placement/path-groups.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { constraintsOf, holds } from "../../../state/constraint.ts";
-import { foundPathsOf, searchedMounts } from "../../../state/host-paths.ts";
+import { constraintsOf, holds } from "../../../state/services/constraint.ts";
+import { foundPathsOf, searchedMounts } from "../../../state/jobs/host-paths.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import { nameOfVolume } from "../../../state/indexes.ts";
-import type { NodeRecord } from "../../../state/node-record.ts";
-import { isLive } from "../../../state/rollout.ts";
+import { nameOfVolume } from "../../../state/tables/indexes.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import { isLive } from "../../../state/jobs/rollout.ts";
 import { MAX_FOUND_PATHS } from "../../../state/schemas/job.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
-import { dataMounts, pathName, volumeKey } from "../../../state/volume.ts";
+import { dataMounts, pathName, volumeKey } from "../../../state/tasks/volume.ts";
 import type { ProblemView } from "./types.ts";
 
 /* Says which paths of a job must be searched for, and where its tasks would miss their files. */

@@ -1,8 +1,8 @@
 import type { Millis } from "../../../lib/millis.ts";
 import { presentData } from "../../../state/apply/pins.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { configKey } from "../../../state/config.ts";
-import type { Job } from "../../../state/job.ts";
+import { configKey } from "../../../state/services/config.ts";
+import type { Job } from "../../../state/jobs/job.ts";
 import { jobView } from "./job.ts";
 import type { JobSpecView } from "./types.ts";
 

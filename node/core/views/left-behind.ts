@@ -1,13 +1,13 @@
 import type { Obstacles } from "../../../scheduler/maintenance/obstacles.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { constraintsOf, holds } from "../../../state/constraint.ts";
-import { foundPathsOf } from "../../../state/host-paths.ts";
+import { constraintsOf, holds } from "../../../state/services/constraint.ts";
+import { foundPathsOf } from "../../../state/jobs/host-paths.ts";
 import { slotName } from "../../../state/ids.ts";
-import type { NodeRecord } from "../../../state/node-record.ts";
-import { isLive } from "../../../state/rollout.ts";
-import { isBatch, isGlobal } from "../../../state/slots.ts";
-import { isTerminal, type Task } from "../../../state/task.ts";
-import { anonymousData } from "../../../state/volume.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import { isLive } from "../../../state/jobs/rollout.ts";
+import { isBatch, isGlobal } from "../../../state/services/slots.ts";
+import { isTerminal, type Task } from "../../../state/tasks/task.ts";
+import { anonymousData } from "../../../state/tasks/volume.ts";
 import type { LeftBehindView } from "./maintenance-types.ts";
 
 /** Lists what the node's tasks cannot take along, and what those that have moved did not. */

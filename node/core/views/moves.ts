@@ -1,11 +1,11 @@
 import { type Departure, departures } from "../../../scheduler/maintenance/departures.ts";
 import { replacementOf } from "../../../scheduler/maintenance/obstacles.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { homeOf, isAway, isGentlyDrained } from "../../../state/maintenance.ts";
-import type { NodeRecord } from "../../../state/node-record.ts";
-import { isUp } from "../../../state/rollout.ts";
-import { PRIMARY_SLOT, primariesOf } from "../../../state/sidecar.ts";
-import type { Task } from "../../../state/task.ts";
+import { homeOf, isAway, isGentlyDrained } from "../../../state/tasks/maintenance.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import { isUp } from "../../../state/jobs/rollout.ts";
+import { PRIMARY_SLOT, primariesOf } from "../../../state/services/sidecar.ts";
+import type { Task } from "../../../state/tasks/task.ts";
 import type { DrainTaskView } from "./maintenance-types.ts";
 import { messageText } from "./reason.ts";
 import { causeText } from "./rollout.ts";

@@ -1,7 +1,7 @@
 import type { ClusterState } from "../../../state/cluster.ts";
-import { isUnknown } from "../../../state/engine.ts";
-import { hasLostOutcome, hasUnknownOutcome } from "../../../state/one-start.ts";
-import { isTerminal, type Task } from "../../../state/task.ts";
+import { isUnknown } from "../../../state/tasks/engine.ts";
+import { hasLostOutcome, hasUnknownOutcome } from "../../../state/tasks/one-start.ts";
+import { isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { messageText } from "./reason.ts";
 import type { TaskView } from "./types.ts";
 

@@ -1,11 +1,11 @@
 import { fault } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
-import { nodePorts } from "../../../state/allocation.ts";
+import { nodePorts } from "../../../state/jobs/allocation.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { taskId } from "../../../state/ids.ts";
-import { networksOfJob } from "../../../state/indexes.ts";
-import type { Job } from "../../../state/job.ts";
-import type { NodeRecord } from "../../../state/node-record.ts";
+import { networksOfJob } from "../../../state/tables/indexes.ts";
+import type { Job } from "../../../state/jobs/job.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import {
   carries,
   ingressPorts,
@@ -24,7 +24,7 @@ import { type EndpointRow, portName } from "../../../state/overlay/rows.ts";
 import { targetsOf } from "../../../state/overlay/targets.ts";
 import { proxiedService } from "../../../state/overlay/traefik/configuration.ts";
 import type { JobSpec, NetworkSpec, ServiceSpec } from "../../../state/spec.ts";
-import { isTerminal, type Task } from "../../../state/task.ts";
+import { isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { endpointRow } from "../overlay/state-rows.ts";
 import { jobView } from "./job.ts";
 import type {

@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { isoTime } from "../../../lib/time.ts";
 import type { Partition } from "../../../state/spec.ts";
-import type { Task } from "../../../state/task.ts";
+import type { Task } from "../../../state/tasks/task.ts";
 import {
   MASS_FAILURE_PERCENT,
   idOf,

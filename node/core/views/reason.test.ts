@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { taskId } from "../../../state/ids.ts";
-import type { Exclusion, Reason } from "../../../state/reason.ts";
+import type { Exclusion, Reason } from "../../../state/tasks/reason.ts";
 import { messageText, reasonView } from "./reason.ts";
 
 const SAME = { dateOffsetMs: 0 };

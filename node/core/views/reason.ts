@@ -1,7 +1,7 @@
 import { unreachable } from "../../../lib/assert.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import { listInWords } from "../../../lib/words.ts";
-import type { Exclusion, TaskMessage, Reason } from "../../../state/reason.ts";
+import type { Exclusion, TaskMessage, Reason } from "../../../state/tasks/reason.ts";
 import { type ClusterDate, dateOf, dateOrNull } from "./date.ts";
 import type { ReasonView } from "./types.ts";
 

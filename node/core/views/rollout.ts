@@ -4,7 +4,7 @@ import { hasNoPlace } from "../../../scheduler/rollout/steps.ts";
 import { firstWait, mayRollOut } from "../../../scheduler/start-order.ts";
 import { wantedSlots } from "../../../scheduler/slots.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import type { Job } from "../../../state/job.ts";
+import type { Job } from "../../../state/jobs/job.ts";
 import {
   counts,
   isLive,
@@ -13,9 +13,9 @@ import {
   type Rollout,
   type RolloutFailure,
   rulesOf,
-} from "../../../state/rollout.ts";
+} from "../../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
-import { isTerminal, type Task } from "../../../state/task.ts";
+import { isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { messageText } from "./reason.ts";
 import type { RolloutView } from "./rollout-types.ts";
 

@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
-import { isTerminal } from "../../../state/task.ts";
+import { isTerminal } from "../../../state/tasks/task.ts";
 import { serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { explainsEmptySlot } from "./empty-slot.ts";
 import { jobView } from "./job.ts";

@@ -1,9 +1,9 @@
 import { firstWait, isWaiting, waitReason } from "../../../scheduler/start-order.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import type { TaskMessage } from "../../../state/reason.ts";
-import { claimOf } from "../../../state/priority.ts";
-import type { Task } from "../../../state/task.ts";
-import { isUp } from "../../../state/rollout.ts";
+import type { TaskMessage } from "../../../state/tasks/reason.ts";
+import { claimOf } from "../../../state/jobs/priority.ts";
+import type { Task } from "../../../state/tasks/task.ts";
+import { isUp } from "../../../state/jobs/rollout.ts";
 import { endedText, hasEndedService } from "./ended.ts";
 import { outcomeText } from "./one-start.ts";
 

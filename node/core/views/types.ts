@@ -1,8 +1,8 @@
 import type { ScheduleView } from "./schedule-types.ts";
-import type { DiskPressure } from "../../../state/disk-pressure.ts";
+import type { DiskPressure } from "../../../state/nodes/disk-pressure.ts";
 import type { Upgrade } from "../../../state/feature-level.ts";
-import type { Origin } from "../../../state/job.ts";
-import type { Reason } from "../../../state/reason.ts";
+import type { Origin } from "../../../state/jobs/job.ts";
+import type { Reason } from "../../../state/tasks/reason.ts";
 import type { JobSpec } from "../../../state/spec.ts";
 import type { LossRuleView } from "./maintenance-types.ts";
 import type { NodeOverlayView, TaskPortView } from "./overlay-types.ts";

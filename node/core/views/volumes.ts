@@ -1,8 +1,8 @@
 import { fault } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { dataOfTask, nameOfVolume } from "../../../state/indexes.ts";
-import { lacksVolume, usesData, type VolumeRecord } from "../../../state/volume.ts";
+import { dataOfTask, nameOfVolume } from "../../../state/tables/indexes.ts";
+import { lacksVolume, usesData, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { dateOf } from "./date.ts";
 import type { QueryResult } from "./query.ts";
 import type { VolumeView } from "./types.ts";

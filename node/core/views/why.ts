@@ -1,7 +1,7 @@
 import type { ClusterState } from "../../../state/cluster.ts";
 import { slotName } from "../../../state/ids.ts";
-import type { Decision, Tie } from "../../../state/reason.ts";
-import type { Task } from "../../../state/task.ts";
+import type { Decision, Tie } from "../../../state/tasks/reason.ts";
+import type { Task } from "../../../state/tasks/task.ts";
 import { explainsEmptySlot } from "./empty-slot.ts";
 import { outcomeText, shownState } from "./one-start.ts";
 import { causeOf, messageText } from "./reason.ts";

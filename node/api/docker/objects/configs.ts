@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { OrchError } from "../../../../lib/errors.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
-import { configKey, type ConfigKind, maxBytesOf } from "../../../../state/config.ts";
+import { configKey, type ConfigKind, maxBytesOf } from "../../../../state/services/config.ts";
 import { same } from "../../../../state/equal.ts";
 import { cameWithJob } from "../../../../state/swarm/ids.ts";
 import { STACK_LABEL } from "../../../../state/swarm/names.ts";

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { ingressPorts } from "../../../../state/overlay/membership.ts";
 import { swarmNodeId, swarmTaskId } from "../../../../state/swarm/ids.ts";
-import { isGlobal } from "../../../../state/slots.ts";
+import { isGlobal } from "../../../../state/services/slots.ts";
 import { networkEntries, type NetworkEntry, serviceEntries } from "../catalog.ts";
 import {
   type DockerCall,

@@ -1,6 +1,6 @@
 import { engineArchitecture } from "../../../../lib/architecture.ts";
-import { editIndex } from "../../../../state/maintenance.ts";
-import { isEmptying, type NodeRecord } from "../../../../state/node-record.ts";
+import { editIndex } from "../../../../state/tasks/maintenance.ts";
+import { isEmptying, type NodeRecord } from "../../../../state/nodes/node-record.ts";
 import { dateOf } from "../../../core/views/date.ts";
 import type { NodeEntry } from "../catalog.ts";
 import type { World } from "../endpoint.ts";

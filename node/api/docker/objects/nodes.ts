@@ -1,9 +1,9 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import { nodeId } from "../../../../state/ids.ts";
-import { editIndex } from "../../../../state/maintenance.ts";
+import { editIndex } from "../../../../state/tasks/maintenance.ts";
 import { isLine, LABEL_KEY, MAX_LINE } from "../../../../state/names.ts";
-import type { NodeRecord } from "../../../../state/node-record.ts";
+import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
 import { nodeRecordSchema, nodeTitleSchema } from "../../../../state/schemas/node.ts";
 import { swarmNodeId } from "../../../../state/swarm/ids.ts";
 import { nodeEntries, type NodeEntry, pickNode } from "../catalog.ts";

@@ -1,10 +1,15 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import type { OrchError } from "../../../../lib/errors.ts";
-import type { Job } from "../../../../state/job.ts";
+import type { Job } from "../../../../state/jobs/job.ts";
 import { nodeIdSchema } from "../../../../state/schemas/ids.ts";
 import { swarmNodeId } from "../../../../state/swarm/ids.ts";
-import { dataNames, engineKey, type VolumeRecord, withTemplate } from "../../../../state/volume.ts";
+import {
+  dataNames,
+  engineKey,
+  type VolumeRecord,
+  withTemplate,
+} from "../../../../state/tasks/volume.ts";
 import {
   type DockerCall,
   type Endpoint,

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { parseJson } from "../../../../lib/json.ts";
 import { credentialsFor } from "../../../../runtime/docker/credentials.ts";
-import { parseImage } from "../../../../state/image.ts";
+import { parseImage } from "../../../../state/services/image.ts";
 import type { Network } from "../../../core/ports/network.ts";
 import type { NodeLoop } from "../../../event-loop.ts";
 import type { Vault } from "../../../secrets/vault.ts";

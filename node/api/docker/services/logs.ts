@@ -3,7 +3,7 @@ import { faultOf } from "../../../../lib/errors.ts";
 import type { LogLine } from "../../../../runtime/engine.ts";
 import { taskStateSchema } from "../../../../state/schemas/task.ts";
 import { swarmNodeId } from "../../../../state/swarm/ids.ts";
-import { isTerminal } from "../../../../state/task.ts";
+import { isTerminal } from "../../../../state/tasks/task.ts";
 import { dateOrNull } from "../../../core/views/date.ts";
 import type { Backend, TaskLogOptions } from "../../backend.ts";
 import type { DockerCall, DockerRequest, Endpoint, Question } from "../endpoint.ts";

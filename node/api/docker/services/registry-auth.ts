@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { parseJson } from "../../../../lib/json.ts";
 import type { CommandOf } from "../../../../state/command.ts";
-import { type Login, parseImage, TOKEN_USER } from "../../../../state/image.ts";
+import { type Login, parseImage, TOKEN_USER } from "../../../../state/services/image.ts";
 import { LOGIN_PREFIX } from "../../../../state/names.ts";
 import { imageDigestSchema, loginSchema } from "../../../../state/schemas/image.ts";
 import type { DigestLookup } from "../../backend.ts";

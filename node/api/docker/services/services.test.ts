@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import type { ServiceSpec } from "../../../../state/spec.ts";
-import type { TaskReport, TaskState } from "../../../../state/task.ts";
+import type { TaskReport, TaskState } from "../../../../state/tasks/task.ts";
 import { jobPut, serviceSpec, TestCluster } from "../../../../test/fixtures/cluster.ts";
 import {
   type DockerAnswer,

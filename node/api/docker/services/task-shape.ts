@@ -1,10 +1,10 @@
-import { nodePorts } from "../../../../state/allocation.ts";
+import { nodePorts } from "../../../../state/jobs/allocation.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
-import { hasLostOutcome } from "../../../../state/one-start.ts";
+import { hasLostOutcome } from "../../../../state/tasks/one-start.ts";
 import { isProxied } from "../../../../state/overlay/traefik/labels.ts";
-import { isBatch } from "../../../../state/slots.ts";
+import { isBatch } from "../../../../state/services/slots.ts";
 import { shownSlot } from "../../../../state/swarm/identity.ts";
-import { isTerminal, type Task, type TaskState } from "../../../../state/task.ts";
+import { isTerminal, type Task, type TaskState } from "../../../../state/tasks/task.ts";
 import { dateOf } from "../../../core/views/date.ts";
 import { outcomeText } from "../../../core/views/one-start.ts";
 import { messageText } from "../../../core/views/reason.ts";

@@ -1,10 +1,10 @@
 import { z } from "zod";
 import { faultOf } from "../../../../lib/errors.ts";
-import { portKey } from "../../../../state/allocation.ts";
-import { portsOfJob } from "../../../../state/indexes.ts";
+import { portKey } from "../../../../state/jobs/allocation.ts";
+import { portsOfJob } from "../../../../state/tables/indexes.ts";
 import { networkKeys } from "../../../../state/overlay/networks.ts";
 import { serviceSchema } from "../../../../state/schemas/service.ts";
-import { hasSameTasks } from "../../../../state/service-change.ts";
+import { hasSameTasks } from "../../../../state/services/service-change.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { swarmServiceId } from "../../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../../state/swarm/names.ts";

@@ -1,7 +1,7 @@
 import { DEFAULTS } from "../../../../compose/document/limits.ts";
 import { NO_CHECK } from "../../../../compose/job/health.ts";
 import { sortedRecord } from "../../../../compose/job/reading.ts";
-import { parseImage } from "../../../../state/image.ts";
+import { parseImage } from "../../../../state/services/image.ts";
 import { isIpAddress } from "../../../../state/schemas/ip.ts";
 import { imageSchema, MAX_RESTARTS } from "../../../../state/schemas/service.ts";
 import type { Options, ServiceSpec } from "../../../../state/spec.ts";

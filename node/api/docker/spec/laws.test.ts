@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { present } from "../../../../lib/assert.ts";
-import { hasSameTasks } from "../../../../state/service-change.ts";
+import { hasSameTasks } from "../../../../state/services/service-change.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { parseText } from "../../../../test/fixtures/compose.ts";
 import { clusterWith, KEYS } from "../../../../test/fixtures/every-key.ts";

@@ -1,11 +1,11 @@
 import { FILE_FOLDERS } from "../../../../compose/job/files.ts";
 import { NETWORK_FILE_SYSTEMS } from "../../../../compose/job/top-volumes.ts";
-import type { ConfigKind } from "../../../../state/config.ts";
+import type { ConfigKind } from "../../../../state/services/config.ts";
 import { VOLUME_NAME } from "../../../../state/names.ts";
 import { duplicateOf } from "../../../../state/schemas/service.ts";
 import type { ServiceFile, ServiceSpec, VolumeSpec } from "../../../../state/spec.ts";
 import { stackLabels, swarmConfigName } from "../../../../state/swarm/names.ts";
-import { engineVolumeName } from "../../../../state/volume.ts";
+import { engineVolumeName } from "../../../../state/tasks/volume.ts";
 import { dockerError, rpcError, unsupported } from "../errors.ts";
 import { nameInStack, ownLabels } from "./names.ts";
 import { findFile } from "./references.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { aliasesIn, networkKeys } from "../../../../state/overlay/networks.ts";
-import { hasSameTasks } from "../../../../state/service-change.ts";
+import { hasSameTasks } from "../../../../state/services/service-change.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { swarmNodeId } from "../../../../state/swarm/ids.ts";
 import { STACK_LABEL } from "../../../../state/swarm/names.ts";

@@ -4,7 +4,7 @@ import { parseJson } from "../../../../lib/json.ts";
 import { same } from "../../../../state/equal.ts";
 import { boundMessage, problemOf } from "../../../../state/schemas/data.ts";
 import { serviceSchema } from "../../../../state/schemas/service.ts";
-import { hasSameTasks } from "../../../../state/service-change.ts";
+import { hasSameTasks } from "../../../../state/services/service-change.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { swarmServiceName } from "../../../../state/swarm/names.ts";
 import {

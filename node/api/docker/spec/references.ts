@@ -1,5 +1,5 @@
 import type { ClusterState } from "../../../../state/cluster.ts";
-import type { ConfigKind } from "../../../../state/config.ts";
+import type { ConfigKind } from "../../../../state/services/config.ts";
 import type { NetworkSpec } from "../../../../state/spec.ts";
 import { swarmNetworkId } from "../../../../state/swarm/ids.ts";
 import { swarmConfigName } from "../../../../state/swarm/names.ts";

@@ -1,8 +1,8 @@
 import { same } from "../../../../state/equal.ts";
-import { MONITOR_MS } from "../../../../state/rollout.ts";
+import { MONITOR_MS } from "../../../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { stackLabels } from "../../../../state/swarm/names.ts";
-import { usualOrder } from "../../../../state/update-order.ts";
+import { usualOrder } from "../../../../state/jobs/update-order.ts";
 import { dockerError, rpcError } from "../errors.ts";
 import { ownLabels } from "./names.ts";
 import { ENDPOINT_ROW } from "./networks.ts";

@@ -1,4 +1,4 @@
-import { MONITOR_MS } from "../../../../state/rollout.ts";
+import { MONITOR_MS } from "../../../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../../../state/spec.ts";
 import { findFile, type References } from "./references.ts";
 import { toNano } from "./row.ts";

@@ -1,0 +1,188 @@
+import { type Fault, fault } from "../../lib/errors.ts";
+import { configKey } from "../services/config.ts";
+import { same } from "../equal.ts";
+import { fileTerms } from "./file-users.ts";
+import type { Rows } from "../collections/indexed-map.ts";
+import type { Job } from "./job.ts";
+import type { DataOf } from "../schemas/data.ts";
+import { historyRowSchema, type versionRowSchema } from "../schemas/job-history.ts";
+import { accept } from "../collections/snapshot-error.ts";
+import type { ServiceFile, ServiceSpec } from "../spec.ts";
+import type { Table, TableDescriptor } from "../collections/table.ts";
+
+/** How many versions a job keeps, with its present one. */
+export const MAX_VERSIONS = 50;
+/** The limit for the earlier versions of all jobs, because every snapshot contains them. */
+export const MAX_HISTORY_BYTES: number = 32 * 1024 * 1024;
+
+export interface JobVersion extends Omit<DataOf<typeof versionRowSchema>, "services"> {
+  readonly services: readonly ServiceSpec[];
+}
+
+interface Row {
+  readonly job: string;
+  readonly versions: readonly JobVersion[];
+}
+
+export const HISTORIES: TableDescriptor<string, Row> = {
+  name: "histories",
+  keyOf: ({ job }) => job,
+  format: {
+    write: ({ job, versions }, numbers) => ({
+      job,
+      versions: versions.map((each) => ({
+        ...each,
+        services: each.services.map((service) => numbers.of(service)),
+      })),
+    }),
+    read: (value, shared) => {
+      accept(historyRowSchema, value);
+      const versions = value.versions.map((each) => ({
+        ...each,
+        services: each.services.map((number) => shared.service(number)),
+      }));
+      return { job: shared.text(value.job), versions };
+    },
+  },
+  // The services were hashed with their job.
+  hashedText: ({ job, versions }) =>
+    `${job} ${versions.map((each) => `${each.version} ${each.hasFailed} ${each.ownBytes}`).join()}`,
+};
+
+export function filesOfHistory({ job, versions }: Row): readonly string[] {
+  return fileTerms(job, [...new Set(versions.flatMap(({ services }) => services))]);
+}
+
+/** Returns the size of a version of the config or secret with this key. */
+type SizeOf = (key: string, file: ServiceFile) => number;
+
+/** The versions of all jobs, within MAX_VERSIONS and MAX_HISTORY_BYTES. */
+export class JobHistory {
+  readonly #table: Table<string, Row>;
+  readonly #sizeOf: SizeOf;
+  /** The sum of all `ownBytes`. Null if it is not computed yet. */
+  #bytes: number | null = null;
+
+  constructor(table: Table<string, Row>, sizeOf: SizeOf) {
+    this.#table = table;
+    this.#sizeOf = sizeOf;
+  }
+
+  /** The versions of a job, the oldest first. The last one is the present version. */
+  of(job: string): readonly JobVersion[] {
+    return this.#table.rows.get(job)?.versions ?? [];
+  }
+
+  get rows(): Rows<string, Row> {
+    return this.#table.rows;
+  }
+
+  /** Saves a copy of the tables the work of adding up all sizes. */
+  copySizeFrom(other: JobHistory): void {
+    this.#bytes = other.#total();
+  }
+
+  /** Adds the job's version if it is new. Returns the services of the versions that made room. */
+  record(job: Job, cause: string): readonly ServiceSpec[] {
+    const { name, version, updatedAtMs: createdAtMs } = job;
+    const known = this.of(name);
+    const last = known.at(-1);
+    if (last?.version === version) return [];
+    // Versions share their unchanged services, so that these take memory only once.
+    const before = new Map(last?.services.map((service) => [service.name, service]));
+    const services = job.spec.services.map((service) => {
+      const old = before.get(service.name);
+      return old !== undefined && same(old, service) ? old : service;
+    });
+    const earlier = known.map((each) =>
+      each === last ? { ...each, ownBytes: this.#ownBytes(name, each, services) } : each,
+    );
+    const next = { version, services, cause, hasFailed: false, ownBytes: 0, createdAtMs };
+    this.#put(name, [...earlier, next]);
+    const dropped = known.length < MAX_VERSIONS ? [] : [...this.#dropOldest(name)];
+    // The largest history gives way, so that one job cannot push out the versions of the others.
+    while (this.#total() > MAX_HISTORY_BYTES) {
+      const largest = [...this.#table.rows.values()].reduce((a, b) =>
+        bytesOf(b.versions) > bytesOf(a.versions) ? b : a,
+      );
+      dropped.push(...this.#dropOldest(largest.job));
+    }
+    return dropped;
+  }
+
+  /** Marks the versions from `first` to `last` as failed. */
+  fail(job: string, first: number, last: number): void {
+    const fails = ({ version, hasFailed }: JobVersion): boolean =>
+      !hasFailed && version >= first && version <= last;
+    if (!this.of(job).some(fails)) return;
+    this.#put(
+      job,
+      this.of(job).map((each) => (fails(each) ? { ...each, hasFailed: true } : each)),
+    );
+  }
+
+  /** Removes all versions of a job, and returns their services. */
+  remove(job: string): readonly ServiceSpec[] {
+    const versions = this.of(job);
+    this.#bytes = this.#total() - bytesOf(versions);
+    this.#table.remove(job);
+    return versions.flatMap(({ services }) => services);
+  }
+
+  #ownBytes(job: string, { services }: JobVersion, next: readonly ServiceSpec[]): number {
+    const shared = new Set(next);
+    const counted = new Set(next.flatMap(({ files }) => files.map(idOf)));
+    let bytes = 0;
+    for (const service of services.filter((each) => !shared.has(each))) {
+      bytes += JSON.stringify(service).length;
+      for (const file of service.files) {
+        if (counted.has(idOf(file))) continue;
+        counted.add(idOf(file));
+        bytes += this.#sizeOf(configKey(file.external ? null : job, file.name), file);
+      }
+    }
+    return bytes;
+  }
+
+  #dropOldest(job: string): readonly ServiceSpec[] {
+    const [oldest, ...others] = this.of(job);
+    this.#put(job, others);
+    return oldest?.services ?? [];
+  }
+
+  #put(job: string, versions: readonly JobVersion[]): void {
+    this.#bytes = this.#total() - bytesOf(this.of(job)) + bytesOf(versions);
+    this.#table.put({ job, versions });
+  }
+
+  #total(): number {
+    this.#bytes ??= bytesOf([...this.#table.rows.values()].flatMap(({ versions }) => versions));
+    return this.#bytes;
+  }
+}
+
+function idOf({ kind, external, name, version }: ServiceFile): string {
+  return `${kind} ${external} ${name} ${version}`;
+}
+
+function bytesOf(versions: readonly JobVersion[]): number {
+  return versions.reduce((sum, { ownBytes }) => sum + ownBytes, 0);
+}
+
+/** The newest version that differs from the present one and has not failed. */
+export function rollbackTarget(versions: readonly JobVersion[]): JobVersion | undefined {
+  const present = versions.at(-1)?.services;
+  return versions.findLast(({ services, hasFailed }) => !hasFailed && !same(services, present));
+}
+
+/** Returns the version with this number, or a fault that says which versions there are. */
+export function findVersion(
+  job: string,
+  versions: readonly JobVersion[],
+  version: number,
+): JobVersion | Fault {
+  const found = versions.find((each) => each.version === version);
+  if (found !== undefined) return found;
+  const hint = `The cluster has the versions ${versions[0]?.version} to ${versions.at(-1)?.version}. \`orch job history ${job}\` lists them.`;
+  return fault("not-found", `Job "${job}" has no version ${version}`, hint, { job, version });
+}

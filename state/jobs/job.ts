@@ -1,0 +1,46 @@
+import type { DataOf } from "../schemas/data.ts";
+import { jobRowSchema, type jobSchema, type originSchema } from "../schemas/job.ts";
+import type { Task } from "../tasks/task.ts";
+import { accept } from "../collections/snapshot-error.ts";
+import type { TableDescriptor } from "../collections/table.ts";
+
+/** A job in the replicated state. */
+export interface Job extends DataOf<typeof jobSchema> {}
+
+/** Where a job came from. */
+export type Origin = DataOf<typeof originSchema>;
+
+export const JOBS: TableDescriptor<string, Job> = {
+  name: "jobs",
+  keyOf: ({ name }) => name,
+  format: {
+    write: (job, services) => {
+      const numbers = job.spec.services.map((service) => services.of(service));
+      return { ...job, spec: { ...job.spec, services: numbers } };
+    },
+    read: (value, shared) => {
+      accept(jobRowSchema, value);
+      const services = value.spec.services.map((number) => shared.service(number));
+      return { ...value, name: shared.text(value.name), spec: { ...value.spec, services } };
+    },
+  },
+  hashedText: JSON.stringify,
+};
+
+/**
+ * A slot whose task has given up before this version gets another try. That is the job's version,
+ * unless the latest versions were only for other services.
+ */
+export function retryVersion(job: Job, service: string): number {
+  return job.retryVersions?.[service] ?? job.version;
+}
+
+/** Returns the job without `retryVersions`, for a new version that concerns all its services. */
+export function retryingAll({ retryVersions: _dropped, ...job }: Job): Job {
+  return job;
+}
+
+/** Whether `service-remove` has removed the task's service. A new one may have the same name. */
+export function isRemoved({ removed }: Job, { service, version }: Task): boolean {
+  return removed?.some((each) => each.service === service && version < each.version) ?? false;
+}

@@ -1,0 +1,102 @@
+import type { Job } from "./job.ts";
+import type { DataOf } from "../schemas/data.ts";
+import type { rolloutFailureSchema, rolloutSchema } from "../schemas/rollout.ts";
+import { hasSameTasks } from "../services/service-change.ts";
+import type { ServiceSpec } from "../spec.ts";
+import { isTerminal, type Task } from "../tasks/task.ts";
+
+/* The rules of rollouts that both the scheduler and the replicated state follow. */
+
+export interface Rollout extends DataOf<typeof rolloutSchema> {}
+export interface RolloutFailure extends DataOf<typeof rolloutFailureSchema> {}
+
+/** The default of `monitor`, as in Docker Swarm. */
+export const MONITOR_MS = 5_000;
+
+export interface RolloutRules {
+  /** Infinity means all slots at once. */
+  readonly parallelism: number;
+  readonly delayMs: number;
+  readonly monitorMs: number;
+  readonly maxFailureRatio: number;
+  readonly failureAction: "pause" | "continue" | "rollback";
+  /** Null means start-first if nothing forbids it. */
+  readonly order: "start-first" | "stop-first" | null;
+}
+
+/** Returns the rules of a rollout with their defaults. Moves (null) follow those of an update. */
+export function rulesOf(service: ServiceSpec, rollout: Rollout | null): RolloutRules {
+  const config = (rollout?.kind === "rollback" ? service.rollback : service.update) ?? {};
+  const { parallelism = 1, delayMs = 0, monitorMs = MONITOR_MS, maxFailureRatio = 0 } = config;
+  return {
+    parallelism: parallelism === 0 ? Infinity : parallelism,
+    delayMs,
+    monitorMs,
+    maxFailureRatio,
+    failureAction: config.failureAction ?? "rollback",
+    // A service that must not run twice in an update must not do so on the way back either.
+    order: config.order ?? service.update?.order ?? null,
+  };
+}
+
+/** Returns the running or paused rollout of a service, or null. */
+export function openRollout(job: Job, service: string): Rollout | null {
+  return job.rollouts?.find((each) => each.service === service && each.state !== "done") ?? null;
+}
+
+export function isOutdated(job: Job, task: Task): boolean {
+  return task.version < (job.serviceVersions[task.service] ?? job.version);
+}
+
+/** Whether the task has not ended and was not told to stop. */
+export function isLive({ state, desired }: Task): boolean {
+  return desired === "running" && !isTerminal(state);
+}
+
+/** Whether the task should run, does run, and is not unhealthy. */
+export function isUp(task: Task): boolean {
+  return task.desired === "running" && task.state === "running" && task.healthy !== false;
+}
+
+/** Whether the task counts toward the promised healthy count of its service. */
+export function counts(task: Task | undefined): boolean {
+  return task !== undefined && task.trial === undefined && isUp(task);
+}
+
+/** Whether the task is on trial beside its slot's current task. */
+export function isSuccessor(task: Task): boolean {
+  return task.trial === "beside" && isLive(task);
+}
+
+/** Whether a rollout may bring its new version to this slot. */
+export function mayAdvance(rollout: Rollout | null, slot: number): boolean {
+  return rollout?.state === "running" && !rollout.failedSlots.includes(slot);
+}
+
+/** Whether an outdated task has the version in which slots wait for their turn. */
+export function hasOldVersion(job: Job, task: Task): boolean {
+  const from = openRollout(job, task.service)?.from ?? null;
+  return from !== null && isOutdated(job, task) && hasSameTasks(task.spec, from.spec);
+}
+
+export type TaskVersion = Pick<Task, "version" | "spec" | "trial" | "isCheck">;
+
+/** Returns the version of the task that follows `last`, which has ended. Undefined: a new slot. */
+export function versionAfter(job: Job, service: ServiceSpec, last: Task | undefined): TaskVersion {
+  const current = { version: job.version, spec: service };
+  const rollout = openRollout(job, service.name);
+  const isUpdated = last !== undefined && last.trial === undefined && !isOutdated(job, last);
+  const isReplaced = last?.hasTurn === true || last?.movedFrom !== undefined;
+  if (rollout === null || isUpdated) return isReplaced ? { ...current, trial: "alone" } : current;
+  const hasTurn = last === undefined || last.hasTurn === true || last.trial === "alone";
+  if (rollout.from === null || (hasTurn && mayAdvance(rollout, last?.slot ?? 0)))
+    return { ...current, trial: "alone" };
+  return rollout.from;
+}
+
+/** Returns the version of a successor of `task`. Outside a running rollout, it is the same. */
+export function versionBeside(job: Job, service: ServiceSpec, task: Task): TaskVersion {
+  const staysOld = isOutdated(job, task) && !mayAdvance(openRollout(job, service.name), task.slot);
+  const { version, spec } = staysOld ? task : { version: job.version, spec: service };
+  return { version, spec, trial: "beside" };
+}

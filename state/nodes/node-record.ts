@@ -1,0 +1,38 @@
+import type { DataOf } from "../schemas/data.ts";
+import type { nodeFactsSchema, nodeRecordSchema } from "../schemas/node.ts";
+
+/** What a node tells the cluster about itself when it joins, and each time its session opens. */
+export interface NodeFacts extends DataOf<typeof nodeFactsSchema> {}
+
+/** A member of the cluster, in the replicated state. */
+export interface NodeRecord extends DataOf<typeof nodeRecordSchema> {}
+
+/** The datacenter of a node whose settings name none. */
+export const DEFAULT_DATACENTER = "dc1";
+
+/**
+ * Whether a node had the name `wanted` in its own settings. The cluster may have added a number to
+ * make the name unique, and a user may have renamed the node since. At feature level 1 the record
+ * does not say who added a number, so this function assumes that the cluster did.
+ */
+export function isOwnName(
+  { name, declaredName = name }: Pick<NodeRecord, "name" | "declaredName">,
+  wanted: string,
+  featureLevel: number,
+): boolean {
+  if (featureLevel >= 2) return declaredName === wanted;
+  return declaredName.startsWith(wanted) && /^(?:-\d+)?$/.test(declaredName.slice(wanted.length));
+}
+
+/**
+ * Whether the loss of this node counts towards the mass-failure hold. Only nodes that may run tasks
+ * and were not told to leave count.
+ */
+export function isCounted({ mayWork, leaving }: NodeRecord): boolean {
+  return mayWork && !leaving;
+}
+
+/** Whether the node's tasks should move to other nodes, because it is drained or leaves. */
+export function isEmptying({ availability, leaving }: NodeRecord): boolean {
+  return leaving || availability === "draining";
+}

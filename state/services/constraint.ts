@@ -1,0 +1,110 @@
+import { isInRange } from "../../lib/ip-range.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
+import type { Constraint, ServiceSpec } from "../spec.ts";
+import { swarmNodeId } from "../swarm/ids.ts";
+
+/** All that a node must meet to get a task of the service. */
+export function constraintsOf({ constraints, architectures }: ServiceSpec): readonly Constraint[] {
+  if (architectures === undefined) return constraints;
+  return [
+    ...constraints,
+    { attribute: "node.platform.arch", operator: "in", value: architectures.join(",") },
+  ];
+}
+
+/** Writes a constraint as a Compose file may have it: `node.labels.zone==eu`. */
+export function constraintText({ attribute, operator, value }: Constraint): string {
+  return takesList(operator) ? `${attribute} ${operator} ${value}` : attribute + operator + value;
+}
+
+/** Whether the value after this operator is a list with commas. */
+export function takesList(operator: Constraint["operator"]): operator is "in" | "not in" {
+  return operator === "in" || operator === "not in";
+}
+
+/**
+ * Whether a node meets a constraint. A node without the attribute meets only `!=` and `not in`. As
+ * in Docker Swarm, the case of letters does not matter.
+ */
+export function holds({ attribute, operator, value }: Constraint, node: NodeRecord): boolean {
+  if (operator === "==" || operator === "!=")
+    return isEqual(node, attribute, value) === (operator === "==");
+  if (takesList(operator))
+    return value.split(",").some((each) => isEqual(node, attribute, each)) === (operator === "in");
+  const order = compare(attributeOf(node, attribute) ?? "", value);
+  if (order === null) return false;
+  return order === 0 ? operator.endsWith("=") : order < 0 === operator.startsWith("<");
+}
+
+const NEGATIVE = /^-\d+(?:\.\d+)?$/;
+const VERSION = /^v?(\d+(?:\.\d+)*)(?:[-+].*)?$/i;
+
+/** Whether `<` and `>` can compare with this value, because it is a number or a version. */
+export function isOrdered(value: string): boolean {
+  return NEGATIVE.test(value) || VERSION.test(value);
+}
+
+/**
+ * Compares two versions, so 6.10 is above 6.9. A whole number is a version with one part, and a
+ * negative number is below all versions. Returns null for other texts.
+ */
+function compare(a: string, b: string): number | null {
+  if (NEGATIVE.test(a) || NEGATIVE.test(b))
+    return isOrdered(a) && isOrdered(b) ? belowZero(a) - belowZero(b) : null;
+  const [left, right] = [a, b].map((text) => VERSION.exec(text)?.[1]?.split(".").map(Number));
+  if (left === undefined || right === undefined) return null;
+  for (let i = 0; i < Math.max(left.length, right.length); i++) {
+    const order = (left[i] ?? 0) - (right[i] ?? 0);
+    if (order !== 0) return order;
+  }
+  return 0;
+}
+
+function belowZero(text: string): number {
+  return NEGATIVE.test(text) ? Number(text) : 0;
+}
+
+function isEqual(node: NodeRecord, attribute: string, value: string): boolean {
+  if (attribute === "node.ip") return hasAddress(node, value);
+  if (attribute === "node.id" && isAlike(swarmNodeId(node.id), value)) return true;
+  return isAlike(attributeOf(node, attribute), value);
+}
+
+function isAlike(a: string | null, b: string): boolean {
+  if (a === b) return true;
+  return a !== null && a.length === b.length && a.toLowerCase() === b.toLowerCase();
+}
+
+/** Whether a node has an address that is equal to `range` or lies in it. */
+function hasAddress({ publishAddress, addresses }: NodeRecord, range: string): boolean {
+  return (
+    isInRange(publishAddress, range) ||
+    addresses.some((address) => isInRange(/^\/ip[46]\/([^/]+)/.exec(address)?.[1] ?? "", range))
+  );
+}
+
+const LABEL = "node.labels.";
+
+/** The value of an attribute, such as `node.labels.zone`. Null if the node does not have it. */
+export function attributeOf(node: NodeRecord, name: string): string | null {
+  switch (name) {
+    case "node.id":
+      return node.id;
+    case "node.ip":
+      return node.publishAddress;
+    case "node.name":
+      return node.name;
+    case "node.datacenter":
+      return node.datacenter;
+    case "node.platform.os":
+      return node.os;
+    case "node.platform.arch":
+      return node.arch;
+    default: {
+      const label = name.startsWith(LABEL) ? name.slice(LABEL.length) : null;
+      return label !== null && Object.hasOwn(node.labels, label)
+        ? (node.labels[label] ?? null)
+        : null;
+    }
+  }
+}

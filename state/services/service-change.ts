@@ -1,0 +1,42 @@
+import { hasSameField } from "../equal.ts";
+import type { ServiceSpec } from "../spec.ts";
+
+/** The fields of a service whose change restarts nothing, because containers do not have them. */
+const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
+  // How many tasks there are.
+  "replicas",
+  "maxConcurrent",
+  // Only later tasks get it.
+  "deadlineMs",
+  // How tasks compete for room.
+  "priority",
+  "strategy",
+  // Where new tasks prefer to run.
+  "spread",
+  "affinity",
+  // How tasks are replaced.
+  "update",
+  "rollback",
+  "progressDeadlineMs",
+  // When tasks move to other nodes.
+  "replaceAfterMs",
+  "rebalance",
+  // Metadata for other programs.
+  "labels",
+  "spelling",
+  // It changes only when a client changes the label of the stack.
+  "swarmName",
+  // Clients send it only when they have asked a registry.
+  "architectures",
+]);
+
+/** Whether a task of one service can stay when the service becomes the other. */
+export function hasSameTasks(a: ServiceSpec, b: ServiceSpec): boolean {
+  if (a === b) return true;
+  const keys = taskFields(a);
+  return keys.length === taskFields(b).length && keys.every((key) => hasSameField(a, b, key));
+}
+
+function taskFields(service: ServiceSpec): readonly string[] {
+  return Object.keys(service).filter((key) => !RESTARTS_NOTHING.has(key));
+}

@@ -1,0 +1,34 @@
+import { type runSchema, type scheduleSchema, timetableSchema } from "../schemas/batch.ts";
+import type { DataOf } from "../schemas/data.ts";
+import { isGlobal } from "./slots.ts";
+import type { ServiceSpec } from "../spec.ts";
+import { plainRows, type TableDescriptor } from "../collections/table.ts";
+
+export interface CronSchedule extends DataOf<typeof scheduleSchema> {}
+export interface Run extends DataOf<typeof runSchema> {}
+export interface Timetable extends DataOf<typeof timetableSchema> {}
+
+export const TIMETABLES: TableDescriptor<string, Timetable> = {
+  name: "timetables",
+  keyOf: ({ job, service }) => timetableKey(job, service),
+  format: plainRows<Timetable>(timetableSchema),
+  hashedText: JSON.stringify,
+};
+
+export function timetableKey(job: string, service: string): string {
+  return `${job}.${service}`;
+}
+
+/** Returns the runs that have not ended. */
+export function openRuns(timetable: Timetable | undefined): readonly Run[] {
+  return timetable?.runs.filter(({ state }) => state === "running") ?? [];
+}
+
+/** Returns the one of the open runs that uses this slot. */
+export function runOfSlot(
+  open: readonly Run[],
+  service: ServiceSpec,
+  slot: number,
+): Run | undefined {
+  return open.find((run) => isGlobal(service) || (slot >= run.firstSlot && slot <= run.lastSlot));
+}

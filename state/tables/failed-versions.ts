@@ -1,0 +1,38 @@
+import type { Job } from "../jobs/job.ts";
+import { isOutdated, rulesOf } from "../jobs/rollout.ts";
+import type { Task } from "../tasks/task.ts";
+import type { TaskTable } from "./task-table.ts";
+
+/**
+ * Yields the ranges of versions that turn out to have failed when `old` becomes `job`. A range
+ * includes the later versions that still had the failed service, for example after a scaling.
+ */
+export function* failedVersions(
+  old: Job,
+  job: Job,
+  tasks: TaskTable,
+): Generator<readonly [first: number, last: number]> {
+  for (const service of job.spec.services) {
+    const since = job.serviceVersions[service.name] ?? job.version;
+    // The first version of a service has no rollout, so only its tasks show that it was broken.
+    if (since > old.version && isBroken(old, tasks.services(job.name).get(service.name)))
+      yield [old.serviceVersions[service.name] ?? old.version, old.version];
+    const rollout = job.rollouts?.find((each) => each.service === service.name);
+    if (rollout === undefined || rollout.failure === null) continue;
+    const { version } = rollout.failure;
+    if (version < since) yield [version, since - 1];
+    else if (rollout.state === "paused" || rulesOf(service, rollout).failureAction === "continue")
+      yield [version, job.version];
+  }
+}
+
+function isBroken(job: Job, slots: ReadonlyMap<number, readonly Task[]> | undefined): boolean {
+  const newest = [...(slots?.values() ?? [])].flatMap((tasks) => tasks.slice(-1));
+  const wanted = newest.filter((task) => task.desired === "running" && !isOutdated(job, task));
+  return wanted.length > 0 && wanted.every(fails);
+}
+
+function fails({ state, isFailing, pause, exitCode }: Task): boolean {
+  const hasCrashed = pause === "restart" && exitCode !== 0;
+  return state === "failed" || state === "rejected" || isFailing || hasCrashed;
+}

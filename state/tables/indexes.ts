@@ -1,0 +1,37 @@
+import { portKey } from "../jobs/allocation.ts";
+import type { Job } from "../jobs/job.ts";
+import { ingressHost } from "../overlay/membership.ts";
+import { networkKeys } from "../overlay/networks.ts";
+import type { JobSpec } from "../spec.ts";
+import { isTerminal, type Task } from "../tasks/task.ts";
+import { dataMounts, type VolumeRecord } from "../tasks/volume.ts";
+
+/* The indexes that several parts of orch share. See `IndexOf`. */
+
+/** The host ports that have a number in the job, by `portKey`. Stopped services count too. */
+export function portsOfJob({ spec }: { readonly spec: JobSpec }): readonly string[] {
+  return spec.services.flatMap((service) =>
+    service.ports.flatMap(({ host: asked, protocol }, i) => {
+      const host = ingressHost(service, i) ?? asked;
+      return host === null ? [] : portKey({ host, protocol });
+    }),
+  );
+}
+
+/** The networks that the job's services join, by `networkKey`. */
+export function networksOfJob({ name, spec }: Job): readonly string[] {
+  return spec.services.flatMap((service) => networkKeys(name, service));
+}
+
+/** The names of the data that a task uses now. */
+export function dataOfTask({ job, spec, state }: Task): readonly string[] {
+  return isTerminal(state) ? [] : dataMounts(job, spec).map(({ name }) => name);
+}
+
+export function nameOfVolume({ name }: VolumeRecord): readonly string[] {
+  return [name];
+}
+
+export function nodeOfVolume({ node }: VolumeRecord): readonly string[] {
+  return [node];
+}

@@ -1,0 +1,492 @@
+import { ChangeLog } from "../../lib/change-log.ts";
+import type { Millis } from "../../lib/millis.ts";
+import { RollingHash } from "../../lib/rolling-hash.ts";
+import { type Config, configBytes, configKey, type ConfigKind } from "../services/config.ts";
+import { failedVersions } from "./failed-versions.ts";
+import type { Index, NodeId } from "../ids.ts";
+import { slotName } from "../ids.ts";
+import { type Job, JOBS } from "../jobs/job.ts";
+import { HISTORIES, JobHistory } from "../jobs/job-history.ts";
+import { type NetworkRecord, NETWORKS } from "../services/network-record.ts";
+import { SERVICE_RECORDS, ServiceRecords } from "../jobs/service-record.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
+import type { CachedOutcome, StateEvent } from "../outcome.ts";
+import { USUAL_RANGE } from "../overlay/addresses.ts";
+import {
+  followAddresses,
+  FORMER_ADDRESSES,
+  type FormerAddress,
+} from "../overlay/former-addresses.ts";
+import type { TaskMessage } from "../tasks/reason.ts";
+import { cachedOutcomeSchema, type clusterRecordSchema, configSchema } from "../schemas/cluster.ts";
+import type { DataOf } from "../schemas/data.ts";
+import { raftIdSchema } from "../schemas/ids.ts";
+import { type Timetable, timetableKey, TIMETABLES } from "../services/timetable.ts";
+import { nodeRecordSchema } from "../schemas/node.ts";
+import { addressCursorSchema } from "../schemas/overlay.ts";
+import { volumeRecordSchema } from "../schemas/volume.ts";
+import {
+  type FrozenSection,
+  plainRows,
+  type Section,
+  Table,
+  type TableDescriptor,
+} from "../collections/table.ts";
+import type { ServiceSpec } from "../spec.ts";
+import { isTerminal, type Task } from "../tasks/task.ts";
+import { hashedText, taskSections } from "./task-sections.ts";
+import { TaskTable } from "./task-table.ts";
+import { volumeKey, type VolumeRecord } from "../tasks/volume.ts";
+import { socketNews } from "../swarm/socket.ts";
+import { configEvents, nodeEvents } from "../swarm/events.ts";
+
+/** The log entry that causes a change, and the events that the change causes. */
+export interface Change {
+  readonly index: Index;
+  /**
+   * The log index that the receiving node knew when the user sent the request. Null if the cluster
+   * itself caused the change.
+   */
+  readonly since: Index | null;
+  /** The time of the command, by the cluster clock. */
+  readonly timeMs: Millis;
+  /** The new join secret that comes with the removal of a node. See `Envelope`. */
+  readonly joinSecret: string | null;
+  readonly events: StateEvent[];
+  /** The nodes of the tasks whose records were removed. Their workers still have the containers. */
+  readonly forgottenOn: NodeId[];
+}
+
+/** The values of the replicated state that are not rows of a table. */
+export type ClusterRecord = DataOf<typeof clusterRecordSchema>;
+type Changeable<T> = { -readonly [Key in keyof T]: T[Key] };
+
+/** The whole state at one moment. Later changes do not affect it. */
+export interface FrozenState {
+  readonly cluster: ClusterRecord;
+  /** The digest of all changes so far. */
+  readonly hash: string;
+  /** The sections in the order in which snapshots contain them. */
+  readonly sections: readonly FrozenSection[];
+}
+
+const NODES: TableDescriptor<NodeId, NodeRecord> = {
+  name: "nodes",
+  keyOf: ({ id }) => id,
+  format: plainRows<NodeRecord>(nodeRecordSchema),
+  hashedText: JSON.stringify,
+};
+
+/** The former raft ids of nodes that were removed, or that joined again and got a new one. */
+const RETIRED_RAFT_IDS: TableDescriptor<number, number> = {
+  name: "retiredRaftIds",
+  keyOf: (id) => id,
+  format: plainRows(raftIdSchema),
+  hashedText: String,
+};
+
+const CONFIGS: TableDescriptor<string, Config> = {
+  name: "configs",
+  keyOf: ({ job, name }) => configKey(job, name),
+  format: plainRows<Config>(configSchema),
+  // JSON would take twice as long, because it has to look for characters to escape in the content.
+  // The contents of the older versions were hashed when they were new.
+  hashedText: ({
+    job,
+    name,
+    version,
+    older,
+    data,
+    createdAtMs,
+    updatedAtMs,
+    modifiedIndex,
+    labels,
+  }) =>
+    `${configKey(job, name)} ${version} ${older.map((each) => each.version).join()} ${createdAtMs} ` +
+    `${updatedAtMs} ${modifiedIndex} ${labels === undefined ? "" : JSON.stringify(labels)}${data}`,
+};
+
+/** Their data is sealed, so nobody can read it without the sealing key. */
+const SECRETS: TableDescriptor<string, Config> = { ...CONFIGS, name: "secrets" };
+
+const VOLUMES: TableDescriptor<string, VolumeRecord> = {
+  name: "volumes",
+  keyOf: ({ name, slot }) => volumeKey(name, slot),
+  format: plainRows<VolumeRecord>(volumeRecordSchema),
+  hashedText: JSON.stringify,
+};
+
+type AddressCursor = DataOf<typeof addressCursorSchema>;
+
+const ADDRESS_CURSORS: TableDescriptor<string, AddressCursor> = {
+  name: "addressCursors",
+  keyOf: ({ pool }) => pool,
+  format: plainRows<AddressCursor>(addressCursorSchema),
+  hashedText: JSON.stringify,
+};
+
+/** The outcomes of the latest commands with an idempotency key, the oldest first. */
+const CACHED_OUTCOMES: TableDescriptor<string, CachedOutcome> = {
+  name: "cachedOutcomes",
+  keyOf: ({ key }) => key,
+  format: plainRows<CachedOutcome>(cachedOutcomeSchema),
+  // Leave out the message of a refusal, because its wording may differ between versions of orch.
+  hashedText: ({ key, outcome }) =>
+    `${key} ${outcome.kind === "done" ? outcome.version : outcome.fault.code}`,
+};
+
+/**
+ * The replicated tables. They change only through the methods of this class, which also update the
+ * hash and record the events. The rules for commands are in apply/.
+ */
+export class Tables {
+  readonly hash: RollingHash = new RollingHash();
+  readonly cluster: Changeable<ClusterRecord> = {
+    clusterId: "",
+    joinSecret: "",
+    overlayRange: USUAL_RANGE,
+    lastIndex: 0,
+    membersIndex: 0,
+    lastRaftId: 0,
+    featureLevel: 0,
+    configFloor: 0,
+    jobFloor: 0,
+    forgottenIndex: 0,
+    holdReleasedIndex: 0,
+    timeMs: 0,
+    dateOffsetMs: 0,
+  };
+  /** The jobs whose records or tasks have changed in this process. */
+  readonly jobChanges: ChangeLog<string> = new ChangeLog(20_000);
+  readonly #sections: Section[] = [];
+  // Snapshots contain the tables in this order, because a row must come after the rows that it
+  // refers to.
+  readonly nodes: Table<NodeId, NodeRecord> = this.#table(NODES);
+  readonly retiredRaftIds: Table<number, number> = this.#table(RETIRED_RAFT_IDS);
+  readonly jobs: Table<string, Job> = this.#table(JOBS);
+  readonly history: JobHistory = new JobHistory(
+    this.#table(HISTORIES),
+    (key, { kind, version }) => {
+      const config = this.configsOf(kind).rows.get(key);
+      const kept = config?.older.find((each) => each.version === version) ?? config;
+      return configBytes(kept?.data ?? "");
+    },
+  );
+  readonly serviceRecords: ServiceRecords = new ServiceRecords(
+    this.#table(SERVICE_RECORDS),
+    this.jobs,
+  );
+  readonly networks: Table<string, NetworkRecord> = this.#table(NETWORKS);
+  readonly tasks: TaskTable = this.#taskTable();
+  readonly timetables: Table<string, Timetable> = this.#table(TIMETABLES);
+  readonly volumes: Table<string, VolumeRecord> = this.#table(VOLUMES);
+  readonly addressCursors: Table<string, AddressCursor> = this.#table(ADDRESS_CURSORS);
+  readonly formerAddresses: Table<string, FormerAddress> = this.#table(FORMER_ADDRESSES);
+  readonly configs: Table<string, Config> = this.#table(CONFIGS);
+  readonly secrets: Table<string, Config> = this.#table(SECRETS);
+  readonly cachedOutcomes: Table<string, CachedOutcome> = this.#table(CACHED_OUTCOMES);
+  /** The size of the content of all configs and secrets. Null if it is not computed yet. */
+  #configsBytes: number | null = null;
+  #mayHaveUnused = false;
+
+  #table<Key, Row>(descriptor: TableDescriptor<Key, Row>): Table<Key, Row> {
+    const table = new Table(descriptor, this.hash);
+    this.#sections.push(table);
+    return table;
+  }
+
+  #taskTable(): TaskTable {
+    const table = new TaskTable();
+    this.#sections.push(...taskSections(table));
+    return table;
+  }
+
+  /** Returns a raft id that no node has ever had. */
+  nextRaftId(): number {
+    this.cluster.lastRaftId += 1;
+    return this.cluster.lastRaftId;
+  }
+
+  /**
+   * Sets the id and the join secret of the cluster. This happens when the cluster is founded or
+   * recovered, or when the secret is replaced.
+   */
+  identify(clusterId: string, joinSecret: string, change: Change, message: string): void {
+    this.cluster.clusterId = clusterId;
+    this.cluster.joinSecret = joinSecret;
+    this.cluster.membersIndex = change.index;
+    this.hash.add(`cluster ${clusterId} ${joinSecret}`);
+    change.events.push({ ...blank(change, "cluster"), message });
+  }
+
+  /**
+   * Sets the feature level. `message` is the message of the event. It is null if the cluster is
+   * being founded, which has its own event.
+   */
+  putFeatureLevel(level: number, change: Change, message: string | null): void {
+    this.cluster.featureLevel = level;
+    this.hash.add(`feature level ${level}`);
+    if (message !== null) change.events.push({ ...blank(change, "cluster"), message });
+  }
+
+  releaseHold(change: Change, message: string): void {
+    this.cluster.holdReleasedIndex = change.index;
+    this.hash.add(`hold released ${change.index}`);
+    change.events.push({ ...blank(change, "cluster"), message });
+  }
+
+  putNode(node: NodeRecord, change: Change, message: string): void {
+    const old = this.nodes.rows.get(node.id);
+    if (old !== undefined && old.raftId !== node.raftId) this.retiredRaftIds.put(old.raftId);
+    this.nodes.put(node);
+    this.cluster.membersIndex = change.index;
+    const moved = old?.liveness !== node.liveness;
+    change.events.push({
+      ...blank(change, "node"),
+      node: node.id,
+      from: moved ? (old?.liveness ?? null) : null,
+      to: moved ? node.liveness : null,
+      swarm: nodeEvents(old === undefined ? "create" : "update", node, old),
+      message,
+    });
+  }
+
+  /**
+   * Removes the record of a node. Another node can then get its name, but never its raft id. The
+   * caller must also end the node's tasks.
+   */
+  removeNode(node: NodeRecord, change: Change, message: string): void {
+    this.nodes.remove(node.id);
+    this.retiredRaftIds.put(node.raftId);
+    this.cluster.membersIndex = change.index;
+    const swarm = nodeEvents("remove", node);
+    const moved = { from: node.liveness, to: node.leaving ? "left" : "removed" };
+    change.events.push({ ...blank(change, "node"), node: node.id, ...moved, message, swarm });
+  }
+
+  /** Finds a node by its name, which no other node has. */
+  nodeNamed(name: string): NodeRecord | undefined {
+    return this.nodes.rows.where(nameOfNode, name).at(-1);
+  }
+
+  /** Whether a version of a config or secret may have become unused since the previous call. */
+  takeMayHaveUnused(): boolean {
+    const is = this.#mayHaveUnused;
+    this.#mayHaveUnused = false;
+    return is;
+  }
+
+  /**
+   * Stores a job. `message` is the message of the event, or null if the change needs no event. A
+   * new version enters the history, with the message as its cause. `service` is null unless the
+   * change is about one service.
+   */
+  putJob(job: Job, change: Change, service: string | null, message: string | null): void {
+    this.#mayHaveUnused ||= this.jobs.rows.get(job.name)?.spec.services.some(hasFiles) === true;
+    this.#dropTimetables(job.name, job.spec.services);
+    this.#mayHaveUnused ||= job.rollouts !== undefined || job.spec.services.some(hasFiles);
+    const old = this.jobs.rows.get(job.name);
+    this.#mayHaveUnused ||= this.serviceRecords.hasFiles(old);
+    this.jobs.put(job);
+    if (this.cluster.featureLevel >= 2) followAddresses(this.formerAddresses, old?.spec, job.spec);
+    const swarm = this.serviceRecords.follow(old, job, service, change);
+    const cause = message?.replace(`version ${job.version} `, "") ?? "";
+    if (this.history.record(job, cause).some(hasFiles)) this.#mayHaveUnused = true;
+    for (const [first, last] of old === undefined ? [] : failedVersions(old, job, this.tasks))
+      this.history.fail(job.name, first, last);
+    this.jobChanges.add(job.name);
+    for (const news of socketNews(old?.spec, job.spec))
+      change.events.push({ ...blank(change, "job"), ...news });
+    if (message === null) return;
+    change.events.push({ ...blank(change, "job"), job: job.name, service, message, swarm });
+  }
+
+  /** Removes the record of a job that has no tasks. Another job can then get its name. */
+  removeJob(job: Job, change: Change): void {
+    this.#mayHaveUnused ||= job.spec.services.some(hasFiles);
+    this.#dropTimetables(job.name, []);
+    this.jobs.remove(job.name);
+    if (this.cluster.featureLevel >= 2) followAddresses(this.formerAddresses, job.spec, undefined);
+    if (this.history.remove(job.name).some(hasFiles)) this.#mayHaveUnused = true;
+    this.jobChanges.add(job.name);
+    this.cluster.jobFloor = Math.max(this.cluster.jobFloor, job.version);
+    const message = `its last version was ${job.version}`;
+    change.events.push({ ...blank(change, "job"), job: job.name, to: "removed", message });
+  }
+
+  putTimetable(timetable: Timetable, change: Change, message: string): void {
+    const { job, service } = timetable;
+    this.timetables.put(timetable);
+    change.events.push({ ...blank(change, "job"), job, service, message });
+  }
+
+  /** Removes the timetables of a job's services that have no schedule in `next`. */
+  #dropTimetables(job: string, next: readonly ServiceSpec[]): void {
+    for (const { name, schedule } of this.jobs.rows.get(job)?.spec.services ?? []) {
+      if (schedule && !next.some((each) => each.name === name && each.schedule !== undefined))
+        this.timetables.remove(timetableKey(job, name));
+    }
+  }
+
+  putVolume(record: VolumeRecord, change: Change, message: string | null): void {
+    this.volumes.put(record);
+    if (message !== null) this.#volumeEvent(record, change, message);
+  }
+
+  removeVolume(record: VolumeRecord, change: Change, message: string | null): void {
+    this.volumes.remove(volumeKey(record.name, record.slot));
+    if (message !== null) this.#volumeEvent(record, change, message);
+  }
+
+  #volumeEvent({ job, node }: VolumeRecord, change: Change, message: string): void {
+    change.events.push({ ...blank(change, "job"), job, node, message });
+  }
+
+  /** The table of the configs or that of the secrets. */
+  configsOf(kind: ConfigKind): Table<string, Config> {
+    return kind === "config" ? this.configs : this.secrets;
+  }
+
+  /** Returns the size of the content of all configs and secrets, with their older versions. */
+  configsBytes(): number {
+    if (this.#configsBytes === null) {
+      this.#configsBytes = 0;
+      for (const table of [this.configs, this.secrets])
+        for (const config of table.rows.values()) this.#configsBytes += bytesOf(config);
+    }
+    return this.#configsBytes;
+  }
+
+  /** `message` is the message of the event, or null if the change needs no event. */
+  putConfig(kind: ConfigKind, config: Config, change: Change, message: string | null): void {
+    const table = this.configsOf(kind);
+    const { job } = config;
+    const key = configKey(job, config.name);
+    const old = table.rows.get(key);
+    this.#mayHaveUnused ||= old !== undefined && config.older.length > old.older.length;
+    const oldBytes = old === undefined ? 0 : bytesOf(old);
+    this.#configsBytes = this.configsBytes() - oldBytes + bytesOf(config);
+    table.put(config);
+    if (message === null) return;
+    const swarm = configEvents(kind, old, config);
+    change.events.push({ ...blank(change, kind), job, config: config.name, message, swarm });
+  }
+
+  removeConfig(kind: ConfigKind, config: Config, change: Change): void {
+    this.#configsBytes = this.configsBytes() - bytesOf(config);
+    const { job } = config;
+    this.configsOf(kind).remove(configKey(job, config.name));
+    this.cluster.configFloor = Math.max(this.cluster.configFloor, config.version);
+    const message = `removed at version ${config.version}`;
+    const swarm = configEvents(kind, config, undefined);
+    change.events.push({ ...blank(change, kind), job, config: config.name, message, swarm });
+  }
+
+  /**
+   * Adds a task, or replaces its earlier record. `message` is the message of the event, or null if
+   * the change needs no event.
+   */
+  putTask(task: Task, change: Change, message: TaskMessage | null): void {
+    const from = this.tasks.all.get(task.id)?.state ?? null;
+    this.#mayHaveUnused ||= from !== task.state && isTerminal(task.state) && hasFiles(task.spec);
+    this.tasks.put(task);
+    this.jobChanges.add(task.job);
+    this.hash.add(hashedText(task));
+    if (message === null) return;
+    const moved = from !== task.state;
+    change.events.push({
+      ...blank(change, "task"),
+      job: task.job,
+      service: task.service,
+      slot: slotName(task.job, task.service, task.slot),
+      task: task.id,
+      node: task.node,
+      from: moved ? from : null,
+      to: moved ? task.state : null,
+      message,
+    });
+  }
+
+  /**
+   * Removes the record of an ended task. This causes no event, because nothing happens to the task
+   * itself.
+   */
+  removeTask(task: Task, change: Change): void {
+    this.#mayHaveUnused ||= hasFiles(task.spec);
+    this.tasks.remove(task);
+    this.jobChanges.add(task.job);
+    if (task.node !== null) change.forgottenOn.push(task.node);
+    this.hash.add(`forget ${task.id}`);
+  }
+
+  /**
+   * Returns the state at this moment. Only the lists of rows are copied, because the rows
+   * themselves never change.
+   */
+  freeze(): FrozenState {
+    return {
+      cluster: { ...this.cluster },
+      hash: this.hash.digest(),
+      sections: this.#sections.map((section) => section.freeze()),
+    };
+  }
+
+  /**
+   * Returns tables with the same rows, which can change without an effect on these. They store only
+   * their own changes, so they are valid only until these change. They have no cached outcomes.
+   */
+  copy(): Tables {
+    const copy = new Tables();
+    copy.restoreCluster(this.cluster, this.hash.digest());
+    for (const section of this.#sections.filter((each) => each !== this.cachedOutcomes)) {
+      const twin = copy.section(section.name);
+      if (section instanceof Table && twin instanceof Table) twin.copyFrom(section);
+    }
+    copy.tasks.copyFrom(this.tasks);
+    copy.history.copySizeFrom(this.history);
+    copy.#configsBytes = this.configsBytes();
+    return copy;
+  }
+
+  /** Sets the values and the hash that a snapshot contains. */
+  restoreCluster(cluster: ClusterRecord, hash: string): void {
+    Object.assign(this.cluster, cluster);
+    this.hash.restore(hash);
+  }
+
+  /** Returns the section with this name, or undefined if this version of orch does not know it. */
+  section(name: string): Section | undefined {
+    return this.#sections.find((section) => section.name === name);
+  }
+}
+
+function nameOfNode({ name }: NodeRecord): readonly string[] {
+  return [name];
+}
+
+function hasFiles({ files }: ServiceSpec): boolean {
+  return files.length > 0;
+}
+
+function bytesOf({ data, older }: Config): number {
+  return older.reduce((sum, each) => sum + configBytes(each.data), configBytes(data));
+}
+
+/** An event that names nothing yet. */
+export function blank(change: Change, type: StateEvent["type"]): StateEvent {
+  return {
+    index: change.index,
+    nth: change.events.length + 1,
+    timeMs: change.timeMs,
+    type,
+    job: null,
+    service: null,
+    slot: null,
+    task: null,
+    node: null,
+    config: null,
+    from: null,
+    to: null,
+    message: "",
+  };
+}

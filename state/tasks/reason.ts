@@ -1,0 +1,14 @@
+import type { DataOf } from "../schemas/data.ts";
+import type { decisionSchema, tieSchema } from "../schemas/decision.ts";
+import type { exclusionSchema, messageSchema, reasonSchema } from "../schemas/reason.ts";
+
+/**
+ * Why the scheduler placed, stopped or did not place a task. schemas/reason.ts explains each
+ * reason.
+ */
+export type Reason = DataOf<typeof reasonSchema>;
+export type Exclusion = DataOf<typeof exclusionSchema>;
+/** The message of a task or an event: a reason from the scheduler, or a text. */
+export type TaskMessage = DataOf<typeof messageSchema>;
+export type Decision = DataOf<typeof decisionSchema>;
+export type Tie = DataOf<typeof tieSchema>;

@@ -1,0 +1,46 @@
+import type { DataOf } from "../schemas/data.ts";
+import type {
+  taskPortSchema,
+  taskReportSchema,
+  taskSchema,
+  taskStateSchema,
+} from "../schemas/task.ts";
+
+/** One placement of one slot on one node, in the replicated state. */
+export interface Task extends DataOf<typeof taskSchema> {}
+export interface TaskPort extends DataOf<typeof taskPortSchema> {}
+export interface TaskReport extends DataOf<typeof taskReportSchema> {}
+export type TaskState = DataOf<typeof taskStateSchema>;
+
+/** The longest message that a worker reports about a task, and that the state keeps. */
+export const MAX_MESSAGE_CHARACTERS = 1000;
+/** Begins the message of a task that runs again. The cause of the failure follows. */
+export const RESTARTED = "restarted after a failure: ";
+
+const ENDS = ["complete", "failed", "stopped", "lost", "rejected", "orphaned"] as const;
+
+/**
+ * The states to which a task can change from each state. A worker may report several steps at once,
+ * so each state leads to all later ones. A task never returns to an earlier state, with one
+ * exception: a lost task is reinstated if its node returns and the task still runs there
+ * (apply/reinstate.ts).
+ */
+export const TRANSITIONS: Readonly<Record<TaskState, readonly TaskState[]>> = {
+  pending: ["assigned", "stopped"],
+  assigned: ["preparing", "starting", "running", "stopping", ...ENDS],
+  preparing: ["starting", "running", "stopping", ...ENDS],
+  starting: ["running", "stopping", ...ENDS],
+  running: ["stopping", ...ENDS],
+  stopping: [...ENDS],
+  complete: [],
+  failed: [],
+  stopped: [],
+  lost: [],
+  rejected: [],
+  orphaned: [],
+};
+
+/** Whether a task in this state has ended. */
+export function isTerminal(state: TaskState): boolean {
+  return TRANSITIONS[state].length === 0;
+}
