@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { fault, OrchError } from "../lib/errors.ts";
 import { parseFlagDurationMs } from "./duration.ts";
-import type { Client } from "./client.ts";
+import type { Client } from "./client/client.ts";
 
 /** The flags that every command takes. */
 export interface GlobalFlags {
@@ -33,10 +33,10 @@ export async function withContext(
   body: (context: CommandContext) => Promise<void>,
 ): Promise<void> {
   const [{ Client }, { chooseEndpoints }, { findEndpointSources }, { note }] = await Promise.all([
-    import("./client.ts"),
-    import("./endpoint.ts"),
-    import("./endpoint-sources.ts"),
-    import("./output.ts"),
+    import("./client/client.ts"),
+    import("./client/endpoint.ts"),
+    import("./client/endpoint-sources.ts"),
+    import("./output/output.ts"),
   ]);
   const timeoutMs = flags.timeout === undefined ? null : parseTimeoutMs(flags.timeout);
   const json = flags.json ?? false;

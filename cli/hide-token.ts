@@ -3,7 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { isatty } from "node:tty";
 import { ERRORS, type Fault, fault, messageOf } from "../lib/errors.ts";
 import { replaceProcess } from "./become-node.ts";
-import { note, printFault } from "./output.ts";
+import { note, printFault } from "./output/output.ts";
 
 const TOKEN_FLAG = /^--token(-file)?(?:=(.*))?$/s;
 const LOOK_MS = 20;

@@ -13,5 +13,5 @@ if (
 }
 if (isNode) becomeNode(words.slice(1));
 
-const { runCli } = await import("./program.ts");
+const { runCli } = await import("./program/program.ts");
 await runCli(words);

@@ -1,9 +1,9 @@
 import { fault, OrchError } from "../lib/errors.ts";
 import type { JobView, TaskView } from "../node/core/views/types.ts";
-import { pathOf } from "./client.ts";
-import type { Client } from "./client.ts";
+import { pathOf } from "./client/client.ts";
+import type { Client } from "./client/client.ts";
 import { findTarget, looksLikeTaskId, type Target } from "./target.ts";
-import { bySlot } from "./views.ts";
+import { bySlot } from "./output/views.ts";
 
 /**
  * Returns the running tasks that `text` names: a task id, a slot, a service, or a job with only one

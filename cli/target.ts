@@ -1,7 +1,7 @@
 import { fault, OrchError } from "../lib/errors.ts";
 import type { JobView } from "../node/core/views/types.ts";
 import { CONFIG_NAME, CONFIG_NAME_RULE, isServiceName, NAME, NAME_RULE } from "../state/names.ts";
-import { type Client, pathOf } from "./client.ts";
+import { type Client, pathOf } from "./client/client.ts";
 
 /** What a user can name in `orch stop` and `orch logs`. */
 export type Target =

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
-import { renderTable } from "../../cli/table.ts";
+import { renderTable } from "../../cli/output/table.ts";
 import { present } from "../../lib/assert.ts";
 import { submit } from "../../test/chaos/jobs.ts";
 import { spawnOrch } from "../../test/fixtures/orch-process.ts";

@@ -1,7 +1,7 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import type Docker from "dockerode";
-import { renderTable } from "../../cli/table.ts";
+import { renderTable } from "../../cli/output/table.ts";
 import { submit } from "../../test/chaos/jobs.ts";
 import { median } from "../consensus/numbers.ts";
 import {

@@ -3,10 +3,10 @@ import { open, rename, rm } from "node:fs/promises";
 import type { FileHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
-import { type Backup, readBackup } from "../backup-file.ts";
+import { type Backup, readBackup } from "../backup/file.ts";
 import type { CommandContext } from "../context.ts";
-import { note, print, printJson } from "../output.ts";
-import { keyFrom, newSalt, readPassphrase } from "../passphrase.ts";
+import { note, print, printJson } from "../output/output.ts";
+import { keyFrom, newSalt, readPassphrase } from "../backup/passphrase.ts";
 
 /** `orch cluster backup FILE|-`. Without a passphrase, the backup has no secrets. */
 export async function clusterBackup(

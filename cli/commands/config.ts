@@ -1,11 +1,11 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { ConfigContentView, ConfigView, WriteView } from "../../node/core/views/types.ts";
-import { pathOf } from "../client.ts";
-import { readContent } from "../content.ts";
+import { pathOf } from "../client/client.ts";
+import { readContent } from "../submit/content.ts";
 import type { CommandContext } from "../context.ts";
-import { note, print, printJson } from "../output.ts";
+import { note, print, printJson } from "../output/output.ts";
 import { requireName } from "../target.ts";
-import { printConfigs } from "../views.ts";
+import { printConfigs } from "../output/views.ts";
 
 export interface ConfigSetFlags {
   readonly ifVersion?: string;

@@ -5,19 +5,19 @@ import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { NodeView, TaskView } from "../../node/core/views/types.ts";
 import { launcherFile } from "../../runtime/installation.ts";
 import { codeOf } from "../boundary.ts";
-import { Client } from "../client.ts";
+import { Client } from "../client/client.ts";
 import type { GlobalFlags } from "../context.ts";
 import { startDevCluster } from "../dev/cluster.ts";
 import type { DevCluster } from "../dev/cluster.ts";
 import { removeDevPointer, writeDevPointer } from "../dev/pointer.ts";
-import { parseHost } from "../endpoint.ts";
-import { note, paint, print, printJson } from "../output.ts";
-import type { Part } from "../output.ts";
-import { readSubmission, submit } from "../submission.ts";
-import type { ComposeSubmission } from "../submission.ts";
-import { taskUrls } from "../port-views.ts";
-import { bySlot, printNodes, printTasks } from "../views.ts";
-import { waitForJob } from "../wait-job.ts";
+import { parseHost } from "../client/endpoint.ts";
+import { note, paint, print, printJson } from "../output/output.ts";
+import type { Part } from "../output/output.ts";
+import { readSubmission, submit } from "../submit/submission.ts";
+import type { ComposeSubmission } from "../submit/submission.ts";
+import { taskUrls } from "../output/port-views.ts";
+import { bySlot, printNodes, printTasks } from "../output/views.ts";
+import { waitForJob } from "../wait/job.ts";
 
 export interface DevFlags {
   readonly nodes: string;

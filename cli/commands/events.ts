@@ -1,12 +1,12 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { ClusterView, EventView, NodeView } from "../../node/core/views/types.ts";
-import type { Client } from "../client.ts";
+import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { parseSince, type Since } from "../duration.ts";
-import { parseEventStream } from "../event-stream.ts";
-import { eventOf, followEvents } from "../follow-events.ts";
-import { paint, print, printJsonLine } from "../output.ts";
-import type { Part } from "../output.ts";
+import { parseEventStream } from "../client/event-stream.ts";
+import { eventOf, followEvents } from "../client/follow-events.ts";
+import { paint, print, printJsonLine } from "../output/output.ts";
+import type { Part } from "../output/output.ts";
 
 export interface EventFlags {
   readonly follow?: boolean;

@@ -1,10 +1,10 @@
 import { constants } from "node:os";
 import type { ChannelSignal } from "../../lib/channel.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { Channel } from "../channel.ts";
+import { Channel } from "../client/channel.ts";
 import type { CommandContext } from "../context.ts";
 import { drained } from "../drained.ts";
-import { note } from "../output.ts";
+import { note } from "../output/output.ts";
 import { runningTask } from "../running-task.ts";
 import { isInteractive, passThrough, terminalSize } from "../terminal.ts";
 

@@ -2,9 +2,9 @@ import { MAX_FILE_BYTES } from "../../compose/document/limits.ts";
 import { exportJob } from "../../compose/export/job.ts";
 import { listInWords } from "../../lib/words.ts";
 import type { JobSpecView } from "../../node/core/views/types.ts";
-import { pathOf } from "../client.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { note, printJson } from "../output.ts";
+import { note, printJson } from "../output/output.ts";
 
 /** `orch job export JOB` */
 export async function jobExport(

@@ -1,9 +1,9 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { JobDiffView, VersionView } from "../../node/core/views/history-types.ts";
-import { pathOf } from "../client.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
-import { note, paint, print, printJson, printTable } from "../output.ts";
+import { note, paint, print, printJson, printTable } from "../output/output.ts";
 
 /** `orch job history JOB` */
 export async function jobHistory(

@@ -1,11 +1,11 @@
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import type { JobView, VolumeView, WriteView } from "../../node/core/views/types.ts";
-import { ChangeWatch } from "../change-watch.ts";
-import { pathOf } from "../client.ts";
-import type { Client } from "../client.ts";
+import { ChangeWatch } from "../wait/change-watch.ts";
+import { pathOf } from "../client/client.ts";
+import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { note, print, printJson } from "../output.ts";
+import { note, print, printJson } from "../output/output.ts";
 
 /** The default timeout. Tasks that were just stopped may need minutes to end. */
 const WAIT_MS = 300_000;

@@ -2,13 +2,13 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import type { VersionView } from "../../node/core/views/history-types.ts";
 import type { JobView, TaskView, WriteView } from "../../node/core/views/types.ts";
 import { isOver } from "../boundary.ts";
-import { type Client, pathOf } from "../client.ts";
+import { type Client, pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { noteEnded } from "../ended.ts";
-import { note, paint, print, printJson } from "../output.ts";
-import { PortWatch } from "../port-watch.ts";
+import { noteEnded } from "../output/ended.ts";
+import { note, paint, print, printJson } from "../output/output.ts";
+import { PortWatch } from "../wait/port-watch.ts";
 import { findTarget, parseTarget, preferService } from "../target.ts";
-import { readJob, waitForJob } from "../wait-job.ts";
+import { readJob, waitForJob } from "../wait/job.ts";
 import { parseVersion } from "./job-history.ts";
 import { taskVerb } from "./task.ts";
 

@@ -1,12 +1,12 @@
 import type { JobSpecView, JobView, TaskView } from "../../node/core/views/types.ts";
-import { pathOf } from "../client.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
-import { printSchedules } from "../batch.ts";
-import { lossRuleLines } from "../loss-rules.ts";
-import { paint, print, printJson } from "../output.ts";
-import { bySlot, jobStyle, printJobs, printServices, printTasks } from "../views.ts";
-import { printRollouts } from "../rollout.ts";
+import { printSchedules } from "../output/batch.ts";
+import { lossRuleLines } from "../output/loss-rules.ts";
+import { paint, print, printJson } from "../output/output.ts";
+import { bySlot, jobStyle, printJobs, printServices, printTasks } from "../output/views.ts";
+import { printRollouts } from "../output/rollout.ts";
 
 /** `orch job ls` */
 export async function jobLs({ client, json, quiet }: CommandContext): Promise<void> {

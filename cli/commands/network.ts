@@ -4,11 +4,11 @@ import type {
   NetworkView,
   ServiceAddressView,
 } from "../../node/core/views/overlay-types.ts";
-import { pathOf } from "../client.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { runningText } from "../ended.ts";
-import { note, paint, print, printJson, printTable } from "../output.ts";
-import { portsText } from "../port-views.ts";
+import { runningText } from "../output/ended.ts";
+import { note, paint, print, printJson, printTable } from "../output/output.ts";
+import { portsText } from "../output/port-views.ts";
 import { managerOrLocal } from "./no-manager.ts";
 
 const COLOURS = { ok: "green", failed: "red", skipped: "dim" } as const;

@@ -1,9 +1,9 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { ClusterView, LocalView, NodeView } from "../../node/core/views/types.ts";
-import type { Client } from "../client.ts";
+import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
-import { note, paint, print } from "../output.ts";
+import { note, paint, print } from "../output/output.ts";
 
 /** How long to wait for an answer that a node can give without asking other nodes. */
 const LOCAL_MS = 2_000;

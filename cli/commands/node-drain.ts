@@ -1,12 +1,12 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { DrainTaskView, DrainView } from "../../node/core/views/maintenance-types.ts";
 import type { NodeView, WriteView } from "../../node/core/views/types.ts";
-import { pathOf } from "../client.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { drainVerdict } from "../drain-verdict.ts";
-import { noteLeftBehind } from "../left-behind.ts";
-import { note, print, printJson } from "../output.ts";
-import { taskCount, waitForMoves } from "../wait-moves.ts";
+import { drainVerdict } from "../wait/drain-verdict.ts";
+import { noteLeftBehind } from "../output/left-behind.ts";
+import { note, print, printJson } from "../output/output.ts";
+import { taskCount, waitForMoves } from "../wait/moves.ts";
 
 export interface DrainFlags {
   readonly force?: true;

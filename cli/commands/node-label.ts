@@ -2,10 +2,10 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import type { DrainView } from "../../node/core/views/maintenance-types.ts";
 import type { NodeView } from "../../node/core/views/types.ts";
 import { LABEL_KEY } from "../../state/names.ts";
-import { pathOf } from "../client.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { noteLeftBehind } from "../left-behind.ts";
-import { note, print, printJson } from "../output.ts";
+import { noteLeftBehind } from "../output/left-behind.ts";
+import { note, print, printJson } from "../output/output.ts";
 
 /** `orch node label NODE [KEY=VALUE|KEY-]…`. Prints the labels that the node has afterwards. */
 export async function nodeLabel(

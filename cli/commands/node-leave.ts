@@ -2,14 +2,14 @@ import { type Fault, fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import type { DrainView } from "../../node/core/views/maintenance-types.ts";
 import type { HealthView, NodeView, VolumeView, WriteView } from "../../node/core/views/types.ts";
-import { ChangeWatch } from "../change-watch.ts";
-import { pathOf } from "../client.ts";
-import type { Client } from "../client.ts";
+import { ChangeWatch } from "../wait/change-watch.ts";
+import { pathOf } from "../client/client.ts";
+import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { noteLeftBehind } from "../left-behind.ts";
-import { note, print, printJson } from "../output.ts";
-import { startSpinner } from "../spinner.ts";
-import { taskCount } from "../wait-moves.ts";
+import { noteLeftBehind } from "../output/left-behind.ts";
+import { note, print, printJson } from "../output/output.ts";
+import { startSpinner } from "../output/spinner.ts";
+import { taskCount } from "../wait/moves.ts";
 
 /**
  * The default timeout. Containers may need minutes to stop, and the other steps need only seconds.

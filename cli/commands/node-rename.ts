@@ -3,9 +3,9 @@ import { listInWords } from "../../lib/words.ts";
 import type { JobSpecView, JobView, NodeView } from "../../node/core/views/types.ts";
 import { NODE_NAME, NODE_NAME_RULE } from "../../state/names.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
-import { type Client, pathOf } from "../client.ts";
+import { type Client, pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { note, paint, print, printJson } from "../output.ts";
+import { note, paint, print, printJson } from "../output/output.ts";
 
 /** `orch node rename NODE NAME` */
 export async function nodeRename(

@@ -2,11 +2,11 @@ import { randomBytes } from "node:crypto";
 import { messageOf } from "../../lib/errors.ts";
 import type { LiveOverlayView } from "../../node/core/views/overlay-types.ts";
 import type { NodeView, TokenView } from "../../node/core/views/types.ts";
-import { pathOf } from "../client.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { note, paint, print, printJson } from "../output.ts";
-import { overlayWarnings } from "../overlay-warnings.ts";
-import { printNodes } from "../views.ts";
+import { note, paint, print, printJson } from "../output/output.ts";
+import { overlayWarnings } from "../output/overlay-warnings.ts";
+import { printNodes } from "../output/views.ts";
 import { managerOrLocal } from "./no-manager.ts";
 
 const SECRET_BYTES = 32;

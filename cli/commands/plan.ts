@@ -1,7 +1,7 @@
 import type { PlanView } from "../../node/core/views/history-types.ts";
 import type { CommandContext } from "../context.ts";
-import { print, printJson, printTable } from "../output.ts";
-import { submitPlan } from "../submission.ts";
+import { print, printJson, printTable } from "../output/output.ts";
+import { submitPlan } from "../submit/submission.ts";
 import { requireName } from "../target.ts";
 import { printDiff } from "./job-history.ts";
 import { type RunFlags, submissionOf } from "./run.ts";

@@ -2,11 +2,11 @@ import { once } from "node:events";
 import { createServer, type Socket } from "node:net";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { codeOf } from "../boundary.ts";
-import { Channel } from "../channel.ts";
-import type { Client } from "../client.ts";
+import { Channel } from "../client/channel.ts";
+import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { drained } from "../drained.ts";
-import { note, print } from "../output.ts";
+import { note, print } from "../output/output.ts";
 import { runningTasks } from "../running-task.ts";
 
 interface Forward {

@@ -1,8 +1,8 @@
 import type { TaskView } from "../../node/core/views/types.ts";
 import type { CommandContext } from "../context.ts";
-import { note, print, printJson } from "../output.ts";
+import { note, print, printJson } from "../output/output.ts";
 import { targetQuery } from "../target.ts";
-import { bySlot, printTasks } from "../views.ts";
+import { bySlot, printTasks } from "../output/views.ts";
 
 export interface PsFlags {
   readonly job: string | null;

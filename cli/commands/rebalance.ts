@@ -1,8 +1,8 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { RebalanceView } from "../../node/core/views/maintenance-types.ts";
 import type { CommandContext } from "../context.ts";
-import { note, print, printJson, printTable } from "../output.ts";
-import { taskCount, waitForMoves } from "../wait-moves.ts";
+import { note, print, printJson, printTable } from "../output/output.ts";
+import { taskCount, waitForMoves } from "../wait/moves.ts";
 
 export interface RebalanceFlags {
   readonly plan?: true;

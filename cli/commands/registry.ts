@@ -4,10 +4,10 @@ import type { ConfigView, LoginPutView, WriteView } from "../../node/core/views/
 import { answerAt, INTERRUPTED } from "../../node/machine/prompt.ts";
 import { type Login, registryHost } from "../../state/services/image.ts";
 import { LOGIN_PREFIX, REGISTRY_HOST } from "../../state/names.ts";
-import { pathOf } from "../client.ts";
-import { readContent } from "../content.ts";
+import { pathOf } from "../client/client.ts";
+import { readContent } from "../submit/content.ts";
 import type { CommandContext } from "../context.ts";
-import { note, print, printJson, printTable } from "../output.ts";
+import { note, print, printJson, printTable } from "../output/output.ts";
 
 export interface LoginFlags {
   readonly username?: string;

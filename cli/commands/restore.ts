@@ -7,15 +7,15 @@ import { presentData } from "../../state/apply/pins.ts";
 import { type Config, configKey } from "../../state/services/config.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";
 import { dataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
-import { type Backup, readBackup } from "../backup-file.ts";
-import { restorableData } from "../backup-data.ts";
+import { type Backup, readBackup } from "../backup/file.ts";
+import { restorableData } from "../backup/data.ts";
 import { codeOf } from "../boundary.ts";
-import { pathOf } from "../client.ts";
-import type { Client } from "../client.ts";
+import { pathOf } from "../client/client.ts";
+import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { splitLines } from "../lines.ts";
-import { note, print, printJson } from "../output.ts";
-import { keyFrom, readPassphrase } from "../passphrase.ts";
+import { splitLines } from "../client/lines.ts";
+import { note, print, printJson } from "../output/output.ts";
+import { keyFrom, readPassphrase } from "../backup/passphrase.ts";
 
 export interface RestoreFlags {
   readonly dryRun?: boolean;

@@ -1,17 +1,17 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { JobView } from "../../node/core/views/types.ts";
-import { pathOf } from "../client.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { noteEnded } from "../ended.ts";
-import { imageSubmission } from "../image-job.ts";
-import { note, paint, print, printJson } from "../output.ts";
-import { noteIdle } from "../batch.ts";
-import { reachableUrls, runsText, versionNotes } from "../run-notes.ts";
-import { readSubmission, submit } from "../submission.ts";
-import type { ComposeSubmission } from "../submission.ts";
+import { noteEnded } from "../output/ended.ts";
+import { imageSubmission } from "../submit/image-job.ts";
+import { note, paint, print, printJson } from "../output/output.ts";
+import { noteIdle } from "../output/batch.ts";
+import { reachableUrls, runsText, versionNotes } from "../submit/run-notes.ts";
+import { readSubmission, submit } from "../submit/submission.ts";
+import type { ComposeSubmission } from "../submit/submission.ts";
 import { requireName } from "../target.ts";
-import { bySlot } from "../views.ts";
-import { waitForJob } from "../wait-job.ts";
+import { bySlot } from "../output/views.ts";
+import { waitForJob } from "../wait/job.ts";
 
 export interface RunFlags {
   readonly name?: string;

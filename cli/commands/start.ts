@@ -1,9 +1,9 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { JobView, WriteView } from "../../node/core/views/types.ts";
-import { pathOf } from "../client.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { noteEnded } from "../ended.ts";
-import { note, print, printJson } from "../output.ts";
+import { noteEnded } from "../output/ended.ts";
+import { note, print, printJson } from "../output/output.ts";
 import { preferService } from "../target.ts";
 
 /** `orch start JOB|JOB.SERVICE` */

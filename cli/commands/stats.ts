@@ -1,8 +1,8 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { TaskStatsView } from "../../node/core/views/types.ts";
 import type { CommandContext } from "../context.ts";
-import { note, printJsonLine, printTable } from "../output.ts";
-import { STATS_HEADER, statsRow, statsRows, type StatsRow } from "../stats-table.ts";
+import { note, printJsonLine, printTable } from "../output/output.ts";
+import { STATS_HEADER, statsRow, statsRows, type StatsRow } from "../output/stats-table.ts";
 import { targetQuery } from "../target.ts";
 
 export interface StatsFlags {

@@ -1,10 +1,10 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { JobView, TaskView, WriteView } from "../../node/core/views/types.ts";
 import { answerAt, INTERRUPTED } from "../../node/machine/prompt.ts";
-import { pathOf } from "../client.ts";
-import type { Client } from "../client.ts";
+import { pathOf } from "../client/client.ts";
+import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { note, print, printJson } from "../output.ts";
+import { note, print, printJson } from "../output/output.ts";
 import { findTarget, looksLikeTaskId } from "../target.ts";
 
 interface Stopping {

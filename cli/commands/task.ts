@@ -1,7 +1,7 @@
 import type { TaskView, WriteView } from "../../node/core/views/types.ts";
-import { pathOf } from "../client.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { note, print, printJson } from "../output.ts";
+import { note, print, printJson } from "../output/output.ts";
 
 /** `orch task inspect|stop|restart TASK` */
 export async function taskVerb(

@@ -2,7 +2,7 @@ import { DATA_FORMAT } from "../../lib/data-format.ts";
 import { buildCommit, buildId, releaseNumber } from "../../runtime/installation.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { GlobalFlags } from "../context.ts";
-import { print, printJson } from "../output.ts";
+import { print, printJson } from "../output/output.ts";
 
 export function version(flags: GlobalFlags): void {
   const release = releaseNumber();

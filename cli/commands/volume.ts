@@ -1,9 +1,9 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { VolumeView, WriteView } from "../../node/core/views/types.ts";
-import { pathOf } from "../client.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { note, print, printJson } from "../output.ts";
-import { printVolumes } from "../views.ts";
+import { note, print, printJson } from "../output/output.ts";
+import { printVolumes } from "../output/views.ts";
 
 export interface VolumeForgetFlags {
   readonly slot?: string;

@@ -1,7 +1,7 @@
 import type { ScoreView, WhyNotView, WhyView } from "../../node/core/views/why-types.ts";
-import { pathOf } from "../client.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { note, print, printJson, printTable } from "../output.ts";
+import { note, print, printJson, printTable } from "../output/output.ts";
 
 /** `orch why TASK` */
 export async function why({ client, json, quiet }: CommandContext, task: string): Promise<void> {

@@ -1,6 +1,6 @@
 import { Command } from "commander";
 import { expect, test } from "vitest";
-import { buildProgram } from "../program.ts";
+import { buildProgram } from "../program/program.ts";
 import { candidates } from "./candidates.ts";
 
 const NODE_HELP = new Command()

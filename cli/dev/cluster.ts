@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { present } from "../../lib/assert.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { TokenView } from "../../node/core/views/types.ts";
-import { Client } from "../client.ts";
-import { parseHost } from "../endpoint.ts";
+import { Client } from "../client/client.ts";
+import { parseHost } from "../client/endpoint.ts";
 import { DevNode } from "./node.ts";
 import { freePorts, publishPlans } from "./ports.ts";
 

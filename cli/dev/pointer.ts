@@ -1,7 +1,7 @@
 import { lstat, mkdir, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { devPointerFolder, readDevPointer } from "../endpoint-sources.ts";
+import { devPointerFolder, readDevPointer } from "../client/endpoint-sources.ts";
 
 /**
  * Writes the addresses of this cluster to a file, where the user's other commands find them.

@@ -1,7 +1,7 @@
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { RunningContainer } from "../../node/api/docker/containers/running.ts";
 import { parseAnswer } from "../boundary.ts";
-import { newPool, type RequestPool } from "../undici.ts";
+import { newPool, type RequestPool } from "../client/undici.ts";
 import type { Inventory, Network, Orch, OrchNode, Service, Spec, Swarm } from "./shapes.ts";
 
 /** The config that exists in Swarm while an import moves services. */

@@ -9,7 +9,7 @@ import { dockerRequest } from "../../test/fixtures/docker-api.ts";
 import { entry, mount, orchNode, swarmOf } from "../../test/fixtures/swarm-sketch.ts";
 import { taskView } from "../../test/fixtures/views.ts";
 import { parseAnswer } from "../boundary.ts";
-import { Client } from "../client.ts";
+import { Client } from "../client/client.ts";
 import { Docker, readOrch } from "./docker.ts";
 import { carryOut } from "./mover.ts";
 import { constraintsOf, placed, replicasOf } from "./parking.ts";

@@ -4,7 +4,7 @@ import type { JobSpecView } from "../../node/core/views/types.ts";
 import { same } from "../../state/equal.ts";
 import { swarmServiceName } from "../../state/swarm/names.ts";
 import { dataMounts } from "../../state/tasks/volume.ts";
-import { type Client, pathOf } from "../client.ts";
+import { type Client, pathOf } from "../client/client.ts";
 import { type Docker, readContainers } from "./docker.ts";
 import { homesOf, type Memo, memoOf, parked, returning, unparked } from "./parking.ts";
 import { namesOf, type Plan } from "./plan.ts";

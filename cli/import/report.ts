@@ -1,4 +1,4 @@
-import { paint, print } from "../output.ts";
+import { paint, print } from "../output/output.ts";
 import type { WrittenFile } from "./files.ts";
 import { isDue, namesOf, type Plan } from "./plan.ts";
 import type { ServicePlan } from "./service-plan.ts";

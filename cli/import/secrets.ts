@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import { answerAt, INTERRUPTED } from "../../node/machine/prompt.ts";
-import { readContent } from "../content.ts";
+import { readContent } from "../submit/content.ts";
 
 /** Reads each secret from the file of its name in `folder`, or asks for it. Throws OrchError. */
 export async function collectSecrets(

@@ -5,7 +5,7 @@ import type { JobView, NodeView, TaskView } from "../../node/core/views/types.ts
 import { isTakenOn } from "../../state/overlay/handover.ts";
 import { portName } from "../../state/overlay/rows.ts";
 import { isOver, stateWord } from "../boundary.ts";
-import { type Client, pathOf } from "../client.ts";
+import { type Client, pathOf } from "../client/client.ts";
 import type { Move } from "./service-plan.ts";
 
 /* What the import waits for in orch. A look returns what is still missing, or null. */

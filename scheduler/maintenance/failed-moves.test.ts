@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { drainVerdict, type DrainVerdict } from "../../cli/drain-verdict.ts";
+import { drainVerdict, type DrainVerdict } from "../../cli/wait/drain-verdict.ts";
 import { present } from "../../lib/assert.ts";
 import { drainView, rebalanceView } from "../../node/core/views/maintenance.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { assess } from "../../cli/job-progress.ts";
+import { assess } from "../../cli/wait/job-progress.ts";
 import { present } from "../../lib/assert.ts";
 import { endpointRow } from "../../node/core/overlay/state-rows.ts";
 import { jobView } from "../../node/core/views/job.ts";

@@ -1,12 +1,12 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { request } from "undici";
-import { Client } from "../../cli/client.ts";
+import { Client } from "../../cli/client/client.ts";
 import { type DevCluster, startDevCluster } from "../../cli/dev/cluster.ts";
 import type { DevNode } from "../../cli/dev/node.ts";
-import { parseHost } from "../../cli/endpoint.ts";
-import { readSubmission, type ComposeChoice, submit } from "../../cli/submission.ts";
-import { waitForJob } from "../../cli/wait-job.ts";
+import { parseHost } from "../../cli/client/endpoint.ts";
+import { readSubmission, type ComposeChoice, submit } from "../../cli/submit/submission.ts";
+import { waitForJob } from "../../cli/wait/job.ts";
 import { assert, present } from "../../lib/assert.ts";
 import type {
   ClusterView,

@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 import { Readable } from "node:stream";
 import { describe, expect, test } from "vitest";
-import { readBackup } from "../../cli/backup-file.ts";
-import { keyFrom } from "../../cli/passphrase.ts";
+import { readBackup } from "../../cli/backup/file.ts";
+import { keyFrom } from "../../cli/backup/passphrase.ts";
 import { present } from "../../lib/assert.ts";
 import { decodeMessage, encodeMessage } from "../../node/network/wire.ts";
 import { open } from "../../node/secrets/sealing.ts";

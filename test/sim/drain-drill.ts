@@ -1,4 +1,4 @@
-import { drainVerdict } from "../../cli/drain-verdict.ts";
+import { drainVerdict } from "../../cli/wait/drain-verdict.ts";
 import type { UserCommand } from "../../node/core/request.ts";
 import { drainView } from "../../node/core/views/maintenance.ts";
 import type { ClusterState } from "../../state/cluster.ts";

@@ -1,5 +1,5 @@
-import { drainVerdict } from "../../cli/drain-verdict.ts";
-import { assess } from "../../cli/job-progress.ts";
+import { drainVerdict } from "../../cli/wait/drain-verdict.ts";
+import { assess } from "../../cli/wait/job-progress.ts";
 import { jobView } from "../../node/core/views/job.ts";
 import { drainView } from "../../node/core/views/maintenance.ts";
 import { taskView } from "../../node/core/views/query.ts";

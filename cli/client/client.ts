@@ -1,0 +1,479 @@
+import { randomUUID } from "node:crypto";
+import { setTimeout as delay } from "node:timers/promises";
+import type { Dispatcher } from "undici";
+import { ERRORS, fault, messageOf, OrchError } from "../../lib/errors.ts";
+import type { ErrorCode, Fault } from "../../lib/errors.ts";
+import { codeOf, parseAnswer } from "../boundary.ts";
+import type { Endpoint } from "./endpoint.ts";
+import { splitLines } from "./lines.ts";
+import { ownSocketConnector } from "./own-socket.ts";
+import { newPool, type RequestPool } from "./undici.ts";
+
+export interface ClientOptions {
+  /**
+   * The endpoints to try, in this order. If there are none, every call throws OrchError
+   * `unreachable`.
+   */
+  readonly endpoints: readonly Endpoint[];
+  /** How long a call is retried if no manager answers or connections break. */
+  readonly timeoutMs: number;
+  /** Called once, with the first endpoint that answers. */
+  readonly onConnected: (endpoint: Endpoint) => void;
+}
+
+interface Call {
+  readonly method: "GET" | "PUT" | "POST" | "DELETE";
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string | Uint8Array | null;
+  /** The connection counts as broken if nothing arrives for this long; 0 means no limit. */
+  readonly silenceMs?: number;
+  /** The timeout of this call, if it differs from the client's timeout. */
+  readonly timeoutMs?: number;
+  /** If it aborts, the call is not repeated. */
+  readonly signal?: AbortSignal;
+}
+
+type Attempt =
+  | { readonly kind: "answered"; readonly response: Dispatcher.ResponseData }
+  /** The node refused the call, and a retry would not help. */
+  | { readonly kind: "refused"; readonly fault: Fault }
+  /** The node has left its cluster, but another node may answer. */
+  | { readonly kind: "left"; readonly fault: Fault }
+  /** The node cannot answer now, but it or another node may answer later. */
+  | { readonly kind: "unavailable"; readonly fault: Fault; readonly retryAfterMs: number }
+  /** The connection broke after the call was sent, so a write may have been done. */
+  | { readonly kind: "lost"; readonly reason: string }
+  /** There was no connection, so nothing was sent. */
+  | { readonly kind: "unreachable"; readonly reason: string };
+
+/** After one of these errors it is certain that nothing was sent. */
+const CONNECT_ERRORS = new Set([
+  "ECONNREFUSED",
+  "ENOENT",
+  "EACCES",
+  "EPERM",
+  "ENOTFOUND",
+  "EAI_AGAIN",
+  "EHOSTUNREACH",
+  "ENETUNREACH",
+  "UND_ERR_CONNECT_TIMEOUT",
+]);
+
+const CONNECT_TIMEOUT_MS = 3_000;
+/** If the body of a normal answer pauses for this long, the connection counts as broken. */
+const BODY_TIMEOUT_MS = 10_000;
+/**
+ * A node stops waiting this much earlier than the client, so that its error message arrives before
+ * the client gives up.
+ */
+const NODE_MARGIN_MS = 500;
+/** Nodes refuse calls with a longer timeout. */
+const MAX_NODE_MS = 600_000;
+/** The wait between two rounds over all endpoints. It doubles after each round, up to `last`. */
+const ROUND_WAIT_MS = { first: 100, last: 1_000 } as const;
+
+/**
+ * Sends calls to the API of any node that answers. If a connection breaks, or a node cannot answer
+ * now (429, 503, 504) or has left its cluster, the call is repeated on the next node. A write keeps
+ * its idempotency key, so that it is done only once. Every method throws OrchError with the node's
+ * fault if the node refuses.
+ */
+export class Client {
+  readonly #options: ClientOptions;
+  readonly #pools = new Map<Endpoint, RequestPool>();
+  /** The endpoint that answered last comes first. */
+  #endpoints: readonly Endpoint[];
+  #connected = false;
+  #index = 0;
+  #dateMs: number | null = null;
+
+  /** The highest log index that any answer has shown so far. */
+  get index(): number {
+    return this.#index;
+  }
+
+  /**
+   * The cluster's date in the last answer. Ages are measured from it, because this machine's date
+   * may differ.
+   */
+  get dateMs(): number {
+    return this.#dateMs ?? Date.now();
+  }
+
+  /** How long a call is repeated before it fails. */
+  get timeoutMs(): number {
+    return this.#options.timeoutMs;
+  }
+
+  /** The endpoint that answered last. Throws OrchError `unreachable` if there is none to ask. */
+  get endpoint(): Endpoint {
+    const [endpoint] = this.#endpoints;
+    if (endpoint === undefined) throw nobodyFault({});
+    return endpoint;
+  }
+
+  /** Whether there is more than one endpoint, so that a command can go on if its node leaves. */
+  get hasOthers(): boolean {
+    return this.#options.endpoints.length > 1;
+  }
+
+  constructor(options: ClientOptions) {
+    this.#options = options;
+    this.#endpoints = options.endpoints;
+  }
+
+  /** Sends a read and returns the body of the answer. */
+  async get<Body>(path: string, timeoutMs: number = this.#options.timeoutMs): Promise<Body> {
+    return parseAnswer<Body>(
+      await this.#read({ method: "GET", path, headers: {}, body: null, timeoutMs }),
+    );
+  }
+
+  /** Like `get`, but returns null if the node answers `not-found`. */
+  async find<Body>(path: string): Promise<Body | null> {
+    try {
+      return await this.get<Body>(path);
+    } catch (error) {
+      if (error instanceof OrchError && error.fault.code === "not-found") return null;
+      throw error;
+    }
+  }
+
+  /** Sends a read that needs a body. */
+  async ask<Body>(path: string, question: unknown): Promise<Body> {
+    const headers = { "content-type": "application/json" };
+    const body = JSON.stringify(question);
+    return parseAnswer<Body>(await this.#read({ method: "POST", path, headers, body }));
+  }
+
+  /** Sends a change as JSON. Returns the body of the answer. */
+  async write<Body>(
+    method: "PUT" | "POST",
+    path: string,
+    body: unknown,
+    key: string = randomUUID(),
+  ): Promise<Body> {
+    const headers = { "idempotency-key": key, "content-type": "application/json" };
+    return parseAnswer<Body>(
+      await this.#read({ method, path, headers, body: JSON.stringify(body) }),
+    );
+  }
+
+  /**
+   * Sends raw bytes as the content of a config or secret. If `ifVersion` is given, the node makes
+   * the change only if the config has this version. Version 0 means that the config must not exist.
+   */
+  async writeBytes<Body>(path: string, bytes: Uint8Array, ifVersion: number | null): Promise<Body> {
+    const headers = {
+      "idempotency-key": randomUUID(),
+      "content-type": "application/octet-stream",
+      ...(ifVersion === null ? {} : { "if-match": `"${ifVersion}"` }),
+    };
+    return parseAnswer<Body>(await this.#read({ method: "PUT", path, headers, body: bytes }));
+  }
+
+  /** Removes the item at `path`. Returns the body of the answer. */
+  async remove<Body>(path: string): Promise<Body> {
+    const headers = { "idempotency-key": randomUUID() };
+    return parseAnswer<Body>(await this.#read({ method: "DELETE", path, headers, body: null }));
+  }
+
+  /**
+   * Opens a stream and returns its lines. Reading them throws OrchError `unreachable` if the
+   * connection breaks, or if nothing arrives for `silenceMs` (0 means no limit). The client does
+   * not reconnect, because only the caller knows where to continue. Throws an AbortError if
+   * `signal` aborts before a node has answered.
+   */
+  async lines(
+    path: string,
+    headers: Readonly<Record<string, string>>,
+    signal: AbortSignal,
+    silenceMs: number = 0,
+  ): Promise<AsyncGenerator<string>> {
+    const call: Call = { method: "GET", path, headers, body: null, silenceMs, signal };
+    return this.#lines(await this.#send(call), signal);
+  }
+
+  /**
+   * Requests a backup and returns its lines. Reading them throws the same errors as for `lines`.
+   * `secrets`: how to seal the secrets, or null for a backup without them.
+   */
+  async *backup(
+    secrets: { readonly key: string; readonly salt: string } | null,
+    signal: AbortSignal,
+  ): AsyncGenerator<string> {
+    const path = "/v1/cluster/backup";
+    const headers = { "content-type": "application/json" };
+    const call: Call = { method: "POST", path, headers, body: JSON.stringify({ secrets }) };
+    yield* this.#lines(await this.#send(call), signal);
+  }
+
+  async *#lines(response: Dispatcher.ResponseData, signal: AbortSignal): AsyncGenerator<string> {
+    const stop = (): void => {
+      response.body.destroy();
+    };
+    signal.addEventListener("abort", stop, { once: true });
+    try {
+      if (signal.aborted) return;
+      yield* splitLines(response.body);
+    } catch (error) {
+      if (!signal.aborted) throw lostFault(this.#endpoints[0], reasonOf(error));
+    } finally {
+      signal.removeEventListener("abort", stop);
+      response.body.destroy();
+    }
+  }
+
+  /** Closes all connections. */
+  async close(): Promise<void> {
+    await Promise.all([...this.#pools.values()].map((pool) => pool.destroy()));
+  }
+
+  async #read(call: Call): Promise<string> {
+    const response = await this.#send(call);
+    return response.body.text();
+  }
+
+  /**
+   * Tries all endpoints in turn until one answers or the time is up. Gives up early if no endpoint
+   * was reachable in the first round, or if all nodes reached in a round have left the cluster.
+   */
+  async #send(call: Call): Promise<Dispatcher.ResponseData> {
+    const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
+    const deadlineMs = performance.now() + timeoutMs;
+    let waitMs: number = ROUND_WAIT_MS.first;
+    let seen = this.#connected;
+    const isWrite = call.headers["idempotency-key"] !== undefined;
+    let mayBeDone = false;
+    for (;;) {
+      const failures: Record<string, string> = {};
+      let latest: Fault | null = null;
+      let left: Fault | null = null;
+      let mayAnswer = false;
+      for (const endpoint of this.#endpoints) {
+        const attempt = await this.#attempt(endpoint, call, deadlineMs - performance.now());
+        if (attempt.kind === "answered") {
+          this.#promote(endpoint);
+          const index = Number(attempt.response.headers["orch-index"] ?? 0);
+          this.#index = Math.max(this.#index, index);
+          const dateMs = Date.parse(String(attempt.response.headers["orch-date"]));
+          if (!Number.isNaN(dateMs)) this.#dateMs = dateMs;
+          return attempt.response;
+        }
+        if (attempt.kind === "refused") throw new OrchError(attempt.fault);
+        if (attempt.kind === "left") {
+          left = attempt.fault;
+        } else if (attempt.kind === "unavailable") {
+          latest = attempt.fault;
+          waitMs = Math.max(waitMs, attempt.retryAfterMs);
+        } else {
+          failures[endpoint.host] = attempt.reason;
+        }
+        mayAnswer ||= attempt.kind === "unavailable" || attempt.kind === "lost";
+        mayBeDone ||= isWrite && isUncertain(attempt);
+        seen ||= attempt.kind !== "unreachable";
+        if (performance.now() >= deadlineMs) break;
+      }
+      if (!seen) throw nobodyFault(failures);
+      if (left !== null && !mayAnswer)
+        throw mayBeDone ? uncertainFault(timeoutMs, failures) : new OrchError(left);
+      const leftMs = deadlineMs - performance.now();
+      if (leftMs <= waitMs) {
+        if (mayBeDone) throw uncertainFault(timeoutMs, failures);
+        throw latest === null ? timeoutFault(timeoutMs, failures) : new OrchError(latest);
+      }
+      await delay(waitMs, undefined, { signal: call.signal });
+      waitMs = Math.min(waitMs * 2, ROUND_WAIT_MS.last);
+    }
+  }
+
+  async #attempt(endpoint: Endpoint, call: Call, leftMs: number): Promise<Attempt> {
+    // Each node gets only a part of the time, so that a node that hangs leaves time for the others.
+    const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
+    const shareMs = this.#endpoints.length > 1 ? Math.min(leftMs, timeoutMs / 3) : leftMs;
+    try {
+      const response = await this.#pool(endpoint).request({
+        method: call.method,
+        path: call.path,
+        headers: {
+          ...call.headers,
+          "orch-timeout": String(nodeTimeoutMs(shareMs)),
+          ...(endpoint.token === null ? {} : { authorization: `Bearer ${endpoint.token}` }),
+        },
+        body: call.body,
+        headersTimeout: Math.max(1, Math.ceil(shareMs)),
+        bodyTimeout: call.silenceMs ?? BODY_TIMEOUT_MS,
+      });
+      if (response.statusCode < 300) return { kind: "answered", response };
+      const refusal = parseFault(response.statusCode, await response.body.text(), endpoint);
+      if (refusal.code === "removed") return { kind: "left", fault: refusal };
+      // The call needs another node, which is down. All endpoints would give the same answer.
+      if (refusal.details["isDown"] === true) return { kind: "refused", fault: refusal };
+      if (![429, 503, 504].includes(response.statusCode))
+        return { kind: "refused", fault: refusal };
+      const retryAfterMs = Number(response.headers["retry-after"] ?? 0) * 1_000;
+      return {
+        kind: "unavailable",
+        fault: refusal,
+        retryAfterMs: Math.min(retryAfterMs || 0, 1_000),
+      };
+    } catch (error) {
+      const code = codeOf(error);
+      const unreachable = code !== null && CONNECT_ERRORS.has(code);
+      return { kind: unreachable ? "unreachable" : "lost", reason: reasonOf(error) };
+    }
+  }
+
+  #promote(endpoint: Endpoint): void {
+    this.#endpoints = [endpoint, ...this.#endpoints.filter((other) => other !== endpoint)];
+    if (this.#connected) return;
+    this.#connected = true;
+    this.#options.onConnected(endpoint);
+  }
+
+  #pool(endpoint: Endpoint): RequestPool {
+    const known = this.#pools.get(endpoint);
+    if (known !== undefined) return known;
+    const connect =
+      endpoint.socketPath === null
+        ? { timeout: CONNECT_TIMEOUT_MS }
+        : ownSocketConnector(endpoint.socketPath, CONNECT_TIMEOUT_MS);
+    const pool = newPool(endpoint.origin, { connect });
+    this.#pools.set(endpoint, pool);
+    return pool;
+  }
+}
+
+/**
+ * The timeout for the node, given that the client waits for `shareMs`. If the node times out, the
+ * client retries.
+ */
+function nodeTimeoutMs(shareMs: number): number {
+  const waitMs = shareMs > 2 * NODE_MARGIN_MS ? shareMs - NODE_MARGIN_MS : shareMs;
+  return Math.min(Math.max(1, Math.floor(waitMs)), MAX_NODE_MS);
+}
+
+/** The path of one item of a collection, with its name escaped. */
+export function pathOf(
+  collection:
+    | "jobs"
+    | "tasks"
+    | "nodes"
+    | "networks"
+    | "volumes"
+    | "configs"
+    | "secrets"
+    | "registries",
+  name: string,
+  rest: string = "",
+): string {
+  return `/v1/${collection}/${encodeURIComponent(name)}${rest}`;
+}
+
+const CODE_BY_STATUS: Readonly<Record<number, ErrorCode>> = {
+  401: "unauthorized",
+  403: "forbidden",
+  404: "not-found",
+  409: "conflict",
+  413: "too-large",
+  429: "overloaded",
+  503: "no-manager",
+  504: "unknown",
+};
+
+/**
+ * Returns the fault in the body of an answer. If the body has none, the status decides the fault.
+ */
+export function parseFault(status: number, body: string, endpoint: Pick<Endpoint, "host">): Fault {
+  try {
+    const value = parseAnswer<Partial<Fault>>(body);
+    if (typeof value.message === "string" && value.code !== undefined && value.code in ERRORS) {
+      return fault(value.code, value.message, value.hint ?? "", value.details ?? {});
+    }
+  } catch {
+    // The body is not JSON, so the answer may not come from an orch node.
+  }
+  return fault(
+    CODE_BY_STATUS[status] ?? "bug",
+    `${endpoint.host} answered with status ${status}, but without an error message`,
+    "Check that this is the address of an orch node, and read the log of that node.",
+    { status, body: body.slice(0, 1_000) },
+  );
+}
+
+function nobodyFault(failures: Readonly<Record<string, string>>): OrchError {
+  const tried = Object.entries(failures).map(([host, reason]) => `${host} (${reason})`);
+  const where = tried.join(", ") || "there is no node on this machine that you may use";
+  return new OrchError(
+    fault(
+      "unreachable",
+      `No node can be reached: ${where}`,
+      "Start this machine's node with `orch node start`. If it has none, run `orch node init`, or `orch dev` for a test. To use a node that runs elsewhere, name it with --host.",
+      { failures },
+    ),
+  );
+}
+
+function lostFault(endpoint: Endpoint | undefined, reason: string): OrchError {
+  return new OrchError(
+    fault(
+      "unreachable",
+      `The connection to ${endpoint?.host ?? "the node"} broke: ${reason}`,
+      "Try again.",
+    ),
+  );
+}
+
+function timeoutFault(timeoutMs: number, failures: Readonly<Record<string, string>>): OrchError {
+  return new OrchError(
+    fault(
+      "no-manager",
+      `No answer within ${secondsOf(timeoutMs)} s`,
+      "Try again, or wait longer with --timeout.",
+      { failures },
+    ),
+  );
+}
+
+/** Whether the node may have made the change that this attempt asked for. */
+function isUncertain(attempt: Attempt): boolean {
+  return (
+    attempt.kind === "lost" || (attempt.kind === "unavailable" && attempt.fault.code === "unknown")
+  );
+}
+
+/**
+ * The fault for a write that may have been done. A repeated command would have a new idempotency
+ * key, so the change could be made twice.
+ */
+function uncertainFault(timeoutMs: number, failures: Readonly<Record<string, string>>): OrchError {
+  return new OrchError(
+    fault(
+      "unknown",
+      `No node confirmed the change within ${secondsOf(timeoutMs)} s, so it may or may not have been made`,
+      "Before you repeat the command, check with `orch ps`, `orch job ls`, `orch config ls` or `orch node ls` whether the change was made.",
+      { failures },
+    ),
+  );
+}
+
+function secondsOf(durationMs: number): number {
+  return Math.round(durationMs / 100) / 10;
+}
+
+const REASONS: Readonly<Record<string, string>> = {
+  ECONNREFUSED: "connection refused",
+  ENOENT: "no such socket",
+  EACCES: "permission denied",
+  ECONNRESET: "connection reset",
+  UND_ERR_SOCKET: "connection closed",
+  UND_ERR_HEADERS_TIMEOUT: "no answer in time",
+  UND_ERR_CONNECT_TIMEOUT: "no connection in time",
+  ENOTFOUND: "unknown host name",
+};
+
+function reasonOf(error: unknown): string {
+  const code = codeOf(error);
+  return (code === null ? undefined : REASONS[code]) ?? messageOf(error);
+}

@@ -1,0 +1,87 @@
+import { fault, OrchError } from "../../lib/errors.ts";
+
+/** An address of a node's API. */
+export interface Endpoint {
+  /** The address as the user writes it after `--host`. */
+  readonly host: string;
+  /** The path of the unix socket; null if the address is on TCP. */
+  readonly socketPath: string | null;
+  /**
+   * The address as `http://address:port`. For a unix socket, this is only used in the Host header.
+   */
+  readonly origin: string;
+  /** The admin token, if it is known. A socket needs no token. */
+  readonly token: string | null;
+  /** The pid of the `orch dev` that runs the node; null for other nodes. */
+  readonly devPid: number | null;
+}
+
+/** How to reach the nodes of a running `orch dev`. */
+export interface DevPointer {
+  readonly hosts: readonly string[];
+  readonly pid: number;
+}
+
+/** Where addresses of nodes can come from. Earlier sources take precedence. */
+export interface EndpointSources {
+  /** The value of `--host` or ORCH_HOST: one or more addresses, separated by commas. */
+  readonly hosts: string | null;
+  /**
+   * The value of ORCH_TOKEN. It includes the token of `--token`, because hide-token.ts moves that
+   * token into ORCH_TOKEN. It is sent only to the addresses in `hosts`.
+   */
+  readonly token: string | null;
+  /** The existing sockets in the default data folders. */
+  readonly sockets: readonly string[];
+  readonly dev: DevPointer | null;
+}
+
+/**
+ * Returns the endpoints to try, in order: those that the user names, or otherwise the existing
+ * sockets. A TCP address is used only if the user names it. While a node is down, another user's
+ * program could listen on its port and receive the command and the token. Throws OrchError `usage`
+ * if an address is not valid.
+ */
+export function chooseEndpoints(sources: EndpointSources): readonly Endpoint[] {
+  const { hosts, token, sockets, dev } = sources;
+  if (hosts !== null) {
+    const named = hosts.split(",").flatMap((host) => host.trim() || []);
+    if (named.length === 0) throw badHost(hosts);
+    return named.map((host) => parseHost(host, token));
+  }
+  const found = sockets.map((path) => parseHost(`unix://${path}`, null));
+  for (const host of dev?.hosts ?? []) {
+    found.push({ ...parseHost(host, null), devPid: dev?.pid ?? null });
+  }
+  return found;
+}
+
+/** Parses `unix:///path` or `http://address[:port]`. The default port is 7401. */
+export function parseHost(text: string, token: string | null): Endpoint {
+  if (text.startsWith("unix:")) {
+    const path = text.slice("unix:".length).replace(/^\/\/+/, "/");
+    if (!/^\/./.test(path)) throw badHost(text);
+    return {
+      host: `unix://${path}`,
+      socketPath: path,
+      origin: "http://localhost",
+      token: null,
+      devPid: null,
+    };
+  }
+  if (!/^https?:\/\//.test(text) || !URL.canParse(text)) throw badHost(text);
+  const url = new URL(text);
+  if (url.hostname === "" || url.pathname !== "/" || url.search !== "") throw badHost(text);
+  if (url.port === "" && !/:\d+\/?$/.test(text)) url.port = "7401";
+  return { host: url.origin, socketPath: null, origin: url.origin, token, devPid: null };
+}
+
+function badHost(text: string): OrchError {
+  return new OrchError(
+    fault(
+      "usage",
+      `Invalid address "${text}"`,
+      "Use an address such as unix:///var/lib/orch/orch.sock or http://127.0.0.1:7401.",
+    ),
+  );
+}

@@ -1,0 +1,221 @@
+import type {
+  ConfigView,
+  JobView,
+  NodeView,
+  ResourcesView,
+  TaskView,
+  VolumeView,
+} from "../../node/core/views/types.ts";
+import { stateWord } from "../boundary.ts";
+import { formatAge } from "../duration.ts";
+import { runningText } from "./ended.ts";
+import { printTable } from "./output.ts";
+import { portsText } from "./port-views.ts";
+
+/** The tables of nodes, jobs, configs and tasks, which several commands share. */
+
+export function printNodes(nodes: readonly NodeView[]): void {
+  const { header, rows } = nodeTable(nodes);
+  printTable(header, rows, (row) => {
+    const node = nodes[row];
+    const isWell = node?.status === "ready" && node.engineLostAt === null;
+    return isWell && node.diskPressure === null ? null : "yellow";
+  });
+}
+
+/**
+ * CPU and MEM MIB show the reserved and the total amount. USED CPU and USED MIB show the measured
+ * amounts, and AGE shows how long ago they were measured.
+ */
+export function nodeTable(nodes: readonly NodeView[]): {
+  readonly header: readonly string[];
+  readonly rows: readonly (readonly string[])[];
+} {
+  const hasGpus = nodes.some(({ resources }) => (resources?.gpus ?? 0) > 0);
+  return {
+    header: [
+      "NAME",
+      "STATUS",
+      "ROLE",
+      "CPU",
+      "MEM MIB",
+      ...(hasGpus ? ["GPU"] : []),
+      "TASKS",
+      "USED CPU",
+      "USED MIB",
+      "AGE",
+      "DRIVER",
+      "DATACENTER",
+    ],
+    rows: nodes.map((node) => [
+      node.name,
+      `${node.status ?? "unknown"}${node.diskPressure === null ? "" : ", disk pressure"}`,
+      roleText(node),
+      share(node, (resources) => resources.cpuMilli / 1_000),
+      share(node, (resources) => resources.memoryMib),
+      ...(hasGpus ? [share(node, (resources) => resources.gpus)] : []),
+      String(node.tasks ?? "-"),
+      ...usedTexts(node),
+      driverText(node),
+      node.datacenter ?? "-",
+    ]),
+  };
+}
+
+function driverText({ driver, engineLostAt }: NodeView): string {
+  return [driver ?? "-", ...(engineLostAt === null ? [] : ["no docker"])].join(", ");
+}
+
+function roleText({ role, holdsLog, manager, undialable }: NodeView): string {
+  const known = role ?? (holdsLog ? "log holder" : "member");
+  return [known, ...(manager ? ["manager"] : []), ...(undialable ? ["undialable"] : [])].join(", ");
+}
+
+function usedTexts({ usage }: NodeView): readonly string[] {
+  if (usage === null) return ["-", "-", "-"];
+  return [round(usage.cpuMilli / 1_000), String(usage.memoryMib), formatAge(usage.ageMs)];
+}
+
+/** Formats `reserved/total`. */
+function share(
+  { allocated, resources }: NodeView,
+  pick: (resources: ResourcesView) => number,
+): string {
+  if (allocated === null || resources === null) return "-";
+  return `${round(pick(allocated))}/${round(pick(resources))}`;
+}
+
+function round(value: number): string {
+  return String(Math.round(value * 100) / 100);
+}
+
+export function printJobs(jobs: readonly JobView[], nowMs: number): void {
+  printTable(
+    ["NAME", "STATUS", "VERSION", "RUNNING", "UPDATED", "SERVICES"],
+    jobs.map((job) => [
+      job.name,
+      job.status,
+      String(job.version),
+      runningText(job.services),
+      formatAge(nowMs - Date.parse(job.updatedAt)),
+      job.services.map((service) => service.name).join(", "),
+    ]),
+    (row) => jobStyle(jobs[row]?.status),
+  );
+}
+
+export function jobStyle(status: JobView["status"] | undefined): "red" | "yellow" | null {
+  if (status === "failed") return "red";
+  return status === "degraded" || status === "pending" ? "yellow" : null;
+}
+
+export function printServices(job: JobView): void {
+  printTable(
+    ["SERVICE", "RUNNING", "PARTITION", "IMAGE", "MESSAGE"],
+    job.services.map((service) => [
+      service.name,
+      `${service.healthy}/${service.desired}`,
+      service.partition,
+      service.image ?? "-",
+      service.message,
+    ]),
+    (row) => {
+      const service = job.services[row];
+      if (service === undefined) return null;
+      const { healthy, complete, ended = 0, desired } = service;
+      return healthy + complete - ended < desired ? "yellow" : null;
+    },
+  );
+}
+
+export function printConfigs(configs: readonly ConfigView[], nowMs: number): void {
+  printTable(
+    ["NAME", "JOB", "VERSION", "BYTES", "UPDATED"],
+    configs.map((config) => [
+      config.name,
+      config.job ?? "-",
+      String(config.version),
+      String(config.sizeBytes),
+      formatAge(nowMs - Date.parse(config.updatedAt)),
+    ]),
+  );
+}
+
+export function printVolumes(volumes: readonly VolumeView[], nowMs: number): void {
+  printTable(
+    ["NAME", "REPLICA", "NODE", "STATUS", "TASKS", "SINCE"],
+    volumes.map((volume) => [
+      volume.name,
+      String(volume.slot),
+      volume.nodeName,
+      statusOfVolume(volume),
+      volume.tasks.join(",") || "-",
+      formatAge(nowMs - Date.parse(volume.createdAt)),
+    ]),
+    (row) => (statusOfVolume(volumes[row]) === "ready" ? null : "yellow"),
+  );
+}
+
+function statusOfVolume(volume: VolumeView | undefined): string {
+  return volume?.isMissing === true ? "missing" : (volume?.nodeStatus ?? "");
+}
+
+export function printTasks(tasks: readonly TaskView[], nowMs: number): void {
+  printTable(
+    ["TASK", "SLOT", "STATE", "NODE", "AGE", "PORTS", "MESSAGE"],
+    tasks.map((task) => [
+      task.id,
+      task.slot,
+      stateText(task),
+      task.nodeName ?? "-",
+      formatAge(nowMs - Date.parse(task.createdAt)),
+      portsText(
+        task.ports.map((port) => (port.mode === "ingress" ? { ...port, address: "*" } : port)),
+      ),
+      task.message,
+    ]),
+    (row) => {
+      const task = tasks[row];
+      if (task === undefined) return null;
+      return task.healthy === false ? "yellow" : taskStyle(stateWord(task));
+    },
+  );
+}
+
+/** Formats a task's state with its health, its number of starts and its exit code. */
+export function stateText(task: TaskView): string {
+  const notes = [];
+  const state = stateWord(task);
+  if (task.healthy !== null && state === "running")
+    notes.push(task.healthy ? "healthy" : "not healthy");
+  if (task.attempts > 1) notes.push(`${task.attempts} starts`);
+  if (task.exitCode !== null && task.state !== "running" && task.exitCode !== 0)
+    notes.push(`exit ${task.exitCode}`);
+  return notes.length === 0 ? state : `${state} (${notes.join(", ")})`;
+}
+
+function taskStyle(state: string): "red" | "yellow" | "dim" | null {
+  if (state === "failed" || state === "rejected" || state === "lost" || state === "orphaned")
+    return "red";
+  if (state === "complete" || state === "stopped") return "dim";
+  return state === "running" ? null : "yellow";
+}
+
+/** Compares tasks by job, service and slot number, so that slot 2 comes before slot 10. */
+export function bySlot(a: TaskView, b: TaskView): number {
+  return (
+    compare(a.job, b.job) ||
+    compare(a.service, b.service) ||
+    slotNumber(a) - slotNumber(b) ||
+    compare(b.createdAt, a.createdAt)
+  );
+}
+
+function slotNumber(task: TaskView): number {
+  return Number(task.slot.slice(task.slot.lastIndexOf(".") + 1)) || 0;
+}
+
+function compare(a: string, b: string): number {
+  if (a === b) return 0;
+  return a < b ? -1 : 1;
+}

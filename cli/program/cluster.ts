@@ -1,0 +1,73 @@
+import type { Command } from "commander";
+import type { RestoreFlags } from "../commands/restore.ts";
+import { flagsOf, withContext } from "../context.ts";
+
+export function addCluster(program: Command): void {
+  const cluster = program
+    .command("cluster")
+    .summary("show the state of the cluster, back it up and restore it")
+    .description("Manages the cluster as a whole.")
+    .commandsGroup("Cluster:");
+  cluster
+    .command("status")
+    .description("show the manager, the voters and the quorum")
+    .action(async (_flags: unknown, command: Command) => {
+      const { clusterStatus } = await import("../commands/cluster.ts");
+      await withContext(flagsOf(command), clusterStatus);
+    });
+  cluster
+    .command("transfer")
+    .description("make another voter the manager")
+    .argument("[node]", "name or id (default: the most up-to-date voter)")
+    .action(async (node: string | undefined, _flags: unknown, command: Command) => {
+      const { clusterTransfer } = await import("../commands/cluster.ts");
+      await withContext(flagsOf(command), (context) => clusterTransfer(context, node ?? null));
+    });
+  cluster
+    .command("release")
+    .description(
+      "replace the tasks of lost nodes now, without waiting for the mass-failure hold to end",
+    )
+    .action(async (_flags: unknown, command: Command) => {
+      const { clusterRelease } = await import("../commands/cluster.ts");
+      await withContext(flagsOf(command), clusterRelease);
+    });
+  cluster
+    .command("finalize")
+    .description("end an upgrade: allow the new features, and give up the way back")
+    .action(async (_flags: unknown, command: Command) => {
+      const { clusterFinalize } = await import("../commands/cluster.ts");
+      await withContext(flagsOf(command), clusterFinalize);
+    });
+  cluster
+    .command("backup")
+    .description("write all current jobs, configs and tasks to a file")
+    .argument("<file>", "the file to create or replace, or - for stdout")
+    .option("--passphrase-file <file>", "also write the secrets, encrypted with this passphrase")
+    .action(async (file: string, flags: { passphraseFile?: string }, command: Command) => {
+      const { clusterBackup } = await import("../commands/backup.ts");
+      const passphrase = flags.passphraseFile ?? null;
+      await withContext(flagsOf(command), (context) => clusterBackup(context, file, passphrase));
+    });
+  cluster
+    .command("restore")
+    .description("restore the jobs, configs and secrets that the cluster does not have")
+    .argument("<file>", "the backup, or - for stdin")
+    .option("--dry-run", "only show what would be restored")
+    .option("--passphrase-file <file>", "the passphrase of the secrets in the backup")
+    .action(async (file: string, flags: RestoreFlags, command: Command) => {
+      const { clusterRestore } = await import("../commands/restore.ts");
+      await withContext(flagsOf(command), (context) => clusterRestore(context, file, flags));
+    });
+  cluster
+    .command("recover")
+    .description("turn one surviving node into a new cluster after the quorum is lost for good")
+    .helpOption(false)
+    .allowUnknownOption()
+    .allowExcessArguments()
+    .action(async (_flags: unknown, command: Command) => {
+      // main.ts handles this command itself, unless a global flag comes before `cluster`.
+      const { becomeNode } = await import("../become-node.ts");
+      becomeNode(["recover", ...command.args]);
+    });
+}

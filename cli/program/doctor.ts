@@ -1,0 +1,38 @@
+import type { Command } from "commander";
+import { fault, OrchError } from "../../lib/errors.ts";
+import type { DoctorView } from "../../node/core/views/doctor-types.ts";
+import { flagsOf, timeoutOf, withContext } from "../context.ts";
+
+export function addDoctor(program: Command): void {
+  program
+    .command("doctor")
+    .summary("check this machine and all nodes, and say how to mend them")
+    .description(
+      "Checks this machine, or all nodes if its node runs. Changes nothing, and exits with 1 on a problem. It takes the settings of `orch node init`, such as --data-dir and --listen.",
+    )
+    .allowUnknownOption()
+    .allowExcessArguments()
+    .action(async (_flags: unknown, command: Command) => {
+      const flags = flagsOf(command);
+      if (flags.host !== undefined || (process.env["ORCH_HOST"] && command.args.length === 0))
+        return askCluster(command);
+      // Only the node's program can check a machine.
+      const { becomeNode } = await import("../become-node.ts");
+      const form = [flags.json ? "--json" : [], flags.quiet ? "--quiet" : []].flat();
+      becomeNode(["doctor", ...form, `--timeout-ms=${timeoutOf(flags)}`, ...command.args]);
+    });
+}
+
+async function askCluster(command: Command): Promise<void> {
+  if (command.args.length > 0) {
+    const message = `"${command.args[0]}" cannot be combined with --host`;
+    throw new OrchError(fault("usage", message, "Leave out one of the two."));
+  }
+  const { printReport } = await import("../../node/doctor/report.ts");
+  await withContext(flagsOf(command), async (context) => {
+    const view = await context.client.find<DoctorView>("/v1/doctor");
+    if (view !== null) return printReport(view, context);
+    const hint = "Name a node that is upgraded, or run `orch doctor` on the machine itself.";
+    throw new OrchError(fault("not-found", "That node's release has no `orch doctor`", hint));
+  });
+}

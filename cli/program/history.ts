@@ -1,0 +1,86 @@
+import type { Command } from "commander";
+import { flagsOf, withContext } from "../context.ts";
+
+const NO_WAIT = ["--no-wait", "do not wait until the job runs"] as const;
+
+/** Adds the commands that exist both as `orch job VERB` and as `orch VERB`. */
+export function addJobVerbs(parent: Command): void {
+  parent
+    .command("scale")
+    .summary("set the number of replicas")
+    .description(
+      "Sets the number of replicas. The next `orch run` sets the number in its file again.",
+    )
+    .argument("<target=n...>", "JOB.SERVICE=N, or JOB=N if the job has only one service")
+    .option(...NO_WAIT)
+    .action(async (words: string[], flags: { wait: boolean }, command: Command) => {
+      const { scale } = await import("../commands/job-verbs.ts");
+      await withContext(flagsOf(command), (context) => scale(context, words, flags.wait));
+    });
+  parent
+    .command("restart")
+    .summary("replace the tasks of a job or service")
+    .description("Replaces the tasks of a job or service, as carefully as an update does.")
+    .argument("<target>", "JOB, JOB.SERVICE or JOB.SERVICE.N")
+    .option(...NO_WAIT)
+    .action(async (target: string, flags: { wait: boolean }, command: Command) => {
+      const { restart } = await import("../commands/job-verbs.ts");
+      await withContext(flagsOf(command), (context) => restart(context, target, flags.wait));
+    });
+  parent
+    .command("rollback")
+    .summary("return a job to an earlier version")
+    .description("Returns a job to an earlier version, with its images, configs and secrets.")
+    .argument("<job>")
+    .option("--to <version>", "the version (default: the newest that differs and has not failed)")
+    .option(...NO_WAIT)
+    .action(async (job: string, flags: { to?: string; wait: boolean }, command: Command) => {
+      const { rollback } = await import("../commands/job-verbs.ts");
+      await withContext(flagsOf(command), (context) => rollback(context, job, flags));
+    });
+}
+
+export function addJobHistory(job: Command): void {
+  job
+    .command("history")
+    .description("list the versions of a job")
+    .argument("<job>")
+    .action(async (name: string, _flags: unknown, command: Command) => {
+      const { jobHistory } = await import("../commands/job-history.ts");
+      await withContext(flagsOf(command), (context) => jobHistory(context, name));
+    });
+  const diff = job
+    .command("diff")
+    .description("compare two versions of a job")
+    .argument("<job>")
+    .argument("[from]", "a version (default: the one before the present version)")
+    .argument("[to]", "a version (default: the present version)")
+    .action(async (name: string, from?: string, to?: string) => {
+      const { jobDiff } = await import("../commands/job-history.ts");
+      await withContext(flagsOf(diff), (context) => jobDiff(context, name, { from, to }));
+    });
+}
+
+const TASK_VERBS = [
+  ["inspect", "show a task as JSON"],
+  ["stop", "stop a task; its restart policy decides whether a new one follows"],
+  ["restart", "stop a task, and start a new one in its slot"],
+] as const;
+
+export function addTask(program: Command): void {
+  const group = program
+    .command("task")
+    .summary("show, stop or restart one task")
+    .description("Shows, stops or restarts one task. `orch ps` lists the tasks.")
+    .commandsGroup("Jobs:");
+  for (const [verb, description] of TASK_VERBS) {
+    group
+      .command(verb)
+      .description(description)
+      .argument("<task>", "JOB.SERVICE.N or a task id")
+      .action(async (name: string, _flags: unknown, command: Command) => {
+        const { taskVerb } = await import("../commands/task.ts");
+        await withContext(flagsOf(command), (context) => taskVerb(context, verb, name));
+      });
+  }
+}

@@ -1,0 +1,70 @@
+import type { Command } from "commander";
+import type { DrainFlags } from "../commands/node-drain.ts";
+import type { RebalanceFlags } from "../commands/rebalance.ts";
+import { flagsOf, withContext } from "../context.ts";
+
+const SWITCHES = [
+  ["undrain", "uncordon", "end or cancel a drain, so that the node takes new tasks again"],
+  ["cordon", "cordon", "keep new tasks away from a node; its tasks stay"],
+  ["uncordon", "uncordon", "let a cordoned or drained node take new tasks again"],
+] as const;
+
+/** Adds `orch rebalance`, and the commands of `orch node` for the maintenance of machines. */
+export function addMaintenance(program: Command, node: Command): void {
+  node
+    .command("drain")
+    .description("move the tasks of a node to other nodes, and keep new tasks away")
+    .argument("<node>", "name or id")
+    .option("--force", "stop the tasks that cannot move, such as those with data on the node")
+    .option("--no-wait", "do not wait until the tasks have moved")
+    .action(async (name: string, flags: DrainFlags, command: Command) => {
+      const { nodeDrain } = await import("../commands/node-drain.ts");
+      await withContext(flagsOf(command), (context) => nodeDrain(context, name, flags));
+    });
+  for (const [word, verb, summary] of SWITCHES) {
+    node
+      .command(word)
+      .description(summary)
+      .argument("<node>", "name or id")
+      .action(async (name: string, _flags: unknown, command: Command) => {
+        const { nodeCordon } = await import("../commands/node-drain.ts");
+        await withContext(flagsOf(command), (context) => nodeCordon(context, name, verb));
+      });
+  }
+  node
+    .command("label")
+    .description("show or change the labels and the datacenter of a node")
+    .argument("<node>", "name or id")
+    .argument("[label...]", "KEY=VALUE sets a label, and KEY- removes it")
+    .option("--datacenter <name>", "the node's new datacenter")
+    .action(
+      async (name: string, words: string[], flags: { datacenter?: string }, command: Command) => {
+        const { nodeLabel } = await import("../commands/node-label.ts");
+        await withContext(flagsOf(command), (context) =>
+          nodeLabel(context, name, words, flags.datacenter ?? null),
+        );
+      },
+    );
+  node
+    .command("rename")
+    .description("give a node another name")
+    .argument("<node>", "name or id")
+    .argument("<new-name>")
+    .action(async (wanted: string, name: string, _flags: unknown, command: Command) => {
+      const { nodeRename } = await import("../commands/node-rename.ts");
+      await withContext(flagsOf(command), (context) => nodeRename(context, wanted, name));
+    });
+  program
+    .command("rebalance")
+    .summary("move tasks to emptier nodes")
+    .description(
+      "Spreads tasks more evenly, for example after a node has returned. Tasks with data and at-most-one tasks stay.",
+    )
+    .argument("[job]", "move only the tasks of this job")
+    .option("--plan", "only show the moves; the exit code is 2 if there are any")
+    .option("--no-wait", "do not wait until the tasks have moved")
+    .action(async (job: string | undefined, flags: RebalanceFlags, command: Command) => {
+      const { rebalance } = await import("../commands/rebalance.ts");
+      await withContext(flagsOf(command), (context) => rebalance(context, job ?? null, flags));
+    });
+}

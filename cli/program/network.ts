@@ -1,0 +1,53 @@
+import type { Command } from "commander";
+import { flagsOf, withContext } from "../context.ts";
+
+export function addNetwork(program: Command): void {
+  program
+    .command("service")
+    .description("show the services of all jobs")
+    .commandsGroup("Networks:")
+    .command("ls")
+    .description("list the services with their addresses, healthy tasks and ports")
+    .action(async (_flags: unknown, command: Command) => {
+      const { serviceLs } = await import("../commands/network.ts");
+      await withContext(flagsOf(command), serviceLs);
+    });
+  const network = program
+    .command("network")
+    .description("show which services reach each other")
+    .commandsGroup("Networks:");
+  network
+    .command("ls")
+    .description("list the networks with their services")
+    .action(async (_flags: unknown, command: Command) => {
+      const { networkLs } = await import("../commands/network.ts");
+      await withContext(flagsOf(command), networkLs);
+    });
+  network
+    .command("inspect")
+    .description("show the names and addresses in one network as JSON")
+    .argument("<name>")
+    .action(async (name: string, _flags: unknown, command: Command) => {
+      const { networkInspect } = await import("../commands/network.ts");
+      await withContext(flagsOf(command), (context) => networkInspect(context, name));
+    });
+  asCheck(
+    network.command("check").description("check step by step whether a task reaches a service"),
+  );
+  asCheck(
+    program
+      .command("why-unreachable")
+      .helpGroup("Networks:")
+      .description("the same as `orch network check`"),
+  );
+}
+
+function asCheck(check: Command): void {
+  check
+    .argument("<from>", "the caller: JOB.SERVICE, a slot or a task")
+    .argument("<to>", "the name that the caller uses, with or without a TCP port, such as db:5432")
+    .action(async (from: string, to: string, _flags: unknown, command: Command) => {
+      const { networkCheck } = await import("../commands/network.ts");
+      await withContext(flagsOf(command), (context) => networkCheck(context, from, to));
+    });
+}

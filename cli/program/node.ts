@@ -1,0 +1,87 @@
+import type { Command } from "commander";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { flagsOf, withContext } from "../context.ts";
+import { addMaintenance } from "./maintenance.ts";
+
+const NODE_PROGRAMS = [
+  ["init", "create a cluster, and run its first node on this machine"],
+  ["join", "join a cluster, and run a node on this machine"],
+  ["start", "start this machine's node again"],
+  ["stop", "stop this machine's node; its tasks keep running"],
+  ["rejoin", "join again after leaving, or if the data folder is an old copy or damaged"],
+  ["uninstall", "remove this machine's node, with its service, rules and interfaces"],
+] as const;
+
+export function addNode(program: Command): void {
+  const node = program
+    .command("node")
+    .summary("run this machine's node; list, drain and remove nodes")
+    .description("Runs this machine's node, and manages all nodes.")
+    .commandsGroup("Cluster:");
+  for (const [name, summary] of NODE_PROGRAMS) {
+    // main.ts already handles these commands. They get here only if a global flag comes before
+    // `node`.
+    node
+      .command(name)
+      .description(summary)
+      .helpOption(false)
+      .allowUnknownOption()
+      .allowExcessArguments()
+      .action(async (_flags: unknown, command: Command) => {
+        if (name === "stop" || name === "uninstall") refuseHost(command, name);
+        const { becomeNode } = await import("../become-node.ts");
+        becomeNode([name, ...command.args]);
+      });
+  }
+  node
+    .command("ls")
+    .description("list nodes")
+    .action(async (_flags: unknown, command: Command) => {
+      const { nodeLs } = await import("../commands/node.ts");
+      await withContext(flagsOf(command), nodeLs);
+    });
+  node
+    .command("inspect")
+    .description("show a node as JSON")
+    .argument("<node>", "name or id")
+    .action(async (name: string, _flags: unknown, command: Command) => {
+      const { nodeInspect } = await import("../commands/node.ts");
+      await withContext(flagsOf(command), (context) => nodeInspect(context, name));
+    });
+  addMaintenance(program, node);
+  node
+    .command("leave")
+    .description("move the tasks of a running node to other nodes, and remove the node")
+    .argument("[node]", "name or id (default: this machine's node)")
+    .option("--no-wait", "do not wait until the node has left")
+    .action(async (name: string | undefined, flags: { wait: boolean }, command: Command) => {
+      const { nodeLeave } = await import("../commands/node-leave.ts");
+      await withContext(flagsOf(command), (context) =>
+        nodeLeave(context, name ?? null, flags.wait),
+      );
+    });
+  node
+    .command("rm")
+    .description("remove a node that is gone for good")
+    .argument("<node>", "name or id")
+    .option("--force", "remove the node even if it is up; it then stops its own tasks")
+    .action(async (name: string, flags: { force?: boolean }, command: Command) => {
+      const { nodeRm } = await import("../commands/node-leave.ts");
+      await withContext(flagsOf(command), (context) => nodeRm(context, name, flags.force ?? false));
+    });
+  node
+    .command("token")
+    .description("print the token that another machine needs to join")
+    .option("--rotate", "create a new token first, so that the old one stops working")
+    .action(async (flags: { rotate?: true }, command: Command) => {
+      const { nodeToken } = await import("../commands/node.ts");
+      await withContext(flagsOf(command), (context) => nodeToken(context, flags.rotate ?? false));
+    });
+}
+
+/** Refuses --host, because the user means another machine than the one whose node would stop. */
+function refuseHost(command: Command, name: "stop" | "uninstall"): void {
+  if (flagsOf(command).host === undefined) return;
+  const message = `Only this machine's node can be ${name === "stop" ? "stopped" : "uninstalled"}, so --host is not allowed`;
+  throw new OrchError(fault("usage", message, `Run \`orch node ${name}\` on the node's machine.`));
+}

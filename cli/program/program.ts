@@ -1,0 +1,323 @@
+import { Argument, Command, CommanderError, Option } from "commander";
+import { ERRORS, fault, faultOf, OrchError } from "../../lib/errors.ts";
+import { refuseWrongWords } from "../../lib/strict-help.ts";
+import { exampleFile, releaseNumber } from "../../runtime/installation.ts";
+import type { Shell } from "../completion/scripts.ts";
+import type { DevFlags } from "../commands/dev.ts";
+import type { EventFlags } from "../commands/events.ts";
+import type { LogFlags } from "../commands/logs.ts";
+import { flagsOf, withContext } from "../context.ts";
+import { separateExec } from "./exec-words.ts";
+import { addJobHistory, addJobVerbs, addTask } from "./history.ts";
+import { helpStyle } from "./help.ts";
+import { addCluster } from "./cluster.ts";
+import { addConfig, addSecret } from "./config.ts";
+import { addDoctor } from "./doctor.ts";
+import { addRun } from "./run.ts";
+import { addStreams } from "./streams.ts";
+import { usageFault } from "./usage-hint.ts";
+import { addNetwork } from "./network.ts";
+import { addNode } from "./node.ts";
+import { addImport } from "./import.ts";
+import { addVolume } from "./volume.ts";
+import { addWhy } from "./why.ts";
+import { addRegistry } from "./registry.ts";
+
+// The module of a command is imported only when the command runs, so that `orch ps` starts quickly.
+
+/**
+ * Runs the command in `words`, which come after `orch` on the command line, and sets the exit code.
+ * Never throws.
+ */
+export async function runCli(words: readonly string[]): Promise<void> {
+  const { printFault } = await import("../output/output.ts");
+  // In `orch logs -f | head`, the reader of the pipe ends first. This is not an error.
+  process.stdout.on("error", (error: NodeJS.ErrnoException) =>
+    process.exit(error.code === "EPIPE" ? 0 : 1),
+  );
+  const program = buildProgram();
+  try {
+    if (words.length === 0) program.outputHelp();
+    else await program.parseAsync(separateExec(program, words), { from: "user" });
+  } catch (error) {
+    if (error instanceof CommanderError && error.exitCode === 0) return;
+    if (error instanceof CommanderError && error.code === "commander.help") {
+      process.exitCode = ERRORS.usage.exit;
+      return;
+    }
+    const reason =
+      error instanceof CommanderError ? usageFault(program, words, error) : faultOf(error);
+    const options = words.includes("--") ? words.slice(0, words.indexOf("--")) : words;
+    printFault(reason, options.includes("--json"));
+    process.exitCode = ERRORS[reason.code].exit;
+  }
+}
+
+const afterHelp = (): string => `
+Cluster:     the nodes in --host or ORCH_HOST, otherwise this machine's node, otherwise a running
+             \`orch dev\`
+Exit codes:  0 done, 1 failed, 2 the plan has changes, 64 wrong usage, 69 no node can be reached,
+             70 bug in orch, 75 no manager answered in time, 77 not allowed, 130 Ctrl-C
+
+Stop a node: \`orch node stop\`. Its tasks keep running. To move them away first, run
+             \`orch node drain NODE\`. To remove the node, run \`orch node leave\`.
+
+Try it:      orch dev ${exampleFile().replace(`${process.cwd()}/`, "")}`;
+
+export function buildProgram(): Command {
+  const program = new Command("orch")
+    .description("Runs containers on a cluster of machines.")
+    .usage("<command> [options]")
+    .version(releaseNumber(), "-V, --version", "print the version")
+    .helpOption("-h, --help", "show help for orch or for a command")
+    .helpCommand(false)
+    .option(
+      "--host <addresses>",
+      "the nodes to talk to, separated by commas, each as unix:///path or http://address:port",
+    )
+    .option(
+      "--token <token>",
+      "the admin token, which an http address in --host needs; use - to read it from stdin (also ORCH_TOKEN)",
+    )
+    .option("--token-file <file>", "a file that contains the admin token")
+    .option("--json", "print results and errors as JSON")
+    .option("-q, --quiet", "print only ids or names")
+    .option(
+      "--timeout <duration>",
+      "how long to wait for the cluster to answer (default 30s), or for a job to run or a node to leave (default 5m)",
+    )
+    .addHelpText("after", afterHelp)
+    .configureHelp(helpStyle())
+    .configureOutput({ outputError: () => undefined })
+    .exitOverride()
+    .on("beforeAllHelp", refuseWrongWords)
+    .hook("preAction", (_program, command) => refuseEmpty(command));
+  program.commandsGroup("Jobs:");
+  addRun(program);
+  addStop(program);
+  addStart(program);
+  addJobVerbs(program);
+  addPs(program);
+  addLogs(program);
+  addStreams(program);
+  addJob(program);
+  addTask(program);
+  addVolume(program);
+  addWhy(program);
+  addNetwork(program);
+  addConfig(program);
+  addSecret(program);
+  addRegistry(program);
+  program.commandsGroup("Cluster:");
+  addNode(program);
+  addCluster(program);
+  addImport(program);
+  addEvents(program);
+  program.commandsGroup("This machine:");
+  addDoctor(program);
+  addDev(program);
+  addVersion(program);
+  addCompletion(program);
+  removeHelpCommands(program);
+  return program;
+}
+
+/** Refuses empty arguments, because they usually come from an unset variable in a script. */
+function refuseEmpty(command: Command): void {
+  for (const [at, argument] of command.registeredArguments.entries()) {
+    if (command.processedArgs[at] !== "") continue;
+    const names: string[] = [];
+    for (let named: Command | null = command; named !== null; named = named.parent)
+      names.unshift(named.name());
+    const title = `<${argument.name()}>`;
+    throw new OrchError(
+      fault("usage", `The argument ${title} of \`${names.join(" ")}\` is empty`, ""),
+    );
+  }
+}
+
+/** Removes the command `help` from each group, because every command has the option `--help`. */
+function removeHelpCommands(command: Command): void {
+  for (const child of command.commands) removeHelpCommands(child.helpCommand(false));
+}
+
+function addStop(program: Command): void {
+  program
+    .command("stop")
+    .summary("stop a job, a service or a task")
+    .description("Stops a job or a service. If you stop a single task, a new task replaces it.")
+    .argument("<target>", "JOB, JOB.SERVICE, JOB.SERVICE.N or a task id")
+    .option("-y, --yes", "do not ask before a whole job is stopped; orch asks only on a terminal")
+    .action(async (target: string, flags: { yes?: true }, command: Command) => {
+      const { stop } = await import("../commands/stop.ts");
+      await withContext(flagsOf(command), (context) => stop(context, target, flags.yes ?? false));
+    });
+}
+
+function addStart(program: Command): void {
+  program
+    .command("start")
+    .summary("start a stopped job or service again")
+    .description(
+      "Lets a stopped job or service run again, as it was. Services that have completed do not run again.",
+    )
+    .argument("<target>", "JOB or JOB.SERVICE")
+    .action(async (target: string, _flags: unknown, command: Command) => {
+      const { start } = await import("../commands/start.ts");
+      await withContext(flagsOf(command), (context) => start(context, target));
+    });
+}
+
+function addPs(program: Command): void {
+  program
+    .command("ps")
+    .summary("list tasks")
+    .description("Lists the tasks on all nodes.")
+    .argument("[job]", "list only the tasks of this JOB or JOB.SERVICE")
+    .option("-a, --all", "include tasks that have ended")
+    .option("--node <node>", "list only the tasks on this node (name or id)")
+    .action(
+      async (
+        job: string | undefined,
+        flags: { all?: boolean; node?: string },
+        command: Command,
+      ) => {
+        const { ps } = await import("../commands/ps.ts");
+        await withContext(flagsOf(command), (context) =>
+          ps(context, { job: job ?? null, all: flags.all ?? false, node: flags.node ?? null }),
+        );
+      },
+    );
+}
+
+function addLogs(program: Command): void {
+  program
+    .command("logs")
+    .summary("show the output of tasks")
+    .description("Shows the output of tasks on all nodes, merged by time.")
+    .argument("<target>", "JOB, JOB.SERVICE, JOB.SERVICE.N or a task id")
+    .option("-f, --follow", "keep printing new output, also that of new tasks")
+    .option("-n, --tail <lines>", "print only the last <lines> lines of each task")
+    .option(
+      "--since <time>",
+      "print only lines since this time: an ISO time, or 10m for 10 minutes ago",
+    )
+    .option("-t, --timestamps", "show the time of each line")
+    .action(async (target: string, flags: LogFlags, command: Command) => {
+      const { logs } = await import("../commands/logs.ts");
+      await withContext(flagsOf(command), (context) => logs(context, target, flags));
+    });
+}
+
+function addJob(program: Command): void {
+  const job = program
+    .command("job")
+    .summary("list jobs; show, change or remove a job")
+    .description("Lists jobs, shows their state and their versions, changes them and removes them.")
+    .commandsGroup("Jobs:");
+  job
+    .command("ls")
+    .description("list jobs")
+    .action(async (_flags: unknown, command: Command) => {
+      const { jobLs } = await import("../commands/job.ts");
+      await withContext(flagsOf(command), jobLs);
+    });
+  job
+    .command("status")
+    .description("show the services and tasks of a job")
+    .argument("<job>")
+    .action(async (name: string, _flags: unknown, command: Command) => {
+      const { jobStatus } = await import("../commands/job.ts");
+      await withContext(flagsOf(command), (context) => jobStatus(context, name));
+    });
+  job
+    .command("inspect")
+    .description("show a job with all its settings as JSON")
+    .argument("<job>")
+    .action(async (name: string, _flags: unknown, command: Command) => {
+      const { jobInspect } = await import("../commands/job.ts");
+      await withContext(flagsOf(command), (context) => jobInspect(context, name));
+    });
+  job
+    .command("export")
+    .description("print a job as a Compose file, without the contents of secrets")
+    .argument("<job>")
+    .action(async (name: string, _flags: unknown, command: Command) => {
+      const { jobExport } = await import("../commands/job-export.ts");
+      await withContext(flagsOf(command), (context) => jobExport(context, name));
+    });
+  addJobHistory(job);
+  addJobVerbs(job);
+  job
+    .command("rm")
+    .description("remove stopped jobs with their tasks, containers and output; volumes stay")
+    .argument("<job...>")
+    .option("--force", "also remove jobs that run; they are stopped first")
+    .action(async (names: string[], flags: { force?: boolean }, command: Command) => {
+      const { jobRm } = await import("../commands/job-rm.ts");
+      await withContext(flagsOf(command), (context) => jobRm(context, names, flags.force ?? false));
+    });
+}
+
+function addEvents(program: Command): void {
+  program
+    .command("events")
+    .summary("show what happened in the cluster")
+    .description("Shows every change of tasks, nodes, jobs and configs, with its reason.")
+    .option("-f, --follow", "keep printing new events")
+    .option(
+      "--since <index|time>",
+      "print only events after this log index, or since this time: an ISO time, or 10m for 10 minutes ago",
+    )
+    .option("--job <job>", "print only events of this job")
+    .action(async (flags: EventFlags, command: Command) => {
+      const { events } = await import("../commands/events.ts");
+      await withContext(flagsOf(command), (context) => events(context, flags));
+    });
+}
+
+function addDev(program: Command): void {
+  program
+    .command("dev")
+    .summary("run a whole cluster on this machine, for tests")
+    .description(
+      "Runs a cluster on this machine, with one process per node. Ctrl-C ends the cluster and its tasks.",
+    )
+    .argument("[file]", "a Compose file to run on the cluster")
+    .option("--nodes <n>", "the number of nodes", "3")
+    .addOption(
+      new Option(
+        "--driver <driver>",
+        "run tasks only with this driver (default: process, and also docker if it is available)",
+      ).choices(["docker", "process"]),
+    )
+    .action(async (file: string | undefined, flags: DevFlags, command: Command) => {
+      const { dev } = await import("../commands/dev.ts");
+      await dev(file ?? null, flags, flagsOf(command));
+    });
+}
+
+function addVersion(program: Command): void {
+  program
+    .command("version")
+    .summary("print the version")
+    .description("Prints the version and build of orch, and what it can read.")
+    .action(async (_flags: unknown, command: Command) => {
+      const { version } = await import("../commands/version.ts");
+      version(flagsOf(command));
+    });
+}
+
+function addCompletion(program: Command): void {
+  program
+    .command("completion")
+    .summary("print the script that lets a shell complete orch's commands")
+    .description("Prints the script that lets a shell complete orch's commands and options.")
+    .addArgument(new Argument("<shell>").choices(["bash", "zsh", "fish"]))
+    .addOption(new Option("--candidates", "used by the script").hideHelp())
+    .action(async (shell: Shell, flags: { candidates?: true }) => {
+      const { printCandidates, printScript } = await import("../commands/completion.ts");
+      if (flags.candidates) await printCandidates(program);
+      else printScript(shell);
+    });
+}

@@ -1,0 +1,83 @@
+import type { Command } from "commander";
+import type { RunFlags } from "../commands/run.ts";
+import { flagsOf, withContext } from "../context.ts";
+
+function collect(value: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, value];
+}
+
+export function addRun(program: Command): void {
+  withJobOptions(program.command("run"))
+    .summary("run a Compose file or an image as a job")
+    .description("Submits a Compose file or an image as a job, and waits until it runs.")
+    .option("--no-wait", "do not wait until the job runs")
+    .action(async (operands: string[], flags: RunFlags, command: Command) => {
+      const { run } = await import("../commands/run.ts");
+      await withContext(flagsOf(command), (context) => run(context, operands, flags));
+    });
+  withJobOptions(program.command("plan"))
+    .summary("show what `orch run` would do")
+    .description(
+      "Shows what `orch run` would change, place, restart and stop, but changes nothing. The exit code is 2 if there are changes.",
+    )
+    .action(async (operands: string[], flags: RunFlags, command: Command) => {
+      const { plan } = await import("../commands/plan.ts");
+      await withContext(flagsOf(command), (context) => plan(context, operands, flags));
+    });
+}
+
+/** In `orch run --image redis redis-cli -h db`, the user did not ask for orch's help. */
+function refuseCommandHelp(command: Command): void {
+  const [first = "-"] = command.args;
+  if (command.getOptionValue("image") === undefined || first.startsWith("-")) return;
+  command.error("error: the command for the container has options, so it needs -- before it");
+}
+
+/** Adds the arguments and options that describe a job. */
+function withJobOptions(command: Command): Command {
+  return command
+    .on("beforeAllHelp", () => refuseCommandHelp(command))
+    .usage("[FILE|-] [options] | --image IMAGE [options] [-- command…]")
+    .argument(
+      "[file...]",
+      "the Compose file, or - for stdin (default: compose.yaml in this folder or in one above it, with compose.override.yaml); with --image, the command to run in the container, after --",
+    )
+    .option(
+      "-f, --file <file>",
+      "a Compose file; later files change earlier ones (repeatable)",
+      collect,
+    )
+    .option(
+      "--profile <name>",
+      "also run the services of this profile; * means all (repeatable)",
+      collect,
+    )
+    .option(
+      "--env-file <file>",
+      "read variables from this file instead of .env (repeatable)",
+      collect,
+    )
+    .option(
+      "--name <job>",
+      "the job's name (default: the name in the file, or else the name of the folder or image)",
+    )
+    .option("--image <image>", "run this image instead of a file")
+    .option(
+      "--type <type>",
+      "service; batch: run until complete; system or system-batch: on each node (with --image)",
+    )
+    .option("--replicas <n>", "how many tasks to run (with --image)")
+    .option("-p, --publish <[host:]port>", "publish a port (with --image, repeatable)", collect)
+    .option(
+      "-e, --env <key=value>",
+      "set an environment variable (with --image, repeatable)",
+      collect,
+    )
+    .option("--cpus <n>", "how many CPUs each task may use, such as 0.5 (with --image)")
+    .option("--memory <size>", "how much memory each task may use, such as 256m (with --image)")
+    .option(
+      "--constraint <expression>",
+      "run only on nodes that match, such as node.labels.disk==ssd (with --image, repeatable)",
+      collect,
+    );
+}

@@ -1,0 +1,66 @@
+import { expect, test } from "vitest";
+import { jobView, nodeView, taskView } from "../../test/fixtures/views.ts";
+import type { Client } from "../client/client.ts";
+import { reachableUrls, runsText, versionNotes } from "./run-notes.ts";
+
+function answering(body: unknown): Pick<Client, "get"> {
+  return { get: () => Promise.resolve(JSON.parse(JSON.stringify(body))) };
+}
+
+const WRITTEN = { name: "shop", version: 11, changed: true, index: 1, warnings: [] };
+
+test("a new job says why its version is not 1", async () => {
+  expect(await versionNotes(answering({ from: null }), WRITTEN)).toEqual([
+    expect.stringContaining("is new. It begins at version 11"),
+  ]);
+  expect(await versionNotes(answering({ from: null }), { ...WRITTEN, version: 1 })).toEqual([]);
+});
+
+test("a run names the numbers of replicas that it replaces", async () => {
+  const key = "deploy.replicas";
+  const services = [
+    { service: "web", keys: [{ key, from: "4", to: "1" }] },
+    { service: "added", keys: [{ key, from: null, to: "1" }] },
+    { service: "db", keys: [{ key: "image", from: "a", to: "b" }] },
+  ];
+  expect(await versionNotes(answering({ from: 10, services }), WRITTEN)).toEqual([
+    expect.stringContaining("shop.web from 4 to 1"),
+  ]);
+});
+
+test.each([
+  ["203.0.113.5", "0.0.0.0", "10.0.0.1", ["10.0.0.1", "203.0.113.5"]],
+  ["192.168.0.1", "0.0.0.0", "10.0.0.1", ["10.0.0.1"]],
+  ["203.0.113.5", "10.0.0.1", "10.0.0.1", ["10.0.0.1"]],
+  ["203.0.113.5", "0.0.0.0", "10.9.9.9", ["10.9.9.9"]],
+])(
+  "a node that also has %s and publishes on %s shows a port of %s at %j",
+  async (other, publishAddress, address, hosts) => {
+    const addresses = ["10.0.0.1", other].map((host) => `/ip4/${host}/tcp/7400`);
+    const node = nodeView({ addresses, publishAddress });
+    const port = { host: 81, container: 80, protocol: "tcp", address, mode: "ingress" } as const;
+    const lines = await reachableUrls(answering([node]), [
+      taskView({ node: node.id, ports: [port] }),
+    ]);
+    expect(lines.map((line) => line.split(" ")[0])).toEqual(
+      hosts.map((host) => `http://${host}:81/`),
+    );
+  },
+);
+
+test("a read that fails does not fail the command", async () => {
+  const client = { get: () => Promise.reject(new Error("no manager")) };
+  expect(await versionNotes(client, WRITTEN)).toEqual([]);
+});
+
+test.each([
+  ["running", "", "runs"],
+  ["degraded", "slot 1 has ended", "runs only in part"],
+  [
+    "degraded",
+    "slot 1 was restarted after a failure: exit 1",
+    "runs, but web has failed repeatedly",
+  ],
+] as const)("a job that is %s with the message %j %s", (status, message, text) => {
+  expect(runsText(jobView({ status }, { message }))).toBe(text);
+});

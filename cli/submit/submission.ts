@@ -1,0 +1,212 @@
+import { basename, dirname, join, resolve } from "node:path";
+import { buffer as readAll } from "node:stream/consumers";
+import { documentData, type DocumentData } from "../../compose/document/data.ts";
+import { withEnvFiles } from "../../compose/document/dotenv.ts";
+import { readEnvText, readText, textOfStdin } from "../../compose/document/files.ts";
+import { MAX_FILE_BYTES } from "../../compose/document/limits.ts";
+import { loadDocument, type MainFile } from "../../compose/document/load.ts";
+import {
+  invalidFault,
+  ProblemList,
+  type Problem,
+  type Reading,
+} from "../../compose/document/problem.ts";
+import { stayingFileWarnings } from "../../compose/document/staying-files.ts";
+import type { Tree } from "../../compose/document/tree.ts";
+import { withTravellingFiles } from "../../compose/document/travelling-files.ts";
+import { valueOf, type Variables } from "../../compose/document/variables.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { bootId } from "../../node/machine/boot-id.ts";
+import type { PlanView } from "../../node/core/views/history-types.ts";
+import type { JobPutView } from "../../node/core/views/types.ts";
+import type { Origin } from "../../state/jobs/job.ts";
+import { jobNameFrom } from "../../state/names.ts";
+import { problemText } from "../boundary.ts";
+import { pathOf } from "../client/client.ts";
+import type { Client } from "../client/client.ts";
+import { findComposeFiles, MACHINE_FILES, nameOf } from "./compose-files.ts";
+import { fileOrigin } from "./origin.ts";
+import { lookAtPath } from "./travelling-paths.ts";
+import { note } from "../output/output.ts";
+import { proxyWarnings } from "./proxy-warning.ts";
+import { requireName } from "../target.ts";
+
+/** A job with everything that the node needs to parse it. */
+export interface ComposeSubmission {
+  /** The document made from the Compose files, or the text of a self-contained file. */
+  readonly content: { readonly document: DocumentData } | { readonly compose: string };
+  /** The name of the file, for messages. */
+  readonly file: string;
+  /** The name that the user gave to the job. It replaces the name in the file. */
+  readonly name: string | null;
+  /**
+   * The default name of the job, made from its folder or image. Empty if no name can be made; the
+   * node then refuses a file that does not name the job.
+   */
+  readonly defaultName: string;
+  /** Where the job comes from. A default name only updates a job from the same place. */
+  readonly origin: Origin | null;
+  /** What looked wrong in the files. */
+  readonly warnings: readonly Problem[];
+}
+
+/** Which Compose files to read, and how. */
+export interface ComposeChoice {
+  /** The files; `-` is stdin. If there is none, they are found as Docker Compose finds them. */
+  readonly files: readonly string[];
+  /** The value of --name. */
+  readonly name: string | null;
+  /** The profiles to activate. If there is none, COMPOSE_PROFILES names them. */
+  readonly profiles: readonly string[];
+  /** Replace the file `.env`. */
+  readonly envFiles: readonly string[];
+}
+
+/** A job that was read from its Compose files but is not submitted yet. */
+export interface ReadJob extends Omit<ComposeSubmission, "content"> {
+  readonly document: Tree;
+}
+
+/** Like `readJob`, but returns the job in the form that is sent to a node. */
+export async function readSubmission(choice: ComposeChoice): Promise<ComposeSubmission> {
+  const { document, ...job } = await readJob(choice);
+  return { ...job, content: { document: documentData(document) } };
+}
+
+/**
+ * Reads the Compose files of a job. Without --name, the variable COMPOSE_PROJECT_NAME names the
+ * job, as in Docker Compose. Throws OrchError `usage` if a file that the user named cannot be read,
+ * and `invalid` if there is a problem in the files.
+ */
+export async function readJob(choice: ComposeChoice): Promise<ReadJob> {
+  const job = await readComposeFiles(choice);
+  const warnings = [...job.warnings, ...stayingFileWarnings(job.document, lookAtPath)];
+  return { ...job, warnings, document: withTravellingFiles(job.document, lookAtPath) };
+}
+
+/** Like `readJob`, but small files stay mounts, as they do under Docker Compose. */
+export async function readComposeFiles(choice: ComposeChoice): Promise<ReadJob> {
+  const reading = { problems: new ProblemList(), warnings: new ProblemList() };
+  const paths = chosenFiles(choice);
+  const [first = "-"] = paths;
+  const origin = fileOrigin(first);
+  const folder = origin === null ? process.cwd() : dirname(resolve(first));
+  const environment = userVariables(choice.envFiles, folder, reading);
+  const name = choice.name ?? projectName(environment);
+  const variables = {
+    ...environment,
+    ...(name === null ? {} : { COMPOSE_PROJECT_NAME: name }),
+    ...(choice.profiles.length === 0 ? {} : { COMPOSE_PROFILES: choice.profiles.join(",") }),
+  };
+  const main: MainFile[] = [];
+  for (const path of paths) main.push(await readMain(path, reading));
+  const defaultName = origin === null ? "" : jobNameFrom(basename(folder));
+  const file = main[0]?.name ?? "stdin";
+  const source = { main, folder, defaultName, files: MACHINE_FILES, variables };
+  const document = loadDocument(source, reading);
+  if (document === null || reading.problems.size > 0)
+    throw new OrchError(invalidFault(file, reading.problems.list()));
+  return {
+    document,
+    file,
+    name,
+    defaultName,
+    origin,
+    warnings: reading.warnings.list(),
+  };
+}
+
+/** Returns the paths of the files that the user named, or otherwise of the default files. */
+function chosenFiles(choice: ComposeChoice): readonly string[] {
+  if (choice.files.length > 0) return choice.files;
+  // COMPOSE_FILE can be set in the .env file of this folder. The file's other variables do not
+  // matter here.
+  const ignored = { problems: new ProblemList(), warnings: new ProblemList() };
+  const variables = userVariables(choice.envFiles, process.cwd(), ignored);
+  const named = valueOf(variables, "COMPOSE_FILE") ?? "";
+  if (named !== "") return named.split(valueOf(variables, "COMPOSE_PATH_SEPARATOR") || ":");
+  const found = findComposeFiles(process.cwd());
+  if (found.length > 0) return found;
+  const hint = "Name one: `orch run FILE`. To run an image without a file, use `--image IMAGE`.";
+  throw new OrchError(
+    fault("usage", "There is no compose.yaml in this folder or in one above it", hint),
+  );
+}
+
+/**
+ * The variables of this process and of the env files or `.env`. The process's variables take
+ * precedence.
+ */
+function userVariables(envFiles: readonly string[], folder: string, reading: Reading): Variables {
+  const paths =
+    envFiles.length > 0 ? envFiles.map((file) => resolve(file)) : [join(folder, ".env")];
+  const texts = paths.flatMap((path) => {
+    const read = readEnvText(MACHINE_FILES, path, reading);
+    if (read.kind === "text") return [{ name: nameOf(path), text: read.text }];
+    // Like Docker Compose, ignore a folder with this name.
+    const isFile = read.kind !== "missing" && MACHINE_FILES.read(path, 0).kind === "file";
+    if (envFiles.length === 0 && !isFile) return [];
+    throw new OrchError(fault("usage", capitalized(read.message), read.hint));
+  });
+  return withEnvFiles(texts, ownVariables(), reading);
+}
+
+function ownVariables(): Variables {
+  const set = Object.entries(process.env).filter(
+    (entry): entry is [string, string] => entry[1] !== undefined,
+  );
+  return Object.fromEntries(set);
+}
+
+function projectName(variables: Variables): string | null {
+  const name = valueOf(variables, "COMPOSE_PROJECT_NAME") ?? "";
+  if (name === "") return null;
+  requireName("job", name, "COMPOSE_PROJECT_NAME");
+  return name;
+}
+
+async function readMain(file: string, reading: Reading): Promise<MainFile> {
+  if (file === "-")
+    return { name: "stdin", path: null, text: textOfStdin(await readAll(process.stdin), reading) };
+  const path = resolve(file);
+  const read = readText(MACHINE_FILES, path, MAX_FILE_BYTES);
+  if (read.kind === "text") return { name: nameOf(path), path, text: read.text };
+  const hint = "Name a Compose file. To run an image without a file, use `orch run --image IMAGE`.";
+  throw new OrchError(fault("usage", capitalized(read.message), read.hint || hint));
+}
+
+function capitalized(sentence: string): string {
+  return sentence.slice(0, 1).toUpperCase() + sentence.slice(1);
+}
+
+/** Submits a job, and prints the warnings about its files to stderr. */
+export async function submit(
+  client: Client,
+  submission: ComposeSubmission,
+  quiet: boolean,
+): Promise<JobPutView> {
+  return send(submission, quiet, (path, body) => client.write<JobPutView>("PUT", path, body));
+}
+
+/** Like `submit`, but only asks what would happen. */
+export async function submitPlan(
+  client: Client,
+  submission: ComposeSubmission,
+  quiet: boolean,
+): Promise<PlanView> {
+  return send(submission, quiet, (path, body) => client.ask<PlanView>(`${path}/plan`, body));
+}
+
+async function send<Answer extends Pick<JobPutView, "warnings">>(
+  submission: ComposeSubmission,
+  quiet: boolean,
+  call: (path: string, body: unknown) => Promise<Answer>,
+): Promise<Answer> {
+  const { name, content, file, defaultName, origin } = submission;
+  const body = { ...content, file, defaultName, origin, bootId: bootId() };
+  const written = await call(pathOf("jobs", name ?? "-"), body);
+  const warnings = [...submission.warnings, ...written.warnings];
+  warnings.push(...proxyWarnings(JSON.stringify(content), process.env));
+  if (!quiet) for (const warning of warnings) note(`Warning: ${problemText({ ...warning }, file)}`);
+  return written;
+}

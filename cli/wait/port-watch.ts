@@ -1,0 +1,66 @@
+import { portsToWatch } from "../../lib/watched-ports.ts";
+import { someInWords } from "../../lib/words.ts";
+import type { ListenerView } from "../../node/core/views/overlay-types.ts";
+import type { TaskView } from "../../node/core/views/types.ts";
+import { type Client, pathOf } from "../client/client.ts";
+
+const ASK_MS = 4_000;
+/** No command waits for a task that has run for this long. Perhaps only a leader listens. */
+const PATIENCE_MS = 120_000;
+
+/** Remembers on which ports the tasks of a job were seen to listen. */
+export class PortWatch {
+  /** The last known ports of each task. */
+  readonly #known = new Map<string, readonly number[]>();
+  /** For each service, the ports on which any of its tasks has listened. */
+  readonly #opened = new Map<string, ReadonlySet<number>>();
+
+  /** Asks the nodes, if that can tell anything about `tasks`. A failed read changes nothing. */
+  async look(client: Pick<Client, "get">, tasks: readonly TaskView[]): Promise<void> {
+    const job = tasks.find((task) => portsToWatch(task).length > 0)?.job;
+    if (job === undefined) return;
+    const path = pathOf("jobs", job, "/listeners");
+    const views = await client.get<readonly ListenerView[]>(path, ASK_MS).catch(() => []);
+    for (const { task, service, ports } of views) {
+      if (ports === null) continue;
+      this.#known.set(task, ports);
+      this.#opened.set(service, new Set([...(this.#opened.get(service) ?? []), ...ports]));
+    }
+  }
+
+  /** Returns a line for each young task that lacks a port which its service has opened. */
+  awaited(tasks: readonly TaskView[], nowMs: number): readonly string[] {
+    const isYoung = ({ startedAt }: TaskView): boolean =>
+      nowMs - Date.parse(startedAt ?? "") < PATIENCE_MS;
+    return this.#closed(tasks.filter(isYoung));
+  }
+
+  #closed(tasks: readonly TaskView[]): readonly string[] {
+    return tasks.flatMap((task) => {
+      const known = this.#known.get(task.id);
+      const ports = this.#expected(task).filter((port) => known?.includes(port) === false);
+      return ports.length === 0 ? [] : `${task.slot} does not listen on ${inWords(ports)} yet`;
+    });
+  }
+
+  /** Returns lines about closed ports, also of services that listen on no published port. */
+  notes(tasks: readonly TaskView[]): readonly string[] {
+    const lines = tasks.flatMap((task) => {
+      const ports = portsToWatch(task);
+      if (ports.length === 0 || !this.#known.has(task.id) || this.#expected(task).length > 0)
+        return [];
+      const others = [...(this.#opened.get(task.service) ?? [])];
+      const instead = others.length === 0 ? "" : ` It listens on ${inWords(others)}.`;
+      return `Nothing listens on ${inWords(ports)} of ${task.job}.${task.service} yet.${instead}`;
+    });
+    return [...new Set(lines), ...this.#closed(tasks).map((line) => `${line}.`)];
+  }
+
+  #expected(task: TaskView): readonly number[] {
+    return portsToWatch(task).filter((port) => this.#opened.get(task.service)?.has(port) === true);
+  }
+}
+
+function inWords(ports: readonly number[]): string {
+  return `${ports.length === 1 ? "port" : "ports"} ${someInWords(ports.map(String))}`;
+}

@@ -1,0 +1,47 @@
+import { fault, OrchError } from "../../lib/errors.ts";
+import type { JobDiffView, ServiceDiffView } from "../../node/core/views/history-types.ts";
+import type { JobView } from "../../node/core/views/types.ts";
+import { type Client, pathOf } from "../client/client.ts";
+
+/**
+ * Throws OrchError `conflict` if the present version of the job has replaced something that
+ * `version` changed. Versions that cannot be compared any more pass.
+ */
+export async function requireNotReplaced(
+  client: Pick<Client, "get">,
+  { name, version: present, services }: JobView,
+  version: number,
+): Promise<void> {
+  // An automatic rollback has its own error.
+  const isRolledBack = services.some(
+    ({ rollout }) =>
+      rollout?.kind === "rollback" && rollout.failure !== null && rollout.version > version,
+  );
+  if (isRolledBack) return;
+  const diff = async (query: string): Promise<readonly ServiceDiffView[]> =>
+    (await client.get<JobDiffView>(pathOf("jobs", name, `/diff?${query}`)).catch(() => null))
+      ?.services ?? [];
+  const [own, later] = await Promise.all([
+    diff(`to=${version}`),
+    diff(`from=${version}&to=${present}`),
+  ]);
+  if (!own.some((mine) => later.some((theirs) => replaces(theirs, mine)))) return;
+  throw new OrchError(
+    fault(
+      "conflict",
+      `Job ${name} was changed meanwhile: version ${version} was replaced by version ${present}`,
+      `\`orch job diff ${name} ${version} ${present}\` shows the difference.`,
+      { job: name, version, replacedBy: present },
+    ),
+  );
+}
+
+function replaces(later: ServiceDiffView, own: ServiceDiffView): boolean {
+  if (later.service !== own.service) return false;
+  if (later.change !== "changed") return true;
+  // A second restart does the work of the first, and a new service stays when it is scaled.
+  const harmless = ["forced updates", ...(own.change === "added" ? ["deploy.replicas"] : [])];
+  return own.keys.some(
+    ({ key }) => !harmless.includes(key) && later.keys.some((each) => each.key === key),
+  );
+}
