@@ -18,8 +18,8 @@ import { leftFault } from "./core/shutdown.ts";
 import { knownMembersFor } from "./core/membership/member-sync.ts";
 import { secretsOf } from "./network/cluster-id.ts";
 import type { Request, Response } from "./core/request.ts";
-import { EngineSteps } from "./engine-steps.ts";
-import { ContainerLists } from "./container-lists.ts";
+import { EngineSteps } from "./engine/steps.ts";
+import { ContainerLists } from "./engine/container-lists.ts";
 import { decodeDigest, encodeDigest } from "./network/gossip-codec.ts";
 import type { Network } from "./core/ports/network.ts";
 import { Node } from "./core/node.ts";
@@ -31,7 +31,7 @@ import { sendWithinLevel } from "./network/level-gate.ts";
 import { Messenger } from "./network/messenger.ts";
 import type { Overlay } from "./overlay/overlay.ts";
 import type { Vault } from "./secrets/vault.ts";
-import type { SocketRelay } from "./socket-relay/relay.ts";
+import type { SocketRelay } from "./docker-api/relay/relay.ts";
 
 /** How often the usage is measured. The core decides when to report it. */
 const USAGE_MS = 1_000;

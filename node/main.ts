@@ -8,7 +8,7 @@ import { plain, plainJson, plainLines } from "../lib/plain.ts";
 import { refuseWrongWords } from "../lib/strict-help.ts";
 import { suggest } from "../lib/suggest.ts";
 import { asDoctor, tellProblems } from "./doctor/program.ts";
-import { type Entrance, isRestart } from "./entrance.ts";
+import { type Entrance, isRestart } from "./entry/entrance.ts";
 import { startDetached, tellStarter } from "./machine/detach.ts";
 import { nameNotice, newNameNotice } from "./machine/given-name.ts";
 import { askToken } from "./machine/prompt.ts";
@@ -24,8 +24,8 @@ import {
   unitOf,
 } from "./service/systemd.ts";
 import { exitUnderUnit, ROOT_DATA_DIR } from "./service/unit.ts";
-import { type NodeSettings, readSettings, SETTINGS } from "./settings.ts";
-import type { StartMode } from "./enter.ts";
+import { type NodeSettings, readSettings, SETTINGS } from "./settings/settings.ts";
+import type { StartMode } from "./entry/enter.ts";
 import type { PreparedNode } from "./start.ts";
 
 /**
@@ -220,13 +220,13 @@ async function runHere(
   const { prepareNode } = await import("./start.ts");
   let mode: StartMode = { kind: "start" };
   if (asked.kind === "rejoin") {
-    const { rejoin } = await import("./rejoin.ts");
+    const { rejoin } = await import("./entry/rejoin.ts");
     const aside = await rejoin(settings, asked, log);
     log(
       `This machine is a fresh member. Its old log is in ${aside}, and nothing needs it any more`,
     );
   } else if (asked.kind === "join-again") {
-    await (await import("./join-again.ts")).joinAgain(settings, asked, log);
+    await (await import("./entry/join-again.ts")).joinAgain(settings, asked, log);
   } else mode = asked;
   const node = await prepareNode(settings, mode, { log, fatal: die, left: leaving.resolve });
   // React to signals before the node starts, because other processes may ask the node to end as

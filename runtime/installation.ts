@@ -9,7 +9,7 @@ export const PROGRAMS = {
   cli: "cli/main.ts",
   node: "node/main.ts",
   agent: "node/overlay/agent/main.ts",
-  relay: "node/socket-relay/main.ts",
+  relay: "node/docker-api/relay/main.ts",
   watchdog: "runtime/lease-watchdog/main.ts",
 } as const;
 

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { exportJob } from "../compose/export/job.ts";
 import { findTarget, preferService } from "../cli/target.ts";
-import { submissionOf } from "../node/api/submission.ts";
+import { submissionOf } from "../node/api/submit/submission.ts";
 import { MAX_ENTRY_BYTES, PLAN_ACTIONS } from "../node/core/timing.ts";
 import { jobSpecSchema } from "../state/schemas/job.ts";
 import { newerPart } from "../state/schemas/levels.ts";

@@ -136,7 +136,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
       "node/api/",
       "node/core/",
       "node/images/",
-      "node/inspection/",
+      "node/overlay/inspection/",
       "node/network/",
       "node/secrets/",
       "node/storage/",
@@ -149,12 +149,12 @@ export const ROOMS: Readonly<Record<string, Room>> = {
     types: ["node/", "runtime/"],
   },
   "node/api/docker/system/": { imports: ["lib/", "state/", "node/api/", "node/network/"] },
-  "node/api/docker/endpoints.ts": { imports: ["node/api/docker/"] },
+  "node/docker-api/endpoints.ts": { imports: ["node/docker-api/"] },
   "node/streams/": {
     imports: ["lib/", "state/", "node/api/"],
     types: ["node/core/", "node/event-loop.ts", "runtime/"],
   },
-  "node/api/docker/": {
+  "node/docker-api/": {
     imports: ["lib/", "state/", "compose/", "node/api/", "node/core/views/", "scheduler/slots.ts"],
     types: ["node/core/request.ts", "runtime/engine.ts"],
   },
@@ -167,13 +167,13 @@ export const ROOMS: Readonly<Record<string, Room>> = {
       "runtime/daemon/",
       "runtime/docker/bridges.ts",
     ],
-    types: ["node/core/", "runtime/", "node/settings.ts"],
+    types: ["node/core/", "runtime/", "node/settings/settings.ts"],
   },
   "node/api/docker/services/": {
     imports: ["lib/", "state/", "node/api/", "node/core/views/", "scheduler/slots.ts"],
     types: ["node/core/request.ts", "runtime/engine.ts"],
   },
-  "node/inspection/": {
+  "node/overlay/inspection/": {
     imports: [
       "lib/",
       "state/",
@@ -184,7 +184,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
     ],
     types: ["node/core/", "node/event-loop.ts", "node/streams/", "runtime/engines.ts"],
   },
-  "node/socket-relay/": {
+  "node/docker-api/relay/": {
     imports: [
       "lib/",
       "state/",
@@ -204,7 +204,7 @@ export const ROOMS: Readonly<Record<string, Room>> = {
   },
   "node/machine/": {
     imports: ["lib/", "state/", INSTALLATION],
-    types: ["node/settings.ts", "runtime/engine.ts", ...VIEWS],
+    types: ["node/settings/settings.ts", "runtime/engine.ts", ...VIEWS],
   },
   "node/recovery/": {
     imports: [
@@ -219,19 +219,22 @@ export const ROOMS: Readonly<Record<string, Room>> = {
     ],
   },
   "node/repeated.ts": { imports: [] },
-  "node/address-keeper.ts": {
+  "node/entry/address-keeper.ts": {
     imports: ["lib/", "state/", "node/repeated.ts", "node/storage/files.ts"],
     types: ["node/core/effect.ts", "node/network/"],
   },
-  "node/container-lists.ts": { imports: ["node/repeated.ts"], types: ["runtime/", "node/core/"] },
-  "node/engine-steps.ts": {
+  "node/engine/container-lists.ts": {
+    imports: ["node/repeated.ts"],
+    types: ["runtime/", "node/core/"],
+  },
+  "node/engine/steps.ts": {
     imports: ["lib/"],
-    types: ["runtime/", "state/ids.ts", "node/overlay/", "node/socket-relay/"],
+    types: ["runtime/", "state/ids.ts", "node/overlay/", "node/docker-api/relay/"],
   },
   "node/event-loop.ts": {
     imports: [
-      "node/engine-steps.ts",
-      "node/container-lists.ts",
+      "node/engine/steps.ts",
+      "node/engine/container-lists.ts",
       "lib/",
       "consensus/",
       "state/",
@@ -240,32 +243,32 @@ export const ROOMS: Readonly<Record<string, Room>> = {
       "node/network/",
       "node/storage/",
     ],
-    types: ["runtime/", "node/secrets/", "node/overlay/", "node/socket-relay/"],
+    types: ["runtime/", "node/secrets/", "node/overlay/", "node/docker-api/relay/"],
   },
-  "node/volume-follower.ts": { imports: ["runtime/", "state/"], types: ["node/event-loop.ts"] },
-  "node/disk-follower.ts": {
+  "node/engine/volumes.ts": { imports: ["runtime/", "state/"], types: ["node/event-loop.ts"] },
+  "node/engine/disks.ts": {
     imports: ["state/", "node/machine/"],
-    types: ["runtime/", "node/event-loop.ts", "node/settings.ts"],
+    types: ["runtime/", "node/event-loop.ts", "node/settings/settings.ts"],
   },
-  "node/docker-follower.ts": {
-    imports: ["lib/", "runtime/", "node/volume-follower.ts"],
+  "node/engine/docker.ts": {
+    imports: ["lib/", "runtime/", "node/engine/volumes.ts"],
     types: ["state/nodes/node-record.ts", "node/event-loop.ts", "node/overlay/"],
   },
-  "node/device-settings.ts": { imports: ["lib/", "state/"] },
-  "node/docker-settings.ts": { imports: [] },
-  "node/setting-error.ts": { imports: ["lib/"] },
-  "node/address-settings.ts": {
-    imports: ["lib/", "node/network/libp2p/address.ts", "node/setting-error.ts"],
+  "node/settings/devices.ts": { imports: ["lib/", "state/"] },
+  "node/settings/docker.ts": { imports: [] },
+  "node/settings/error.ts": { imports: ["lib/"] },
+  "node/settings/addresses.ts": {
+    imports: ["lib/", "node/network/libp2p/address.ts", "node/settings/error.ts"],
   },
-  "node/settings.ts": {
+  "node/settings/settings.ts": {
     imports: [
       "lib/",
       "state/",
       "node/core/timing.ts",
-      "node/address-settings.ts",
-      "node/setting-error.ts",
-      "node/device-settings.ts",
-      "node/docker-settings.ts",
+      "node/settings/addresses.ts",
+      "node/settings/error.ts",
+      "node/settings/devices.ts",
+      "node/settings/docker.ts",
       "node/storage/format-1/settings.ts",
     ],
   },
@@ -274,14 +277,14 @@ export const ROOMS: Readonly<Record<string, Room>> = {
       "lib/",
       "state/",
       "node/doctor/program.ts",
-      "node/enter.ts",
-      "node/entrance.ts",
+      "node/entry/enter.ts",
+      "node/entry/entrance.ts",
       "node/service/",
       "node/start.ts",
       "node/stop.ts",
-      "node/rejoin.ts",
-      "node/join-again.ts",
-      "node/settings.ts",
+      "node/entry/rejoin.ts",
+      "node/entry/join-again.ts",
+      "node/settings/settings.ts",
       "node/machine/",
       "node/network/",
       "node/recovery/",
@@ -289,15 +292,15 @@ export const ROOMS: Readonly<Record<string, Room>> = {
       "node/storage/disk.ts",
     ],
   },
-  "node/entrance.ts": { imports: [], types: ["node/"] },
+  "node/entry/entrance.ts": { imports: [], types: ["node/"] },
   "node/service/": { imports: ["lib/", "runtime/", "node/"] },
   "node/doctor/": { imports: ["lib/", "state/", "runtime/", "node/"] },
   "node/doctor/report.ts": { imports: ["lib/"], types: VIEWS },
   "node/stop.ts": { imports: ["lib/", "node/storage/data-dir.ts"] },
-  "node/rejoin.ts": { imports: ["lib/", "runtime/", "node/"] },
-  "node/enter.ts": { imports: ["lib/", "runtime/clock.ts", "node/"] },
-  "node/join-again.ts": { imports: ["lib/", "node/"] },
-  "node/manager-search.ts": {
+  "node/entry/rejoin.ts": { imports: ["lib/", "runtime/", "node/"] },
+  "node/entry/enter.ts": { imports: ["lib/", "runtime/clock.ts", "node/"] },
+  "node/entry/join-again.ts": { imports: ["lib/", "node/"] },
+  "node/entry/manager-search.ts": {
     imports: ["node/machine/", "node/network/"],
     types: ["node/core/", "state/ids.ts"],
   },
@@ -310,10 +313,10 @@ export const ROOMS: Readonly<Record<string, Room>> = {
       "state/",
       "cli/",
       "compose/export/",
-      "node/api/docker/spec/",
+      "compose/swarm/",
       "node/machine/prompt.ts",
     ],
-    types: [...VIEWS, "node/api/docker/containers/running.ts"],
+    types: [...VIEWS, "node/docker-api/containers/running.ts"],
   },
   // The CLI gets everything else over HTTP. Both programs ask for tokens in the same way.
   "cli/": {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { decodeMessage, encodeMessage } from "../node/network/wire.ts";
-import { ROUTES } from "../node/api/routes.ts";
+import { ROUTES } from "../node/api/routes/all.ts";
 import type { Command } from "../state/command.ts";
 import { BackupReader, backupLines } from "../state/snapshot/backup.ts";
 import { SnapshotDecoder, snapshotChunks } from "../state/snapshot/snapshot.ts";

@@ -45,7 +45,7 @@ import type { NodeArguments, NodeAsk, NodeStatus, NodeWatched } from "./messages
 import { median } from "./numbers.ts";
 import { readQuery, writeCommand } from "./operations.ts";
 import { Cutter, TurnWriter } from "./turn-writer.ts";
-import { SocketRelay } from "../../node/socket-relay/relay.ts";
+import { SocketRelay } from "../../node/docker-api/relay/relay.ts";
 
 /**
  * A node like those of node/start.ts, with disk, event loop and libp2p, but without engines and

@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { RunningContainer } from "../../node/api/docker/containers/running.ts";
+import type { RunningContainer } from "../../node/docker-api/containers/running.ts";
 import { takenPorts } from "../../state/overlay/handover.ts";
 import { swarmNodeId } from "../../state/swarm/ids.ts";
 import {

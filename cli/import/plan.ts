@@ -5,7 +5,7 @@ import {
   NO_REFERENCES,
   type References,
   type ServiceReference,
-} from "../../node/api/docker/spec/references.ts";
+} from "../../compose/swarm/references.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
 import { engineVolumeName, hostPath } from "../../state/tasks/volume.ts";
 import { type Place, placeData } from "./data.ts";

@@ -1,6 +1,6 @@
 import { listInWords } from "../../lib/words.ts";
-import { examineSpec } from "../../node/api/docker/spec/read.ts";
-import type { References } from "../../node/api/docker/spec/references.ts";
+import { examineSpec } from "../../compose/swarm/read.ts";
+import type { References } from "../../compose/swarm/references.ts";
 import { mayJoinOverlay } from "../../state/overlay/networks.ts";
 import type { TakenPort } from "../../state/overlay/rows.ts";
 import type { ServiceSpec } from "../../state/spec.ts";

@@ -19,7 +19,7 @@ import type { NodeLoop } from "../event-loop.ts";
 import { type Vault, VaultRequest } from "../secrets/vault.ts";
 import { formatToken } from "../network/libp2p/token.ts";
 import { SnapshotRequest, serveSnapshot } from "../storage/snapshot-transfer.ts";
-import { PeerPaths } from "../streams/peer-paths.ts";
+import { PeerPaths } from "../peers/paths.ts";
 import { TaskChannels } from "../streams/task-channels.ts";
 import { TaskMeter } from "../streams/task-meter.ts";
 import type { Backend, BackupSecrets, LoggedTask, TaskLogOptions } from "./backend.ts";
@@ -28,7 +28,7 @@ import { eventFeed, type FedEvent, fedEventSchema } from "./event-feed.ts";
 import { joinedTexts } from "./joined-texts.ts";
 import { ImageResolver } from "../images/resolver.ts";
 import { imageSchema } from "../../state/schemas/service.ts";
-import { NodeInspector, questionSchema } from "../inspection/inspector.ts";
+import { NodeInspector, questionSchema } from "../overlay/inspection/inspector.ts";
 
 /**
  * How often an event stream checks whether its node has left the cluster, or has started or stopped

@@ -5,7 +5,7 @@ import { ANSWER_MS, askEngines, type EnginePresence } from "../../runtime/docker
 import type { Finding } from "../api/doctor-schemas.ts";
 import { hasProgram } from "../overlay/command.ts";
 import { engineObstacle } from "../overlay/requirements.ts";
-import type { NodeSettings } from "../settings.ts";
+import type { NodeSettings } from "../settings/settings.ts";
 import { installCommand, serviceCommand } from "./distribution.ts";
 import { note, problem, shellWord, type Subject } from "./finding.ts";
 import { wantsOverlay } from "./overlay.ts";

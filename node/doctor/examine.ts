@@ -7,7 +7,7 @@ import { loadRows } from "../overlay/saved-rows.ts";
 import { wasRemoved } from "../recovery/removed.ts";
 import { isRoot } from "../service/systemd.ts";
 import { ROOT_DATA_DIR } from "../service/unit.ts";
-import { type NodeSettings, SETTINGS_FILE } from "../settings.ts";
+import { type NodeSettings, SETTINGS_FILE } from "../settings/settings.ts";
 import { runningPid } from "../stop.ts";
 import { doctorView, note, problem, type Subject } from "./finding.ts";
 import { nodeCommand } from "./host.ts";

@@ -1,7 +1,7 @@
 import type { Finding } from "../api/doctor-schemas.ts";
 import type { CheckName, DoctorView, FindingView } from "../core/views/doctor-types.ts";
 import type { OverlayStatus } from "../overlay/overlay.ts";
-import type { NodeSettings } from "../settings.ts";
+import type { NodeSettings } from "../settings/settings.ts";
 
 /** The machine that is checked, and what is known about its node. */
 export interface Subject {

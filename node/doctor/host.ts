@@ -9,7 +9,7 @@ import { diskPressure } from "../machine/disk-pressure.ts";
 import { run } from "../overlay/command.ts";
 import { hasSystemd, isRoot, isUnderAnyUnit, unitOf } from "../service/systemd.ts";
 import { ROOT_DATA_DIR } from "../service/unit.ts";
-import type { NodeSettings } from "../settings.ts";
+import type { NodeSettings } from "../settings/settings.ts";
 import { note, problem, shellWord, type Subject } from "./finding.ts";
 
 /* Checks the disks, the date, and what starts at boot. */
@@ -54,7 +54,7 @@ export async function checkEngineDisk(
 ): Promise<Finding[]> {
   if (engine?.kind !== "there") return [];
   const { connect } = await import("../../runtime/docker/client.ts");
-  const { DockerStorage } = await import("../../runtime/docker/storage.ts");
+  const { DockerStorage } = await import("../../runtime/docker/images/storage.ts");
   const storage = new DockerStorage(connect(engine.address), { folder: settings.dataDir });
   const folders = await storage.folders();
   const findings = await Promise.all(folders.map((each) => checkRoom("engine", each, settings)));

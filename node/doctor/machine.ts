@@ -4,7 +4,7 @@ import { faultOf, messageOf } from "../../lib/errors.ts";
 import { within } from "../api/call.ts";
 import type { Finding } from "../api/doctor-schemas.ts";
 import type { CheckName } from "../core/views/doctor-types.ts";
-import { findListeners } from "../inspection/listeners.ts";
+import { findListeners } from "../overlay/inspection/listeners.ts";
 import { ownAddresses } from "../machine/machine.ts";
 import { refuseTakenPorts } from "../machine/ports.ts";
 import { probeAddress } from "../network/address-probe.ts";

@@ -12,7 +12,7 @@ import { newRange } from "../overlay/new-range.ts";
 import { chooseRange, impliedRoutes, machineRoutes, type Route } from "../overlay/range.ts";
 import { PACKAGES, routeInRange, tunnelPort } from "../overlay/requirements.ts";
 import { isRoot } from "../service/systemd.ts";
-import type { NodeSettings } from "../settings.ts";
+import type { NodeSettings } from "../settings/settings.ts";
 import { installCommand } from "./distribution.ts";
 import { note, problem, shellWord, type Subject } from "./finding.ts";
 

@@ -1,6 +1,6 @@
 import { faultOf } from "../../lib/errors.ts";
 import type { NodeView } from "../core/views/types.ts";
-import type { AskForCheckup } from "../inspection/inspector.ts";
+import type { AskForCheckup } from "../overlay/inspection/inspector.ts";
 import { type Checkup, checkupSchema } from "./checkup.ts";
 
 /* Asks all nodes of a cluster for their checkups, within a limited time. */

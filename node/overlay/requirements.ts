@@ -5,7 +5,7 @@ import { isLoopbackHost } from "../../lib/loopback.ts";
 import { plain } from "../../lib/plain.ts";
 import type { EnginePresence } from "../../runtime/docker/presence.ts";
 import type { OverlayFacts, PeerRow } from "../../state/overlay/rows.ts";
-import type { NodeSettings } from "../settings.ts";
+import type { NodeSettings } from "../settings/settings.ts";
 import { hasProgram } from "./command.ts";
 import { tagOf } from "./site.ts";
 

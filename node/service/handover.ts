@@ -4,7 +4,7 @@ import { connect, createServer, type Socket } from "node:net";
 import { createInterface } from "node:readline";
 import { type Fault, fault, OrchError } from "../../lib/errors.ts";
 import { answers, bindSocket } from "../api/socket.ts";
-import type { Entrance } from "../entrance.ts";
+import type { Entrance } from "../entry/entrance.ts";
 
 /*
  * The unit always runs `orch node start`. While `orch node join --service` waits, it listens on a

@@ -6,11 +6,11 @@ import { plain } from "../../lib/plain.ts";
 import { engineAddresses } from "../../runtime/docker/address.ts";
 import { launcherFile } from "../../runtime/installation.ts";
 import { answers } from "../api/socket.ts";
-import type { Entrance } from "../entrance.ts";
+import type { Entrance } from "../entry/entrance.ts";
 import { notReady, untilReady } from "../machine/readiness.ts";
 import { parseToken } from "../network/libp2p/token.ts";
 import { wasRemoved } from "../recovery/removed.ts";
-import { type NodeSettings, readSettings } from "../settings.ts";
+import { type NodeSettings, readSettings } from "../settings/settings.ts";
 import { runningPid, stopNode } from "../stop.ts";
 import { lockDataDir } from "../storage/data-dir.ts";
 import { offerOrder, type Order, refuseSecondOffer } from "./handover.ts";
@@ -126,7 +126,7 @@ async function entranceNow(asked: Entrance, dataDir: string): Promise<Entrance> 
   const identity = lastIdentity(dataDir);
   if (identity === null) return asked;
   if (asked.kind === "join-again") {
-    const { refuseOtherCluster, runsWithoutManager } = await import("../join-again.ts");
+    const { refuseOtherCluster, runsWithoutManager } = await import("../entry/join-again.ts");
     refuseOtherCluster(dataDir, identity, asked.token);
     if (runningPid(dataDir) === null || (await runsWithoutManager(dataDir))) return asked;
   }

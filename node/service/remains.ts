@@ -18,7 +18,7 @@ import type { Identity } from "../core/ports/disk.ts";
 import { hasProgram, run } from "../overlay/command.ts";
 import { dismantle, removeLeftovers } from "../overlay/leftovers.ts";
 import { kernelNames, tagOf } from "../overlay/site.ts";
-import { FOLDER as RELAY_FOLDER } from "../socket-relay/paths.ts";
+import { FOLDER as RELAY_FOLDER } from "../docker-api/relay/paths.ts";
 
 /*
  * What a node leaves on its machine. All of it is found by the path of the data folder, so that

@@ -7,7 +7,7 @@ import { type EngineAddress, engineAddresses } from "../../runtime/docker/addres
 import { askEngines } from "../../runtime/docker/presence.ts";
 import { askNode } from "../machine/readiness.ts";
 import { wasRemoved } from "../recovery/removed.ts";
-import type { NodeSettings } from "../settings.ts";
+import type { NodeSettings } from "../settings/settings.ts";
 import { stopProcess } from "../stop.ts";
 import { KEY_FILE, LOCK_FILE, LOG_ID_FILE, lockDataDir } from "../storage/data-dir.ts";
 import { lastIdentity } from "../storage/disk.ts";

@@ -8,7 +8,7 @@ import { type NodeId, nodeId, taskId } from "../../state/ids.ts";
 import type { Network } from "../core/ports/network.ts";
 import type { TaskView } from "../core/views/types.ts";
 import { channelRequestSchema } from "../api/channel-request.ts";
-import type { PeerPaths } from "./peer-paths.ts";
+import type { PeerPaths } from "../peers/paths.ts";
 
 /** The request of a node that opens a channel on another one. */
 const peerRequestSchema = z.object({

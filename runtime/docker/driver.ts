@@ -47,8 +47,8 @@ import {
   statusFrom,
   volumesFrom,
 } from "./spec.ts";
-import { Images } from "./images.ts";
-import { DockerStorage } from "./storage.ts";
+import { Images } from "./images/images.ts";
+import { DockerStorage } from "./images/storage.ts";
 import { measure } from "./usage.ts";
 import { requireSoleWriter, withImageVolumes } from "./volumes.ts";
 import { bareStatus } from "./last-statuses.ts";

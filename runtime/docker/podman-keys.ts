@@ -5,7 +5,7 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import { CDI_DEVICE } from "../../state/schemas/options.ts";
 import type { ContainerSpec } from "../engine.ts";
 import { CALL_MS, isPodman, withTimeout } from "./client.ts";
-import type { Images } from "./images.ts";
+import type { Images } from "./images/images.ts";
 import { isOlder } from "./needs.ts";
 
 /**

@@ -1,8 +1,8 @@
 import { assert } from "../../lib/assert.ts";
 import type { Backend } from "../../node/api/backend.ts";
 import type { Route } from "../../node/api/call.ts";
-import { ROUTES } from "../../node/api/routes.ts";
-import { submissionOf } from "../../node/api/submission.ts";
+import { ROUTES } from "../../node/api/routes/all.ts";
+import { submissionOf } from "../../node/api/submit/submission.ts";
 import { seal } from "../../node/secrets/sealing.ts";
 import type { UserCommand } from "../../node/core/request.ts";
 import { TICK_MS } from "../../node/core/timing.ts";

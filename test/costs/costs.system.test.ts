@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { ENDPOINTS } from "../../node/api/docker/endpoints.ts";
-import { ROUTES } from "../../node/api/routes.ts";
+import { ENDPOINTS } from "../../node/docker-api/endpoints.ts";
+import { ROUTES } from "../../node/api/routes/all.ts";
 import { RecentEvents } from "../../node/core/recent-events.ts";
 import { Bench } from "./bench.ts";
 import { EVERYTHING, STATELESS, storyOf } from "./samples.ts";

@@ -1,5 +1,5 @@
 import { present } from "../../lib/assert.ts";
-import { configEntries, nodeEntries, serviceEntries } from "../../node/api/docker/catalog.ts";
+import { configEntries, nodeEntries, serviceEntries } from "../../node/docker-api/catalog.ts";
 import { seal } from "../../node/secrets/sealing.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { ConfigKind } from "../../state/services/config.ts";

@@ -40,7 +40,7 @@ async function build(name: string): Promise<string> {
 /** The folders of the builds whose agent, relay and watchdog run on the second machine. */
 async function daemons(): Promise<readonly string[]> {
   const list = await two.sh("ps -eww -o args");
-  const files = ["node/overlay/agent", "node/socket-relay", "runtime/lease-watchdog"];
+  const files = ["node/overlay/agent", "node/docker-api/relay", "runtime/lease-watchdog"];
   return files.map((file) => list.match(new RegExp(`\\S+(?=/${file}/main)`, "g"))?.join() ?? "");
 }
 

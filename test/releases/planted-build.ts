@@ -47,7 +47,7 @@ const ADDITIONS: readonly Addition[] = [
       return { kind: "done", changed: true, version: null };`,
   ],
   [
-    "node/api/operation-routes.ts",
+    "node/api/routes/operations.ts",
     "const clusterRoutes: readonly Route[] = [",
     `writeRoute({
       id: "cheer", method: "POST", path: "/v1/cluster/cheer", summary: "Cheers", params: NO_PARAMS,

@@ -28,7 +28,7 @@ const SHARED: Readonly<Record<string, readonly string[]>> = {
   "state/schemas/task.ts": ["taskSchema", "serviceSlotsSchema", "portCursorSchema"],
   "state/schemas/volume.ts": ["volumeRecordSchema"],
   "node/network/schemas.ts": ["messageSchema", "digestSchema"],
-  "node/inspection/inspector.ts": ["questionSchema"],
+  "node/overlay/inspection/inspector.ts": ["questionSchema"],
   "node/secrets/vault.ts": ["VaultRequest"],
   "node/storage/snapshot-transfer.ts": ["SnapshotRequest"],
 };

@@ -60,8 +60,8 @@ const { ERRORS } = await import(join(build, "lib/errors.ts"));
 for (const [code, { status, exit }] of Object.entries<{ status: number; exit: number }>(ERRORS))
   surface.add(`error ${code}`, `status ${status}`, `exit ${exit}`);
 
-const { ROUTES } = await import(join(build, "node/api/routes.ts"));
-const { openapiDocument } = await import(join(build, "node/api/openapi.ts"));
+const { ROUTES } = await import(join(build, "node/api/routes/all.ts"));
+const { openapiDocument } = await import(join(build, "node/api/http/openapi.ts"));
 addOpenApi(surface, openapiDocument(ROUTES, ""));
 
 process.stdout.write(surface.text());

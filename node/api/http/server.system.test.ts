@@ -1,0 +1,500 @@
+import { stat } from "node:fs/promises";
+import { connect } from "node:net";
+import { join } from "node:path";
+import * as fc from "fast-check";
+import { Client, Pool } from "undici";
+import { z } from "zod";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { withOldFields } from "../../../lib/old-names.ts";
+import { type ErrorCode, ERRORS, type Fault, OrchError } from "../../../lib/errors.ts";
+import type { ResultShape } from "../call.ts";
+import { jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { ADMIN_TOKEN, ApiServer } from "../../../test/fixtures/api-server.ts";
+import { ROUTES } from "../routes/all.ts";
+import { faultSchema, jobPutSchema, localSchema, SHAPES, taskSchema } from "../schemas.ts";
+import { type Api, startApi } from "./server.ts";
+import { SEALED } from "../../../test/fixtures/secrets.ts";
+
+const CODES: readonly ErrorCode[] = [
+  "invalid",
+  "not-found",
+  "conflict",
+  "version-mismatch",
+  "cannot-place",
+  "forbidden",
+  "no-manager",
+  "unknown",
+  "overloaded",
+  "unreachable",
+  "bug",
+];
+const OCTETS = { "content-type": "application/octet-stream" };
+const COMPOSE = `name: shop
+services: { web: { image: nginx, deploy: { replicas: 2 } } }
+`;
+
+const WITH_DATA = `volumes: { files: }
+services:
+  db:
+    { image: nginx, volumes: ["files:/data"], deploy: { placement: { constraints: [node.name == d] } } }
+`;
+
+let server: ApiServer;
+let remote: Pool;
+
+beforeEach(async () => {
+  server = await ApiServer.start({ host: "127.0.0.1", port: 0 }, 2);
+  remote = new Pool(server.api.addresses.url ?? "");
+});
+
+afterEach(async () => {
+  await remote.destroy();
+  await server.stop();
+});
+
+interface Reply {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+  readonly text: string;
+  readonly body: unknown;
+}
+
+async function call(
+  method: "GET" | "PUT" | "POST" | "DELETE" | "HEAD",
+  path: string,
+  body?: unknown,
+  headers: Readonly<Record<string, string>> = {},
+  pool: Pool = server.pool,
+): Promise<Reply> {
+  const type = body === undefined ? {} : { "content-type": "application/json" };
+  const response = await pool.request({
+    method,
+    path,
+    headers: { ...type, ...headers },
+    body: body === undefined ? null : typeof body === "string" ? body : JSON.stringify(body),
+  });
+  const text = await response.body.text();
+  return { status: response.statusCode, headers: response.headers, text, body: jsonOf(text) };
+}
+
+function jsonOf(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function expectFault(reply: Reply, code: ErrorCode): Fault {
+  const parsed = faultSchema.parse(reply.body);
+  expect([parsed.code, reply.status]).toEqual([code, ERRORS[code].status]);
+  expect(reply.headers["content-type"]).toBe("application/json; charset=utf-8");
+  return parsed;
+}
+
+async function submit(): Promise<string> {
+  expect((await call("PUT", "/v1/jobs/-", { compose: COMPOSE })).status).toBe(200);
+  return taskSchema.parse((await call("GET", "/v1/tasks/shop.web.1")).body).id;
+}
+
+test("every answer matches its schema in the document", async () => {
+  for (const name of ["b", "c", "d"]) server.world.join(name, server.machine);
+  const id = await submit();
+  type Example = Readonly<{ path: string; body?: unknown; headers?: Record<string, string> }>;
+  const paths: Record<string, Example> = {
+    getNetwork: { path: "/v1/networks/shop_default" },
+    labelNode: { path: "/v1/nodes/a/labels", body: { labels: { disk: "ssd", old: null } } },
+    renameNode: { path: "/v1/nodes/a/rename", body: { name: "a" } },
+    adoptVolume: { path: "/v1/nodes/a/volumes", body: { volume: "old", slot: 1, job: "shop" } },
+    rebalance: { path: "/v1/rebalance", body: { tasks: [id] } },
+    putJoinToken: { path: "/v1/nodes/token", body: { secret: "A".repeat(43) } },
+    putJob: { path: "/v1/jobs/again", body: { compose: COMPOSE } },
+    planJob: { path: "/v1/jobs/planned/plan", body: { compose: COMPOSE } },
+    scaleJob: { path: "/v1/jobs/shop/scale", body: { replicas: { web: 3 } } },
+    restartTask: { path: "/v1/tasks/shop.web.2/restart" },
+    stopJob: { path: "/v1/jobs/shop/stop", body: { service: "web" } },
+    removeJob: { path: "/v1/jobs/again?force=true" },
+    getSecret: { path: "/v1/secrets/db" },
+    putSecret: { path: "/v1/secrets/db", body: "x", headers: OCTETS },
+    deleteSecret: { path: "/v1/secrets/db" },
+    restoreSecret: { path: "/v1/secrets/back/restore", body: SEALED },
+    putRegistry: { path: "/v1/registries/r.io", body: { kind: "helper", helper: "pass" } },
+    deleteRegistry: { path: "/v1/registries/r.io" },
+    getConfig: { path: "/v1/configs/app" },
+    getVolume: { path: "/v1/volumes/data_files" },
+    forgetVolume: { path: "/v1/volumes/data_files/forget" },
+    putConfig: { path: "/v1/configs/app", body: "x", headers: OCTETS },
+    deleteConfig: { path: "/v1/configs/app" },
+    restoreJob: {
+      path: "/v1/jobs/back/restore",
+      body: { spec: jobSpec("back", serviceSpec("web")), stopped: [], version: 3 },
+    },
+    restoreNetwork: { path: "/v1/networks/back/restore", body: { isInternal: true } },
+    restoreConfig: { path: "/v1/configs/back/restore", body: { data: "YQ", version: 3 } },
+    transferManager: { path: "/v1/cluster/transfer", body: { node: "a" } },
+    leaveCluster: { path: "/v1/nodes/b/leave" },
+    removeNode: { path: "/v1/nodes/c?force=true" },
+  };
+  for (const path of ["/v1/configs/app", "/v1/secrets/db"]) await call("PUT", path, "a", OCTETS);
+  await call("PUT", "/v1/jobs/data", { compose: WITH_DATA });
+  // A volume can be forgotten only if no task uses it.
+  await call("DELETE", "/v1/nodes/d?force=true");
+  for (const route of ROUTES.filter(({ answer }) => !/events|channel/u.test(answer.kind))) {
+    const named = route.path.replace(/(nodes|why-not).{\w+}/, "$1/a").replace("{name}", "shop");
+    const { path, body, headers } = paths[route.id] ?? { path: named.replace("{id}", id) };
+    const reply = await call(route.method, path, body, headers);
+    expect([route.id, reply.status]).toEqual([route.id, 200]);
+    expect(reply.headers["cache-control"]).toBe("no-store");
+    expect(declared(route.answer, reply)).toEqual(said(route.answer, reply));
+  }
+});
+
+/** Returns the answer without the fields that its schema does not declare. */
+function declared(answer: ResultShape, reply: Reply): unknown {
+  if (answer.kind !== "one" && answer.kind !== "list" && answer.kind !== "lines")
+    return said(answer, reply);
+  const shape = SHAPES[answer.shape] ?? z.never();
+  const schema = answer.kind === "one" ? shape : z.array(shape);
+  return withOldFields(answer.shape, schema.parse(said(answer, reply)));
+}
+
+function said(answer: ResultShape, reply: Reply): unknown {
+  return answer.kind === "lines" ? reply.text.trimEnd().split("\n").map(jsonOf) : reply.body;
+}
+
+test("an answer names its log index and the manager", async () => {
+  const reply = await call("GET", "/v1/jobs");
+  const { id, appliedIndex } = server.backend.local();
+  expect(reply.headers["orch-index"]).toBe(String(appliedIndex));
+  expect(reply.headers["orch-manager"]).toBe(id);
+});
+
+test("the job's name comes from the URL, the file or the default, and a repetition changes nothing", async () => {
+  const own = await call("PUT", "/v1/jobs/-", { compose: COMPOSE });
+  expect(own.body).toEqual({ version: 1, changed: true, name: "shop", warnings: [] });
+  const again = await call("PUT", "/v1/jobs/-", { compose: COMPOSE });
+  expect(again.body).toEqual({ version: 1, changed: false, name: "shop", warnings: [] });
+  const other = await call("PUT", "/v1/jobs/other", { compose: COMPOSE.replace("2", "0") });
+  expect(other.body).toMatchObject({ name: "other", warnings: [{ line: 2 }] });
+  const nameless = { compose: "services: { a: { image: b } }", defaultName: "my folder" };
+  expect((await call("PUT", "/v1/jobs/-", nameless)).body).toMatchObject({ name: "myfolder" });
+});
+
+test("the refusal of a wrong file lists the position of every problem", async () => {
+  const compose = "services:\n  web:\n    image: a\n    buld: .\n    replica: 2\n";
+  const reply = await call("PUT", "/v1/jobs/shop", { compose, file: "my.yaml" });
+  const { message, details } = expectFault(reply, "invalid");
+  expect(message).toContain("my.yaml:4:5");
+  expect(details["problems"]).toMatchObject([
+    { line: 4, column: 5 },
+    { line: 5, column: 5 },
+  ]);
+});
+
+test("If-Match makes the submission of a job conditional", async () => {
+  const body = { compose: COMPOSE };
+  const created = await call("PUT", "/v1/jobs/shop", body, { "if-match": "0" });
+  expect(created.status).toBe(200);
+  expectFault(await call("PUT", "/v1/jobs/shop", body, { "if-match": "0" }), "version-mismatch");
+  const changed = { compose: COMPOSE.replace("2", "3") };
+  const replaced = await call("PUT", "/v1/jobs/shop", changed, { "if-match": '"1"' });
+  expect(replaced.body).toMatchObject({ version: 2, changed: true });
+  expectFault(await call("PUT", "/v1/jobs/shop", body, { "if-match": "any" }), "invalid");
+});
+
+test("a write is done once per idempotency key; without a key each request gets its own", async () => {
+  const key = { "idempotency-key": "k 1" };
+  const first = await call("PUT", "/v1/jobs/-", { compose: COMPOSE }, key);
+  const second = await call("PUT", "/v1/jobs/-", { compose: COMPOSE }, key);
+  expect(second.body).toEqual(first.body);
+  expect(first.body).toMatchObject({ version: 1, changed: true });
+  const other = await call("PUT", "/v1/jobs/-", { compose: COMPOSE.replace("2", "3") }, key);
+  expectFault(other, "conflict");
+  expect(first.headers["idempotency-key"]).toBe("k 1");
+  await call("POST", "/v1/jobs/shop/stop");
+  await call("POST", "/v1/jobs/shop/stop");
+  const keys = server.backend.asked.flatMap((request) =>
+    request.kind === "write" ? [request.key] : [],
+  );
+  expect(new Set(keys).size).toBe(3);
+  for (const bad of ["", "x".repeat(129), "k\u00e9"]) {
+    const reply = await call("POST", "/v1/jobs/shop/stop", undefined, { "idempotency-key": bad });
+    expectFault(reply, "invalid");
+  }
+});
+
+test("query parameters reach the backend", async () => {
+  await call("GET", "/v1/tasks?job=a&service=b&node=c&all=true&consistency=stale");
+  expect(server.backend.asked.at(-1)).toEqual({
+    kind: "read",
+    stale: true,
+    query: { kind: "tasks", job: "a", service: "b", node: "c", all: true },
+  });
+  await call("GET", "/v1/jobs/a%2Fb");
+  expect(server.backend.asked.at(-1)).toMatchObject({
+    stale: false,
+    query: { kind: "job", job: "a/b" },
+  });
+});
+
+test.each([
+  "/v1/tasks?jbo=shop",
+  "/v1/tasks?job=",
+  "/v1/tasks?job=a&job=b",
+  "/v1/tasks?all=maybe",
+  "/v1/jobs?consistency=weak",
+  "/v1/jobs?timeout=11m",
+  "/v1/jobs?timeout=x",
+  "/v1/events?since=soon",
+  "/v1/tasks/1-0/logs?tail=-1",
+  "/v1/tasks/1-0/logs?since=soon",
+  "/v1/jobs/%zz",
+  `/v1/jobs/${"x".repeat(600)}`,
+  "/v1/nodes/%",
+])("GET %s is refused as invalid", async (path) => {
+  expect(expectFault(await call("GET", path), "invalid").message).not.toBe("");
+});
+
+test.each([
+  ["PUT", "/v1/jobs/-", "{", {}],
+  ["PUT", "/v1/jobs/-", "", {}],
+  ["PUT", "/v1/jobs/-", undefined, {}],
+  ["PUT", "/v1/jobs/-", "null", {}],
+  ["PUT", "/v1/jobs/-", '{"compose":"a: b","__proto__":{"x":1}}', {}],
+  ["PUT", "/v1/jobs/Shop", { compose: COMPOSE }, {}],
+  ["PUT", "/v1/jobs/-", "compose=x", { "content-type": "application/x-www-form-urlencoded" }],
+  ["PUT", "/v1/jobs/-", COMPOSE, { "content-type": "text/plain" }],
+  ["POST", "/v1/jobs/a/stop", { servce: "b" }, {}],
+  ["POST", "/v1/tasks/a/stop", { now: true }, {}],
+] as const)("%s %s with %j is refused as invalid", async (method, path, body, headers) => {
+  expect(expectFault(await call(method, path, body, headers), "invalid").message).not.toBe("");
+});
+
+test.each([
+  ["GET", "/", ""],
+  ["GET", "/v2/jobs", ""],
+  ["POST", "/v1/jobs/shop", "GET, PUT and DELETE"],
+  ["POST", "/v1/nodes", "GET"],
+  ["HEAD", "/v1/events", ""],
+] as const)("%s %s is not there", async (method, path, known) => {
+  const reply = await call(method, path);
+  expect(reply.status).toBe(404);
+  if (method === "HEAD") return;
+  expectFault(reply, "not-found");
+  expect(reply.text).toContain(known);
+});
+
+test("a body above the limit is refused and counted", async () => {
+  const reply = await call("PUT", "/v1/jobs/-", { compose: "x".repeat(4 * 1024 * 1024) });
+  expectFault(reply, "too-large");
+  expect(server.api.counters).toMatchObject({
+    requests: 1,
+    refused: 1,
+    tooLarge: 1,
+    unauthorized: 0,
+  });
+  expect((await call("GET", "/healthz")).status).toBe(200);
+});
+
+test("every refusal has its status, and a temporary one has Retry-After", async () => {
+  for (const code of CODES) {
+    server.backend.failWith = code;
+    const reply = await call("GET", "/v1/jobs");
+    expectFault(reply, code);
+    const wait = ["no-manager", "overloaded", "unreachable"].includes(code) ? "1" : undefined;
+    expect(reply.headers["retry-after"]).toBe(wait);
+  }
+});
+
+test("if the backend does not answer, a read fails with no-manager and a write with unknown", async () => {
+  server.backend.failWith = "silence";
+  const read = call("GET", "/v1/jobs?timeout=50ms");
+  const write = call("POST", "/v1/jobs/a/stop", undefined, { "orch-timeout": "50" });
+  expect(expectFault(await read, "no-manager").message).toContain("50 ms");
+  expect(expectFault(await write, "unknown").hint).toContain("Idempotency-Key");
+});
+
+test("the fault for a bug has no stack trace", async () => {
+  server.backend.failWith = "throw";
+  const { details } = expectFault(await call("GET", "/v1/jobs"), "bug");
+  expect(details).toEqual({});
+});
+
+test("TCP needs the token, and the socket does not", async () => {
+  const { url } = server.api.addresses;
+  expect(url).toMatch(/^http:\/\/127\.0\.0\.1:\d+$/);
+  for (const headers of [{}, { authorization: "Bearer wrong" }]) {
+    for (const path of [
+      "/v1/jobs",
+      "/readyz",
+      "/metrics",
+      "/debug/raft",
+      "/v1/openapi.json",
+      "/x",
+    ]) {
+      const reply = await call("GET", path, undefined, headers, remote);
+      expect(expectFault(reply, "unauthorized").hint).toContain(join(server.folder, "admin.token"));
+      expect(reply.headers["www-authenticate"]).toBe("Bearer");
+    }
+  }
+  expect(server.api.counters).toMatchObject({ unauthorized: 12, refused: 12 });
+  expect(server.backend.asked).toEqual([]);
+  const authorization = `Bearer ${ADMIN_TOKEN}`;
+  expect((await call("GET", "/v1/jobs", undefined, { authorization }, remote)).status).toBe(200);
+  expect((await call("GET", "/v1/jobs")).status).toBe(200);
+});
+
+test("/healthz needs no token, and shows only the node's identity", async () => {
+  const reply = await call("GET", "/healthz", undefined, {}, remote);
+  const { id, clusterId: cluster, addresses } = server.backend.local();
+  expect(reply.body).toEqual({ status: "ok", id, cluster, addresses });
+});
+
+test("a web page of another site is refused even with the token", async () => {
+  const authorization = `Bearer ${ADMIN_TOKEN}`;
+  for (const foreign of [
+    { host: "evil.example:7401" },
+    { origin: "http://evil.example" },
+    { origin: "null" },
+  ]) {
+    for (const path of ["/v1/jobs", "/healthz"]) {
+      const headers = { authorization, ...foreign };
+      expectFault(await call("GET", path, undefined, headers, remote), "forbidden");
+    }
+  }
+  expect(server.backend.asked).toEqual([]);
+  const own = { authorization, origin: "http://localhost:3000", host: "localhost:7401" };
+  expect((await call("GET", "/v1/jobs", undefined, own, remote)).status).toBe(200);
+});
+
+test("/readyz shows whether the node is ready", async () => {
+  expect((await call("GET", "/readyz")).status).toBe(200);
+  server.backend.isReady = false;
+  const reply = await call("GET", "/readyz");
+  expect(reply.status).toBe(503);
+  expect(localSchema.parse(reply.body)).toMatchObject({ ready: false });
+});
+
+test("the metrics include the counters of the API", async () => {
+  await call("GET", "/nowhere");
+  const { text, headers } = await call("GET", "/metrics");
+  expect(headers["content-type"]).toContain("text/plain; version=0.0.4");
+  expect(text).toContain("\norch_api_requests_total 2\n");
+  expect(text).toContain("\norch_api_refused_total 1\n");
+});
+
+test("data that is not HTTP gets an error and is counted", async () => {
+  const text = await rawExchange("hello\r\n\r\n");
+  expect(text).toMatch(/^HTTP\/1\.1 400 /);
+  expect(faultSchema.parse(jsonOf(text.split("\r\n\r\n")[1] ?? "")).code).toBe("invalid");
+  const large = await rawExchange(`GET / HTTP/1.1\r\nHost: a\r\nx: ${"y".repeat(40_000)}\r\n\r\n`);
+  expect(large).toMatch(/^HTTP\/1\.1 413 /);
+  expect(server.api.counters).toMatchObject({ requests: 2, refused: 2, tooLarge: 1 });
+});
+
+test("a client that does not complete its headers is disconnected", async () => {
+  const text = await rawExchange("GET /healthz HTTP/1.1\r\nHost: a\r\n");
+  expect(text).toMatch(/^HTTP\/1\.1 400 /);
+});
+
+/** Sends bytes over the socket, and returns what the node sends until it closes the connection. */
+async function rawExchange(bytes: string): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const socket = connect(server.api.addresses.socketPath);
+    let text = "";
+    socket.setEncoding("utf8");
+    socket.on("data", (part: string) => {
+      text += part;
+    });
+    socket.on("error", reject);
+    socket.on("close", () => resolve(text));
+    socket.write(bytes);
+  });
+}
+
+test("every body is answered with 200 or a fault", async () => {
+  const paths = ["/v1/jobs/-", "/v1/jobs/shop"];
+  const body = fc.oneof(
+    fc.string(),
+    fc.json(),
+    fc.record({ compose: fc.string() }).map((value) => JSON.stringify(value)),
+    fc
+      .tuple(fc.nat(COMPOSE.length), fc.string(), fc.nat(9))
+      .map(([at, text, cut]) => COMPOSE.slice(0, at) + text + COMPOSE.slice(at + cut))
+      .map((compose) => JSON.stringify({ compose, defaultName: "a" })),
+  );
+  await fc.assert(
+    fc.asyncProperty(body, fc.constantFrom(...paths), async (text, path) => {
+      const reply = await call("PUT", path, text);
+      const shape = reply.status === 200 ? jobPutSchema : faultSchema;
+      expect(shape.safeParse(reply.body).success).toBe(true);
+      expect([200, 400, 413]).toContain(reply.status);
+    }),
+    { numRuns: 200 },
+  );
+});
+
+test("only the owner can use the socket, and close removes it", async () => {
+  const { socketPath } = server.api.addresses;
+  expect((await stat(socketPath)).mode & 0o777).toBe(0o600);
+  await server.api.close();
+  await expect(stat(socketPath)).rejects.toThrow("ENOENT");
+});
+
+test("if the port is in use, the error names the flag, and no socket is left behind", async () => {
+  const port = Number(new URL(server.api.addresses.url ?? "").port);
+  const socketPath = join(server.folder, "second.sock");
+  const second = startApi({
+    backend: server.backend,
+    socketPath,
+    tcp: { host: "127.0.0.1", port },
+    adminToken: ADMIN_TOKEN,
+    orchVersion: "0.1.0",
+  });
+  const reason = await faultOfStart(second);
+  expect(reason).toMatchObject({ code: "port-in-use" });
+  expect(`${reason.message} ${reason.hint}`).toMatch(new RegExp(`127.0.0.1:${port}.*--api`));
+  await expect(stat(socketPath)).rejects.toThrow("ENOENT");
+});
+
+test.each(["0.0.0.0", "::", "192.0.2.1", "node.example"])(
+  "listening on %s is refused",
+  async (host) => {
+    const second = startApi({
+      backend: server.backend,
+      socketPath: join(server.folder, "second.sock"),
+      tcp: { host, port: 0 },
+      adminToken: ADMIN_TOKEN,
+      orchVersion: "0.1.0",
+    });
+    const reason = await faultOfStart(second);
+    expect(reason.code).toBe("invalid");
+    expect(reason.message).toContain("because this version has no TLS");
+  },
+);
+
+async function faultOfStart(starting: Promise<Api>): Promise<OrchError["fault"]> {
+  try {
+    await (await starting).close();
+  } catch (error) {
+    if (error instanceof OrchError) return error.fault;
+    throw error;
+  }
+  throw new Error("it started");
+}
+
+test("close ends waiting requests, and does not wait for idle connections", async () => {
+  server.backend.failWith = "silence";
+  const client = new Client("http://localhost", {
+    connect: { socketPath: server.api.addresses.socketPath },
+  });
+  const waiting = client.request({ method: "GET", path: "/v1/jobs?timeout=10m" });
+  const ended = waiting.then(
+    () => "answered",
+    () => "cut",
+  );
+  await expect.poll(() => server.backend.asked.length).toBe(1);
+  await server.api.close();
+  expect(await ended).toBe("cut");
+  await client.destroy();
+});

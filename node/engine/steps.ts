@@ -1,0 +1,98 @@
+import { faultOf } from "../../lib/errors.ts";
+import type { Attachment, ContainerSpec, EngineStep, StepOutcome } from "../../runtime/engine.ts";
+import type { Engines } from "../../runtime/engines.ts";
+import type { FileStore } from "../../runtime/file-store.ts";
+import type { TaskId } from "../../state/ids.ts";
+import type { WatchdogClient } from "../../runtime/lease-watchdog/client.ts";
+import type { Overlay } from "../overlay/overlay.ts";
+import type { SocketRelay } from "../docker-api/relay/relay.ts";
+
+export interface EngineStepsParts {
+  readonly engines: Engines;
+  readonly files: Pick<FileStore, "provide" | "sweep">;
+  readonly watchdog: WatchdogClient;
+  readonly overlay: Pick<Overlay, "concerns" | "prepare" | "started">;
+  readonly relay: Pick<SocketRelay, "prepare" | "mounted">;
+  /** The containers of all tasks that are assigned to the node now. */
+  readonly containers: () => readonly ContainerSpec[];
+}
+
+/**
+ * Passes the worker's steps to the engines. Before a container is created or started, its configs
+ * and secrets must be on the machine, and the overlay must know it. Before a leased task starts,
+ * the lease watchdog must know it.
+ */
+export class EngineSteps {
+  readonly #parts: EngineStepsParts;
+  /** The tasks whose files could not be fetched at the last attempt. */
+  readonly #waiting: Set<TaskId> = new Set();
+
+  constructor(parts: EngineStepsParts) {
+    this.#parts = parts;
+  }
+
+  /** Whether a task waits for its configs and secrets. */
+  get lacksFiles(): boolean {
+    return this.#waiting.size > 0;
+  }
+
+  perform(step: EngineStep, done: (outcome: StepOutcome) => void): void {
+    const { engines, watchdog, overlay, relay } = this.#parts;
+    const container = this.#containerOf(step);
+    const isGuarded = step.kind === "start" && watchdog.guards(step.task);
+    const waits =
+      container !== undefined &&
+      (container.files.length > 0 ||
+        container.dockerApi !== undefined ||
+        overlay.concerns(container));
+    if (!isGuarded && !waits) {
+      engines.perform(step, (outcome) => {
+        done(outcome);
+        if (step.kind !== "remove") return;
+        this.#waiting.delete(step.task);
+        this.sweep();
+      });
+      return;
+    }
+    this.#prepare(container, isGuarded).then(
+      (prepared) => {
+        const whole =
+          step.kind === "create" ? { ...step, ...prepared, spec: relay.mounted(step.spec) } : step;
+        engines.perform(whole, (outcome) => {
+          if (step.kind === "start" && container !== undefined) overlay.started(container);
+          done(outcome);
+        });
+      },
+      (error: unknown) => done({ kind: "failed", fault: faultOf(error) }),
+    );
+  }
+
+  /** Deletes the files that no task of this node needs any longer. */
+  sweep(): void {
+    this.#parts.files.sweep(this.#parts.containers());
+  }
+
+  /**
+   * The container that is about to be created or started. The files of an existing container may be
+   * gone, for example after a reboot.
+   */
+  #containerOf(step: EngineStep): ContainerSpec | undefined {
+    if (step.kind === "create") return step.spec;
+    if (step.kind !== "start") return undefined;
+    return this.#parts.containers().find(({ task }) => task === step.task);
+  }
+
+  async #prepare(
+    container: ContainerSpec | undefined,
+    isGuarded: boolean,
+  ): Promise<{ sources: readonly string[]; attachment: Attachment | undefined }> {
+    const { files, watchdog, overlay, relay } = this.#parts;
+    if (container !== undefined) this.#waiting.add(container.task);
+    const sources = container === undefined ? [] : await files.provide(container);
+    const attachment = container === undefined ? undefined : await overlay.prepare(container);
+    if (container !== undefined) this.#waiting.delete(container.task);
+    if (container?.dockerApi !== undefined) await relay.prepare(container.task);
+    if (isGuarded) await watchdog.whenReady();
+    return { sources, attachment };
+  }
+}

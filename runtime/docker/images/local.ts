@@ -1,0 +1,162 @@
+import { createHash } from "node:crypto";
+import type Docker from "dockerode";
+import { z } from "zod";
+import {
+  type ImagePin,
+  isPublished,
+  type LocalImage,
+  parseImage,
+} from "../../../state/services/image.ts";
+import { imageDigestSchema } from "../../../state/schemas/image.ts";
+import { CALL_MS, statusOf, withTimeout } from "../client.ts";
+
+const inspectionSchema = z.object({
+  Id: imageDigestSchema,
+  RepoDigests: z.array(z.string()).nullish(),
+  Os: z.string(),
+  Architecture: z.string(),
+  Variant: z.string().nullish(),
+  Created: z.string().nullish(),
+  RootFS: z.object({ Layers: z.array(z.string()).nullish() }).nullish(),
+  Config: z.record(z.string(), z.unknown()).nullish(),
+});
+type Inspection = z.infer<typeof inspectionSchema>;
+
+/** The settings that every engine reports. Stored pins depend on this list, so never change it. */
+const SETTINGS: readonly string[] = [
+  "User",
+  "Env",
+  "Entrypoint",
+  "Cmd",
+  "WorkingDir",
+  "Labels",
+  "StopSignal",
+  "Healthcheck",
+];
+
+/** Other names that engines accept for an architecture, and those that Node uses. */
+const ARCHITECTURES: ReadonlyMap<string, string> = new Map([
+  ["x86_64", "amd64"],
+  ["x86-64", "amd64"],
+  ["x64", "amd64"],
+  ["aarch64", "arm64"],
+  ["armhf", "arm"],
+  ["armel", "arm"],
+  ["i386", "386"],
+  ["ia32", "386"],
+]);
+const OWN_ARCHITECTURE = process.arch === "ppc64" ? "ppc64le" : process.arch;
+
+/** Finds the images that an engine has. Throws the client's errors. See docs/decisions/0070. */
+export class LocalImages {
+  readonly #client: Docker;
+  /** The content of each image by its id, as of the last search. It never changes. */
+  #contents: ReadonlyMap<string, string | undefined> = new Map();
+
+  constructor(client: Docker) {
+    this.#client = client;
+  }
+
+  /** The image with this name or id. Null if the engine has none for the platform. */
+  async named(name: string, platform: string | null): Promise<LocalImage | null> {
+    const found = await this.#inspect(name);
+    // A pull for another platform may have moved the tag.
+    return found !== null && isFor(found, platform) ? describe(found, name) : null;
+  }
+
+  /** The pinned image, whichever name and id it has on this engine. `image` is its tag. */
+  async pinned(image: string, pin: ImagePin, platform: string | null): Promise<LocalImage | null> {
+    const tagged = await this.named(image, platform);
+    if (tagged !== null && isPinned(tagged, pin)) return tagged;
+    const byDigest = pin.digest && `${parseImage(image).repository}@${pin.digest}`;
+    const found =
+      (await this.#inspect(pin.id)) ??
+      (await this.#inspect(byDigest)) ??
+      (await this.#inspect(await this.#search(pin)));
+    return found !== null && isFor(found, platform) ? describe(found, image) : null;
+  }
+
+  /** Finds the id of an image that has lost its tag. This is slow, so it is the last resort. */
+  async #search(pin: ImagePin): Promise<string | null> {
+    if (pin.content === undefined || isPublished(pin)) return null;
+    const all = await withTimeout(CALL_MS, (abortSignal) =>
+      this.#client.listImages({ abortSignal }),
+    );
+    const contents = new Map<string, string | undefined>();
+    for (const { Id } of all) {
+      const found = this.#contents.has(Id) ? null : await this.#inspect(Id).catch(() => null);
+      const content = found === null ? this.#contents.get(Id) : contentOf(found);
+      if (content === pin.content) return Id;
+      if (content !== undefined) contents.set(Id, content);
+    }
+    this.#contents = contents;
+    return null;
+  }
+
+  async #inspect(name: string | null): Promise<Inspection | null> {
+    if (name === null) return null;
+    try {
+      const answer = await withTimeout(CALL_MS, () => this.#client.getImage(name).inspect());
+      return inspectionSchema.safeParse(answer).data ?? null;
+    } catch (error) {
+      if (statusOf(error) === 404) return null;
+      throw error;
+    }
+  }
+}
+
+function isPinned(local: LocalImage, pin: ImagePin): boolean {
+  if (local.id === pin.id || (pin.digest !== null && local.digest === pin.digest)) return true;
+  if (pin.content !== undefined) return local.content === pin.content;
+  // Before feature level 2, a pin may have only an id of the classic store. The containerd store
+  // cannot compare it, and must not reject an image that may well be the same.
+  return pin.digest === null && local.digest === local.id;
+}
+
+function describe(found: Inspection, image: string): LocalImage {
+  const { repository } = parseImage(image);
+  const named = found.RepoDigests?.map(parseImage).find((each) => each.repository === repository);
+  const content = contentOf(found);
+  const createdMs = Date.parse(found.Created ?? "");
+  return {
+    digest: imageDigestSchema.safeParse(named?.digest).data ?? null,
+    id: found.Id,
+    ...(content !== undefined && { content }),
+    ...(createdMs > 0 && { createdMs }),
+  };
+}
+
+/** A hash of the unpacked layers and the settings, which is the same in every image store. */
+function contentOf({ RootFS, Config, Os, Architecture }: Inspection): string | undefined {
+  const layers = RootFS?.Layers ?? [];
+  if (layers.length === 0) return undefined;
+  const settings = SETTINGS.map((key) => plain(Config?.[key]));
+  const sets = ["Volumes", "ExposedPorts"].map((key) =>
+    Object.keys(Config?.[key] ?? {})
+      .map((each) => each.replace(/\/tcp$/u, ""))
+      .toSorted(),
+  );
+  const text = JSON.stringify([Os, Architecture, layers, settings, sets]);
+  return `sha256:${createHash("sha256").update(text).digest("hex")}`;
+}
+
+/** Engines differ in the order of keys, and in how they write a setting that is not set. */
+function plain(value: unknown): unknown {
+  if (typeof value !== "object" || value === null) return value === "" ? null : (value ?? null);
+  if (Array.isArray(value)) return value.length === 0 ? null : value;
+  // Docker before 25 drops the StartInterval of a health check.
+  const set = Object.entries(value).filter(([key, each]) => each !== 0 && key !== "StartInterval");
+  return plain(set.toSorted(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+/** `platform` is written as for Docker: `linux`, `amd64`, `linux/x86_64` or `linux/arm/v7`. */
+function isFor({ Os, Architecture, Variant }: Inspection, platform: string | null): boolean {
+  const parts = platform?.toLowerCase().split("/") ?? [];
+  if (parts.length === 1 && parts[0] !== Os) parts.unshift(Os);
+  const [os = Os, architecture = OWN_ARCHITECTURE, variant = ""] = parts;
+  const [wanted, found] = [architecture, Architecture].map(
+    (each) => ARCHITECTURES.get(each) ?? each,
+  );
+  const variants = new Set([variant, Variant ?? ""].map((each) => each.replace(/^v/u, "")));
+  return os === Os && wanted === found && (variants.size === 1 || variants.has(""));
+}

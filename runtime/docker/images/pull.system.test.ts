@@ -1,0 +1,48 @@
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { createServer, type ServerResponse } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { taskId } from "../../../state/ids.ts";
+import { specOf } from "../../../test/compliance/engine.ts";
+import { connect } from "../client.ts";
+import { Pulls } from "./pull.ts";
+import { DockerStorage } from "./storage.ts";
+
+const SPEC = specOf({ image: "app:1", commands: { forever: [] } }, taskId("1-0"));
+const CONTEXT = { login: async () => null, isWanted: () => true, progress: () => {} };
+
+test.each([
+  [[1, 1, 1], 1],
+  [[1, 1, 2, 2, 3], 3],
+])("a pull that reports the figures %j renews its time limit %i times", async (figures, count) => {
+  const folder = mkdtempSync(join(tmpdir(), "orch-pull-"));
+  const path = join(folder, "engine.sock");
+  const asked = Promise.withResolvers<ServerResponse>();
+  const server = createServer(({ method }, answer) =>
+    method === "POST" ? asked.resolve(answer) : answer.end("[]"),
+  );
+  await once(server.listen(path), "listening");
+  vi.stubEnv("DOCKER_CONFIG", folder);
+  const timers = vi.spyOn(globalThis, "setTimeout");
+  onTestFinished(() => {
+    vi.restoreAllMocks().unstubAllEnvs();
+    server.close();
+    rmSync(folder, { recursive: true });
+  });
+  const client = connect({ kind: "socket", path });
+  const pulls = new Pulls(client, new DockerStorage(client, { folder }));
+  const outcome = pulls.pull("app:1", SPEC, CONTEXT);
+  const answer = await asked.promise;
+  // The limit is too long to wait for, so the test watches its timer.
+  const limit = timers.mock.calls.findIndex(([, delayMs = 0]) => delayMs >= 5 * 60_000);
+  const renewals = vi.spyOn(timers.mock.results[limit]?.value, "refresh");
+  for (const current of figures) {
+    const line = { id: "a", status: "Downloading", progressDetail: { current } };
+    answer.write(`${JSON.stringify(line)}\n`);
+  }
+  answer.end();
+  expect(await outcome).toMatchObject({ kind: "pulled" });
+  expect(renewals).toHaveBeenCalledTimes(count);
+});
