@@ -3,7 +3,7 @@ import type { RaftId } from "./message.ts";
 
 /**
  * The voters and learners of a cluster. A node uses a new membership from the moment when it
- * applies the change, as in etcd/raft. docs/raft.md says why this is safe.
+ * applies the change, as in etcd/raft. docs/internals/raft.md says why this is safe.
  */
 export interface Membership {
   /** The voters, sorted. In a joint configuration, these are the new voters. */

@@ -163,6 +163,10 @@ function isLength(value: unknown): value is number {
 
 function malformed(why: string): OrchError {
   return new OrchError(
-    fault("invalid", `The channel received a wrong message: ${why}`, "docs/api.md has the format."),
+    fault(
+      "invalid",
+      `The channel received a wrong message: ${why}`,
+      "docs/reference/api.md has the format.",
+    ),
   );
 }

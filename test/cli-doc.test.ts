@@ -2,12 +2,12 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { SETTINGS } from "../node/settings/settings.ts";
 
-const doc = readFileSync(new URL("../docs/cli.md", import.meta.url), "utf8").replaceAll(
+const doc = readFileSync(new URL("../docs/reference/cli.md", import.meta.url), "utf8").replaceAll(
   / +\|/g,
   " |",
 );
 
-test("docs/cli.md describes every flag of a node in the words of --help", () => {
+test("docs/reference/cli.md describes every flag of a node in the words of --help", () => {
   const rows = SETTINGS.map(({ flag, value, help }) => {
     const name = value === null ? `--${flag}` : `--${flag} ${value}`;
     const row = [`\`${name}\``, help].map((cell) => cell.replaceAll("|", String.raw`\|`));

@@ -198,8 +198,8 @@ test("names that do not exist are found", () => {
   expect(unknownSymbols("`becomeKing`, `RaftLog.burn` and `Raftlog.append`")).toHaveLength(3);
 });
 
-describe("docs/raft.md", () => {
-  const rules = [...read("docs/raft.md").matchAll(/^\| (\d+) +\|(.*)\|$/gm)].map(
+describe("docs/internals/raft.md", () => {
+  const rules = [...read("docs/internals/raft.md").matchAll(/^\| (\d+) +\|(.*)\|$/gm)].map(
     ([, rule, row = ""]) => {
       const [, code = "", tests = "", , bugs = ""] = row.split("|").map((cell) => cell.trim());
       return { rule: Number(rule), code, tests, bugs: Number(bugs) };
@@ -240,20 +240,20 @@ describe("docs/raft.md", () => {
   });
 });
 
-test("docs/mutants.md lists all planted bugs", () => {
-  const rows = [...read("docs/mutants.md").matchAll(/^\| ([\w ]+?) +\| (.+?) +\|/gm)];
+test("docs/internals/mutants.md lists all planted bugs", () => {
+  const rows = [...read("docs/internals/mutants.md").matchAll(/^\| ([\w ]+?) +\| (.+?) +\|/gm)];
   const listed = rows.slice(1).map(([, rule, name]) => `${rule}: ${name}`);
   const planted = [...RAFT_MUTANTS, ...NODE_MUTANTS, ...LEASE_MUTANTS, ...OVERLAY_MUTANTS];
   expect(listed).toEqual(planted.map(({ rule, name }) => `${rule}: ${name}`));
 });
 
-test("docs/raft.md and docs/invariants.md name all checks of the simulator, and no others", () => {
+test("docs/internals/raft.md and docs/internals/invariants.md name all checks of the simulator, and no others", () => {
   const folder = join(root, "test/sim");
   const simulator = readdirSync(folder).map((name) => readFileSync(join(folder, name), "utf8"));
   const checks = simulator.flatMap((text) =>
     [...text.matchAll(/new Violation\(\s*"([^"]+)"/g)].map(([, name]) => name),
   );
-  const text = read("docs/raft.md") + read("docs/invariants.md");
+  const text = read("docs/internals/raft.md") + read("docs/internals/invariants.md");
   const named = [...text.matchAll(/\b_([a-z][a-z -]+)_\b/g)].map(([, name]) => name);
   expect(new Set(named)).toEqual(new Set(checks));
 });

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { ERRORS } from "../lib/errors.ts";
 
-/** docs/errors.md must describe exactly the errors of the table in lib/errors.ts. */
+/** docs/reference/errors.md must describe exactly the errors of the table in lib/errors.ts. */
 
 interface Listed {
   readonly status: number;
@@ -10,7 +10,7 @@ interface Listed {
   readonly retryable: boolean;
 }
 
-const text = readFileSync(new URL("../docs/errors.md", import.meta.url), "utf8");
+const text = readFileSync(new URL("../docs/reference/errors.md", import.meta.url), "utf8");
 /** The text below each heading. */
 const sections = text.split(/^### /m).slice(1);
 

@@ -56,7 +56,7 @@ export function benchPacking(args: readonly string[]): void {
 
 function read<T>(flag: string, path: string | undefined, reader: (path: string) => T): T {
   if (path === undefined)
-    refuse(`${flag} FILE is missing. The trace is not part of orch: see docs/devices.md.`);
+    refuse(`${flag} FILE is missing. The trace is not part of orch: see docs/guides/devices.md.`);
   try {
     return reader(path);
   } catch (error) {

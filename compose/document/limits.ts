@@ -1,5 +1,5 @@
 /**
- * The limits on the text of a Compose file, and the default values. docs/compose.md shows them to
+ * The limits on the text of a Compose file, and the default values. docs/reference/compose.md shows them to
  * users. The limits on what a job may ask for are in state/schemas/.
  */
 

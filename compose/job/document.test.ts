@@ -4,9 +4,9 @@ import { expect, test } from "vitest";
 import { OPTION_KEYS } from "./options.ts";
 import { DEPLOY, PLACEMENT, PORT, SERVICE, TOP, TOP_VOLUME, VOLUME } from "./sections.ts";
 
-const DOCUMENT = readFileSync(join(import.meta.dirname, "../../docs/compose.md"), "utf8");
+const DOCUMENT = readFileSync(join(import.meta.dirname, "../../docs/reference/compose.md"), "utf8");
 
-test("docs/compose.md has every key of a service", () => {
+test("docs/reference/compose.md has every key of a service", () => {
   const sections = [TOP, SERVICE, DEPLOY, PLACEMENT, PORT, VOLUME, TOP_VOLUME];
   const known = sections.flatMap(({ supported, refused }) => [
     ...supported,

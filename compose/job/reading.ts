@@ -47,7 +47,7 @@ export function warn(reading: Reading, field: Field, message: string, hint: stri
 
 /** The most items of a list. A service with more of them would be too large anyway. */
 export const MAX_ITEMS = 10_000;
-const DOCS_HINT = "Remove it; docs/compose.md lists what is supported.";
+const DOCS_HINT = "Remove it; docs/reference/compose.md lists what is supported.";
 
 /**
  * Reads the supported keys of a map, and reports other keys as problems. Ignores `x-` keys and

@@ -17,10 +17,7 @@ const NEWEST = 54;
 const CONTAINER = "TaskTemplate.ContainerSpec";
 
 function fixture(name: string): string {
-  return readFileSync(
-    new URL(`../../test/fixtures/swarm-specs/${name}`, import.meta.url),
-    "utf8",
-  );
+  return readFileSync(new URL(`../../test/fixtures/swarm-specs/${name}`, import.meta.url), "utf8");
 }
 
 /** The request of a real client, and the spec that a real Swarm has then shown. */

@@ -48,7 +48,7 @@ export async function examine(settings: NodeSettings, timeoutMs: number): Promis
 function oldNode(settings: NodeSettings): [Subject["node"], Finding[]] {
   const message = "The node runs an older release, so the other nodes were not checked";
   const fix = `${nodeCommand("stop", settings)} && ${nodeCommand("start --detach", settings)}`;
-  return ["runs", [note("node", message, fix, "This upgrades it: see docs/upgrade.md.")]];
+  return ["runs", [note("node", message, fix, "This upgrades it: see docs/guides/upgrade.md.")]];
 }
 
 function slowNode(): [Subject["node"], Finding[]] {

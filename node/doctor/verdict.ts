@@ -74,7 +74,7 @@ function judgeNode(visit: Visit, inbound: readonly Tried[]): Finding[] {
     );
   if (outcome.kind === "old") {
     const message = "The node runs an older release, which cannot check its own machine";
-    findings.push(note("node", message, null, "Upgrade it: see docs/upgrade.md."));
+    findings.push(note("node", message, null, "Upgrade it: see docs/guides/upgrade.md."));
   }
   return findings;
 }

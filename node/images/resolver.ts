@@ -77,7 +77,7 @@ export interface ResolverParts {
   readonly ask: (peer: NodeId, image: string, signal: AbortSignal) => AsyncIterable<unknown>;
 }
 
-/** Resolves a job's image tags before the job is submitted. See docs/decisions/0043. */
+/** Resolves a job's image tags before the job is submitted. See decision 0043. */
 export class ImageResolver implements Registries {
   readonly #parts: ResolverParts;
   /** Until when a series of requests does not ask each registry. */

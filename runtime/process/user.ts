@@ -15,7 +15,7 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import { MAX_OWNER_ID } from "../../state/schemas/service.ts";
 import { secretFolder } from "../file-store.ts";
 
-/** This file lets a task run as another user than the node. See docs/decisions/0045. */
+/** This file lets a task run as another user than the node. See decision 0045. */
 
 /** The timeout for looking up a user. The lookup may go to a server, and it blocks the node. */
 const LOOKUP_MS = 2_000;

@@ -6,7 +6,7 @@ import type { Change, Tables } from "../tables/tables.ts";
 import type { Task } from "../tasks/task.ts";
 import { stopTask } from "./jobs.ts";
 
-/* Keeps track of moves whose replacement cannot run. See docs/decisions/0069. */
+/* Keeps track of moves whose replacement cannot run. See decision 0069. */
 
 type MoveFailed = Extract<PlanAction, { kind: "move-failed" }>;
 

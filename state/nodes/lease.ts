@@ -1,6 +1,6 @@
 /**
  * These are the times of the leases under which nodes run tasks of `at-most-one` services.
- * docs/decisions/0026 proves that two such tasks of a slot never run at the same time. In the
+ * decision 0026 proves that two such tasks of a slot never run at the same time. In the
  * proof, a worker counts LEASE_MS from the moment when it asked for the lease. A manager counts
  * `replacementDelayMs` from the moment when it learned that the task was lost. Each uses its own
  * clock, which never jumps.

@@ -12,7 +12,7 @@ export const pullPolicySchema = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("refresh"), afterMs: countSchema }),
 ]);
 
-/** The image that a tag stood for when its job was submitted. See docs/decisions/0043. */
+/** The image that a tag stood for when its job was submitted. See decision 0043. */
 export const imagePinSchema = z.strictObject({
   /** The digest by which a registry would know the image. See `isPublished`. */
   digest: imageDigestSchema.nullable(),

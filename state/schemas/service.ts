@@ -260,7 +260,7 @@ export const restartSchema = z.strictObject({
  * - `at-least-one`: another task replaces it immediately. When the node is back, the older task is
  *   kept and the replacement is stopped.
  * - `at-most-one`: the node's worker stops the task when its lease expires. The replacement starts
- *   only when the task has surely ended. See docs/decisions/0026.
+ *   only when the task has surely ended. See decision 0026.
  */
 export const partitionSchema = z.enum(["at-least-one", "at-most-one"]);
 

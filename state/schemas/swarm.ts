@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { countSchema } from "./ids.ts";
 
-/** The fields of a service that concern the Docker API. See docs/decisions/0056. */
+/** The fields of a service that concern the Docker API. See decision 0056. */
 export const swarmFields = {
   /**
    * The name that a client of the Docker API gave to the service. Absent if the service is

@@ -15,7 +15,7 @@ import type { ServiceFile } from "../spec.ts";
  */
 export interface Config extends DataOf<typeof configSchema> {}
 
-/** A secret is a config whose content is sealed. See docs/decisions/0039. */
+/** A secret is a config whose content is sealed. See decision 0039. */
 export type ConfigKind = ServiceFile["kind"];
 
 /**

@@ -3,7 +3,7 @@ import type { optionsSchema } from "../schemas/options.ts";
 
 /*
  * A sidecar is a service that uses the network, processes, shared memory or volumes of another
- * service's container. That service is its primary. See docs/decisions/0045.
+ * service's container. That service is its primary. See decision 0045.
  */
 
 type Options = DataOf<typeof optionsSchema>;

@@ -35,7 +35,7 @@ interface Seen {
 }
 
 /**
- * Checks the invariants after every step. They must hold during all faults. docs/invariants.md
+ * Checks the invariants after every step. They must hold during all faults. docs/internals/invariants.md
  * lists them.
  */
 export class Checkers {

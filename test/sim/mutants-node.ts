@@ -2,7 +2,7 @@ import type { Mutant } from "./mutant.ts";
 
 /**
  * Planted bugs in membership, reads, snapshots, storage and operation. Each breaks one of the rules
- * 19 to 37 or 45 of docs/raft.md, or a decision.
+ * 19 to 37 or 45 of docs/internals/raft.md, or a decision.
  */
 export const NODE_MUTANTS: readonly Mutant[] = [
   {

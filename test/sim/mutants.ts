@@ -16,7 +16,7 @@ import { RAFT_MUTANTS } from "./mutants-raft.ts";
  *
  *     npm run sim:mutants -- [--quick] [--only WORDS,WORDS] [--starts N] [--seeds N] [--write]
  *
- * `--write` updates the table in docs/mutants.md.
+ * `--write` updates the table in docs/internals/mutants.md.
  */
 
 const MUTANTS: readonly Mutant[] = [
@@ -26,7 +26,7 @@ const MUTANTS: readonly Mutant[] = [
   ...OVERLAY_MUTANTS,
 ];
 const FOLDERS = ["lib", "consensus", "state", "scheduler", "runtime", "node", "cli", "test"];
-const PAGE = "docs/mutants.md";
+const PAGE = "docs/internals/mutants.md";
 /** The distance between the first seeds of two searches, so that no seed is tried twice. */
 const START_DISTANCE = 100_000;
 /**

@@ -62,7 +62,7 @@ export async function answerChannel(
 ): Promise<void> {
   const upgrade = upgrades.get(request.raw);
   if (upgrade === undefined) {
-    const hint = "Use a WebSocket client. docs/api.md describes the messages.";
+    const hint = "Use a WebSocket client. docs/reference/api.md describes the messages.";
     throw new OrchError(fault("invalid", "This route can only be used as a WebSocket", hint));
   }
   reply.hijack();

@@ -56,7 +56,7 @@ export async function proxyWarnings(
       warn(proxy, message, `To show it those of the cluster, ${label}.`);
     } else if ((engines ??= await countEngines(cluster)) > 1) {
       const message = `this proxy sees only the containers of its own node, but the cluster has ${engines} engines`;
-      const hint = `For Traefik, see "Keep your Traefik" in docs/network.md. If it can read a Swarm, ${label}. If one node is what you want, give that label the value engine.`;
+      const hint = `For Traefik, see "Keep your Traefik" in docs/guides/network.md. If it can read a Swarm, ${label}. If one node is what you want, give that label the value engine.`;
       warn(proxy, message, hint);
     }
   }

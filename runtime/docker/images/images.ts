@@ -32,7 +32,7 @@ const ALONE: PullContext = {
   isWanted: () => true,
 };
 
-/** Resolves tags, and gets the images of tasks. See docs/decisions/0043. */
+/** Resolves tags, and gets the images of tasks. See decision 0043. */
 export class Images implements ImageSource {
   readonly #client: Docker;
   readonly #local: LocalImages;

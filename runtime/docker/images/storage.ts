@@ -40,7 +40,7 @@ type Image = z.infer<typeof imageSchema>;
 
 /**
  * Knows which images this node has pulled, and removes them when they are unused. An image has no
- * place for a label, so the list is a file of the node. See docs/decisions/0044.
+ * place for a label, so the list is a file of the node. See decision 0044.
  */
 export class DockerStorage implements EngineStorage {
   readonly #client: Docker;
