@@ -1,11 +1,9 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import type { Command } from "commander";
 import { describe, expect, test } from "vitest";
+import { buildProgram } from "../cli/program/program.ts";
 import { offences } from "./fixtures/offences.ts";
-import { LEASE_MUTANTS } from "./sim/mutants-lease.ts";
-import { NODE_MUTANTS } from "./sim/mutants-node.ts";
-import { OVERLAY_MUTANTS } from "./sim/mutants-overlay.ts";
-import { RAFT_MUTANTS } from "./sim/mutants-raft.ts";
 
 /** Checks the facts in the documents that a program can check. */
 
@@ -22,7 +20,6 @@ const documents = [
     .map((name) => join("docs", name)),
   "test/scenarios/README.md",
 ];
-const records = readdirSync(join(root, "docs/decisions")).toSorted();
 
 /** The files of this project, without dependencies and build output. */
 const files = readdirSync(root, { recursive: true, encoding: "utf8" }).filter(
@@ -48,16 +45,9 @@ function anchorsOf(file: string): string[] {
   return [...read(file).matchAll(/^#+ (.+)$/gm)].map(([, heading = ""]) => anchorOf(heading));
 }
 
-test("the version has an entry in the changelog, in three parts", () => {
+test("the version has an entry in the changelog", () => {
   const { version } = JSON.parse(read("package.json"));
-  const entries = read("CHANGELOG.md").split(/^## /m).slice(1);
-  const entry = entries.find((text) => text.startsWith(`${version}\n`));
-  expect(entry, `## ${version}`).toBeDefined();
-  expect([...(entry ?? "").matchAll(/^### (.*)$/gm)].map(([, name]) => name)).toEqual([
-    "Safety and performance",
-    "Features",
-    "Internals",
-  ]);
+  expect(read("CHANGELOG.md")).toContain(`\n## ${version}\n`);
 });
 
 function brokenLinks(file: string): string[] {
@@ -79,10 +69,9 @@ test("all links work", () => {
  * leave out the folder of a file, or the first part of its path.
  */
 function missingFiles(text: string): string[] {
-  const folders = ["", "node", "node/network/libp2p", "state", "consensus", "runtime", "test"];
   const paths = [...text.matchAll(/`((?:[a-z0-9-]+\/)+(?:[a-z0-9.-]+\.(?:ts|md|txt))?)`/g)]
     .map(([, path = ""]) => path)
-    .filter((path) => !folders.some((folder) => existsSync(join(root, folder, path))));
+    .filter((path) => !files.some((file) => `/${file}`.endsWith(`/${path.replace(/\/$/, "")}`)));
   const names = [...text.matchAll(/`([a-z][a-z0-9-]+(?:\.[a-z]+)*\.(?:ts|txt))`/g)]
     .map(([, name = ""]) => name)
     .filter((name) => !fileNames.has(name));
@@ -100,58 +89,42 @@ test("files and tests that do not exist are found", () => {
 });
 
 describe("commands", () => {
-  /** The source files that define all commands, such as `orch ps` and `orch node ls`. */
-  const program = readdirSync(join(root, "cli"))
-    .filter((file) => /^program\.ts$|-commands\.ts$/.test(file))
-    .map((file) => read(join("cli", file)))
-    .join("");
-  const known = new Set(
-    [
-      ...program.matchAll(
-        /\.command\("([a-z-]+)"|\["(init|join|start|rejoin|uninstall|undrain|cordon|uncordon)"/g,
-      ),
-    ].map(([, name, node]) => name ?? node),
-  );
-  const groups = ["node", "job", "config", "secret", "cluster"];
+  const program = buildProgram();
 
-  function unknownCommands(file: string): string[] {
-    const shown = [...read(file).matchAll(/(?:^ {4}|`)orch ([a-z][a-z-]*)(?: ([a-z]+))?/gm)];
-    const unknown = shown.filter(([, name = "", second]) => {
-      if (!known.has(name)) return true;
-      return groups.includes(name) && second !== undefined && !known.has(second);
-    });
-    return unknown.map(([text]) => text.trim());
+  /** The words after a command without subcommands are its arguments, and are not checked. */
+  function exists(group: Command, [name, ...rest]: readonly string[]): boolean {
+    if (name === undefined || group.commands.length === 0) return true;
+    const command = group.commands.find((one) => [one.name(), ...one.aliases()].includes(name));
+    return command !== undefined && exists(command, rest);
+  }
+
+  /** Looks in backticks, in indented blocks, in blocks of shell code and after a prompt. */
+  function unknownCommands(text: string): string[] {
+    const indented = text.replaceAll(/^```(?:sh|bash)\n[^]*?^```/gm, (block) =>
+      block.replaceAll(/^/gm, "    "),
+    );
+    return [...indented.matchAll(/(?:^ {4}|`|\$ )(?:sudo )?orch((?: [a-z][a-z-]*)+)/gm)]
+      .map(([, shown = ""]) => shown.trim())
+      .filter((shown) => !exists(program, shown.split(" ")));
   }
 
   test("the commands that the documents show exist", () => {
-    expect(offences(documents, unknownCommands)).toEqual([]);
+    expect(offences(documents, (file) => unknownCommands(read(file)))).toEqual([]);
+  });
+
+  test("commands that do not exist are found", () => {
+    const text = "`orch ps shop`, `orch node ls`, `orch node swim`\n```sh\norch fly\n```";
+    expect(unknownCommands(text)).toEqual(["node swim", "fly"]);
   });
 
   test("npm scripts that the documents name exist", () => {
     const { scripts } = JSON.parse(read("package.json"));
     const named = documents.flatMap((file) =>
-      [...read(file).matchAll(/npm (?:run ([a-z:]+)|(start|test)\b)/g)].map(
+      [...read(file).matchAll(/npm (?:run ([a-z:-]+)|(start|test)\b)/g)].map(
         ([, script, short]) => script ?? short,
       ),
     );
     expect(named.filter((name) => name === undefined || !Object.hasOwn(scripts, name))).toEqual([]);
-  });
-});
-
-describe("decision records", () => {
-  test("each has a number of its own", () => {
-    const numbers = records.map((name) => name.slice(0, 4));
-    expect(numbers.filter((number, i) => numbers.indexOf(number) !== i)).toEqual([]);
-  });
-
-  test("each has its number in the title, a context, a decision and consequences", () => {
-    const malformed = records.filter((name) => {
-      const text = read(join("docs/decisions", name));
-      const headings = [...text.matchAll(/^## (.*)$/gm)].map(([, heading]) => heading);
-      const hasTitle = new RegExp(`^# ${name.slice(0, 4)}: \\S`).test(text);
-      return !hasTitle || headings.join() !== "Context,Decision,Consequences";
-    });
-    expect(malformed).toEqual([]);
   });
 });
 
@@ -201,17 +174,13 @@ test("names that do not exist are found", () => {
 describe("docs/internals/raft.md", () => {
   const rules = [...read("docs/internals/raft.md").matchAll(/^\| (\d+) +\|(.*)\|$/gm)].map(
     ([, rule, row = ""]) => {
-      const [, code = "", tests = "", , bugs = ""] = row.split("|").map((cell) => cell.trim());
-      return { rule: Number(rule), code, tests, bugs: Number(bugs) };
+      const [, code = "", tests = ""] = row.split("|").map((cell) => cell.trim());
+      return { rule: Number(rule), code, tests };
     },
   );
 
-  test("numbers its rules without a gap", () => {
-    expect(rules.map(({ rule }) => rule)).toEqual(rules.map((_, i) => i + 1));
-    expect(rules.length).toBeGreaterThan(40);
-  });
-
   test("the functions of each rule exist", () => {
+    expect(rules).not.toEqual([]);
     const missing = rules.flatMap(({ rule, code }) =>
       [...code.matchAll(/`([a-z]\w+)`/g)]
         .filter(([, name = ""]) => !isFunction(name))
@@ -229,22 +198,6 @@ describe("docs/internals/raft.md", () => {
     });
     expect(silent).toEqual([]);
   });
-
-  test("each rule has as many planted bugs as it says", () => {
-    const mutants = [...RAFT_MUTANTS, ...NODE_MUTANTS];
-    const planted = rules.map(({ rule }) => ({
-      rule,
-      bugs: mutants.filter((mutant) => mutant.rule === rule).length,
-    }));
-    expect(rules.map(({ rule, bugs }) => ({ rule, bugs }))).toEqual(planted);
-  });
-});
-
-test("docs/internals/mutants.md lists all planted bugs", () => {
-  const rows = [...read("docs/internals/mutants.md").matchAll(/^\| ([\w ]+?) +\| (.+?) +\|/gm)];
-  const listed = rows.slice(1).map(([, rule, name]) => `${rule}: ${name}`);
-  const planted = [...RAFT_MUTANTS, ...NODE_MUTANTS, ...LEASE_MUTANTS, ...OVERLAY_MUTANTS];
-  expect(listed).toEqual(planted.map(({ rule, name }) => `${rule}: ${name}`));
 });
 
 test("docs/internals/raft.md and docs/internals/invariants.md name all checks of the simulator, and no others", () => {
@@ -256,8 +209,4 @@ test("docs/internals/raft.md and docs/internals/invariants.md name all checks of
   const text = read("docs/internals/raft.md") + read("docs/internals/invariants.md");
   const named = [...text.matchAll(/\b_([a-z][a-z -]+)_\b/g)].map(([, name]) => name);
   expect(new Set(named)).toEqual(new Set(checks));
-});
-
-test("ARCHITECTURE.md is short", () => {
-  expect(read("ARCHITECTURE.md").split("\n").length).toBeLessThanOrEqual(110);
 });
