@@ -65,7 +65,7 @@ async function readToken({ kind, value }: NonNullable<Split["source"]>): Promise
   if (kind === "file") return readFileSync(value, "utf8").trim();
   if (value !== "-") return value;
   if (!isatty(0)) return (await readLine()).trim();
-  const { askToken } = await import("../node/machine/prompt.ts");
+  const { askToken } = await import("../runtime/local/prompt.ts");
   return askToken("Token: ");
 }
 

@@ -11,7 +11,7 @@ import { asDoctor, tellProblems } from "./doctor/program.ts";
 import { type Entrance, isRestart } from "./entry/entrance.ts";
 import { startDetached, tellStarter } from "./machine/detach.ts";
 import { nameNotice, newNameNotice } from "./machine/given-name.ts";
-import { askToken } from "./machine/prompt.ts";
+import { askToken } from "../runtime/local/prompt.ts";
 import { orchVersion } from "./machine/version.ts";
 import { isIgnorableNetworkError } from "./network/libp2p/ignorable-errors.ts";
 import type { TakenOrder } from "./service/handover.ts";

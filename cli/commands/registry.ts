@@ -1,7 +1,7 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import { formatAge } from "../duration.ts";
 import type { ConfigView, LoginPutView, WriteView } from "../../node/core/views/types.ts";
-import { answerAt, INTERRUPTED } from "../../node/machine/prompt.ts";
+import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
 import { type Login, registryHost } from "../../state/services/image.ts";
 import { LOGIN_PREFIX, REGISTRY_HOST } from "../../state/names.ts";
 import { pathOf } from "../client/client.ts";

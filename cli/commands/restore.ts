@@ -2,7 +2,7 @@ import { createReadStream } from "node:fs";
 import { fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
 import type { ConfigView, JobView, NodeView, WriteView } from "../../node/core/views/types.ts";
 import type { NetworkView } from "../../node/core/views/overlay-types.ts";
-import { openBackup } from "../../node/secrets/sealing.ts";
+import { openBackup } from "../../runtime/local/sealing.ts";
 import { presentData } from "../../state/apply/pins.ts";
 import { type Config, configKey } from "../../state/services/config.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";

@@ -1,5 +1,5 @@
 import type { ConfigView, WriteView } from "../../node/core/views/types.ts";
-import { answerAt, INTERRUPTED } from "../../node/machine/prompt.ts";
+import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
 import { pathOf } from "../client/client.ts";
 import { readContent } from "../submit/content.ts";
 import type { CommandContext } from "../context.ts";

@@ -1,6 +1,6 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { JobView, TaskView, WriteView } from "../../node/core/views/types.ts";
-import { answerAt, INTERRUPTED } from "../../node/machine/prompt.ts";
+import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
 import { pathOf } from "../client/client.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";

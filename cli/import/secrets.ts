@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
-import { answerAt, INTERRUPTED } from "../../node/machine/prompt.ts";
+import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
 import { readContent } from "../submit/content.ts";
 
 /** Reads each secret from the file of its name in `folder`, or asks for it. Throws OrchError. */

@@ -28,7 +28,7 @@ async function askCluster(command: Command): Promise<void> {
     const message = `"${command.args[0]}" cannot be combined with --host`;
     throw new OrchError(fault("usage", message, "Leave out one of the two."));
   }
-  const { printReport } = await import("../../node/doctor/report.ts");
+  const { printReport } = await import("../../runtime/local/doctor-report.ts");
   await withContext(flagsOf(command), async (context) => {
     const view = await context.client.find<DoctorView>("/v1/doctor");
     if (view !== null) return printReport(view, context);

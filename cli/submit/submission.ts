@@ -16,7 +16,7 @@ import type { Tree } from "../../compose/document/tree.ts";
 import { withTravellingFiles } from "../../compose/document/travelling-files.ts";
 import { valueOf, type Variables } from "../../compose/document/variables.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { bootId } from "../../node/machine/boot-id.ts";
+import { bootId } from "../../runtime/local/boot-id.ts";
 import type { PlanView } from "../../node/core/views/history-types.ts";
 import type { JobPutView } from "../../node/core/views/types.ts";
 import type { Origin } from "../../state/jobs/job.ts";

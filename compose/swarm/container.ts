@@ -6,7 +6,7 @@ import { isIpAddress } from "../../state/schemas/ip.ts";
 import { imageSchema, MAX_RESTARTS } from "../../state/schemas/service.ts";
 import type { Options, ServiceSpec } from "../../state/spec.ts";
 import { stackLabels } from "../../state/swarm/names.ts";
-import { dockerError, rpcError } from "../../node/docker-api/errors.ts";
+import { dockerError, rpcError } from "./errors.ts";
 import { MOUNT_ROWS } from "./mounts.ts";
 import { ownLabels } from "./names.ts";
 import {

@@ -6,7 +6,7 @@ import { duplicateOf } from "../../state/schemas/service.ts";
 import type { ServiceFile, ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { stackLabels, swarmConfigName } from "../../state/swarm/names.ts";
 import { engineVolumeName } from "../../state/tasks/volume.ts";
-import { dockerError, rpcError, unsupported } from "../../node/docker-api/errors.ts";
+import { dockerError, rpcError, unsupported } from "./errors.ts";
 import { nameInStack, ownLabels } from "./names.ts";
 import { findFile } from "./references.ts";
 import { checkChoice, type Context, inUnits, MIB, type Rows } from "./row.ts";

@@ -5,7 +5,7 @@ import { isIngress, networkKey } from "../../state/overlay/networks.ts";
 import { duplicateOf } from "../../state/schemas/service.ts";
 import type { NetworkSpec, ServiceSpec } from "../../state/spec.ts";
 import { loneNetwork, shownNetworks } from "../../node/docker-api/catalog.ts";
-import { rpcError, unsupported } from "../../node/docker-api/errors.ts";
+import { rpcError, unsupported } from "./errors.ts";
 import { nameInStack } from "./names.ts";
 import { checkChoice, type Context, type Fields, type Row, wordsOf } from "./row.ts";
 import type { DockerSpec, DockerTask } from "./shape.ts";

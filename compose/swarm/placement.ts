@@ -5,7 +5,7 @@ import type { Field } from "../job/reading.ts";
 import { engineArchitecture, nodeArchitecture } from "../../lib/architecture.ts";
 import type { OrchError } from "../../lib/errors.ts";
 import type { Constraint } from "../../state/spec.ts";
-import { dockerError, unsupported } from "../../node/docker-api/errors.ts";
+import { dockerError, unsupported } from "./errors.ts";
 import { type Context, type Fields, type Row, unlessEmpty } from "./row.ts";
 import type { DockerTask } from "./shape.ts";
 

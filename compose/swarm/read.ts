@@ -13,7 +13,7 @@ import {
   isEngineSocket,
   withDockerApi,
 } from "../../state/swarm/socket.ts";
-import { dockerError, rpcError, unsupported } from "../../node/docker-api/errors.ts";
+import { dockerError, rpcError, unsupported } from "./errors.ts";
 import { pick } from "../../node/docker-api/select.ts";
 import { withChosenFiles, withSharedFiles } from "./chosen-files.ts";
 import { isAlike, merge } from "./merge.ts";

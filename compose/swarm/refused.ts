@@ -1,6 +1,6 @@
 import type { OrchError } from "../../lib/errors.ts";
 import { unknownTemplates } from "../../state/swarm/templates.ts";
-import { unsupported } from "../../node/docker-api/errors.ts";
+import { unsupported } from "./errors.ts";
 import { unlessEmpty } from "./row.ts";
 import type { DockerContainer, DockerMount, DockerSpec } from "./shape.ts";
 

@@ -1,6 +1,6 @@
 import type { OrchError } from "../../lib/errors.ts";
 import type { Options, ServiceSpec } from "../../state/spec.ts";
-import { dockerError } from "../../node/docker-api/errors.ts";
+import { dockerError } from "./errors.ts";
 import type { References } from "./references.ts";
 
 /** Which service of orch a spec is about. */

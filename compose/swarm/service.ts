@@ -3,7 +3,7 @@ import { MONITOR_MS } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { stackLabels } from "../../state/swarm/names.ts";
 import { usualOrder } from "../../state/jobs/update-order.ts";
-import { dockerError, rpcError } from "../../node/docker-api/errors.ts";
+import { dockerError, rpcError } from "./errors.ts";
 import { ownLabels } from "./names.ts";
 import { ENDPOINT_ROW } from "./networks.ts";
 import { checkChoice, type Context, type Row, type Rows, toMilli, toNano } from "./row.ts";

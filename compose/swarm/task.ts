@@ -3,7 +3,7 @@ import { USUAL_RETRIES } from "../job/kind.ts";
 import { same } from "../../state/equal.ts";
 import { MAX_DURATION_MS, MAX_RESTARTS } from "../../state/schemas/service.ts";
 import type { RestartPolicy, ServiceSpec } from "../../state/spec.ts";
-import { dockerError, rpcError } from "../../node/docker-api/errors.ts";
+import { dockerError, rpcError } from "./errors.ts";
 import { NETWORKS_ROW } from "./networks.ts";
 import { PLACEMENT_ROW } from "./placement.ts";
 import {

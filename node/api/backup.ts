@@ -9,7 +9,7 @@ import {
   type SealedSecrets,
 } from "../../state/snapshot/backup.ts";
 import type { FrozenState } from "../../state/tables/tables.ts";
-import { seal } from "../secrets/sealing.ts";
+import { seal } from "../../runtime/local/sealing.ts";
 import type { BackupSecrets } from "./backend.ts";
 
 /**

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { parseClientJson } from "./client-json.ts";
 import type { DockerRequest } from "./endpoint.ts";
-import { dockerError, notFound } from "./errors.ts";
+import { dockerError, notFound } from "../../compose/swarm/errors.ts";
 
 /* How clients choose things: with filters, or by an id or a name. */
 

@@ -2,7 +2,7 @@ import { type Command, Option } from "commander";
 import type { DoctorView } from "../core/views/doctor-types.ts";
 import { askNode } from "../machine/readiness.ts";
 import type { NodeSettings } from "../settings/settings.ts";
-import { findingLines, printReport } from "./report.ts";
+import { findingLines, printReport } from "../../runtime/local/doctor-report.ts";
 
 /* What the node's program does for `orch doctor`, `orch node init` and `orch node join`. */
 

@@ -4,7 +4,7 @@ import { nodeView } from "../../test/fixtures/views.ts";
 import type { NodeView } from "../core/views/types.ts";
 import type { Checkup, Path } from "./checkup.ts";
 import { doctorView, note } from "./finding.ts";
-import { reportLines } from "./report.ts";
+import { reportLines } from "../../runtime/local/doctor-report.ts";
 import { judgeCluster } from "./verdict.ts";
 import { type Visit, visitAll } from "./visits.ts";
 

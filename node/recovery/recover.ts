@@ -17,7 +17,7 @@ import { hostPortOf } from "../network/join-target.ts";
 import { formatToken } from "../network/libp2p/token.ts";
 import { readState } from "../storage/snapshot-transfer.ts";
 import type { Disk, DiskImage, Identity } from "../core/ports/disk.ts";
-import { answerAt, INTERRUPTED } from "../machine/prompt.ts";
+import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
 import { orchVersion } from "../machine/version.ts";
 import { SealingKey } from "../secrets/sealing-key.ts";
 import { clearRemoved } from "./removed.ts";

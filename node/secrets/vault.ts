@@ -10,7 +10,7 @@ import { isTerminal } from "../../state/tasks/task.ts";
 import type { NodeMessage } from "../core/message.ts";
 import type { Node } from "../core/node.ts";
 import type { Network } from "../core/ports/network.ts";
-import { open, seal } from "./sealing.ts";
+import { open, seal } from "../../runtime/local/sealing.ts";
 import type { SealingKey } from "./sealing-key.ts";
 import { type Login, parseImage, registryHost } from "../../state/services/image.ts";
 import { LOGIN_PREFIX } from "../../state/names.ts";

@@ -33,7 +33,7 @@ export function configKey(job: string | null, name: string): string {
 export const MAX_CONFIG_BYTES: number = 1000 * 1024;
 /** The maximum size of a secret's content, as in Docker Swarm. */
 export const MAX_SECRET_BYTES: number = 500 * 1024;
-/** How much longer a sealed content is than its secret. See node/secrets/sealing.ts. */
+/** How much longer a sealed content is than its secret. See runtime/local/sealing.ts. */
 export const SEAL_BYTES = 37;
 /** The maximum length of a content in base64url. */
 export const MAX_CONFIG_CHARACTERS: number = Math.ceil(((MAX_CONFIG_BYTES + SEAL_BYTES) * 4) / 3);

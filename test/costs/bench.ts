@@ -3,7 +3,7 @@ import type { Backend } from "../../node/api/backend.ts";
 import type { Route } from "../../node/api/call.ts";
 import { ROUTES } from "../../node/api/routes/all.ts";
 import { submissionOf } from "../../node/api/submit/submission.ts";
-import { seal } from "../../node/secrets/sealing.ts";
+import { seal } from "../../runtime/local/sealing.ts";
 import type { UserCommand } from "../../node/core/request.ts";
 import { TICK_MS } from "../../node/core/timing.ts";
 import type { ClusterState } from "../../state/cluster.ts";

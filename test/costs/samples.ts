@@ -1,6 +1,6 @@
 import { present } from "../../lib/assert.ts";
 import { configEntries, nodeEntries, serviceEntries } from "../../node/docker-api/catalog.ts";
-import { seal } from "../../node/secrets/sealing.ts";
+import { seal } from "../../runtime/local/sealing.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { ConfigKind } from "../../state/services/config.ts";
 import { editIndex } from "../../state/tasks/maintenance.ts";

@@ -5,7 +5,7 @@ import { readBackup } from "../../cli/backup/file.ts";
 import { keyFrom } from "../../cli/backup/passphrase.ts";
 import { present } from "../../lib/assert.ts";
 import { decodeMessage, encodeMessage } from "../../node/network/wire.ts";
-import { open } from "../../node/secrets/sealing.ts";
+import { open } from "../../runtime/local/sealing.ts";
 import { ClusterState, decodeEnvelope } from "../../state/cluster.ts";
 import { SnapshotDecoder, snapshotChunks } from "../../state/snapshot/snapshot.ts";
 import {

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { volumeRecordSchema } from "../../../state/schemas/volume.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
-import { openBackup } from "../../secrets/sealing.ts";
+import { openBackup } from "../../../runtime/local/sealing.ts";
 import type { Cluster, Route } from "../call.ts";
 import { json, NO_BODY, route } from "../call.ts";
 import { QUERY } from "../input.ts";

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { ApiServer } from "../../../test/fixtures/api-server.ts";
 import { BACKUP_KEY, SEALED } from "../../../test/fixtures/secrets.ts";
-import { seal } from "../../secrets/sealing.ts";
+import { seal } from "../../../runtime/local/sealing.ts";
 import { jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
 
 const OCTETS = { "content-type": "application/octet-stream" };

@@ -3,7 +3,7 @@ import { MAX_SECRET_BYTES } from "../../../state/services/config.ts";
 import { configLabelsSchema } from "../../../state/schemas/cluster.ts";
 import { restoredVersionSchema } from "../../../state/schemas/job.ts";
 import { configNameSchema, storedNameSchema } from "../../../state/schemas/service.ts";
-import { openBackup } from "../../secrets/sealing.ts";
+import { openBackup } from "../../../runtime/local/sealing.ts";
 import type { Route } from "../call.ts";
 import { json, NO_BODY, route } from "../call.ts";
 import { NAME_SCHEMA, NO_PARAMS, readRoute, WRITE_QUERY, writeRoute } from "./plain.ts";

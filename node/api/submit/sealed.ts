@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { configKey } from "../../../state/services/config.ts";
 import type { JobContent } from "../../../state/spec.ts";
-import { KEY_BYTES } from "../../secrets/sealing.ts";
+import { KEY_BYTES } from "../../../runtime/local/sealing.ts";
 import type { Cluster } from "../call.ts";
 
 /** A key that the client makes from a passphrase: 32 bytes in base64url. */

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { SERVICE_NAME_LABEL } from "../../../state/swarm/identity.ts";
 import { type Endpoint, type EngineAnswer, ok } from "../endpoint.ts";
-import { dockerError } from "../errors.ts";
+import { dockerError } from "../../../compose/swarm/errors.ts";
 
 /** A container of a service. It has no command and no labels, because they may hold passwords. */
 export interface RunningContainer {

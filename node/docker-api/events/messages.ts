@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { SwarmEvent } from "../../../state/swarm/events.ts";
 import type { FedEvent } from "../../api/event-feed.ts";
 import type { DockerRequest } from "../endpoint.ts";
-import { dockerError } from "../errors.ts";
+import { dockerError } from "../../../compose/swarm/errors.ts";
 import { byLabels, byValue, type Filter, filtersOf } from "../select.ts";
 
 /** An event as a line for the client. */

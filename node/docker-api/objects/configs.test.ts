@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { jobPut, serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { dockerRequest as send } from "../../../test/fixtures/docker-api.ts";
 import { BACKUP_KEY } from "../../../test/fixtures/secrets.ts";
-import { seal } from "../../secrets/sealing.ts";
+import { seal } from "../../../runtime/local/sealing.ts";
 
 const STACK = { "com.docker.stack.namespace": "shop" };
 const SPEC = { Name: "shop_db", Labels: STACK, Data: btoa("hunter2") };

@@ -9,7 +9,13 @@ import { STACK_LABEL } from "../../../state/swarm/names.ts";
 import { dateOf } from "../../core/views/date.ts";
 import { configEntries, type ConfigEntry, jobTerm, serviceEntries, shownData } from "../catalog.ts";
 import { type DockerCall, type Endpoint, ok, type Question, type Reply } from "../endpoint.ts";
-import { dockerError, notFound, outOfSequence, rpcError, unsupported } from "../errors.ts";
+import {
+  dockerError,
+  notFound,
+  outOfSequence,
+  rpcError,
+  unsupported,
+} from "../../../compose/swarm/errors.ts";
 import { inspecting, listing } from "../reads.ts";
 import { filterSearch, nameTerm, referenceSearch } from "../search.ts";
 import { byLabels, byPrefix, byValue, type Filter, matcher, pick, versionOf } from "../select.ts";

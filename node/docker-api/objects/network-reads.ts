@@ -12,7 +12,7 @@ import {
   type Question,
   type Reply,
 } from "../endpoint.ts";
-import { notFound } from "../errors.ts";
+import { notFound } from "../../../compose/swarm/errors.ts";
 import { nameTerm, referenceSearch, type Search, stackSearch } from "../search.ts";
 import { byLabels, byValue, type Filter, filtersOf, isSet, matcher, pick } from "../select.ts";
 import { INGRESS, PREDEFINED, settingsOf, showNetwork, withPrefix } from "./network-shape.ts";

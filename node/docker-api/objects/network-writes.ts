@@ -4,7 +4,7 @@ import type { OrchError } from "../../../lib/errors.ts";
 import { cameWithJob, swarmNetworkId } from "../../../state/swarm/ids.ts";
 import { networkEntries, type NetworkEntry } from "../catalog.ts";
 import { type DockerCall, type Endpoint, ok, type Question, type Reply } from "../endpoint.ts";
-import { dockerError, notFound, rpcError, unsupported } from "../errors.ts";
+import { dockerError, notFound, rpcError, unsupported } from "../../../compose/swarm/errors.ts";
 import { byLabels, matcher } from "../select.ts";
 import { engineNetwork, FIND, isLocal, locate, NAMED } from "./network-reads.ts";
 import { INGRESS } from "./network-shape.ts";

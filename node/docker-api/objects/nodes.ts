@@ -8,7 +8,13 @@ import { nodeRecordSchema, nodeTitleSchema } from "../../../state/schemas/node.t
 import { swarmNodeId } from "../../../state/swarm/ids.ts";
 import { nodeEntries, type NodeEntry, pickNode } from "../catalog.ts";
 import type { DockerCall, Endpoint, Question, Reply } from "../endpoint.ts";
-import { dockerError, notFound, outOfSequence, rpcError, unsupported } from "../errors.ts";
+import {
+  dockerError,
+  notFound,
+  outOfSequence,
+  rpcError,
+  unsupported,
+} from "../../../compose/swarm/errors.ts";
 import { inspecting, listing } from "../reads.ts";
 import { idSearch } from "../search.ts";
 import { byLabels, byPrefix, type Filter, isSet, matcher, versionOf } from "../select.ts";

@@ -18,7 +18,7 @@ import {
   type Question,
   type Reply,
 } from "../endpoint.ts";
-import { unsupported } from "../errors.ts";
+import { unsupported } from "../../../compose/swarm/errors.ts";
 import { struct } from "../../../compose/swarm/shape.ts";
 import { PASS, REMOVED, write } from "./writes.ts";
 

@@ -5,7 +5,7 @@ import { problemOf } from "../../../state/schemas/data.ts";
 import type { UserCommand } from "../../core/request.ts";
 import { writeSchema } from "../../api/schemas.ts";
 import type { DockerCall, Reply } from "../endpoint.ts";
-import { dockerError } from "../errors.ts";
+import { dockerError } from "../../../compose/swarm/errors.ts";
 
 /* What the endpoints that change objects have in common. */
 

@@ -11,7 +11,7 @@ import { type EngineAddress, LOOP_HEADER } from "../../../runtime/docker/address
 import { within } from "../../api/call.ts";
 import type { EngineAnswer, EngineVersion } from "../endpoint.ts";
 import { answerFraming, HttpConnection, statusOf } from "./http.ts";
-import { engineTarget, OLDEST_MINOR } from "./versions.ts";
+import { engineTarget, OLDEST_MINOR } from "../versions.ts";
 
 const CONNECT_MS = 5_000;
 const VERSION_MS = 15_000;

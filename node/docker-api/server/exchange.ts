@@ -1,6 +1,6 @@
 import { STATUS_CODES } from "node:http";
 import type { Reply } from "../endpoint.ts";
-import { dockerError } from "../errors.ts";
+import { dockerError } from "../../../compose/swarm/errors.ts";
 import { type EngineRequest, noEngine, type OwnEngine } from "./engine.ts";
 import type { Framing, Head, HttpConnection } from "./http.ts";
 import { answerFraming, framingOf, isLastMessage, statusOf, tooLarge } from "./http.ts";

@@ -1,7 +1,7 @@
 import type { Duplex } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { closeWhenGone } from "../../api/socket.ts";
-import { dockerError } from "../errors.ts";
+import { dockerError } from "../../../compose/swarm/errors.ts";
 
 /*
  * Finds the borders of HTTP/1 messages. The server of Node.js cannot be used here, because an

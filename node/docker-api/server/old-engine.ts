@@ -1,6 +1,6 @@
-import { dockerError } from "../errors.ts";
-import { sentAt, valuesAt } from "./fields.ts";
-import type { VersionRange } from "./versions.ts";
+import { dockerError } from "../../../compose/swarm/errors.ts";
+import { sentAt, valuesAt } from "../fields.ts";
+import type { VersionRange } from "../versions.ts";
 
 /** Requests that an older engine misunderstands, each with the first version that knows it. */
 const REQUESTS: readonly (readonly [minor: number, what: string, pattern: RegExp])[] = [

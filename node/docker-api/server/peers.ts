@@ -4,7 +4,7 @@ import { LineDecoder } from "../../../lib/line-buffer.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Network } from "../../core/ports/network.ts";
 import { LIMITS } from "../../network/libp2p/network-limits.ts";
-import { dockerError } from "../errors.ts";
+import { dockerError } from "../../../compose/swarm/errors.ts";
 import { mapInSlices } from "./pace.ts";
 
 /** What the Docker API of one node asks that of another. */

@@ -5,7 +5,7 @@ import type { MemoryNode } from "../../../test/fixtures/api-server.ts";
 import { NodeWorld } from "../../../test/fixtures/node-world.ts";
 import type { Network } from "../../core/ports/network.ts";
 import { LIMITS } from "../../network/libp2p/network-limits.ts";
-import { notFound } from "../errors.ts";
+import { notFound } from "../../../compose/swarm/errors.ts";
 import { mapInSlices } from "./pace.ts";
 import { questionNamed, Questions } from "./questions.ts";
 

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { messageOf } from "../../../lib/errors.ts";
 import { refuseNewer } from "./old-engine.ts";
 import { route } from "./route.ts";
-import { engineTarget, offeredMinor } from "./versions.ts";
+import { engineTarget, offeredMinor } from "../versions.ts";
 
 function outcome(method: string, target: string): string {
   try {

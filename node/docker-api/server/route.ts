@@ -2,8 +2,8 @@ import { posix } from "node:path";
 import { unescape } from "node:querystring";
 import type { DockerRequest, Endpoint } from "../endpoint.ts";
 import { ENDPOINTS } from "../endpoints.ts";
-import { dockerError } from "../errors.ts";
-import { acceptedMinor, NEWEST_MINOR } from "./versions.ts";
+import { dockerError } from "../../../compose/swarm/errors.ts";
+import { acceptedMinor, NEWEST_MINOR } from "../versions.ts";
 
 /** The engine never gets these paths, because it may still belong to an old Swarm. */
 const SWARM_PATH = /^(\/v[\d.]+)*\/(swarm|nodes|services|tasks|secrets|configs)\b/i;

@@ -8,7 +8,7 @@ import { type Cluster, clusterOf, within } from "../../api/call.ts";
 import { parseClientJson } from "../client-json.ts";
 import { runningContainers } from "../containers/running.ts";
 import type { DockerCall, DockerRequest } from "../endpoint.ts";
-import { dockerError, errorAnswer, notFound } from "../errors.ts";
+import { dockerError, errorAnswer, notFound } from "../../../compose/swarm/errors.ts";
 import { engineGet, OwnEngine } from "./engine.ts";
 import { Exchange } from "./exchange.ts";
 import { BrokenConnection, HttpConnection } from "./http.ts";
@@ -17,7 +17,7 @@ import { askPeer, peerRequestSchema } from "./peers.ts";
 import { CLUSTER_MS, Questions } from "./questions.ts";
 import { ImageLookup, type LookupParts } from "./registries.ts";
 import { route } from "./route.ts";
-import { offeredMinor } from "./versions.ts";
+import { offeredMinor } from "../versions.ts";
 
 /** How long an endpoint waits for a GET of the engine. Other methods may take any time. */
 const ENGINE_READ_MS = 15_000;

@@ -2,7 +2,7 @@ import type { ServiceSpec } from "../../../state/spec.ts";
 import { stackLabels } from "../../../state/swarm/names.ts";
 import { pickNode, serviceEntries, type ServiceEntry } from "../catalog.ts";
 import type { DockerRequest, Endpoint, World } from "../endpoint.ts";
-import { dockerError } from "../errors.ts";
+import { dockerError } from "../../../compose/swarm/errors.ts";
 import { inspecting, listing } from "../reads.ts";
 import { filterSearch } from "../search.ts";
 import { byLabels, byPrefix, byValue, filtersOf, isSet, matcher } from "../select.ts";

@@ -7,7 +7,7 @@ import { isTerminal } from "../../../state/tasks/task.ts";
 import { dateOrNull } from "../../core/views/date.ts";
 import type { Backend, TaskLogOptions } from "../../api/backend.ts";
 import type { DockerCall, DockerRequest, Endpoint, Question } from "../endpoint.ts";
-import { dockerError, errorAnswer } from "../errors.ts";
+import { dockerError, errorAnswer } from "../../../compose/swarm/errors.ts";
 import { isSet } from "../select.ts";
 import { LogOutlet } from "./log-outlet.ts";
 import { LogReader, pause, POLL_MS, StreamBudget } from "./log-reader.ts";

@@ -6,7 +6,7 @@ import { LOGIN_PREFIX } from "../../../state/names.ts";
 import { imageDigestSchema, loginSchema } from "../../../state/schemas/image.ts";
 import type { DigestLookup } from "../../api/backend.ts";
 import type { DockerCall } from "../endpoint.ts";
-import { unsupported } from "../errors.ts";
+import { unsupported } from "../../../compose/swarm/errors.ts";
 
 const text = z.string().catch("");
 const authSchema = z.object({

@@ -23,7 +23,7 @@ import {
   type Reply,
 } from "../endpoint.ts";
 import { searchPaths } from "../../api/submit/path-search.ts";
-import { dockerError, outOfSequence, rpcError } from "../errors.ts";
+import { dockerError, outOfSequence, rpcError } from "../../../compose/swarm/errors.ts";
 import { nameTerm } from "../search.ts";
 import { versionOf } from "../select.ts";
 import { withName } from "../../../compose/swarm/names.ts";

@@ -4,7 +4,7 @@ import { swarmNodeId } from "../../../state/swarm/ids.ts";
 import { within } from "../../api/call.ts";
 import { type DockerCall, type Endpoint, ok, type Reply } from "../endpoint.ts";
 import { addressOf } from "../objects/node-shape.ts";
-import { offeredMinor, OLDEST_MINOR } from "../server/versions.ts";
+import { offeredMinor, OLDEST_MINOR } from "../versions.ts";
 import { clusterInfo } from "./swarm.ts";
 
 /* Clients ask for `version` and `info` first, so these need neither a manager nor an engine. */

@@ -5,10 +5,15 @@ import { newSecret } from "../../network/cluster-id.ts";
 import { formatToken } from "../../network/libp2p/token.ts";
 import type { DockerCall, Endpoint, Question, Reply, World } from "../endpoint.ts";
 import { ok } from "../endpoint.ts";
-import { dockerError, outOfSequence, rpcError, unsupported } from "../errors.ts";
+import {
+  dockerError,
+  outOfSequence,
+  rpcError,
+  unsupported,
+} from "../../../compose/swarm/errors.ts";
 import { inspecting } from "../reads.ts";
 import { isSet, versionOf } from "../select.ts";
-import { valuesAt } from "../server/fields.ts";
+import { valuesAt } from "../fields.ts";
 
 /** The settings of a Swarm, each with the reason why orch does not have it. */
 const SETTINGS: Readonly<Record<string, string>> = {

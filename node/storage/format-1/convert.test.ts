@@ -7,7 +7,7 @@ import { SnapshotDecoder, snapshotChunks } from "../../../state/snapshot/snapsho
 import { type History, recorded, recordsOf } from "../../../test/releases/recorded.ts";
 import { EMPTY_DISK } from "../../core/ports/disk.ts";
 import { type Converted, convertBackup, convertLog } from "./convert.ts";
-import { entryShape } from "./shapes.ts";
+import { entryShape } from "../../../runtime/format-1/shapes.ts";
 
 const { histories, folders } = recorded("2bb5158");
 /** The log that real nodes wrote. */

@@ -9,12 +9,12 @@ import { SnapshotError } from "../../../state/collections/snapshot-error.ts";
 import { type Patch, patched } from "../../../state/tables/patch.ts";
 import { type DiskImage, type DiskWrite, type Identity, NO_WRITE } from "../../core/ports/disk.ts";
 import { isWorkerCheckpoint } from "../records.ts";
-import { nearest, problemIn } from "./allowed.ts";
-import { Patches } from "./patches.ts";
-import { checkpointOf } from "./rows.ts";
-import { applyEntry } from "./rules.ts";
-import { checkpointShape, entryShape, identityShape } from "./shapes.ts";
-import { OldState, readSnapshot } from "./state.ts";
+import { nearest, problemIn } from "../../../runtime/format-1/allowed.ts";
+import { Patches } from "../../../runtime/format-1/patches.ts";
+import { checkpointOf } from "../../../runtime/format-1/rows.ts";
+import { applyEntry } from "../../../runtime/format-1/rules.ts";
+import { checkpointShape, entryShape, identityShape } from "../../../runtime/format-1/shapes.ts";
+import { OldState, readSnapshot } from "../../../runtime/format-1/state.ts";
 
 /** The size of the largest entry that nodes can send to each other. */
 const MAX_ENTRY_BYTES = 4 << 20;

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import type { Patch } from "../../../state/tables/patch.ts";
+import type { Patch } from "../../state/tables/patch.ts";
 import { serviceRow } from "./allowed.ts";
 import { clusterRecord, type Row, sectionsOf, sorted } from "./rows.ts";
 import type { Service } from "./shapes.ts";

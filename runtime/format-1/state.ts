@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { present } from "../../../lib/assert.ts";
+import { present } from "../../lib/assert.ts";
 import { clusterShape, configShape, jobShape, LIVE_STATES, nodeShape } from "./shapes.ts";
 import { serviceShape, taskShape } from "./shapes.ts";
 import type { Cluster, Config, Job, Node, Service, Task } from "./shapes.ts";

@@ -1,4 +1,4 @@
-import { dockerError } from "../errors.ts";
+import { dockerError } from "../../compose/swarm/errors.ts";
 
 /* Versions of the Engine API, as their minor numbers. */
 

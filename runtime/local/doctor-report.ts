@@ -1,7 +1,7 @@
 import { styleText } from "node:util";
 import { plain, plainJson } from "../../lib/plain.ts";
 import { someInWords } from "../../lib/words.ts";
-import type { DoctorView, FindingView } from "../core/views/doctor-types.ts";
+import type { DoctorView, FindingView } from "../../node/core/views/doctor-types.ts";
 
 /* Shows the findings of `orch doctor`. Both the CLI and the node's program use it. */
 
