@@ -9,7 +9,7 @@ import {
   primariesOf,
   type Reference,
   referencesOf,
-} from "../state/services/sidecar.ts";
+} from "../state/schemas/sidecar.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { isTerminal, type Task } from "../state/tasks/task.ts";
 import type { ServiceDiff } from "./reconcile.ts";

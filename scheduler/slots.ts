@@ -7,7 +7,7 @@ import { isEmptying } from "../state/nodes/node-record.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import type { Reason } from "../state/tasks/reason.ts";
 import { hasUnknownOutcome } from "../state/tasks/one-start.ts";
-import { isAtWork } from "./batch/result.ts";
+import { isAtWork } from "./batch-result.ts";
 import { isEligible } from "./placement/filter.ts";
 
 /** Slot numbers in rising order. There may be gaps between them. */

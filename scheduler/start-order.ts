@@ -4,7 +4,7 @@ import { isUnknown } from "../state/tasks/engine.ts";
 import { type Job, retryVersion } from "../state/jobs/job.ts";
 import type { Reason } from "../state/tasks/reason.ts";
 import { startsOnce } from "../state/tasks/one-start.ts";
-import { resultOf } from "./batch/result.ts";
+import { resultOf } from "./batch-result.ts";
 import { wantedSlots } from "./slots.ts";
 import type { Dependency, ServiceSpec } from "../state/spec.ts";
 import type { Task } from "../state/tasks/task.ts";

@@ -3,7 +3,7 @@ import type { Index, NodeId, TaskId } from "./ids.ts";
 import type { TaskMessage } from "./tasks/reason.ts";
 import type { cachedOutcomeSchema, outcomeSchema } from "./schemas/cluster.ts";
 import type { DataOf } from "./schemas/data.ts";
-import type { SwarmEvent } from "./swarm/events.ts";
+import type { SwarmEvent } from "./tables/swarm-events.ts";
 
 /** The result of a command: it was done, or it was refused with a reason. */
 export type Outcome = DataOf<typeof outcomeSchema>;

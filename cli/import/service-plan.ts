@@ -5,7 +5,11 @@ import { mayJoinOverlay } from "../../state/overlay/networks.ts";
 import type { TakenPort } from "../../state/overlay/rows.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
-import { DOCKER_API_LABEL, isEngineSocket, isSocketPath } from "../../state/swarm/socket.ts";
+import {
+  DOCKER_API_LABEL,
+  isEngineSocket,
+  isSocketPath,
+} from "../../state/services/docker-socket.ts";
 import { hostPath } from "../../state/tasks/volume.ts";
 import { constraintHere, type Machine } from "./machines.ts";
 import { objectObstacles, rangeObstacles, runObstacles } from "./obstacles.ts";

@@ -15,7 +15,7 @@ import { fileEntry, mountEntry } from "./mounts.ts";
 import { batchEntries } from "./kind.ts";
 import { networkEntries } from "./networks.ts";
 import { durationText, type Section, section, sizeText, unless } from "./values.ts";
-import { withDockerApi } from "../../state/swarm/socket.ts";
+import { withDockerApi } from "../../state/services/docker-socket.ts";
 
 /** Writes a service with the keys of Compose. `allFiles`: the configs and secrets of its job. */
 export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFile[]): Section {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { withSocketAt } from "../../state/swarm/socket.ts";
+import { withSocketAt } from "../../state/services/docker-socket.ts";
 import { dataMounts } from "../../state/tasks/volume.ts";
 import { serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { problemsOf, webFile, webOf } from "../../test/fixtures/compose.ts";

@@ -4,7 +4,7 @@ import {
   DOCKER_API_LABEL,
   hasValidChoice,
   withDockerApi,
-} from "../../state/swarm/socket.ts";
+} from "../../state/services/docker-socket.ts";
 import type { Reading } from "../document/problem.ts";
 import { below } from "./demand.ts";
 import { type Field, parseWith, readChoice, readParsed, refuse } from "./reading.ts";

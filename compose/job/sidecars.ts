@@ -3,7 +3,7 @@ import {
   type Reference,
   referencesOf,
   withReferences,
-} from "../../state/services/sidecar.ts";
+} from "../../state/schemas/sidecar.ts";
 import type { Dependency, ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";

@@ -12,7 +12,7 @@ import {
   hasValidChoice,
   isEngineSocket,
   withDockerApi,
-} from "../../state/swarm/socket.ts";
+} from "../../state/services/docker-socket.ts";
 import { dockerError, rpcError, unsupported } from "./errors.ts";
 import { pick } from "../../node/docker-api/select.ts";
 import { withChosenFiles, withSharedFiles } from "./chosen-files.ts";

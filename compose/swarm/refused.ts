@@ -1,5 +1,5 @@
 import type { OrchError } from "../../lib/errors.ts";
-import { unknownTemplates } from "../../state/swarm/templates.ts";
+import { unknownTemplates } from "../../state/tasks/templates.ts";
 import { unsupported } from "./errors.ts";
 import { unlessEmpty } from "./row.ts";
 import type { DockerContainer, DockerMount, DockerSpec } from "./shape.ts";

@@ -54,7 +54,7 @@ import { requireSoleWriter, withImageVolumes } from "./volumes.ts";
 import { bareStatus } from "./last-statuses.ts";
 import { Survey } from "./survey.ts";
 import { watchContainers } from "./watch.ts";
-import { swarmTaskName } from "../../state/swarm/identity.ts";
+import { swarmTaskName } from "../../state/tasks/swarm-identity.ts";
 
 const REMOVE_MS = 30_000;
 /** The extra time that a stop may take after the task's stop grace is over. */

@@ -11,7 +11,7 @@ import { exitMessage } from "../exit-message.ts";
 import { mountFields } from "./mounts.ts";
 import { logConfig, withOptions } from "./options.ts";
 import { type OtherContainer, originOf, type Owner } from "../owner.ts";
-import { swarmLabels } from "../../state/swarm/identity.ts";
+import { swarmLabels } from "../../state/tasks/swarm-identity.ts";
 
 type EngineCheck = NonNullable<ContainerCreateOptions["Healthcheck"]> & {
   readonly StartInterval: number;

@@ -3,14 +3,14 @@ import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import { z } from "zod";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { referencesOf } from "../../state/services/sidecar.ts";
+import { referencesOf } from "../../state/schemas/sidecar.ts";
 import { writtenData } from "../../state/tasks/volume.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { Owner } from "../owner.ts";
 import type { EngineAddress } from "./address.ts";
 import { CALL_MS, connect, withTimeout } from "./client.ts";
 import { CLUSTER_LABEL, isOwn } from "./spec.ts";
-import { SERVICE_NAME_LABEL } from "../../state/swarm/identity.ts";
+import { SERVICE_NAME_LABEL } from "../../state/tasks/swarm-identity.ts";
 
 /** How long the engine may take to list its volumes. A volume plugin can make it hang. */
 const LIST_MS = 5_000;

@@ -5,7 +5,7 @@ import { containerSchema } from "../../state/schemas/task.ts";
 import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { type AssignmentChange, assignmentChange, type SentAssignments } from "./assignment.ts";
-import { swarmTaskName } from "../../state/swarm/identity.ts";
+import { swarmTaskName } from "../../state/tasks/swarm-identity.ts";
 import { swarmNodeId } from "../../state/swarm/ids.ts";
 
 const HTTP = { container: 80, host: 8080, protocol: "tcp" } as const;

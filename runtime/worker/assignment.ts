@@ -13,8 +13,8 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { type Task, isTerminal } from "../../state/tasks/task.ts";
 import { newMounts } from "../../state/tasks/volume.ts";
 import type { Assignment } from "./checkpoint.ts";
-import { fillTemplates } from "../../state/swarm/templates.ts";
-import { swarmIdentity } from "../../state/swarm/identity.ts";
+import { fillTemplates } from "../../state/tasks/templates.ts";
+import { swarmIdentity } from "../../state/tasks/swarm-identity.ts";
 
 /**
  * Whether the worker needs the assignment of this task. It also needs those of ended tasks, because

@@ -7,7 +7,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/tasks/task.ts";
 import type { Run } from "../../state/services/timetable.ts";
 import { slotsOfRun } from "../slots.ts";
-import { isAtWork, taskAtWork } from "./result.ts";
+import { isAtWork, taskAtWork } from "../batch-result.ts";
 
 /*
  * A run that waits only for unknown outcomes is stored as failed, so that it holds up no later run.

@@ -21,7 +21,7 @@ import {
 } from "../reconcile.ts";
 import { surplusReason, wantedSlots } from "../slots.ts";
 import { belongsToLostRun } from "./lost-runs.ts";
-import { isAtWork, resultOf, taskAtWork } from "./result.ts";
+import { isAtWork, resultOf, taskAtWork } from "../batch-result.ts";
 
 /**
  * Compares a batch service with the tasks in its slots. A slot has two tasks at once only if the

@@ -12,7 +12,7 @@ import {
 } from "../../state/services/timetable.ts";
 import { slotsOfRun } from "../slots.ts";
 import { runState, tasksOfRun } from "./lost-runs.ts";
-import { resultOf, taskAtWork } from "./result.ts";
+import { resultOf, taskAtWork } from "../batch-result.ts";
 
 /**
  * Returns the first date after `afterDateMs` at which a schedule is due, or null if there is none.

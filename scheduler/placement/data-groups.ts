@@ -7,7 +7,7 @@ import {
   hostPath,
 } from "../../state/tasks/volume.ts";
 import { isGlobal } from "../../state/services/slots.ts";
-import { primariesOf } from "../../state/services/sidecar.ts";
+import { primariesOf } from "../../state/schemas/sidecar.ts";
 
 /**
  * Services of one job that use the same data: the same volume, or a path of the machine that one of

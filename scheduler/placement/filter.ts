@@ -4,7 +4,7 @@ import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { carries, ingressHost, overlayHasRoom } from "../../state/overlay/membership.ts";
 import { isGlobal } from "../../state/services/slots.ts";
 import { deviceFilter, hasDevices } from "./devices.ts";
-import { claimRules } from "../preemption/claim-filter.ts";
+import { claimRules } from "./claim-filter.ts";
 import { asksOf } from "../../state/services/devices.ts";
 import type { Exclusion, Reason } from "../../state/tasks/reason.ts";
 import type { Resources, ServiceSpec } from "../../state/spec.ts";

@@ -20,7 +20,7 @@ import type { Task } from "../../state/tasks/task.ts";
 import { compareCreation } from "../../state/tables/task-table.ts";
 import { DataPlaces } from "../placement/data-places.ts";
 import { classOf } from "../placement/filter.ts";
-import { compete } from "./claim-filter.ts";
+import { compete } from "../placement/claim-filter.ts";
 import { FutureNode, type Waiting } from "./future-node.ts";
 import { possibleNodes } from "./possible-nodes.ts";
 

@@ -6,7 +6,7 @@ import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import type { Reason } from "../../state/tasks/reason.ts";
 import { isLive } from "../../state/jobs/rollout.ts";
-import { PRIMARY_SLOT, primariesOf } from "../../state/services/sidecar.ts";
+import { PRIMARY_SLOT, primariesOf } from "../../state/schemas/sidecar.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/tasks/task.ts";
 import { avoiding, type FailedNodes, NO_FAILED_NODES } from "../failed-nodes.ts";

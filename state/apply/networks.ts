@@ -8,7 +8,7 @@ import { networkKey, networkKeys, networksOf } from "../overlay/networks.ts";
 import type { JobSpec, NetworkSpec, ServiceSpec } from "../spec.ts";
 import { blank, type Change, type Tables } from "../tables/tables.ts";
 import { CHANGED, refused } from "./outcomes.ts";
-import { networkEvents } from "../swarm/events.ts";
+import { networkEvents } from "../tables/swarm-events.ts";
 
 /*
  * A network is neither created nor removed while a service joins it. So services can have a copy of

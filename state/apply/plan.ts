@@ -14,7 +14,7 @@ import type { Reason } from "../tasks/reason.ts";
 import { chooseDevices, grantsOn } from "../services/devices.ts";
 import { batchFields, putTimetable } from "./batch.ts";
 import { applyClaim } from "./claims.ts";
-import { PRIMARY_SLOT } from "../services/sidecar.ts";
+import { PRIMARY_SLOT } from "../schemas/sidecar.ts";
 import { isBatch, isGlobal, hasChangingSlots, mayHaveSlot } from "../services/slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables/tables.ts";

@@ -10,7 +10,7 @@ import { openRollout } from "./rollout.ts";
 import { swarmServiceName } from "../swarm/names.ts";
 import type { Table, TableDescriptor } from "../collections/table.ts";
 import type { Change } from "../tables/tables.ts";
-import { serviceEvent, type ServiceInJob, type SwarmEvent } from "../swarm/events.ts";
+import { serviceEvent, type ServiceInJob, type SwarmEvent } from "../tables/swarm-events.ts";
 
 /** Each service of a job has exactly one record, until the job's removal begins. */
 export interface ServiceRecord extends Omit<DataOf<typeof serviceRecordRowSchema>, "previous"> {

@@ -1,4 +1,4 @@
-import { primariesOf } from "../services/sidecar.ts";
+import { primariesOf } from "./sidecar.ts";
 
 /** The fields of a service that decide which kind it can be. */
 interface Kinded {

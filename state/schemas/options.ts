@@ -52,7 +52,7 @@ const blkio = z.strictObject({
   writeIops: deviceRates.optional(),
 });
 
-/** Another container whose namespace is joined. See state/services/sidecar.ts. */
+/** Another container whose namespace is joined. See state/schemas/sidecar.ts. */
 const otherContainer = z
   .string()
   .regex(/^(?:service|container):[A-Za-z0-9][\w.-]*$/, "must name a service or a container");

@@ -22,7 +22,7 @@ import { networkSchema } from "./network.ts";
 import { scheduleSchema } from "./batch.ts";
 import { demandFields } from "./device.ts";
 import { keySchema, MAX_SIZE_MIB, optionsSchema, textSchema as text } from "./options.ts";
-import { primariesOf } from "../services/sidecar.ts";
+import { primariesOf } from "./sidecar.ts";
 import { imagePinSchema, pullPolicySchema } from "./image.ts";
 import { swarmFields } from "./swarm.ts";
 import { rolloutFields } from "./rollout-config.ts";

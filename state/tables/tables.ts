@@ -37,8 +37,8 @@ import { isTerminal, type Task } from "../tasks/task.ts";
 import { hashedText, taskSections } from "./task-sections.ts";
 import { TaskTable } from "./task-table.ts";
 import { volumeKey, type VolumeRecord } from "../tasks/volume.ts";
-import { socketNews } from "../swarm/socket.ts";
-import { configEvents, nodeEvents } from "../swarm/events.ts";
+import { socketNews } from "../services/docker-socket.ts";
+import { configEvents, nodeEvents } from "./swarm-events.ts";
 
 /** The log entry that causes a change, and the events that the change causes. */
 export interface Change {

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
-import { DOCKER_API_LABEL, mountsSocket } from "../../../state/swarm/socket.ts";
+import { DOCKER_API_LABEL, mountsSocket } from "../../../state/services/docker-socket.ts";
 import { engineKey } from "../../../state/tasks/volume.ts";
 import type { ProblemView } from "../../core/views/types.ts";
 import type { Cluster } from "../call.ts";

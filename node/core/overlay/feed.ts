@@ -4,7 +4,7 @@ import type { NodeId, TaskId } from "../../../state/ids.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import type { OverlayUpdate } from "../../../state/overlay/rows.ts";
 import { isProxied } from "../../../state/overlay/traefik/labels.ts";
-import { PRIMARY_SLOT } from "../../../state/services/sidecar.ts";
+import { PRIMARY_SLOT } from "../../../state/schemas/sidecar.ts";
 import type { Task } from "../../../state/tasks/task.ts";
 import { DRAIN_MS, PROXY_DRAIN_MS, SWARM_PROXY_DRAIN_MS } from "../timing.ts";
 import { ClusterRows } from "./cluster-rows.ts";

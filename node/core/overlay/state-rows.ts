@@ -1,4 +1,4 @@
-import { fillTemplates } from "../../../state/swarm/templates.ts";
+import { fillTemplates } from "../../../state/tasks/templates.ts";
 import { portKey } from "../../../state/jobs/allocation.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { isUnknown } from "../../../state/tasks/engine.ts";
@@ -12,7 +12,7 @@ import { heirOf } from "../../../state/jobs/heirs.ts";
 import { withHostname } from "../../../state/overlay/hostname.ts";
 import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import type { EndpointRow, IngressPort, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
-import { swarmIdentity, swarmTaskName } from "../../../state/swarm/identity.ts";
+import { swarmIdentity, swarmTaskName } from "../../../state/tasks/swarm-identity.ts";
 import { isTerminal, type Task } from "../../../state/tasks/task.ts";
 
 /* Derives the rows of the overlay from the replicated state. */

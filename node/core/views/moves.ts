@@ -4,7 +4,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { homeOf, isAway, isGentlyDrained } from "../../../state/tasks/maintenance.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { isUp } from "../../../state/jobs/rollout.ts";
-import { PRIMARY_SLOT, primariesOf } from "../../../state/services/sidecar.ts";
+import { PRIMARY_SLOT, primariesOf } from "../../../state/schemas/sidecar.ts";
 import type { Task } from "../../../state/tasks/task.ts";
 import type { DrainTaskView } from "./maintenance-types.ts";
 import { messageText } from "./reason.ts";

@@ -1,6 +1,6 @@
 import { isoTime } from "../../../lib/time.ts";
 import { runState } from "../../../scheduler/batch/lost-runs.ts";
-import { isAtWork, resultOf } from "../../../scheduler/batch/result.ts";
+import { isAtWork, resultOf } from "../../../scheduler/batch-result.ts";
 import { timingOf } from "../../../scheduler/batch/timetable.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { Job } from "../../../state/jobs/job.ts";

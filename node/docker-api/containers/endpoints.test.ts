@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { TASK_ID_LABEL } from "../../../state/swarm/identity.ts";
+import { TASK_ID_LABEL } from "../../../state/tasks/swarm-identity.ts";
 import { swarmTaskId } from "../../../state/swarm/ids.ts";
 import { dockerRequest } from "../../../test/fixtures/docker-api.ts";
 import { overlayShop } from "../../../test/fixtures/overlay-shop.ts";

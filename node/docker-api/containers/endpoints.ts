@@ -2,7 +2,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import { taskId } from "../../../state/ids.ts";
 import { networkKey } from "../../../state/overlay/networks.ts";
-import { TASK_ID_LABEL } from "../../../state/swarm/identity.ts";
+import { TASK_ID_LABEL } from "../../../state/tasks/swarm-identity.ts";
 import { swarmNetworkId, swarmTaskId } from "../../../state/swarm/ids.ts";
 import { shownNetworks } from "../catalog.ts";
 import { type DockerCall, type Endpoint, ok, type Question, type Reply } from "../endpoint.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { SERVICE_NAME_LABEL } from "../../../state/swarm/identity.ts";
+import { SERVICE_NAME_LABEL } from "../../../state/tasks/swarm-identity.ts";
 import { type Endpoint, type EngineAnswer, ok } from "../endpoint.ts";
 import { dockerError } from "../../../compose/swarm/errors.ts";
 

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { SwarmEvent } from "../../../state/swarm/events.ts";
+import type { SwarmEvent } from "../../../state/tables/swarm-events.ts";
 import type { FedEvent } from "../../api/event-feed.ts";
 import type { DockerRequest } from "../endpoint.ts";
 import { dockerError } from "../../../compose/swarm/errors.ts";

@@ -10,7 +10,7 @@ import { engineAddresses } from "../../../runtime/docker/address.ts";
 import type { ContainerSpec } from "../../../runtime/engine.ts";
 import type { Engines } from "../../../runtime/engines.ts";
 import type { TaskId } from "../../../state/ids.ts";
-import { withSocketAt } from "../../../state/swarm/socket.ts";
+import { withSocketAt } from "../../../state/services/docker-socket.ts";
 import { answers } from "../../api/socket.ts";
 import type { NodeLoop } from "../../event-loop.ts";
 import { FOLDER, SOCKET, TASKS } from "./paths.ts";

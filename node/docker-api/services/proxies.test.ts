@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { swarmIdentity, swarmTaskName } from "../../../state/swarm/identity.ts";
+import { swarmIdentity, swarmTaskName } from "../../../state/tasks/swarm-identity.ts";
 import type { TestCluster } from "../../../test/fixtures/cluster.ts";
 import { type DockerAnswer, dockerRequest } from "../../../test/fixtures/docker-api.ts";
 import { RollingCluster } from "../../../test/fixtures/rolling-cluster.ts";

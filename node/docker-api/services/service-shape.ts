@@ -14,7 +14,7 @@ import { apparentSpec, isStopped, type Scene } from "./scene.ts";
 import type { DockerSpec } from "../../../compose/swarm/shape.ts";
 import { tasksOf } from "./task-entries.ts";
 import { jobIteration, swarmState } from "./task-shape.ts";
-import { type UpdateState, updateStateOf } from "../../../state/swarm/events.ts";
+import { type UpdateState, updateStateOf } from "../../../state/tables/swarm-events.ts";
 
 const UPDATE_WORDS: Readonly<Record<UpdateState, string>> = {
   updating: "update in progress",

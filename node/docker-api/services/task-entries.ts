@@ -2,7 +2,7 @@ import { wantedSlots } from "../../../scheduler/slots.ts";
 import { isProxied } from "../../../state/overlay/traefik/labels.ts";
 import { isLive, isOutdated, isUp, openRollout } from "../../../state/jobs/rollout.ts";
 import { isBatch, isGlobal, mayHaveSlot, slotOfNode } from "../../../state/services/slots.ts";
-import { shownSlot } from "../../../state/swarm/identity.ts";
+import { shownSlot } from "../../../state/tasks/swarm-identity.ts";
 import { swarmNodeId, swarmTaskId } from "../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../state/swarm/names.ts";
 import { isTerminal, type Task } from "../../../state/tasks/task.ts";

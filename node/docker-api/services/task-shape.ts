@@ -3,7 +3,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { hasLostOutcome } from "../../../state/tasks/one-start.ts";
 import { isProxied } from "../../../state/overlay/traefik/labels.ts";
 import { isBatch } from "../../../state/services/slots.ts";
-import { shownSlot } from "../../../state/swarm/identity.ts";
+import { shownSlot } from "../../../state/tasks/swarm-identity.ts";
 import { isTerminal, type Task, type TaskState } from "../../../state/tasks/task.ts";
 import { dateOf } from "../../core/views/date.ts";
 import { outcomeText } from "../../core/views/one-start.ts";

@@ -2,9 +2,9 @@ import type { ClusterState } from "../cluster.ts";
 import type { DataOf } from "../schemas/data.ts";
 import type { swarmIdentitySchema } from "../schemas/swarm.ts";
 import { isBatch, isGlobal } from "../services/slots.ts";
-import type { Task } from "../tasks/task.ts";
-import { swarmNodeId, swarmServiceId, swarmTaskId } from "./ids.ts";
-import { STACK_LABEL, swarmServiceName } from "./names.ts";
+import type { Task } from "./task.ts";
+import { swarmNodeId, swarmServiceId, swarmTaskId } from "../swarm/ids.ts";
+import { STACK_LABEL, swarmServiceName } from "../swarm/names.ts";
 
 export interface SwarmIdentity extends DataOf<typeof swarmIdentitySchema> {}
 

@@ -1,5 +1,5 @@
-import type { DataOf } from "../schemas/data.ts";
-import type { optionsSchema } from "../schemas/options.ts";
+import type { DataOf } from "./data.ts";
+import type { optionsSchema } from "./options.ts";
 
 /*
  * A sidecar is a service that uses the network, processes, shared memory or volumes of another

@@ -1,4 +1,4 @@
-import { isGlobal } from "../services/slots.ts";
+import { isGlobal } from "./slots.ts";
 import type { JobSpec, ServiceSpec, VolumeSpec } from "../spec.ts";
 
 /* Which containers get the Docker API of the cluster in place of their engine's socket. */

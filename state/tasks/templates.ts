@@ -1,13 +1,13 @@
 import { engineArchitecture } from "../../lib/architecture.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import type { Options, VolumeSpec } from "../spec.ts";
-import type { Task } from "../tasks/task.ts";
+import type { Task } from "./task.ts";
 import type { ClusterState } from "../cluster.ts";
 import { containerFields } from "../schemas/service.ts";
 import { isGlobal } from "../services/slots.ts";
-import { type SwarmIdentity, swarmIdentity, swarmTaskName } from "./identity.ts";
-import { swarmNodeId } from "./ids.ts";
-import { stackLabels } from "./names.ts";
+import { type SwarmIdentity, swarmIdentity, swarmTaskName } from "./swarm-identity.ts";
+import { swarmNodeId } from "../swarm/ids.ts";
+import { stackLabels } from "../swarm/names.ts";
 
 /**
  * The templates of Docker Swarm, such as `{{.Node.Hostname}}`. They stand for values that are only

@@ -1,8 +1,8 @@
-import type { ClusterState } from "../../state/cluster.ts";
-import { type Job, retryVersion } from "../../state/jobs/job.ts";
-import { hasLostOutcome, hasUnknownOutcome, startsOnce } from "../../state/tasks/one-start.ts";
-import { isTerminal, type Task } from "../../state/tasks/task.ts";
-import type { Run } from "../../state/services/timetable.ts";
+import type { ClusterState } from "../state/cluster.ts";
+import { type Job, retryVersion } from "../state/jobs/job.ts";
+import { hasLostOutcome, hasUnknownOutcome, startsOnce } from "../state/tasks/one-start.ts";
+import { isTerminal, type Task } from "../state/tasks/task.ts";
+import type { Run } from "../state/services/timetable.ts";
 
 /** Whether the task does the work that its slot has now. Without a schedule there is no `run`. */
 export function isAtWork(job: Job, task: Task, run: Run | undefined): boolean {

@@ -8,8 +8,8 @@ import type { DataOf } from "../schemas/data.ts";
 import type { swarmEventSchema } from "../schemas/swarm.ts";
 import type { ServiceRecord } from "../jobs/service-record.ts";
 import type { ServiceSpec } from "../spec.ts";
-import { swarmConfigId, swarmNetworkId, swarmNodeId, swarmServiceId } from "./ids.ts";
-import { swarmConfigName, swarmServiceName } from "./names.ts";
+import { swarmConfigId, swarmNetworkId, swarmNodeId, swarmServiceId } from "../swarm/ids.ts";
+import { swarmConfigName, swarmServiceName } from "../swarm/names.ts";
 
 /*
  * What `docker events` shows of a change. It is noted during the change, because the ids of removed
