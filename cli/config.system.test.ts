@@ -5,10 +5,17 @@ import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { ERRORS, fault } from "../lib/errors.ts";
-import { MAX_CONFIG_BYTES } from "../state/services/config.ts";
-import { finished, orch, sendJson, startOrch, TestApi } from "../test/fixtures/api.ts";
-import type { ApiHandler, Finished } from "../test/fixtures/api.ts";
+import {
+  type ApiHandler,
+  finished,
+  type Finished,
+  orch,
+  sendJson,
+  startOrch,
+  TestApi,
+} from "../test/fixtures/api.ts";
 import { configView } from "../test/fixtures/views.ts";
+import { MAX_CONFIG_BYTES } from "../state/schemas/cluster.ts";
 
 // Runs `orch config` as a child process against a real server.
 

@@ -6,19 +6,15 @@ import { homeOf, isAway as hasLeft, outlivesNode } from "../state/tasks/maintena
 import type { Reason } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import { firstSlots, type SlotSet, surplusReason } from "./slots.ts";
-import type { Task } from "../state/tasks/task.ts";
-import { isTerminal } from "../state/tasks/task.ts";
+import { isLive, isSuccessor, isTerminal, type Task } from "../state/tasks/task.ts";
 import { failedNodes, type FailedNodes, NO_FAILED_NODES } from "./failed-nodes.ts";
 import {
   hasOldVersion,
-  isLive,
   isOutdated,
-  isSuccessor,
   mayAdvance,
   openRollout,
   versionAfter,
 } from "../state/jobs/rollout.ts";
-import { mayRetry } from "./rollout/trial.ts";
 
 /** How many ended tasks a slot keeps besides its newest task. */
 const HISTORY_KEPT = 2;
@@ -41,6 +37,11 @@ const REJECTED_WAIT_MAX_MS = 60_000;
  * would be replaced in a tight loop.
  */
 const COMPLETE_WAIT_MIN_MS = 1000;
+
+/** A rejected task is tried again this often, because only some nodes may lack its image. */
+export const RETRIES = 2;
+/** A rejection that took this long is not tried again while the slot is empty. */
+export const SLOW_REJECTION_MS = 5_000;
 
 type Slots = ReadonlyMap<number, readonly Task[]>;
 
@@ -302,6 +303,13 @@ function replaceAt(task: Task, service: ServiceSpec, jobVersion: number): Millis
     default:
       return unreachable(task.state);
   }
+}
+
+/** Whether a rollout tries the version of this rejected task again. */
+export function mayRetry(task: Task): boolean {
+  const tookMs = (task.finishedAtMs ?? 0) - (task.releasedAtMs ?? task.createdAtMs);
+  const isCostly = task.trial === "alone" && tookMs >= SLOW_REJECTION_MS;
+  return task.rejections < RETRIES && !isCostly;
 }
 
 /** Returns when the slot of a rejected task may try the same node again. */

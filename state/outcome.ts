@@ -3,11 +3,22 @@ import type { Index, NodeId, TaskId } from "./ids.ts";
 import type { TaskMessage } from "./tasks/reason.ts";
 import type { cachedOutcomeSchema, outcomeSchema } from "./schemas/cluster.ts";
 import type { DataOf } from "./schemas/data.ts";
-import type { SwarmEvent } from "./tables/swarm-events.ts";
+import type { swarmEventSchema } from "./schemas/swarm.ts";
+import type { Fault } from "../lib/errors.ts";
 
 /** The result of a command: it was done, or it was refused with a reason. */
 export type Outcome = DataOf<typeof outcomeSchema>;
 export interface CachedOutcome extends DataOf<typeof cachedOutcomeSchema> {}
+
+/** The outcomes of commands that return no version of a job or config. */
+export const UNCHANGED: Outcome = { kind: "done", changed: false, version: null };
+export const CHANGED: Outcome = { kind: "done", changed: true, version: null };
+
+export function refused(fault: Fault): Outcome {
+  return { kind: "refused", fault };
+}
+
+export interface SwarmEvent extends DataOf<typeof swarmEventSchema> {}
 
 /**
  * Something that happened to a task, node, job, config or secret, or to the cluster. Users read

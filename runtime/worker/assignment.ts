@@ -1,16 +1,14 @@
 import { assert } from "../../lib/assert.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import type { TaskId } from "../../state/ids.ts";
-import { slotName } from "../../state/ids.ts";
+import { slotName, type TaskId } from "../../state/ids.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { startsOnce } from "../../state/tasks/one-start.ts";
 import { withHostname } from "../../state/overlay/hostname.ts";
 import { ingressHost, mainPort } from "../../state/overlay/membership.ts";
 import { deviceVariables, withDeviceIds } from "./devices.ts";
-import { isSuccessor } from "../../state/jobs/rollout.ts";
 import { containerPartSchema } from "../../state/schemas/task.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { type Task, isTerminal } from "../../state/tasks/task.ts";
+import { isSuccessor, isTerminal, type Task } from "../../state/tasks/task.ts";
 import { newMounts } from "../../state/tasks/volume.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { fillTemplates } from "../../state/tasks/templates.ts";

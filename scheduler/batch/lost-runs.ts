@@ -1,10 +1,9 @@
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { hasUnknownOutcome, mayHaveBegun } from "../../state/tasks/one-start.ts";
-import { isLive } from "../../state/jobs/rollout.ts";
 import { isGlobal } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isTerminal, type Task } from "../../state/tasks/task.ts";
+import { isLive, isTerminal, type Task } from "../../state/tasks/task.ts";
 import type { Run } from "../../state/services/timetable.ts";
 import { slotsOfRun } from "../slots.ts";
 import { isAtWork, taskAtWork } from "../batch-result.ts";

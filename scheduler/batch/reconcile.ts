@@ -3,11 +3,10 @@ import type { ClusterState } from "../../state/cluster.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { hasUnknownOutcome } from "../../state/tasks/one-start.ts";
 import type { Reason } from "../../state/tasks/reason.ts";
-import { isLive } from "../../state/jobs/rollout.ts";
 import { cannotOverlap } from "../../state/schemas/kind-rules.ts";
 import { isGlobal, slotOfNode } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isTerminal, type Task } from "../../state/tasks/task.ts";
+import { isLive, isTerminal, type Task } from "../../state/tasks/task.ts";
 import { openRuns, type Run, runOfSlot } from "../../state/services/timetable.ts";
 import { failedNodes } from "../failed-nodes.ts";
 import {

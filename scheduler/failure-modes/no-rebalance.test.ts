@@ -4,7 +4,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { idOf, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
 import { allOnA, places, runFor, VOLUME } from "../../test/fixtures/maintenance.ts";
 import { AUTO_PAUSE_MS, AUTO_STEADY_MS, planRebalance } from "../maintenance/rebalance.ts";
-import { isUp } from "../../state/jobs/rollout.ts";
+import { isUp } from "../../state/tasks/task.ts";
 
 /** In other orchestrators, a node that returns or joins stays empty. */
 

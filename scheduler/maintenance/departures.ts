@@ -2,9 +2,8 @@ import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { editIndex } from "../../state/tasks/maintenance.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
-import { isUp } from "../../state/jobs/rollout.ts";
 import { hasChangingSlots, isBatch } from "../../state/services/slots.ts";
-import { isTerminal, type Task } from "../../state/tasks/task.ts";
+import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 
 /** How long a leaving node stays after a move has failed, so that its user hears of it. */
 const TELL_MS = 5_000;

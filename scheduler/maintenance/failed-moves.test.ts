@@ -3,12 +3,13 @@ import { drainVerdict, type DrainVerdict } from "../../cli/wait/drain-verdict.ts
 import { present } from "../../lib/assert.ts";
 import { drainView, rebalanceView } from "../../node/core/views/maintenance.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
-import { counts, isUp } from "../../state/jobs/rollout.ts";
+import { counts } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { places, setAvailability, VOLUME } from "../../test/fixtures/maintenance.ts";
 import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";
 import { awaitsReplacement } from "./departures.ts";
+import { isUp } from "../../state/tasks/task.ts";
 
 const STOP_FIRST: Partial<ServiceSpec> = { update: { order: "stop-first" } };
 const HOST_PORT: Partial<ServiceSpec> = { ports: [{ container: 80, host: 80, protocol: "tcp" }] };

@@ -9,8 +9,8 @@ import {
   setAvailability,
   VOLUME,
 } from "../../test/fixtures/maintenance.ts";
-import { isUp } from "../../state/jobs/rollout.ts";
 import { schedule } from "../schedule.ts";
+import { isUp } from "../../state/tasks/task.ts";
 
 const ON_SSD = [{ attribute: "node.labels.disk", operator: "==", value: "ssd" }] as const;
 const NO_RESTART = { ...serviceSpec("s").restart, condition: "none" } as const;

@@ -9,10 +9,9 @@ import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import type { Reason } from "../../state/tasks/reason.ts";
 import { primariesOf } from "../../state/schemas/sidecar.ts";
 import { isBatch } from "../../state/services/slots.ts";
-import { isTerminal, type Task } from "../../state/tasks/task.ts";
+import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import type { BusyNodes } from "../busy-nodes.ts";
 import { NodePool } from "../placement/node-pool.ts";
-import { isUp } from "../../state/jobs/rollout.ts";
 import { isPlaced, Obstacles } from "./obstacles.ts";
 import { AUTO_PAUSE_MS, automaticMove } from "./rebalance.ts";
 

@@ -6,7 +6,7 @@ import { MAX_REBALANCE_MOVES, mayRebalance } from "../../state/tasks/maintenance
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { hasSameTasks } from "../../state/services/service-change.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isTerminal, type Task } from "../../state/tasks/task.ts";
+import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { type FailedNodes, failedNodes } from "../failed-nodes.ts";
 import { NodeChoice } from "../placement/choice.ts";
 import { dataGroups } from "../placement/data-groups.ts";
@@ -14,7 +14,7 @@ import { DEFAULT_ASK, type NodeDraft } from "../placement/node-draft.ts";
 import { NodePool } from "../placement/node-pool.ts";
 import { overlapsOf } from "../placement/path-groups.ts";
 import { termsOf } from "../placement/score.ts";
-import { isUp, openRollout } from "../../state/jobs/rollout.ts";
+import { openRollout } from "../../state/jobs/rollout.ts";
 
 /*
  * A task moves only if that gains something: a better spread of its service, or the same spread on

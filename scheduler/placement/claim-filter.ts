@@ -5,7 +5,7 @@ import { priorityOf } from "../../state/jobs/priority.ts";
 import { isBatch } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/tasks/task.ts";
-import type { Rule } from "./filter.ts";
+import type { Rule } from "./node-draft.ts";
 
 /** Keeps tasks away from the room that a pending task has claimed. */
 export function claimRules(service: ServiceSpec): readonly Rule[] {

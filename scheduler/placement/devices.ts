@@ -11,8 +11,7 @@ import type { GpuShape } from "../../state/services/gpu-mix.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { WHOLE_MILLI } from "../../state/schemas/device.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Rule } from "./filter.ts";
-import type { NodeDraft } from "./node-draft.ts";
+import type { NodeDraft, Rule } from "./node-draft.ts";
 
 /** The filters and terms for GPUs and generic resources. */
 

@@ -8,19 +8,7 @@ import { claimRules } from "./claim-filter.ts";
 import { asksOf } from "../../state/services/devices.ts";
 import type { Exclusion, Reason } from "../../state/tasks/reason.ts";
 import type { Resources, ServiceSpec } from "../../state/spec.ts";
-import type { NodeDraft } from "./node-draft.ts";
-
-/** One condition that a node must meet to get a task of some service. */
-export interface Rule {
-  /** Names the rule in decisions. */
-  readonly name: string;
-  /** `replicas`: how many tasks of the service the node has. */
-  readonly passes: (draft: NodeDraft, replicas: number) => boolean;
-  /** Describes the nodes that the rule has excluded. */
-  readonly exclusion: (drafts: readonly NodeDraft[]) => Exclusion;
-  /** Whether the rule is ignored for a slot that is tied to the node. */
-  readonly isSoft?: boolean;
-}
+import type { NodeDraft, Rule } from "./node-draft.ts";
 
 /** Returns the rules of a service. It may read only those fields that `classOf` lists. */
 type Filter = (service: ServiceSpec) => readonly Rule[];

@@ -1,5 +1,4 @@
-import type { Allocation } from "../../state/jobs/allocation.ts";
-import { isFromNodeRange, portKey } from "../../state/jobs/allocation.ts";
+import { type Allocation, isFromNodeRange, portKey } from "../../state/jobs/allocation.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { ingressHost, needsAddress } from "../../state/overlay/membership.ts";
 import type { GpuShape } from "../../state/services/gpu-mix.ts";
@@ -7,6 +6,7 @@ import { type DeviceUse, grantsOn, withGrants } from "../../state/services/devic
 import type { Resources, ServiceSpec } from "../../state/spec.ts";
 import type { TaskPort } from "../../state/tasks/task.ts";
 import type { NodeLoad } from "../busy-nodes.ts";
+import type { Exclusion } from "../../state/tasks/reason.ts";
 
 /**
  * The CPU and memory that the score counts for a task that reserves none. If such tasks counted as
@@ -212,4 +212,16 @@ export class NodeDraft {
     }
     return null;
   }
+}
+
+/** One condition that a node must meet to get a task of some service. */
+export interface Rule {
+  /** Names the rule in decisions. */
+  readonly name: string;
+  /** `replicas`: how many tasks of the service the node has. */
+  readonly passes: (draft: NodeDraft, replicas: number) => boolean;
+  /** Describes the nodes that the rule has excluded. */
+  readonly exclusion: (drafts: readonly NodeDraft[]) => Exclusion;
+  /** Whether the rule is ignored for a slot that is tied to the node. */
+  readonly isSoft?: boolean;
 }

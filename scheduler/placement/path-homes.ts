@@ -3,7 +3,6 @@ import { type FoundPath, foundPathsOf } from "../../state/jobs/host-paths.ts";
 import { type NodeId, slotName } from "../../state/ids.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
-import { isLive } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { dataMounts } from "../../state/tasks/volume.ts";
 import type { FailedNodes } from "../failed-nodes.ts";
@@ -11,6 +10,7 @@ import type { DataPlaces } from "./data-places.ts";
 import { isEligible } from "./filter.ts";
 import type { NodeDraft } from "./node-draft.ts";
 import { pathGroups } from "./path-groups.ts";
+import { isLive } from "../../state/tasks/task.ts";
 
 /** Knows near which files the tasks of one service should run. See decision 0073. */
 export interface PathHome {

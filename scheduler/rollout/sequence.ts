@@ -1,9 +1,9 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Job } from "../../state/jobs/job.ts";
-import { isLive, isOutdated, openRollout, rulesOf } from "../../state/jobs/rollout.ts";
+import { isOutdated, openRollout, rulesOf } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/tasks/task.ts";
+import { isLive, type Task } from "../../state/tasks/task.ts";
 import { wantedSlots } from "../slots.ts";
 import { mayRollOut } from "../start-order.ts";
 import { startsFirst, writesData } from "../../state/jobs/update-order.ts";

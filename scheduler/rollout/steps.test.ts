@@ -1,9 +1,8 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import { isSuccessor } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/tasks/task.ts";
+import { isSuccessor, type Task } from "../../state/tasks/task.ts";
 import { TaskTable } from "../../state/tables/task-table.ts";
 import { serviceSpec } from "../../test/fixtures/cluster.ts";
 import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";

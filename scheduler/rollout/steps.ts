@@ -7,10 +7,7 @@ import { isAway, outlivesNode } from "../../state/tasks/maintenance.ts";
 import {
   counts,
   hasOldVersion,
-  isLive,
   isOutdated,
-  isSuccessor,
-  isUp,
   mayAdvance,
   MONITOR_MS,
   openRollout,
@@ -21,7 +18,7 @@ import {
   versionBeside,
 } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isTerminal, type Task } from "../../state/tasks/task.ts";
+import { isLive, isSuccessor, isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { burstEndsAt } from "../reconcile.ts";
 import { hasHostPort, startsFirst } from "../../state/jobs/update-order.ts";
 import { moveDueMs, moveFailed, sidecarFailure } from "./failed-moves.ts";

@@ -1,18 +1,15 @@
 import type { Millis } from "../../lib/millis.ts";
 import { isPassedCheck } from "../../state/tasks/check-task.ts";
-import { isLive, isUp, MONITOR_MS, type RolloutFailure } from "../../state/jobs/rollout.ts";
+import { MONITOR_MS, type RolloutFailure } from "../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import type { Task } from "../../state/tasks/task.ts";
+import { isLive, isUp, type Task } from "../../state/tasks/task.ts";
 import type { Wait } from "../start-order.ts";
+import { mayRetry } from "../reconcile.ts";
 
 /* Judges the new tasks of rollouts and moves. */
 
 /** The default of `progress_deadline`. A node may need minutes to pull a large image. */
 export const PROGRESS_DEADLINE_MS = 600_000;
-/** A rejected task is tried again this often, because only some nodes may lack its image. */
-const RETRIES = 2;
-/** A rejection that took this long is not tried again while the slot is empty. */
-const SLOW_REJECTION_MS = 5_000;
 
 /** What the new tasks of a service are judged by. */
 export interface Terms {
@@ -68,13 +65,6 @@ export function failureOf(task: Task, terms: Terms, now: Millis): RolloutFailure
     return { slot, cause: state === "running" ? "ended" : "rejected", detail };
   const isLate = trial !== undefined && !isUp(task) && now >= deadlineOf(task, terms);
   return isLate ? { slot, cause: "deadline", detail } : null;
-}
-
-/** Whether a rollout tries the version of this rejected task again. */
-export function mayRetry(task: Task): boolean {
-  const tookMs = (task.finishedAtMs ?? 0) - (task.releasedAtMs ?? task.createdAtMs);
-  const isCostly = task.trial === "alone" && tookMs >= SLOW_REJECTION_MS;
-  return task.rejections < RETRIES && !isCostly;
 }
 
 function isSuccess({ state, spec }: Task): boolean {

@@ -2,10 +2,9 @@ import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { isCounted } from "../nodes/node-record.ts";
 import { withoutDeadline } from "../tasks/maintenance.ts";
-import type { Outcome } from "../outcome.ts";
+import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { noSuchNode, removeNode } from "./nodes.ts";
-import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 
 export function applyInit(
   tables: Tables,

@@ -1,12 +1,8 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { TestCluster } from "../../test/fixtures/cluster.ts";
-import {
-  configBytes,
-  MAX_CONFIG_BYTES,
-  MAX_CONFIGS,
-  MAX_CONFIGS_BYTES,
-} from "../services/config.ts";
+import { configBytes, MAX_CONFIGS, MAX_CONFIGS_BYTES } from "../services/config.ts";
+import { MAX_CONFIG_BYTES } from "../schemas/cluster.ts";
 
 function code(outcome: ReturnType<TestCluster["apply"]>): string {
   return outcome.kind === "refused"

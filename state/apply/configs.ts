@@ -1,5 +1,4 @@
-import type { Fault } from "../../lib/errors.ts";
-import { fault } from "../../lib/errors.ts";
+import { type Fault, fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { Command, CommandOf } from "../command.ts";
 import {
@@ -12,10 +11,9 @@ import {
   MAX_CONFIGS_BYTES,
   titleOf,
 } from "../services/config.ts";
-import type { Outcome } from "../outcome.ts";
+import { CHANGED, type Outcome, refused } from "../outcome.ts";
 import { swarmServiceName } from "../swarm/names.ts";
 import type { Change, Tables } from "../tables/tables.ts";
-import { CHANGED, refused } from "./outcomes.ts";
 import {
   hasUser,
   historyOnlyBytes,

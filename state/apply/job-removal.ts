@@ -1,10 +1,9 @@
 import { fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
-import type { Outcome } from "../outcome.ts";
+import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { applyJobStop } from "./jobs.ts";
-import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 
 /**
  * Begins to remove a job. The scheduler forgets its tasks as they end, and the job disappears with

@@ -4,7 +4,7 @@ import { same } from "../equal.ts";
 import { slotName } from "../ids.ts";
 import { type Job, retryingAll } from "../jobs/job.ts";
 import { findVersion, type JobVersion, rollbackTarget } from "../jobs/job-history.ts";
-import type { Outcome } from "../outcome.ts";
+import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import { problemOf } from "../schemas/data.ts";
 import { jobSpecSchema } from "../schemas/job.ts";
 import { isGlobal, mayHaveSlot } from "../services/slots.ts";
@@ -21,7 +21,6 @@ import {
   stopTask,
   versionMismatch,
 } from "./jobs.ts";
-import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { dataOf, keyOfFile } from "./pins.ts";
 import { type Intent, startRollouts } from "./rollout-start.ts";
 import { checkStandalone, checkSwarmNames } from "./swarm-names.ts";

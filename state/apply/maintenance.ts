@@ -11,11 +11,10 @@ import {
   withoutDeadline,
 } from "../tasks/maintenance.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
-import type { Outcome } from "../outcome.ts";
+import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { retryMoves } from "./moves.ts";
 import { noSuchNode } from "./nodes.ts";
-import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { markMoving } from "./plan.ts";
 
 const MAX_LABELS = 200;

@@ -1,9 +1,8 @@
 import type { PlanAction } from "../command.ts";
 import type { NodeId } from "../ids.ts";
 import { isAway } from "../tasks/maintenance.ts";
-import { isLive } from "../jobs/rollout.ts";
 import type { Change, Tables } from "../tables/tables.ts";
-import type { Task } from "../tasks/task.ts";
+import { isLive, type Task } from "../tasks/task.ts";
 import { stopTask } from "./jobs.ts";
 
 /* Keeps track of moves whose replacement cannot run. See decision 0069. */

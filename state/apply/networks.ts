@@ -3,11 +3,10 @@ import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
 import { networksOfJob } from "../tables/indexes.ts";
-import type { Outcome } from "../outcome.ts";
+import { CHANGED, type Outcome, refused } from "../outcome.ts";
 import { networkKey, networkKeys, networksOf } from "../overlay/networks.ts";
 import type { JobSpec, NetworkSpec, ServiceSpec } from "../spec.ts";
 import { blank, type Change, type Tables } from "../tables/tables.ts";
-import { CHANGED, refused } from "./outcomes.ts";
 import { networkEvents } from "../tables/swarm-events.ts";
 
 /*

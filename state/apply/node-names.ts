@@ -4,9 +4,8 @@ import type { NodeId } from "../ids.ts";
 import { edited } from "../tasks/maintenance.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import { nodeOfVolume } from "../tables/indexes.ts";
-import type { Outcome } from "../outcome.ts";
+import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
-import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 
 /**
  * Returns the name of a node whose settings have the name `wanted`. It keeps the name of its `old`

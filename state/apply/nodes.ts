@@ -7,7 +7,7 @@ import { same } from "../equal.ts";
 import type { NodeId } from "../ids.ts";
 import { edited, EMPTYING_MS, userSettings, withoutDeadline } from "../tasks/maintenance.ts";
 import type { NodeFacts, NodeRecord } from "../nodes/node-record.ts";
-import type { Outcome } from "../outcome.ts";
+import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import { whyNoOverlay } from "../overlay/membership.ts";
 import { inheritance } from "../nodes/reinstall.ts";
 import { nodeFactsSchema, nodeRecordSchema } from "../schemas/node.ts";
@@ -19,7 +19,6 @@ import { knownVolumes } from "./found-volumes.ts";
 import { stopTask } from "./jobs.ts";
 import { naming, rename } from "./node-names.ts";
 import { awaitOutcome, isIrreplaceable } from "./one-start.ts";
-import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { reinstate } from "./reinstate.ts";
 import { adoptData, releaseEngineId, updateData } from "./volumes.ts";
 

@@ -4,8 +4,7 @@ import { checkSpec } from "../tasks/check-task.ts";
 import type { CommandOf, PlanAction } from "../command.ts";
 import { isUnknown } from "../tasks/engine.ts";
 import { same } from "../equal.ts";
-import type { NodeId } from "../ids.ts";
-import { taskId } from "../ids.ts";
+import { type NodeId, taskId } from "../ids.ts";
 import { isRemoved, type Job } from "../jobs/job.ts";
 import { homeOfPrimary, isGentlyDrained, mayReturnTo } from "../tasks/maintenance.ts";
 import { hasForerunner } from "../jobs/heirs.ts";
@@ -18,8 +17,7 @@ import { PRIMARY_SLOT } from "../schemas/sidecar.ts";
 import { isBatch, isGlobal, hasChangingSlots, mayHaveSlot } from "../services/slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables/tables.ts";
-import type { Task, TaskPort } from "../tasks/task.ts";
-import { isTerminal } from "../tasks/task.ts";
+import { isLive, isSuccessor, isTerminal, type Task, type TaskPort } from "../tasks/task.ts";
 import { anonymousData, dataMounts } from "../tasks/volume.ts";
 import { taskAddress } from "./addresses.ts";
 import { finishRemoval } from "./job-removal.ts";
@@ -27,14 +25,7 @@ import { stopTask } from "./jobs.ts";
 import { failMove, openMove, withFreshMove } from "./moves.ts";
 import { outlastsRun } from "./one-start.ts";
 import { dataElsewhere, recordData, updateData, usedVolumes } from "./volumes.ts";
-import {
-  hasOldVersion,
-  isLive,
-  isSuccessor,
-  type TaskVersion,
-  versionAfter,
-  versionBeside,
-} from "../jobs/rollout.ts";
+import { hasOldVersion, type TaskVersion, versionAfter, versionBeside } from "../jobs/rollout.ts";
 import { advanceRollout, promote, retire } from "./rollout-steps.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;

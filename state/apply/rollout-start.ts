@@ -1,19 +1,12 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { Job } from "../jobs/job.ts";
-import {
-  counts,
-  isLive,
-  isOutdated,
-  MONITOR_MS,
-  openRollout,
-  type Rollout,
-} from "../jobs/rollout.ts";
+import { counts, isOutdated, MONITOR_MS, openRollout, type Rollout } from "../jobs/rollout.ts";
 import { serviceSchema } from "../schemas/service.ts";
 import { hasSameTasks } from "../services/service-change.ts";
 import { isBatch } from "../services/slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables/tables.ts";
-import type { Task } from "../tasks/task.ts";
+import { isLive, type Task } from "../tasks/task.ts";
 
 /** What a new version of a job is for. */
 export interface Intent {

@@ -1,10 +1,9 @@
 import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
-import type { Outcome } from "../outcome.ts";
+import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { volumeKey } from "../tasks/volume.ts";
 import { noSuchNode } from "./nodes.ts";
-import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 import { newRecord, userOf } from "./volumes.ts";
 
 /**

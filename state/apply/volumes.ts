@@ -4,7 +4,7 @@ import type { CommandOf } from "../command.ts";
 import type { NodeId } from "../ids.ts";
 import { dataOfTask, nameOfVolume, nodeOfVolume } from "../tables/indexes.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
-import type { Outcome } from "../outcome.ts";
+import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
@@ -20,7 +20,6 @@ import {
   volumeKey,
 } from "../tasks/volume.ts";
 import { ignoreVolume } from "./found-volumes.ts";
-import { CHANGED, refused, UNCHANGED } from "./outcomes.ts";
 
 /**
  * Returns the record of data that the slot has on another node, or null if the node may run the

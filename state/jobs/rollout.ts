@@ -3,7 +3,7 @@ import type { DataOf } from "../schemas/data.ts";
 import type { rolloutFailureSchema, rolloutSchema } from "../schemas/rollout.ts";
 import { hasSameTasks } from "../services/service-change.ts";
 import type { ServiceSpec } from "../spec.ts";
-import { isTerminal, type Task } from "../tasks/task.ts";
+import { isUp, type Task } from "../tasks/task.ts";
 
 /* The rules of rollouts that both the scheduler and the replicated state follow. */
 
@@ -48,24 +48,9 @@ export function isOutdated(job: Job, task: Task): boolean {
   return task.version < (job.serviceVersions[task.service] ?? job.version);
 }
 
-/** Whether the task has not ended and was not told to stop. */
-export function isLive({ state, desired }: Task): boolean {
-  return desired === "running" && !isTerminal(state);
-}
-
-/** Whether the task should run, does run, and is not unhealthy. */
-export function isUp(task: Task): boolean {
-  return task.desired === "running" && task.state === "running" && task.healthy !== false;
-}
-
 /** Whether the task counts toward the promised healthy count of its service. */
 export function counts(task: Task | undefined): boolean {
   return task !== undefined && task.trial === undefined && isUp(task);
-}
-
-/** Whether the task is on trial beside its slot's current task. */
-export function isSuccessor(task: Task): boolean {
-  return task.trial === "beside" && isLive(task);
 }
 
 /** Whether a rollout may bring its new version to this slot. */

@@ -1,7 +1,6 @@
-import type { Fault } from "../../lib/errors.ts";
-import { fault } from "../../lib/errors.ts";
+import { type Fault, fault } from "../../lib/errors.ts";
 import { CONFIG_NAME, CONFIG_NAME_RULE, isLoginName } from "../names.ts";
-import type { configSchema } from "../schemas/cluster.ts";
+import { BASE64URL, type configSchema, MAX_CONFIG_BYTES, SEAL_BYTES } from "../schemas/cluster.ts";
 import type { DataOf } from "../schemas/data.ts";
 import type { ServiceFile } from "../spec.ts";
 
@@ -26,25 +25,14 @@ export function configKey(job: string | null, name: string): string {
   return job === null ? name : `${job}/${name}`;
 }
 
-/**
- * The maximum size of a config's content. It is small enough that a log entry with a config always
- * fits into a message of Raft. Docker Swarm has the same limit.
- */
-export const MAX_CONFIG_BYTES: number = 1000 * 1024;
 /** The maximum size of a secret's content, as in Docker Swarm. */
 export const MAX_SECRET_BYTES: number = 500 * 1024;
-/** How much longer a sealed content is than its secret. See runtime/local/sealing.ts. */
-export const SEAL_BYTES = 37;
-/** The maximum length of a content in base64url. */
-export const MAX_CONFIG_CHARACTERS: number = Math.ceil(((MAX_CONFIG_BYTES + SEAL_BYTES) * 4) / 3);
 /**
  * The maximum size of the content of all configs and secrets together. It is limited because every
  * log holder keeps them in memory, and every snapshot contains them.
  */
 export const MAX_CONFIGS_BYTES: number = 64 * 1024 * 1024;
 export const MAX_CONFIGS = 10_000;
-
-export const BASE64URL: RegExp = /^[A-Za-z0-9_-]*$/;
 
 /** Returns how many bytes a base64url text decodes to. */
 export function configBytes(data: string): number {

@@ -4,19 +4,17 @@ import { isLoginName } from "../names.ts";
 import type { NetworkRecord } from "../services/network-record.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import type { Rollout } from "../jobs/rollout.ts";
-import type { DataOf } from "../schemas/data.ts";
-import type { swarmEventSchema } from "../schemas/swarm.ts";
 import type { ServiceRecord } from "../jobs/service-record.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { swarmConfigId, swarmNetworkId, swarmNodeId, swarmServiceId } from "../swarm/ids.ts";
 import { swarmConfigName, swarmServiceName } from "../swarm/names.ts";
+import type { SwarmEvent } from "../outcome.ts";
 
 /*
  * What `docker events` shows of a change. It is noted during the change, because the ids of removed
  * things and the old values are gone afterwards.
  */
 
-export interface SwarmEvent extends DataOf<typeof swarmEventSchema> {}
 type Action = SwarmEvent["action"];
 type Values = Readonly<Record<string, string | undefined>>;
 

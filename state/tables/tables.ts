@@ -3,12 +3,11 @@ import type { Millis } from "../../lib/millis.ts";
 import { RollingHash } from "../../lib/rolling-hash.ts";
 import { type Config, configBytes, configKey, type ConfigKind } from "../services/config.ts";
 import { failedVersions } from "./failed-versions.ts";
-import type { Index, NodeId } from "../ids.ts";
-import { slotName } from "../ids.ts";
+import { type Index, type NodeId, slotName } from "../ids.ts";
 import { type Job, JOBS } from "../jobs/job.ts";
 import { HISTORIES, JobHistory } from "../jobs/job-history.ts";
 import { type NetworkRecord, NETWORKS } from "../services/network-record.ts";
-import { SERVICE_RECORDS, ServiceRecords } from "../jobs/service-record.ts";
+import { SERVICE_RECORDS } from "../jobs/service-record.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import type { CachedOutcome, StateEvent } from "../outcome.ts";
 import { USUAL_RANGE } from "../overlay/addresses.ts";
@@ -39,6 +38,7 @@ import { TaskTable } from "./task-table.ts";
 import { volumeKey, type VolumeRecord } from "../tasks/volume.ts";
 import { socketNews } from "../services/docker-socket.ts";
 import { configEvents, nodeEvents } from "./swarm-events.ts";
+import { ServiceRecords } from "./service-records.ts";
 
 /** The log entry that causes a change, and the events that the change causes. */
 export interface Change {

@@ -1,9 +1,8 @@
 import type { NodeId } from "../ids.ts";
 import type { NodeFacts, NodeRecord } from "../nodes/node-record.ts";
-import { isSuccessor, isUp } from "../jobs/rollout.ts";
 import { primariesOf } from "../schemas/sidecar.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
-import { isTerminal, type Task } from "./task.ts";
+import { isSuccessor, isTerminal, isUp, type Task } from "./task.ts";
 import { dataMounts } from "./volume.ts";
 
 /**

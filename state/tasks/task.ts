@@ -44,3 +44,18 @@ export const TRANSITIONS: Readonly<Record<TaskState, readonly TaskState[]>> = {
 export function isTerminal(state: TaskState): boolean {
   return TRANSITIONS[state].length === 0;
 }
+
+/** Whether the task has not ended and was not told to stop. */
+export function isLive({ state, desired }: Task): boolean {
+  return desired === "running" && !isTerminal(state);
+}
+
+/** Whether the task should run, does run, and is not unhealthy. */
+export function isUp(task: Task): boolean {
+  return task.desired === "running" && task.state === "running" && task.healthy !== false;
+}
+
+/** Whether the task is on trial beside its slot's current task. */
+export function isSuccessor(task: Task): boolean {
+  return task.trial === "beside" && isLive(task);
+}

@@ -3,9 +3,9 @@ import type { UserCommand } from "../../node/core/request.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { same } from "../../state/equal.ts";
 import { isRemoved } from "../../state/jobs/job.ts";
-import { isLive } from "../../state/jobs/rollout.ts";
 import type { JobSpec } from "../../state/spec.ts";
 import { Violation } from "./violation.ts";
+import { isLive } from "../../state/tasks/task.ts";
 
 /** The job whose services users change only one by one, as the clients of the Docker API do. */
 export const STACK = "stack";

@@ -12,8 +12,8 @@ import type {
   TaskView,
   WriteView,
 } from "../../node/core/views/types.ts";
-import { MAX_CONFIG_BYTES } from "../../state/services/config.ts";
 import { patient, RealCluster, sleepers } from "../fixtures/real-cluster.ts";
+import { MAX_CONFIG_BYTES } from "../../state/schemas/cluster.ts";
 
 let cluster: RealCluster;
 const folder = mkdtempSync(join(tmpdir(), "orch-t-"));

@@ -1,10 +1,9 @@
 import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { ERRORS } from "../../../lib/errors.ts";
-import type { ErrorCode, Fault } from "../../../lib/errors.ts";
-import { MAX_CONFIG_BYTES } from "../../../state/services/config.ts";
+import { type ErrorCode, ERRORS, type Fault } from "../../../lib/errors.ts";
 import { ApiServer } from "../../../test/fixtures/api-server.ts";
 import { configContentSchema, faultSchema } from "../schemas.ts";
+import { MAX_CONFIG_BYTES } from "../../../state/schemas/cluster.ts";
 
 // Tests the routes of configs over the real HTTP server.
 

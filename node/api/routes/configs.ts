@@ -1,10 +1,9 @@
 import { z } from "zod";
-import { MAX_CONFIG_BYTES } from "../../../state/services/config.ts";
-import type { HttpResult, ClusterReply, Route } from "../call.ts";
-import { json, NO_BODY, route } from "../call.ts";
+import { type ClusterReply, type HttpResult, json, NO_BODY, type Route, route } from "../call.ts";
 import { NAME_SCHEMA, NO_PARAMS, READ_QUERY, readRoute, WRITE_QUERY, writeRoute } from "./plain.ts";
 import { configContentSchema, writeSchema } from "../schemas.ts";
 import { configNameSchema } from "../../../state/schemas/service.ts";
+import { MAX_CONFIG_BYTES } from "../../../state/schemas/cluster.ts";
 
 /**
  * The routes for configs. A client sends the content as raw bytes, and receives it as base64url in

@@ -1,10 +1,9 @@
 import type { Millis } from "../../../lib/millis.ts";
-import { isLive, isUp } from "../../../state/jobs/rollout.ts";
 import type { Usage } from "../../../runtime/engine.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
-import type { Task, TaskReport } from "../../../state/tasks/task.ts";
+import { isLive, isUp, type Task, type TaskReport } from "../../../state/tasks/task.ts";
 import type { Evidence } from "../failure-detector/down-deadline.ts";
 import type { AssignmentUpdate } from "../message.ts";
 import { type Drained, OverlayFeed } from "../overlay/feed.ts";

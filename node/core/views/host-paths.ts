@@ -7,11 +7,11 @@ import { foundPathsOf, searchedMounts } from "../../../state/jobs/host-paths.ts"
 import type { NodeId } from "../../../state/ids.ts";
 import { nameOfVolume } from "../../../state/tables/indexes.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
-import { isLive } from "../../../state/jobs/rollout.ts";
 import { MAX_FOUND_PATHS } from "../../../state/schemas/job.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import { dataMounts, pathName, volumeKey } from "../../../state/tasks/volume.ts";
 import type { ProblemView } from "./types.ts";
+import { isLive } from "../../../state/tasks/task.ts";
 
 /* Says which paths of a job must be searched for, and where its tasks would miss their files. */
 

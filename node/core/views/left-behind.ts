@@ -4,9 +4,8 @@ import { constraintsOf, holds } from "../../../state/services/constraint.ts";
 import { foundPathsOf } from "../../../state/jobs/host-paths.ts";
 import { slotName } from "../../../state/ids.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
-import { isLive } from "../../../state/jobs/rollout.ts";
 import { isBatch, isGlobal } from "../../../state/services/slots.ts";
-import { isTerminal, type Task } from "../../../state/tasks/task.ts";
+import { isLive, isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { anonymousData } from "../../../state/tasks/volume.ts";
 import type { LeftBehindView } from "./maintenance-types.ts";
 

@@ -7,15 +7,13 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import {
   counts,
-  isLive,
   isOutdated,
-  isUp,
   type Rollout,
   type RolloutFailure,
   rulesOf,
 } from "../../../state/jobs/rollout.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
-import { isTerminal, type Task } from "../../../state/tasks/task.ts";
+import { isLive, isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
 import { messageText } from "./reason.ts";
 import type { RolloutView } from "./rollout-types.ts";
 

@@ -2,8 +2,7 @@ import { firstWait, isWaiting, waitReason } from "../../../scheduler/start-order
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { TaskMessage } from "../../../state/tasks/reason.ts";
 import { claimOf } from "../../../state/jobs/priority.ts";
-import type { Task } from "../../../state/tasks/task.ts";
-import { isUp } from "../../../state/jobs/rollout.ts";
+import { isUp, type Task } from "../../../state/tasks/task.ts";
 import { endedText, hasEndedService } from "./ended.ts";
 import { outcomeText } from "./one-start.ts";
 

@@ -1,9 +1,9 @@
 import { z } from "zod";
-import type { SwarmEvent } from "../../../state/tables/swarm-events.ts";
 import type { FedEvent } from "../../api/event-feed.ts";
 import type { DockerRequest } from "../endpoint.ts";
 import { dockerError } from "../../../compose/swarm/errors.ts";
 import { byLabels, byValue, type Filter, filtersOf } from "../select.ts";
+import type { SwarmEvent } from "../../../state/outcome.ts";
 
 /** An event as a line for the client. */
 export interface Message {

@@ -1,11 +1,11 @@
 import { wantedSlots } from "../../../scheduler/slots.ts";
 import { isProxied } from "../../../state/overlay/traefik/labels.ts";
-import { isLive, isOutdated, isUp, openRollout } from "../../../state/jobs/rollout.ts";
+import { isOutdated, openRollout } from "../../../state/jobs/rollout.ts";
 import { isBatch, isGlobal, mayHaveSlot, slotOfNode } from "../../../state/services/slots.ts";
 import { shownSlot } from "../../../state/tasks/swarm-identity.ts";
 import { swarmNodeId, swarmTaskId } from "../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../state/swarm/names.ts";
-import { isTerminal, type Task } from "../../../state/tasks/task.ts";
+import { isLive, isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
 import { mayStillServe } from "../../../state/jobs/lost-task.ts";
 import { jobsOf, type NodeEntry, type ServiceEntry, stackOf } from "../catalog.ts";
 import type { DockerRequest } from "../endpoint.ts";

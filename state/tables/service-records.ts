@@ -1,0 +1,113 @@
+import type { ServiceSpec } from "../spec.ts";
+import { same } from "../equal.ts";
+import type { Rows } from "../collections/indexed-map.ts";
+import type { Job } from "../jobs/job.ts";
+import { openRollout } from "../jobs/rollout.ts";
+import { swarmServiceName } from "../swarm/names.ts";
+import type { Table } from "../collections/table.ts";
+import type { Change } from "./tables.ts";
+import { serviceEvent, type ServiceInJob } from "./swarm-events.ts";
+import type { SwarmEvent } from "../outcome.ts";
+import { type ServiceRecord, serviceRecordKey } from "../jobs/service-record.ts";
+
+/** Keeps the records of services in step with their jobs. */
+export class ServiceRecords {
+  readonly #table: Table<string, ServiceRecord>;
+  readonly #jobs: Table<string, Job>;
+
+  constructor(table: Table<string, ServiceRecord>, jobs: Table<string, Job>) {
+    this.#table = table;
+    this.#jobs = jobs;
+  }
+
+  of(job: string, service: string): ServiceRecord | undefined {
+    return this.#table.rows.get(serviceRecordKey(job, service));
+  }
+
+  /** Returns the job of the service that Docker's tools know by this name, in any case. */
+  jobWith(swarmName: string): string | undefined {
+    return this.#jobs.rows.where(namesOf, swarmName.toLowerCase()).at(-1)?.name;
+  }
+
+  /** Whether a previous spec in this job has configs or secrets. */
+  hasFiles(job: Job | undefined): boolean {
+    return (
+      job?.spec.services.some(({ name }) => this.of(job.name, name)?.previous?.files[0]) ?? false
+    );
+  }
+
+  get rows(): Rows<string, ServiceRecord> {
+    return this.#table.rows;
+  }
+
+  /** Records that `old` has become `job`. With `only`, no other service counts as changed. */
+  follow(old: Job | undefined, job: Job, only: string | null, change: Change): SwarmEvent[] {
+    const left = new Map(servicesOf(old).map((spec) => [spec.name, { job: old ?? job, spec }]));
+    const events = servicesOf(job).flatMap((spec) => {
+      const before = left.get(spec.name);
+      left.delete(spec.name);
+      if (before === undefined)
+        return serviceEvent("create", this.#create(job, spec.name, only !== null, change), {
+          job,
+          spec,
+        });
+      return (only ?? spec.name) === spec.name ? this.#update(before, { job, spec }, change) : [];
+    });
+    for (const [name, service] of left) {
+      const record = this.of(job.name, name);
+      if (record !== undefined) events.push(serviceEvent("remove", record, service));
+      this.#table.remove(serviceRecordKey(job.name, name));
+    }
+    return events;
+  }
+
+  #update(before: ServiceInJob, after: ServiceInJob, change: Change): SwarmEvent[] {
+    const { job, spec } = after;
+    const { name } = spec;
+    const rollout = openRollout(job, name);
+    const isRenewed = before.job.serviceVersions[name] !== job.serviceVersions[name];
+    const isSwitched = before.job.stopped.includes(name) !== job.stopped.includes(name);
+    // As in Swarm, nobody can return to the spec that an automatic rollback has given up.
+    const hasFailed = isRenewed && rollout !== null && rollout.failure !== null;
+    if (isRenewed || isSwitched || !same(before.spec, spec))
+      this.#put(job, name, hasFailed ? null : before.spec, change);
+    const record = this.of(job.name, name);
+    const hasMoved = openRollout(before.job, name)?.state !== rollout?.state;
+    if (record === undefined || (record.modifiedIndex !== change.index && !hasMoved)) return [];
+    return [serviceEvent("update", record, after, before)];
+  }
+
+  /** Records an update that has left the service as it was. Swarm counts that as a change. */
+  touch(job: Job, name: string, change: Change): void {
+    this.#put(job, name, job.spec.services.find((each) => each.name === name) ?? null, change);
+  }
+
+  #create(job: Job, name: string, isByItself: boolean, { index, timeMs }: Change): ServiceRecord {
+    const record = {
+      job: job.name,
+      name,
+      createdVersion: job.version,
+      createdAtMs: timeMs,
+      volumesSinceMs: isByItself ? timeMs : job.createdAtMs,
+      updatedAtMs: timeMs,
+      modifiedIndex: index,
+      previous: null,
+    };
+    this.#table.put(record);
+    return record;
+  }
+
+  #put(job: Job, name: string, previous: ServiceSpec | null, { index, timeMs }: Change): void {
+    const old = this.of(job.name, name);
+    if (old !== undefined)
+      this.#table.put({ ...old, updatedAtMs: timeMs, modifiedIndex: index, previous });
+  }
+}
+
+function servicesOf(job: Job | undefined): readonly ServiceSpec[] {
+  return job === undefined || job.removing ? [] : job.spec.services;
+}
+
+function namesOf(job: Job): readonly string[] {
+  return servicesOf(job).map((each) => swarmServiceName(job.name, each).toLowerCase());
+}
