@@ -17,7 +17,7 @@ import { AddressKeeper } from "./entry/address-keeper.ts";
 import { admit } from "./network/admission.ts";
 import type { Newcomer } from "./network/join-cluster.ts";
 import { type Api, startApi } from "./api/http/server.ts";
-import { ClusterBackend } from "./api/cluster-backend.ts";
+import { ClusterBackend } from "./features.ts";
 import { DockerSockets } from "./docker-api/server/sockets.ts";
 import { newSecret } from "./network/cluster-id.ts";
 import { type NodeSettings, SETTINGS_FILE } from "./settings/settings.ts";

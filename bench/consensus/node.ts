@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { performance, type EventLoopUtilization } from "node:perf_hooks";
 import { OrchError } from "../../lib/errors.ts";
 import { admit, encodeHello, identityFrom } from "../../node/network/admission.ts";
-import { ClusterBackend } from "../../node/api/cluster-backend.ts";
+import { ClusterBackend } from "../../node/features.ts";
 import { bootstrap } from "../../node/core/bootstrap.ts";
 import { LOG_BOUNDS } from "../../node/core/timing.ts";
 import type { Request, Response } from "../../node/core/request.ts";

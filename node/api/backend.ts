@@ -12,7 +12,7 @@ import type {
   LiveOverlayView,
   Trial,
 } from "../core/views/overlay-types.ts";
-import type { FedEvent } from "./event-feed.ts";
+import type { FedEvent } from "../streams/events.ts";
 
 export const MAX_PROBED = 100;
 

@@ -4,8 +4,8 @@ import type { LogLine } from "../../../runtime/engine.ts";
 import type { EventView, LogLineView } from "../../core/views/types.ts";
 import type { HttpStream } from "../call.ts";
 import type { EventPosition } from "../input.ts";
-import { joinedTexts } from "../joined-texts.ts";
-import type { FedEvent } from "../event-feed.ts";
+import { joinedTexts } from "../../peers/joined-texts.ts";
+import type { FedEvent } from "../../streams/events.ts";
 
 /** Answers that are sent piece by piece: events, task output and backups. */
 

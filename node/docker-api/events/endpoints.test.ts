@@ -5,7 +5,7 @@ import { serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { RecentEvents } from "../../core/recent-events.ts";
 import { EVENTS_KEPT } from "../../core/timing.ts";
 import { eventView } from "../../core/views/query.ts";
-import { eventFeed, type FedEvent } from "../../api/event-feed.ts";
+import { eventFeed, type FedEvent } from "../../streams/events.ts";
 import { eventLines } from "./endpoints.ts";
 
 /** A cluster in which something has happened in each of the seconds 1,000 to 1,003. */

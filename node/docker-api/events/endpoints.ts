@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Backend } from "../../api/backend.ts";
-import type { FedEvent } from "../../api/event-feed.ts";
+import type { FedEvent } from "../../streams/events.ts";
 import type { DockerCall, Endpoint } from "../endpoint.ts";
 import { engineMessages, type Message, periodOf, translator } from "./messages.ts";
 

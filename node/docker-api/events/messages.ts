@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { FedEvent } from "../../api/event-feed.ts";
+import type { FedEvent } from "../../streams/events.ts";
 import type { DockerRequest } from "../endpoint.ts";
 import { dockerError } from "../../../compose/swarm/errors.ts";
 import { byLabels, byValue, type Filter, filtersOf } from "../select.ts";

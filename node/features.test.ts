@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { fault, OrchError } from "../../lib/errors.ts";
-import { memoryBackend, MemoryNode } from "../../test/fixtures/api-server.ts";
-import { type Machine, NodeWorld } from "../../test/fixtures/node-world.ts";
-import { taskView } from "../../test/fixtures/views.ts";
-import type { ClusterBackend } from "./cluster-backend.ts";
+import { fault, OrchError } from "../lib/errors.ts";
+import { memoryBackend, MemoryNode } from "../test/fixtures/api-server.ts";
+import { type Machine, NodeWorld } from "../test/fixtures/node-world.ts";
+import { taskView } from "../test/fixtures/views.ts";
+import type { ClusterBackend } from "./features.ts";
 
 interface Cast {
   readonly node: MemoryNode;

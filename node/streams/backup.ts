@@ -10,7 +10,7 @@ import {
 } from "../../state/snapshot/backup.ts";
 import type { FrozenState } from "../../state/tables/tables.ts";
 import { seal } from "../../runtime/local/sealing.ts";
-import type { BackupSecrets } from "./backend.ts";
+import type { BackupSecrets } from "../api/backend.ts";
 
 /**
  * Yields the lines of a backup, without newlines. Returns to the event loop after every line,
