@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { convertBackup } from "../../node/storage/format-1/convert.ts";
+import { convertBackup } from "../../runtime/format-1/convert.ts";
 import { recorded } from "../../test/releases/recorded.ts";
 import { restorableData } from "./data.ts";
 

@@ -41,7 +41,7 @@ export async function readBackup(
       }
       await each(line);
     }
-    const old = reader.isOld ? await import("../../node/storage/format-1/convert.ts") : null;
+    const old = reader.isOld ? await import("../../runtime/format-1/convert.ts") : null;
     return { ...reader.finish(old?.convertBackup), sha256, isOld: reader.isOld };
   } catch (error) {
     if (!(error instanceof SnapshotError)) throw error;

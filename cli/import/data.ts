@@ -1,5 +1,5 @@
 import { dataMounts, volumeKey } from "../../state/tasks/volume.ts";
-import type { Move } from "./service-plan.ts";
+import type { Move } from "./stages.ts";
 
 /** Says that one node of orch has the data of one replica. */
 export interface Place {

@@ -1,5 +1,5 @@
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
-import type { RunningContainer } from "../../node/docker-api/containers/running.ts";
+import type { RunningContainer } from "../../compose/swarm/shape.ts";
 import { parseAnswer } from "../boundary.ts";
 import { newPool, type RequestPool } from "../client/undici.ts";
 import type { Inventory, Network, Orch, OrchNode, Service, Spec, Swarm } from "./shapes.ts";

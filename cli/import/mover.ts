@@ -8,9 +8,8 @@ import { type Client, pathOf } from "../client/client.ts";
 import { type Docker, readContainers } from "./docker.ts";
 import { homesOf, type Memo, memoOf, parked, returning, unparked } from "./parking.ts";
 import { namesOf, type Plan } from "./plan.ts";
-import type { Move } from "./service-plan.ts";
 import type { Inventory, Orch, Spec, SwarmNode, Task } from "./shapes.ts";
-import { bindsLater, hasReached, specAt, type Stage, stageOf } from "./stages.ts";
+import { bindsLater, hasReached, type Move, specAt, type Stage, stageOf } from "./stages.ts";
 import { type Step, stepsOf } from "./steps.ts";
 import { ended, failure, healthy, type Look, portsAre, started, waitFor } from "./waits.ts";
 

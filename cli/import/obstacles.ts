@@ -1,10 +1,10 @@
 import { posix } from "node:path";
 import { overlap, parseBlock } from "../../lib/ip-range.ts";
 import { listInWords } from "../../lib/words.ts";
+import type { References } from "../../compose/swarm/references.ts";
 import type { Machine } from "./machines.ts";
-import type { Move, Scene } from "./service-plan.ts";
-import type { Service } from "./shapes.ts";
-import { stageOf } from "./stages.ts";
+import type { Orch, Service, Swarm } from "./shapes.ts";
+import { type Move, stageOf } from "./stages.ts";
 
 /* Each function yields the reasons why a service cannot move. */
 
@@ -87,4 +87,12 @@ export function* rangeObstacles({ swarm, orch }: Scene): Generator<string> {
     for (const { Subnet = "" } of IPAM?.Config ?? [])
       if (parseBlock(Subnet) !== null && own.some((each) => overlap(each, Subnet)))
         yield `Swarm's network ${Name} (${Subnet}) overlaps orch's range. Found the cluster of orch with another --overlay-range.`;
+}
+
+export interface Scene {
+  readonly swarm: Swarm;
+  readonly orch: Orch;
+  readonly machines: readonly Machine[];
+  readonly references: References;
+  readonly discardsAnonymous: boolean;
 }

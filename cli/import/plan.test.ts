@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { RunningContainer } from "../../node/docker-api/containers/running.ts";
+import type { RunningContainer } from "../../compose/swarm/shape.ts";
 import { takenPorts } from "../../state/overlay/handover.ts";
 import { swarmNodeId } from "../../state/swarm/ids.ts";
 import {
@@ -16,9 +16,8 @@ import { composeFiles } from "./files.ts";
 import { constraintHere, matchMachines } from "./machines.ts";
 import { constraintsOf, memoOf, parked, placed, returning } from "./parking.ts";
 import { type Plan, planImport } from "./plan.ts";
-import type { Move } from "./service-plan.ts";
 import type { Orch, Swarm } from "./shapes.ts";
-import { specAt } from "./stages.ts";
+import { type Move, specAt } from "./stages.ts";
 import { type Step, stepsOf } from "./steps.ts";
 
 /** The image `redis` declares a volume. */

@@ -10,8 +10,9 @@ import { STACK_LABEL } from "../../state/swarm/names.ts";
 import { engineVolumeName, hostPath } from "../../state/tasks/volume.ts";
 import { type Place, placeData } from "./data.ts";
 import { type Machine, matchMachines } from "./machines.ts";
-import { type Move, planService, type ServicePlan } from "./service-plan.ts";
+import { planService, type ServicePlan } from "./service-plan.ts";
 import type { Content, Labels, Network, Orch, Swarm } from "./shapes.ts";
+import type { Move } from "./stages.ts";
 
 export interface Wish {
   /** Names of stacks and services. None means the whole Swarm. */

@@ -1,8 +1,6 @@
 import { listInWords } from "../../lib/words.ts";
 import { examineSpec } from "../../compose/swarm/read.ts";
-import type { References } from "../../compose/swarm/references.ts";
 import { mayJoinOverlay } from "../../state/overlay/networks.ts";
-import type { TakenPort } from "../../state/overlay/rows.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
 import {
@@ -12,7 +10,7 @@ import {
 } from "../../state/services/docker-socket.ts";
 import { hostPath } from "../../state/tasks/volume.ts";
 import { constraintHere, type Machine } from "./machines.ts";
-import { objectObstacles, rangeObstacles, runObstacles } from "./obstacles.ts";
+import { objectObstacles, rangeObstacles, runObstacles, type Scene } from "./obstacles.ts";
 import {
   constraintsOf,
   homesOf,
@@ -22,35 +20,8 @@ import {
   replicasOf,
   unparked,
 } from "./parking.ts";
-import type { Orch, Service, Spec, Swarm } from "./shapes.ts";
-import { stageOf } from "./stages.ts";
-
-export interface Scene {
-  readonly swarm: Swarm;
-  readonly orch: Orch;
-  readonly machines: readonly Machine[];
-  readonly references: References;
-  readonly discardsAnonymous: boolean;
-}
-
-/** How one service moves. */
-export interface Move {
-  readonly swarmId: string;
-  readonly name: string;
-  /** What Swarm had when the plan was made. */
-  readonly original: Spec;
-  /** What orch gets in the end. It refers to networks by their names. */
-  readonly spec: Spec;
-  readonly job: string;
-  readonly service: ServiceSpec;
-  readonly memo: Memo;
-  /** The machine of each task that ran in Swarm. */
-  readonly homes: readonly Machine[];
-  readonly stopsFirst: boolean;
-  /** How many tasks must be healthy in orch. */
-  readonly needed: number;
-  readonly ports: readonly TakenPort[];
-}
+import type { Service, Spec, Swarm } from "./shapes.ts";
+import { type Move, stageOf } from "./stages.ts";
 
 export interface ServicePlan {
   readonly name: string;

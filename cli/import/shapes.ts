@@ -1,4 +1,4 @@
-import type { RunningContainer } from "../../node/docker-api/containers/running.ts";
+import type { RunningContainer } from "../../compose/swarm/shape.ts";
 import type { NodeView } from "../../node/core/views/types.ts";
 
 /* The fields of Docker's objects that the import reads. All other fields are passed on as is. */

@@ -1,7 +1,9 @@
 import { HANDOVER_LABEL, handoverText } from "../../state/overlay/handover.ts";
-import { withoutTasks } from "./parking.ts";
-import type { Move } from "./service-plan.ts";
+import type { TakenPort } from "../../state/overlay/rows.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import { type Memo, withoutTasks } from "./parking.ts";
 import type { Spec } from "./shapes.ts";
+import type { Machine } from "./machines.ts";
 
 /**
  * The forms that a service has in orch while it moves. It never returns to an earlier one.
@@ -45,4 +47,23 @@ export function specAt({ spec, ports, stopsFirst }: Move, stage: Stage): Spec {
 /** Whether the service needs the stage `bound`. */
 export function bindsLater({ service, stopsFirst }: Move): boolean {
   return !stopsFirst && service.ports.some(({ mode, host }) => mode === "host" && host !== null);
+}
+
+/** How one service moves. */
+export interface Move {
+  readonly swarmId: string;
+  readonly name: string;
+  /** What Swarm had when the plan was made. */
+  readonly original: Spec;
+  /** What orch gets in the end. It refers to networks by their names. */
+  readonly spec: Spec;
+  readonly job: string;
+  readonly service: ServiceSpec;
+  readonly memo: Memo;
+  /** The machine of each task that ran in Swarm. */
+  readonly homes: readonly Machine[];
+  readonly stopsFirst: boolean;
+  /** How many tasks must be healthy in orch. */
+  readonly needed: number;
+  readonly ports: readonly TakenPort[];
 }

@@ -1,4 +1,4 @@
-import type { Move } from "./service-plan.ts";
+import type { Move } from "./stages.ts";
 import { bindsLater, type Stage } from "./stages.ts";
 
 /** A stage brings the services to that stage in orch. Each step may be repeated. */

@@ -6,7 +6,7 @@ import { isTakenOn } from "../../state/overlay/handover.ts";
 import { portName } from "../../state/overlay/rows.ts";
 import { isOver, stateWord } from "../boundary.ts";
 import { type Client, pathOf } from "../client/client.ts";
-import type { Move } from "./service-plan.ts";
+import type { Move } from "./stages.ts";
 
 /* What the import waits for in orch. A look returns what is still missing, or null. */
 

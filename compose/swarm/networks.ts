@@ -1,10 +1,9 @@
 import { addressesInText } from "../job/overlay-subnets.ts";
 import { isInRange } from "../../lib/ip-range.ts";
 import { describeIgnoredOptions } from "../../state/overlay/network-options.ts";
-import { isIngress, networkKey } from "../../state/overlay/networks.ts";
+import { isIngress, networkKey, networksOf } from "../../state/overlay/networks.ts";
 import { duplicateOf } from "../../state/schemas/service.ts";
 import type { NetworkSpec, ServiceSpec } from "../../state/spec.ts";
-import { loneNetwork, shownNetworks } from "../../node/docker-api/catalog.ts";
 import { rpcError, unsupported } from "./errors.ts";
 import { nameInStack } from "./names.ts";
 import { checkChoice, type Context, type Fields, type Row, wordsOf } from "./row.ts";
@@ -114,4 +113,13 @@ function readEndpoint(endpoint: DockerSpec["EndpointSpec"], context: Context): F
   const published = ports.flatMap(({ host, protocol }) => (host === null ? [] : host + protocol));
   if (duplicateOf(published) !== null) refuse("duplicate published ports provided");
   return { ports, endpointMode: Mode === "dnsrr" ? Mode : undefined };
+}
+
+/** The network of a service for which a client has asked for none. No other service is in it. */
+export function loneNetwork({ name }: Pick<ServiceSpec, "name">): NetworkSpec {
+  return { name: `${name}.alone` };
+}
+
+export function shownNetworks(spec: ServiceSpec): readonly NetworkSpec[] {
+  return networksOf(spec).filter(({ name }) => name !== loneNetwork(spec).name);
 }

@@ -8,9 +8,10 @@ import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { webOf } from "../../test/fixtures/compose.ts";
 import { dockerRequest } from "../../test/fixtures/docker-api.ts";
 import { listedReferences } from "../../test/fixtures/references.ts";
+import { referencesOf } from "../../node/docker-api/references.ts";
 import { errorAnswer } from "./errors.ts";
 import { examineSpec, type ReadService, readSpec } from "./read.ts";
-import { type References, referencesOf } from "./references.ts";
+import type { References } from "./references.ts";
 import { showSpec, withDefaults } from "./show.ts";
 import { valueAt, withValue } from "./table.ts";
 

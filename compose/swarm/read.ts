@@ -14,12 +14,11 @@ import {
   withDockerApi,
 } from "../../state/services/docker-socket.ts";
 import { dockerError, rpcError, unsupported } from "./errors.ts";
-import { pick } from "../../node/docker-api/select.ts";
 import { withChosenFiles, withSharedFiles } from "./chosen-files.ts";
 import { isAlike, merge } from "./merge.ts";
 import { identityIn, MAX_NAME, newIdentity } from "./names.ts";
 import { withNewerFields } from "./newer-fields.ts";
-import type { References } from "./references.ts";
+import { pick, type References } from "./references.ts";
 import { checkSubnets } from "./networks.ts";
 import { REFUSED, templateRefusals } from "./refused.ts";
 import type { Context, Fields } from "./row.ts";

@@ -1,18 +1,7 @@
-import type { ClusterState } from "../../state/cluster.ts";
 import type { ConfigKind } from "../../state/services/config.ts";
 import type { NetworkSpec } from "../../state/spec.ts";
 import { swarmNetworkId } from "../../state/swarm/ids.ts";
-import { swarmConfigName } from "../../state/swarm/names.ts";
-import {
-  configEntries,
-  jobTerm,
-  networkEntries,
-  type NetworkEntry,
-  serviceEntries,
-  stackOf,
-} from "../../node/docker-api/catalog.ts";
-import { INGRESS, PREDEFINED } from "../../node/docker-api/objects/network-shape.ts";
-import { nameTerm, referenceSearch, stackTerm } from "../../node/docker-api/search.ts";
+import { dockerError, notFound } from "./errors.ts";
 
 interface Reference {
   readonly id: string;
@@ -60,66 +49,6 @@ export const NO_REFERENCES: References = {
   services: () => [],
 };
 
-export function referencesOf(state: ClusterState): References {
-  const builtIn = [...PREDEFINED, INGRESS];
-  return {
-    networks: (reference) => {
-      const all = [...networkEntries(state, referenceSearch(reference)), ...builtIn];
-      return [...new Map(all.map((each) => [each.name, networkReference(each)])).values()];
-    },
-    networkId: (name) =>
-      builtIn.find((each) => each.name === name)?.id ??
-      swarmNetworkId(name, state.networks.get(name)),
-    files: (kind, reference) =>
-      configEntries(state, kind, referenceSearch(reference)).map(({ id, config }) => ({
-        id,
-        name: swarmConfigName(config),
-        job: config.job ?? undefined,
-      })),
-    services: (wanted) =>
-      serviceEntries(state, [nameTerm(wanted), jobTerm(wanted), stackTerm(wanted)]).map(
-        ({ name, job, spec }) => ({
-          name,
-          job: job.name,
-          service: spec.name,
-          stack: stackOf(job.name, spec),
-        }),
-      ),
-  };
-}
-
-function networkReference(entry: NetworkEntry): NetworkReference {
-  const { id, name, record } = entry;
-  if (record !== undefined)
-    return {
-      id,
-      name,
-      settings: {
-        isInternal: record.isInternal,
-        isAttachable: record.isAttachable,
-        ...(Object.keys(record.driverOptions ?? {}).length > 0 && {
-          driverOptions: record.driverOptions,
-        }),
-      },
-      ignoredSubnets: record.ignoredSubnets,
-    };
-  const owner = entry.members.find(({ network }) => network.isExternal !== true);
-  if (owner === undefined) return { id, name, settings: { isExternal: true } };
-  const { isInternal, isAttachable, driver, driverOptions, labels, hasIpv4, hasIpv6, ipam } =
-    owner.network;
-  const settings = {
-    isInternal,
-    isAttachable,
-    driver,
-    driverOptions,
-    labels,
-    hasIpv4,
-    hasIpv6,
-    ipam,
-  };
-  return { id, name, settings, job: owner.service.job.name };
-}
-
 /** Finds a config or secret by Docker's name. The job's own content wins over any other. */
 export function findFile(
   references: References,
@@ -133,4 +62,26 @@ export function findFile(
     found.find((each) => each.job === undefined) ??
     found[0]
   );
+}
+
+/** Finds a thing by its id, or else by its name, or else by the beginning of its id. */
+export function pick<Thing extends { readonly id: string; readonly name: string }>(
+  kind: string,
+  things: readonly Thing[],
+  reference: string,
+): Thing {
+  const ways: readonly ((thing: Thing) => boolean)[] = [
+    ({ id }) => id === reference,
+    ({ name }) => name === reference,
+    ({ name }) => name.toLowerCase() === reference.toLowerCase(),
+    ({ id }) => reference !== "" && id.startsWith(reference),
+  ];
+  for (const way of ways) {
+    const [found, ...others] = things.filter(way);
+    if (found === undefined) continue;
+    if (others.length === 0) return found;
+    const message = `${kind} ${reference} is ambiguous (${others.length + 1} matches found)`;
+    throw dockerError(400, message);
+  }
+  throw notFound(kind, reference);
 }

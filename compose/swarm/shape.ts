@@ -228,3 +228,11 @@ export type DockerTask = DockerSpec["TaskTemplate"];
 export type DockerContainer = DockerTask["ContainerSpec"];
 export type DockerMount = z.output<typeof mount>;
 export type DockerFile = z.output<typeof file>;
+
+/** A container of a service. It has no command and no labels, because they may hold passwords. */
+export interface RunningContainer {
+  readonly serviceId: string;
+  readonly serviceName: string;
+  /** The paths at which it has volumes, including those that only its image declares. */
+  readonly volumes: readonly string[];
+}

@@ -7,7 +7,7 @@ import type { Job } from "../../state/jobs/job.ts";
 import { isLoginName } from "../../state/names.ts";
 import type { NetworkRecord } from "../../state/services/network-record.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
-import { networkKey, networksOf } from "../../state/overlay/networks.ts";
+import { networkKey } from "../../state/overlay/networks.ts";
 import type { ServiceRecord } from "../../state/jobs/service-record.ts";
 import type { NetworkSpec, ServiceSpec } from "../../state/spec.ts";
 import {
@@ -17,8 +17,9 @@ import {
   swarmServiceId,
 } from "../../state/swarm/ids.ts";
 import { STACK_LABEL, swarmConfigName, swarmServiceName } from "../../state/swarm/names.ts";
+import { shownNetworks } from "../../compose/swarm/networks.ts";
 import { idTerms, nameTerm, nameTerms, referenceSearch, type Search, stackTerm } from "./search.ts";
-import { pick } from "./select.ts";
+import { pick } from "../../compose/swarm/references.ts";
 
 /* The things of the state, under the ids and names that Docker's tools know. */
 
@@ -170,15 +171,6 @@ export function shownData(state: ClusterState, kind: ConfigKind, config: Config)
   if (config.job === null) return config.isRemoved === true ? null : config.data;
   const job = state.jobs.get(config.job);
   return job === undefined || job.removing ? null : presentData(job.spec, kind, config);
-}
-
-/** The network of a service for which a client has asked for none. No other service is in it. */
-export function loneNetwork({ name }: Pick<ServiceSpec, "name">): NetworkSpec {
-  return { name: `${name}.alone` };
-}
-
-export function shownNetworks(spec: ServiceSpec): readonly NetworkSpec[] {
-  return networksOf(spec).filter(({ name }) => name !== loneNetwork(spec).name);
 }
 
 function termsOfNetwork(record: NetworkRecord): readonly string[] {

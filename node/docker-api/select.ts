@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { parseClientJson } from "./client-json.ts";
 import type { DockerRequest } from "./endpoint.ts";
-import { dockerError, notFound } from "../../compose/swarm/errors.ts";
+import { dockerError } from "../../compose/swarm/errors.ts";
 
 /* How clients choose things: with filters, or by an id or a name. */
 
@@ -63,28 +63,6 @@ export function byLabels<Thing>(
       return Object.hasOwn(labels, name) && (wanted === "" || labels[name] === wanted);
     });
   };
-}
-
-/** Finds a thing by its id, or else by its name, or else by the beginning of its id. */
-export function pick<Thing extends { readonly id: string; readonly name: string }>(
-  kind: string,
-  things: readonly Thing[],
-  reference: string,
-): Thing {
-  const ways: readonly ((thing: Thing) => boolean)[] = [
-    ({ id }) => id === reference,
-    ({ name }) => name === reference,
-    ({ name }) => name.toLowerCase() === reference.toLowerCase(),
-    ({ id }) => reference !== "" && id.startsWith(reference),
-  ];
-  for (const way of ways) {
-    const [found, ...others] = things.filter(way);
-    if (found === undefined) continue;
-    if (others.length === 0) return found;
-    const message = `${kind} ${reference} is ambiguous (${others.length + 1} matches found)`;
-    throw dockerError(400, message);
-  }
-  throw notFound(kind, reference);
 }
 
 /** Whether a query parameter is true by Docker's rules. */

@@ -1,16 +1,32 @@
 import { styleText } from "node:util";
 import { plain, plainJson } from "../../lib/plain.ts";
 import { someInWords } from "../../lib/words.ts";
-import type { DoctorView, FindingView } from "../../node/core/views/doctor-types.ts";
 
 /* Shows the findings of `orch doctor`. Both the CLI and the node's program use it. */
+
+interface Finding {
+  readonly node: string;
+  readonly check: string;
+  readonly severity: "problem" | "note";
+  readonly message: string;
+  readonly fix: string | null;
+  readonly hint: string;
+}
+
+/** The answer of `/v1/doctor`. */
+interface Report {
+  readonly ok: boolean;
+  readonly scope: string;
+  readonly checked: readonly string[];
+  readonly findings: readonly Finding[];
+}
 
 /** More than fit on a screen would scroll the first problems away. */
 const MAX_SHOWN = 20;
 
 /** Prints the report to stdout, and sets the exit code. `quiet` prints the nodes with problems. */
 export function printReport(
-  view: DoctorView,
+  view: Report,
   form: { readonly json?: boolean; readonly quiet?: boolean },
 ): void {
   if (!view.ok) process.exitCode = 1;
@@ -23,7 +39,7 @@ export function printReport(
 }
 
 /** A finding that several nodes have is shown once. */
-export function reportLines({ scope, checked, findings }: DoctorView): string[] {
+export function reportLines({ scope, checked, findings }: Report): string[] {
   const groups = [
     ...Map.groupBy(findings, ({ node: _node, ...rest }) => JSON.stringify(rest)).values(),
   ];
@@ -39,7 +55,7 @@ export function reportLines({ scope, checked, findings }: DoctorView): string[] 
 }
 
 export function findingLines(
-  { severity, check, message, fix, hint }: FindingView,
+  { severity, check, message, fix, hint }: Finding,
   place = "",
 ): string[] {
   return [

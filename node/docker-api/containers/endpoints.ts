@@ -4,7 +4,7 @@ import { taskId } from "../../../state/ids.ts";
 import { networkKey } from "../../../state/overlay/networks.ts";
 import { TASK_ID_LABEL } from "../../../state/tasks/swarm-identity.ts";
 import { swarmNetworkId, swarmTaskId } from "../../../state/swarm/ids.ts";
-import { shownNetworks } from "../catalog.ts";
+import { shownNetworks } from "../../../compose/swarm/networks.ts";
 import { type DockerCall, type Endpoint, ok, type Question, type Reply } from "../endpoint.ts";
 import { RUNNING_CONTAINERS } from "./running.ts";
 

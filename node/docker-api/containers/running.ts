@@ -1,15 +1,8 @@
 import { z } from "zod";
 import { SERVICE_NAME_LABEL } from "../../../state/tasks/swarm-identity.ts";
+import type { RunningContainer } from "../../../compose/swarm/shape.ts";
 import { type Endpoint, type EngineAnswer, ok } from "../endpoint.ts";
 import { dockerError } from "../../../compose/swarm/errors.ts";
-
-/** A container of a service. It has no command and no labels, because they may hold passwords. */
-export interface RunningContainer {
-  readonly serviceId: string;
-  readonly serviceName: string;
-  /** The paths at which it has volumes, including those that only its image declares. */
-  readonly volumes: readonly string[];
-}
 
 const listSchema = z.array(
   z.object({

@@ -6,6 +6,7 @@ import { configKey, type ConfigKind, maxBytesOf } from "../../../state/services/
 import { same } from "../../../state/equal.ts";
 import { cameWithJob } from "../../../state/swarm/ids.ts";
 import { STACK_LABEL } from "../../../state/swarm/names.ts";
+import { pick } from "../../../compose/swarm/references.ts";
 import { dateOf } from "../../core/views/date.ts";
 import { configEntries, type ConfigEntry, jobTerm, serviceEntries, shownData } from "../catalog.ts";
 import { type DockerCall, type Endpoint, ok, type Question, type Reply } from "../endpoint.ts";
@@ -18,7 +19,7 @@ import {
 } from "../../../compose/swarm/errors.ts";
 import { inspecting, listing } from "../reads.ts";
 import { filterSearch, nameTerm, referenceSearch } from "../search.ts";
-import { byLabels, byPrefix, byValue, type Filter, matcher, pick, versionOf } from "../select.ts";
+import { byLabels, byPrefix, byValue, type Filter, matcher, versionOf } from "../select.ts";
 import { struct } from "../../../compose/swarm/shape.ts";
 import { bodyOf, REMOVED, text, textMap, UPDATED, write } from "./writes.ts";
 

@@ -3,6 +3,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { ingressPorts } from "../../../state/overlay/membership.ts";
 import { swarmNodeId, swarmTaskId } from "../../../state/swarm/ids.ts";
 import { isGlobal } from "../../../state/services/slots.ts";
+import { pick } from "../../../compose/swarm/references.ts";
 import { networkEntries, type NetworkEntry, serviceEntries } from "../catalog.ts";
 import {
   type DockerCall,
@@ -14,7 +15,7 @@ import {
 } from "../endpoint.ts";
 import { notFound } from "../../../compose/swarm/errors.ts";
 import { nameTerm, referenceSearch, type Search, stackSearch } from "../search.ts";
-import { byLabels, byValue, type Filter, filtersOf, isSet, matcher, pick } from "../select.ts";
+import { byLabels, byValue, type Filter, filtersOf, isSet, matcher } from "../select.ts";
 import { INGRESS, PREDEFINED, settingsOf, showNetwork, withPrefix } from "./network-shape.ts";
 import { ipAddressOf } from "./node-shape.ts";
 import { PASS } from "./writes.ts";

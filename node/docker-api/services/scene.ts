@@ -2,20 +2,21 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { networkKey } from "../../../state/overlay/networks.ts";
 import { ingressPorts } from "../../../state/overlay/membership.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
+import { shownNetworks } from "../../../compose/swarm/networks.ts";
 import {
   type NetworkEntry,
   networkNamed,
   type ServiceEntry,
   serviceEntries,
   servicesIn,
-  shownNetworks,
 } from "../catalog.ts";
 import { INGRESS } from "../objects/network-shape.ts";
 import { referenceSearch } from "../search.ts";
-import { pick } from "../select.ts";
-import { type References, referencesOf } from "../../../compose/swarm/references.ts";
+import { pick } from "../../../compose/swarm/references.ts";
+import type { References } from "../../../compose/swarm/references.ts";
 import { showSpec } from "../../../compose/swarm/show.ts";
 import type { DockerSpec } from "../../../compose/swarm/shape.ts";
+import { referencesOf } from "../references.ts";
 
 const scenes = new WeakMap<ClusterState, Scene>();
 

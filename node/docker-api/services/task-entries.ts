@@ -10,7 +10,7 @@ import { mayStillServe } from "../../../state/jobs/lost-task.ts";
 import { jobsOf, type NodeEntry, type ServiceEntry, stackOf } from "../catalog.ts";
 import type { DockerRequest } from "../endpoint.ts";
 import { idSearch, idTerms, referenceSearch, stackSearch, stackTerm } from "../search.ts";
-import { pick } from "../select.ts";
+import { pick } from "../../../compose/swarm/references.ts";
 import type { Scene } from "./scene.ts";
 
 /* Which tasks Docker's tools see. */

@@ -5,8 +5,9 @@ import { present } from "../../../lib/assert.ts";
 import { type ClusterState, decodeEnvelope } from "../../../state/cluster.ts";
 import { SnapshotDecoder, snapshotChunks } from "../../../state/snapshot/snapshot.ts";
 import { type History, recorded, recordsOf } from "../../../test/releases/recorded.ts";
+import { convertBackup } from "../../../runtime/format-1/convert.ts";
 import { EMPTY_DISK } from "../../core/ports/disk.ts";
-import { type Converted, convertBackup, convertLog } from "./convert.ts";
+import { type Converted, convertLog } from "./convert.ts";
 import { entryShape } from "../../../runtime/format-1/shapes.ts";
 
 const { histories, folders } = recorded("2bb5158");

@@ -2,14 +2,13 @@ import { createHmac } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { applyChange, decodeChange, EMPTY_MEMBERSHIP } from "../../../consensus/membership.ts";
 import type { Entry } from "../../../consensus/message.ts";
-import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
 import { ClusterState } from "../../../state/cluster.ts";
 import { nodeId } from "../../../state/ids.ts";
-import { SnapshotError } from "../../../state/collections/snapshot-error.ts";
-import { type Patch, patched } from "../../../state/tables/patch.ts";
+import { after } from "../../../runtime/format-1/convert.ts";
 import { type DiskImage, type DiskWrite, type Identity, NO_WRITE } from "../../core/ports/disk.ts";
 import { isWorkerCheckpoint } from "../records.ts";
-import { nearest, problemIn } from "../../../runtime/format-1/allowed.ts";
+import { nearest } from "../../../runtime/format-1/allowed.ts";
 import { Patches } from "../../../runtime/format-1/patches.ts";
 import { checkpointOf } from "../../../runtime/format-1/rows.ts";
 import { applyEntry } from "../../../runtime/format-1/rules.ts";
@@ -72,47 +71,12 @@ export function convertLog(image: DiskImage, chunks: readonly string[]): Convert
   return { write, state, changes: changesOf(old) };
 }
 
-/**
- * Converts the snapshot in a backup. Throws SnapshotError if it is none, and OrchError data-older.
- */
-export function convertBackup(chunks: readonly string[]): ClusterState {
-  let old: OldState;
-  try {
-    old = readSnapshot(chunks);
-  } catch (error) {
-    throw new SnapshotError(`its content is not valid: ${messageOf(error)}`);
-  }
-  return after(new ClusterState(), new Patches().next(old), old);
-}
-
 function hasCommand({ kind, data }: Entry): boolean {
   return kind === "normal" && data.length > 0;
 }
 
 function apply(old: OldState, { index, data }: Entry): void {
   applyEntry(old, index, entryShape.parse(JSON.parse(new TextDecoder().decode(data))));
-}
-
-/** `old` is the state that the patch describes. */
-function after(before: ClusterState, patch: Patch, old: OldState): ClusterState {
-  try {
-    return new ClusterState(patched(before.freeze(), patch));
-  } catch (error) {
-    if (!(error instanceof SnapshotError)) throw error;
-    const message = `The data of the older orch has a value that is no longer allowed. ${wrongService(old) ?? error.message}`;
-    const hint = "Nothing was changed. Correct the value with the older orch, then try again.";
-    throw new OrchError(fault("data-older", message, hint), error);
-  }
-}
-
-function wrongService({ jobs }: OldState): string | null {
-  for (const { name, services } of jobs.values()) {
-    for (const service of services) {
-      const problem = problemIn(nearest(service));
-      if (problem !== null) return `Service ${name}.${service.name}: ${problem}`;
-    }
-  }
-  return null;
 }
 
 function changesOf({ jobs }: OldState): readonly string[] {
