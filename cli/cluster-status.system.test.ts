@@ -90,7 +90,7 @@ test("without a manager, status soon shows what the answering node knows, and na
     ].join("\n"),
   );
   expect(done.stderr).toContain("Error: No manager answers, so this is only what node n1 knows");
-  expect(done.stderr).toContain("'The quorum is lost' in docs/guides/operations.md");
+  expect(done.stderr).toContain("'The quorum is lost' in docs/guides/recovery.md");
   expect(done.stderr).not.toContain("orch cluster status");
 });
 

@@ -15,7 +15,7 @@ const LOCAL_MS = 2_000;
 export const MANAGER_MS = 3_000;
 
 const HINT =
-  "Try again in a moment. If the problem persists, restart the voters. If most of them are gone for good, see 'The quorum is lost' in docs/guides/operations.md.";
+  "Try again in a moment. If the problem persists, restart the voters. If most of them are gone for good, see 'The quorum is lost' in docs/guides/recovery.md.";
 
 /**
  * Returns the manager's answer to a read. If no manager answers in time, returns what the answering

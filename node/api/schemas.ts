@@ -442,7 +442,7 @@ export const logEntrySchema: z.ZodType<LogLineView | { readonly fault: Fault }> 
   z.object({ fault: faultSchema }),
 ]);
 
-/** One line of a backup. docs/guides/operations.md describes the format. */
+/** One line of a backup. docs/guides/recovery.md describes the format. */
 export const backupLineSchema: z.ZodType = z
   .looseObject({})
   .describe(

@@ -3,7 +3,7 @@ import { nodeId, type TaskId } from "../../state/ids.ts";
 import type { MemberSync } from "./membership/member-sync.ts";
 import type { Identity } from "./ports/disk.ts";
 
-const END_THEM = 'end them as docs/guides/operations.md says under "Stopping a node and its tasks"';
+const END_THEM = 'end them as docs/guides/nodes.md says under "Stopping a node and its tasks"';
 
 export interface LeftoversContext {
   readonly identity: Pick<Identity, "clusterId" | "raftId">;

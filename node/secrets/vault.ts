@@ -304,7 +304,7 @@ function noHolder(): OrchError {
 function noKey(): OrchError {
   const message = "No log holder has the key that opens the secrets of this cluster";
   const hint =
-    "A cluster without secrets creates one when all log holders are up. Otherwise copy the file sealing.key from a copy of a voter's data folder, and restart that voter. If there is none, see docs/guides/operations.md.";
+    "A cluster without secrets creates one when all log holders are up. Otherwise copy the file sealing.key from a copy of a voter's data folder, and restart that voter. If there is none, see docs/guides/recovery.md.";
   return new OrchError(fault("key-missing", message, hint));
 }
 
