@@ -19,6 +19,7 @@ const SOURCE_FOLDERS = [
   "cli",
   "compose",
   "consensus",
+  "contract",
   "lib",
   "node",
   "runtime",

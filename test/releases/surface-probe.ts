@@ -50,7 +50,7 @@ for (const command of (await parserOf("node/main.ts")).commands)
   );
 
 // This misses the variables of a node's settings. Their names come from the flags above.
-const SOURCE = "{cli,compose,node,runtime,scheduler,state}/**/*.ts";
+const SOURCE = "{cli,compose,contract,node,runtime,scheduler,state}/**/*.ts";
 for (const file of globSync(SOURCE, { cwd: build }).filter((each) => !each.endsWith(".test.ts"))) {
   const code = readFileSync(join(build, file), "utf8").replaceAll(/\/\*[^]*?\*\/|\s\/\/ .*/g, "");
   for (const [name] of code.matchAll(/\bORCH_[A-Z_]+/g)) surface.add(`variable ${name}`);

@@ -1,20 +1,25 @@
 import { z } from "zod";
-import type { JobDiffView, PlanView, VersionView } from "../core/views/history-types.ts";
-import type { ProblemView } from "../core/views/types.ts";
+import type { DataOf } from "../state/schemas/data.ts";
+import { problemSchema } from "./common.ts";
 
 const text = z.string();
 
-export const versionSchema: z.ZodType<VersionView> = z.object({
+export const versionSchema = z.object({
   version: z.int(),
   status: z.enum(["current", "earlier", "failed"]),
   cause: text.describe("How the version came about"),
   isRollbackTarget: z.boolean().describe("Whether a rollback without a version returns to it"),
-  changed: z.array(text).describe("The first 20 services that differ from the version before"),
+  changed: z
+    .array(text)
+    .describe(
+      "The first 20 services that differ from the version before; all for the oldest version",
+    ),
   images: z.array(text).describe("The first 20 images"),
   createdAt: z.iso.datetime(),
 });
+export interface VersionView extends DataOf<typeof versionSchema> {}
 
-const diff = z.object({
+export const jobDiffSchema = z.object({
   name: text,
   from: z.int().nullable().describe("Null if there is no earlier version"),
   to: z.int(),
@@ -27,7 +32,9 @@ const diff = z.object({
         .describe("The keys as in a Compose file; null means absent, or the default"),
     }),
   ),
-}) satisfies z.ZodType<JobDiffView>;
+});
+export interface JobDiffView extends DataOf<typeof jobDiffSchema> {}
+export type ServiceDiffView = JobDiffView["services"][number];
 
 const action = z.enum(["place", "restart", "stop", "wait"]);
 
@@ -44,13 +51,12 @@ export const previewSchema = z.object({
       }),
     )
     .describe("The first 1,000 steps"),
-  counts: z.record(action, z.int()),
+  counts: z.record(action, z.int()).describe("Includes the steps that were left out"),
 });
 
-export function historyShapes(problem: z.ZodType<ProblemView>): Record<string, z.ZodType> {
-  const plan: z.ZodType<PlanView> = diff.extend({
-    ...previewSchema.shape,
-    warnings: z.array(problem),
-  });
-  return { Version: versionSchema, JobDiff: diff, Plan: plan };
-}
+export const planSchema = jobDiffSchema.extend({
+  ...previewSchema.shape,
+  warnings: z.array(problemSchema),
+});
+export interface PlanView extends DataOf<typeof planSchema> {}
+export type PlanStepView = PlanView["steps"][number];

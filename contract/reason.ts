@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { plainFilterSchema } from "../../state/schemas/reason.ts";
-import type { ReasonView } from "../core/views/types.ts";
+import type { DataOf } from "../state/schemas/data.ts";
+import { plainFilterSchema } from "../state/schemas/reason.ts";
+import { count } from "./common.ts";
 
-const count = z.int().min(0);
 const nodes = count.describe("How many nodes are excluded by this filter");
 
 const exclusionSchema = z.discriminatedUnion("filter", [
@@ -41,7 +41,7 @@ const exclusionSchema = z.discriminatedUnion("filter", [
 ]);
 
 /** Which fields a reason has depends on its `code`. */
-export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", [
+export const reasonSchema = z.discriminatedUnion("code", [
   z
     .object({
       code: z.literal("no-node-fits"),
@@ -146,6 +146,11 @@ export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", 
     .object({ code: z.literal("engine-lost"), nodeName: z.string() })
     .describe("Given up: the Docker engine of this node has stopped answering"),
   z
+    .object({ code: z.literal("node-lost"), nodeName: z.string() })
+    .describe(
+      "Given up: the outcome is unknown, and the slot or service cannot wait for this node",
+    ),
+  z
     .object({ code: z.literal("failing"), nodeName: z.string() })
     .describe("Told to stop: it fails again and again on this node, and another node can run it"),
   z
@@ -172,3 +177,4 @@ export const reasonSchema: z.ZodType<ReasonView> = z.discriminatedUnion("code", 
     .object({ code: z.literal("service-removed"), version: count })
     .describe("Told to stop: this version of the job no longer has the service"),
 ]);
+export type ReasonView = DataOf<typeof reasonSchema>;

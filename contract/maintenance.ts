@@ -1,7 +1,7 @@
 import { z } from "zod";
-import type { DrainView, LossRuleView, RebalanceView } from "../core/views/maintenance-types.ts";
+import type { DataOf } from "../state/schemas/data.ts";
 
-const drainSchema: z.ZodType<DrainView> = z.object({
+export const drainSchema = z.object({
   node: z.string(),
   name: z.string(),
   availability: z.enum(["active", "cordoned", "draining"]),
@@ -28,8 +28,11 @@ const drainSchema: z.ZodType<DrainView> = z.object({
     .optional()
     .describe("Anonymous volumes and files that stay on the node when a task moves away"),
 });
+export interface DrainView extends DataOf<typeof drainSchema> {}
+export type DrainTaskView = DrainView["tasks"][number];
+export type LeftBehindView = NonNullable<DrainView["leftBehind"]>[number];
 
-const rebalanceSchema: z.ZodType<RebalanceView> = z.object({
+export const rebalanceSchema = z.object({
   moves: z.array(
     z.object({
       task: z.string(),
@@ -44,15 +47,4 @@ const rebalanceSchema: z.ZodType<RebalanceView> = z.object({
     .optional()
     .describe("The tasks whose last move has failed"),
 });
-
-export const lossRuleSchema: z.ZodType<LossRuleView> = z
-  .object({
-    rule: z.enum(["moves", "waits-for-data", "not-replaced"]),
-    afterMs: z.int().min(0).describe("How long a task that moves waits first"),
-  })
-  .describe("What happens to a task whose node is lost");
-
-export const MAINTENANCE_SHAPES: Readonly<Record<string, z.ZodType>> = {
-  Drain: drainSchema,
-  Rebalance: rebalanceSchema,
-};
+export interface RebalanceView extends DataOf<typeof rebalanceSchema> {}

@@ -1,23 +1,14 @@
 import { z } from "zod";
-import type { ProxiedService } from "../../state/overlay/traefik/configuration.ts";
-import { endpointRowSchema, ingressPortSchema } from "../../state/schemas/overlay.ts";
-import type {
-  CheckStepView,
-  ListenerView,
-  LiveOverlayView,
-  NetworkCheckView,
-  NetworkView,
-  NodeOverlayView,
-  PathView,
-  ServiceAddressView,
-  Trial,
-} from "../core/views/overlay-types.ts";
+import type { ProxiedService } from "../state/overlay/traefik/configuration.ts";
+import type { DataOf } from "../state/schemas/data.ts";
+import { endpointRowSchema, ingressPortSchema } from "../state/schemas/overlay.ts";
 
 const text = z.string();
 const texts = z.array(text);
 const address = text.nullable().describe("The service's address; null outside the overlay");
 
-export const nodeOverlaySchema: z.ZodType<NodeOverlayView> = z.discriminatedUnion("status", [
+/** A node's part in the overlay, as the cluster has recorded it. */
+export const nodeOverlaySchema = z.discriminatedUnion("status", [
   z.object({
     status: z.literal("on"),
     subnet: text,
@@ -26,8 +17,10 @@ export const nodeOverlaySchema: z.ZodType<NodeOverlayView> = z.discriminatedUnio
   }),
   z.object({ status: z.literal("off"), reason: text, hint: text }),
 ]);
+export type NodeOverlayView = DataOf<typeof nodeOverlaySchema>;
 
-export const liveOverlaySchema: z.ZodType<LiveOverlayView> = z.object({
+/** What a node says about its part in the overlay right now. */
+export const liveOverlaySchema = z.object({
   wireguard: z.enum(["kernel", "userspace"]).nullable().describe("Null without the overlay"),
   tunnels: z.array(
     z.object({
@@ -46,8 +39,9 @@ export const liveOverlaySchema: z.ZodType<LiveOverlayView> = z.object({
     .describe("The published ports that this node does not answer"),
   error: text.nullable().describe("Why the node's tables are out of date"),
 });
+export interface LiveOverlayView extends DataOf<typeof liveOverlaySchema> {}
 
-const serviceAddressSchema: z.ZodType<ServiceAddressView> = z.object({
+export const serviceAddressSchema = z.object({
   name: text.describe("<job>.<service>"),
   address,
   endpointMode: z.enum(["vip", "dnsrr"]),
@@ -61,6 +55,7 @@ const serviceAddressSchema: z.ZodType<ServiceAddressView> = z.object({
     .describe("The ports that only the nodes of its tasks answer"),
   networks: texts,
 });
+export interface ServiceAddressView extends DataOf<typeof serviceAddressSchema> {}
 
 const endpoint = z.object({
   slot: text,
@@ -68,16 +63,18 @@ const endpoint = z.object({
   nodeName: text,
   state: endpointRowSchema.shape.state,
 });
+export interface EndpointView extends DataOf<typeof endpoint> {}
 
-export const networkSchema: z.ZodType<NetworkView> = z.object({
+export const networkSchema = z.object({
   name: text,
   driver: text.describe("Any driver but overlay means a network of each node's engine"),
   created: z.boolean().optional().describe("Set if the network also exists without services"),
   internal: z.boolean(),
   services: z.array(z.object({ name: text, address, aliases: texts, tasks: z.array(endpoint) })),
 });
+export interface NetworkView extends DataOf<typeof networkSchema> {}
 
-export const stepsSchema: z.ZodType<readonly CheckStepView[]> = z.array(
+export const stepsSchema = z.array(
   z.object({
     step: z.enum([
       "caller",
@@ -94,42 +91,45 @@ export const stepsSchema: z.ZodType<readonly CheckStepView[]> = z.array(
     hint: text,
   }),
 );
+export type CheckStepView = DataOf<typeof stepsSchema>[number];
 
-const checkSchema: z.ZodType<NetworkCheckView> = z.object({
+/** The steps end with the first one that has failed. */
+export const checkSchema = z.object({
   ok: z.boolean().describe("False if the last step has failed"),
   steps: stepsSchema,
 });
+export interface NetworkCheckView extends DataOf<typeof checkSchema> {}
 
-export const trialSchema: z.ZodType<Trial> = z.object({
+/** What the caller's node must try for `orch network check`. */
+export const trialSchema = z.object({
   node: text,
   nodeName: text,
   task: text,
-  caller: z.ipv4().nullable(),
+  caller: z.ipv4().nullable().describe("Null if the caller uses the network of its machine"),
   name: text,
-  address: z.ipv4().nullable(),
+  address: z.ipv4().nullable().describe("Null if the name leads directly to tasks"),
   port: z.int().min(1).max(65_535).nullable(),
-  targets: z.array(z.object({ slot: text, address: z.ipv4(), node: text, nodeName: text })),
+  targets: z
+    .array(z.object({ slot: text, address: z.ipv4(), node: text, nodeName: text }))
+    .readonly(),
 });
+export interface Trial extends DataOf<typeof trialSchema> {}
 
-export const pathSchema: z.ZodType<PathView> = z.object({
+/** The steps that the state decides. `trial` is null if one of them has not passed. */
+export const pathSchema = z.object({
   steps: stepsSchema,
   trial: trialSchema.nullable(),
 });
+export interface PathView extends DataOf<typeof pathSchema> {}
 
 export const proxiedSchema: z.ZodType<readonly ProxiedService[]> = z.array(
   z.object({ key: text, labels: z.record(text, text), port: z.int().nullable(), addresses: texts }),
 );
 
-const listenerSchema: z.ZodType<ListenerView> = z.object({
+/** The TCP ports on which a running task takes connections from outside. */
+export const listenerSchema = z.object({
   task: text,
   service: text,
   ports: z.array(z.int()).nullable().describe("Null if the node cannot tell, or does not answer"),
 });
-
-export const OVERLAY_SHAPES: Readonly<Record<string, z.ZodType>> = {
-  Listener: listenerSchema,
-  LiveOverlay: liveOverlaySchema,
-  ServiceAddress: serviceAddressSchema,
-  Network: networkSchema,
-  NetworkCheck: checkSchema,
-};
+export interface ListenerView extends DataOf<typeof listenerSchema> {}

@@ -1,5 +1,4 @@
 import { z } from "zod";
-import type { ChannelRequest } from "../../runtime/engine.ts";
 
 /** The schemas of what a client can ask for when it opens a channel to a task. */
 
@@ -30,4 +29,4 @@ export const channelRequestSchema = z.discriminatedUnion("kind", [
   copySchema.extend({ kind: z.literal("copy-from") }),
   copySchema.extend({ kind: z.literal("copy-to") }),
   connectSchema.extend({ kind: z.literal("connect") }),
-]) satisfies z.ZodType<ChannelRequest>;
+]);

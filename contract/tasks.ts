@@ -1,0 +1,128 @@
+import { z } from "zod";
+import type { DataOf } from "../state/schemas/data.ts";
+import { TRANSITIONS } from "../state/tasks/task.ts";
+import { count, faultSchema, keysOf, time } from "./common.ts";
+import { deviceSchema } from "./nodes.ts";
+import { reasonSchema } from "./reason.ts";
+
+export const taskSchema = z.object({
+  id: z.string(),
+  job: z.string(),
+  service: z.string(),
+  slot: z.string().describe("<job>.<service>.<n>"),
+  node: z.string().nullable(),
+  nodeName: z.string().nullable(),
+  state: z
+    .enum([...keysOf(TRANSITIONS), "unknown"])
+    .describe("unknown: the task's engine does not answer, or its outcome is unknown"),
+  desired: z.enum(["running", "stopped"]),
+  healthy: z.boolean().nullable().describe("Null if the task has no health check"),
+  pause: z
+    .enum(["restart", "order", "unseen"])
+    .nullable()
+    .describe(
+      "Why the container does not run although the state is `running`; null if it runs. restart: it waits for its next attempt. order: its engine or machine has stopped it, and it waits for the engine and for services that it depends on. unseen: its node has just started",
+    ),
+  attempts: count,
+  image: z.string().nullable(),
+  address: z.string().nullable().describe("The task's address in the overlay"),
+  ports: z.array(
+    z.object({
+      host: count,
+      container: count,
+      protocol: z.string(),
+      address: z.string().describe("Where the task's own node answers the port"),
+      mode: z.enum(["ingress", "host"]).describe("ingress: every node answers the port"),
+    }),
+  ),
+  devices: z.array(deviceSchema).describe("The GPUs and generic resources that the task has"),
+  exitCode: z.int().nullable(),
+  message: z
+    .string()
+    .describe(
+      "Why the task is in this state: where it was placed, why it is pending, or how it ended",
+    ),
+  reason: reasonSchema
+    .nullable()
+    .describe("What the message says, for programs; null if it does not come from the scheduler"),
+  previous: z.string().nullable().describe("The previous task of the slot"),
+  version: count,
+  createdAt: time,
+  startedAt: time.nullable(),
+  finishedAt: time.nullable(),
+});
+export interface TaskView extends DataOf<typeof taskSchema> {}
+
+const grown = z
+  .number()
+  .nullable()
+  .describe("Since the task's start; null if its engine does not count it");
+
+export const taskStatsSchema = z.object({
+  task: z.string(),
+  slot: z.string(),
+  node: z.string().nullable(),
+  nodeName: z.string().nullable(),
+  usage: z
+    .object({
+      atMs: z.number().describe("When the task was measured, by any clock; compare two answers"),
+      cpuMs: z.number().describe("CPU time since the task's start"),
+      memoryBytes: z.number(),
+      memoryLimitBytes: z.number().describe("The limit, or the machine's memory without one"),
+      networkRxBytes: grown,
+      networkTxBytes: grown,
+      blockReadBytes: grown,
+      blockWriteBytes: grown,
+      processes: z.number().nullable(),
+    })
+    .nullable()
+    .describe("Null if the task could not be measured"),
+  message: z.string().describe("Why there is no usage"),
+});
+export interface TaskStatsView extends DataOf<typeof taskStatsSchema> {}
+export type TaskUsageView = NonNullable<TaskStatsView["usage"]>;
+
+export const logLineSchema = z.object({
+  stream: z.enum(["stdout", "stderr"]),
+  time,
+  text: z.string().describe("Without the line end"),
+});
+export interface LogLineView extends DataOf<typeof logLineSchema> {}
+
+/** One line of a task's output, or as the last line a fault that says why it ends early. */
+export const logEntrySchema = z.union([logLineSchema, z.object({ fault: faultSchema })]);
+
+const scores = z.array(
+  z.object({
+    nodeName: z.string(),
+    terms: z
+      .array(z.object({ term: z.string(), value: z.int() }))
+      .describe("The first term in which two nodes differ decides between them"),
+  }),
+);
+export type ScoreView = DataOf<typeof scores>[number];
+
+const about = { task: z.string(), slot: z.string(), message: z.string() };
+
+export const whySchema = z.object({
+  ...about,
+  nodeName: z.string().nullable().describe("Null: the task has no node"),
+  considered: z
+    .object({ nodes: count, fitting: count })
+    .nullable()
+    .describe("Null: no nodes were compared"),
+  excluded: z
+    .array(z.object({ rule: z.string(), nodes: count }))
+    .describe("Each node counts only for the first rule that excludes it"),
+  scores: scores.describe("The chosen node, and then the best others"),
+});
+export interface WhyView extends DataOf<typeof whySchema> {}
+
+export const whyNotSchema = z.object({
+  ...about,
+  nodeName: z.string(),
+  verdict: z.enum(["placed", "excluded", "avoided", "outscored", "possible"]),
+  causes: z.array(z.string()).describe("Everything that keeps the task from the node now"),
+  scores: scores.describe("If the node is outscored: the better node, and then this one"),
+});
+export interface WhyNotView extends DataOf<typeof whyNotSchema> {}
