@@ -1,6 +1,6 @@
 import type { Fault } from "../lib/errors.ts";
 import { TRANSITIONS } from "../state/tasks/task.ts";
-import type { TaskView } from "../node/core/views/types.ts";
+import type { TaskView } from "../contract/tasks.ts";
 
 /** Reads data from outside this program: system errors and answers of nodes. */
 

@@ -1,5 +1,6 @@
 import { fault, OrchError } from "../lib/errors.ts";
-import type { JobView, TaskView } from "../node/core/views/types.ts";
+import type { JobView } from "../contract/jobs.ts";
+import type { TaskView } from "../contract/tasks.ts";
 import { pathOf } from "./client/client.ts";
 import type { Client } from "./client/client.ts";
 import { findTarget, looksLikeTaskId, type Target } from "./target.ts";

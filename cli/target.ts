@@ -1,5 +1,5 @@
 import { fault, OrchError } from "../lib/errors.ts";
-import type { JobView } from "../node/core/views/types.ts";
+import type { JobView } from "../contract/jobs.ts";
 import { CONFIG_NAME, CONFIG_NAME_RULE, isServiceName, NAME, NAME_RULE } from "../state/names.ts";
 import { type Client, pathOf } from "./client/client.ts";
 

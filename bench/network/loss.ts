@@ -1,6 +1,6 @@
 import { present } from "../../lib/assert.ts";
-import type { ServiceAddressView } from "../../node/core/views/overlay-types.ts";
-import type { LocalView } from "../../node/core/views/types.ts";
+import type { LocalView } from "../../contract/local.ts";
+import type { ServiceAddressView } from "../../contract/overlay.ts";
 import { serverOnEach } from "../../test/fixtures/machine-image.ts";
 import type { Machines } from "../../test/fixtures/machines.ts";
 import { type Sample, Traffic } from "../../test/fixtures/traffic.ts";

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { Client } from "undici";
 import { join } from "node:path";
-import type { EventView } from "../../node/core/views/types.ts";
+import type { EventView } from "../../contract/cluster.ts";
 import type { NodeProcess } from "../../test/fixtures/node-process.ts";
 
 export interface Heard {

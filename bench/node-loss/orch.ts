@@ -1,5 +1,6 @@
 import { present } from "../../lib/assert.ts";
-import type { NodeView, TaskView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import type { Namespaces } from "../../test/chaos/namespaces.ts";
 import { type NodeProcess, until } from "../../test/fixtures/node-process.ts";
 import { killTasks } from "../../test/fixtures/orch-process.ts";

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
-import type { TaskStatsView } from "../../node/core/views/types.ts";
+import type { TaskStatsView } from "../../contract/tasks.ts";
 import { submit } from "../../test/chaos/jobs.ts";
 import { spawnOrch } from "../../test/fixtures/orch-process.ts";
 import { cpuMicros, residentMib } from "../consensus/processes.ts";

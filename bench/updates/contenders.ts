@@ -1,5 +1,6 @@
 import { present } from "../../lib/assert.ts";
-import type { JobView, LocalView } from "../../node/core/views/types.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { LocalView } from "../../contract/local.ts";
 import type { Machine } from "../../test/fixtures/machine.ts";
 import { IMAGE } from "../../test/fixtures/machine-image.ts";
 import type { Machines } from "../../test/fixtures/machines.ts";

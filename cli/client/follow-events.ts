@@ -1,7 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { OrchError } from "../../lib/errors.ts";
 import type { Fault } from "../../lib/errors.ts";
-import type { EventView } from "../../node/core/views/types.ts";
+import type { EventView } from "../../contract/cluster.ts";
 import { parseAnswer } from "../boundary.ts";
 import type { Client } from "./client.ts";
 import type { Since } from "../duration.ts";

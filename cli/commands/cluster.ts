@@ -1,14 +1,14 @@
 import { OrchError } from "../../lib/errors.ts";
 import { withOldFields } from "../../lib/old-names.ts";
 import type {
-  MassFailureHoldView,
   ClusterView,
   FollowerView,
   LogView,
-  NodeView,
+  MassFailureHoldView,
   TransferView,
-  WriteView,
-} from "../../node/core/views/types.ts";
+} from "../../contract/cluster.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { nextSteps, unfinishedFault, upgradeUnderOldManager } from "../../state/feature-level.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";

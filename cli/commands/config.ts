@@ -1,5 +1,6 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { ConfigContentView, ConfigView, WriteView } from "../../node/core/views/types.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { ConfigContentView, ConfigView } from "../../contract/configs.ts";
 import { pathOf } from "../client/client.ts";
 import { readContent } from "../submit/content.ts";
 import type { CommandContext } from "../context.ts";

@@ -1,5 +1,6 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { ClusterView, EventView, NodeView } from "../../node/core/views/types.ts";
+import type { ClusterView, EventView } from "../../contract/cluster.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { parseSince, type Since } from "../duration.ts";

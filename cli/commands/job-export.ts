@@ -1,7 +1,7 @@
 import { MAX_FILE_BYTES } from "../../compose/document/limits.ts";
 import { exportJob } from "../../compose/export/job.ts";
 import { listInWords } from "../../lib/words.ts";
-import type { JobSpecView } from "../../node/core/views/types.ts";
+import type { JobSpecView } from "../../contract/jobs.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, printJson } from "../output/output.ts";

@@ -1,5 +1,5 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { JobDiffView, VersionView } from "../../node/core/views/history-types.ts";
+import type { JobDiffView, VersionView } from "../../contract/history.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";

@@ -1,6 +1,8 @@
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
-import type { JobView, VolumeView, WriteView } from "../../node/core/views/types.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { VolumeView } from "../../contract/volumes.ts";
 import { ChangeWatch } from "../wait/change-watch.ts";
 import { pathOf } from "../client/client.ts";
 import type { Client } from "../client/client.ts";

@@ -1,6 +1,8 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { VersionView } from "../../node/core/views/history-types.ts";
-import type { JobView, TaskView, WriteView } from "../../node/core/views/types.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { VersionView } from "../../contract/history.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { isOver } from "../boundary.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";

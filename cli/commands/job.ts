@@ -1,4 +1,5 @@
-import type { JobSpecView, JobView, TaskView } from "../../node/core/views/types.ts";
+import type { JobSpecView, JobView } from "../../contract/jobs.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";

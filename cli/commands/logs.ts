@@ -1,7 +1,8 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { ERRORS, fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { Fault } from "../../lib/errors.ts";
-import type { JobView, LogLineView, TaskView } from "../../node/core/views/types.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { LogLineView, TaskView } from "../../contract/tasks.ts";
 import { tasksOfBatchRuns } from "../output/batch.ts";
 import { isOver, parseAnswer } from "../boundary.ts";
 import { ChangeWatch } from "../wait/change-watch.ts";

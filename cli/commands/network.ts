@@ -1,9 +1,5 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type {
-  NetworkCheckView,
-  NetworkView,
-  ServiceAddressView,
-} from "../../node/core/views/overlay-types.ts";
+import type { NetworkCheckView, NetworkView, ServiceAddressView } from "../../contract/overlay.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { runningText } from "../output/ended.ts";

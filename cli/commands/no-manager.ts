@@ -1,5 +1,7 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { ClusterView, LocalView, NodeView } from "../../node/core/views/types.ts";
+import type { ClusterView } from "../../contract/cluster.ts";
+import type { LocalView } from "../../contract/local.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";

@@ -1,6 +1,7 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { DrainTaskView, DrainView } from "../../node/core/views/maintenance-types.ts";
-import type { NodeView, WriteView } from "../../node/core/views/types.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { DrainTaskView, DrainView } from "../../contract/maintenance.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { drainVerdict } from "../wait/drain-verdict.ts";

@@ -1,6 +1,6 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { DrainView } from "../../node/core/views/maintenance-types.ts";
-import type { NodeView } from "../../node/core/views/types.ts";
+import type { DrainView } from "../../contract/maintenance.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { LABEL_KEY } from "../../state/names.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";

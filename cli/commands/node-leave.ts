@@ -1,7 +1,10 @@
 import { type Fault, fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
-import type { DrainView } from "../../node/core/views/maintenance-types.ts";
-import type { HealthView, NodeView, VolumeView, WriteView } from "../../node/core/views/types.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { HealthView } from "../../contract/local.ts";
+import type { DrainView } from "../../contract/maintenance.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { VolumeView } from "../../contract/volumes.ts";
 import { ChangeWatch } from "../wait/change-watch.ts";
 import { pathOf } from "../client/client.ts";
 import type { Client } from "../client/client.ts";

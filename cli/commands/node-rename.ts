@@ -1,6 +1,7 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
-import type { JobSpecView, JobView, NodeView } from "../../node/core/views/types.ts";
+import type { JobSpecView, JobView } from "../../contract/jobs.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { NODE_NAME, NODE_NAME_RULE } from "../../state/names.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
 import { type Client, pathOf } from "../client/client.ts";

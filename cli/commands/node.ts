@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { messageOf } from "../../lib/errors.ts";
-import type { LiveOverlayView } from "../../node/core/views/overlay-types.ts";
-import type { NodeView, TokenView } from "../../node/core/views/types.ts";
+import type { NodeView, TokenView } from "../../contract/nodes.ts";
+import type { LiveOverlayView } from "../../contract/overlay.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, paint, print, printJson } from "../output/output.ts";

@@ -1,4 +1,4 @@
-import type { PlanView } from "../../node/core/views/history-types.ts";
+import type { PlanView } from "../../contract/history.ts";
 import type { CommandContext } from "../context.ts";
 import { print, printJson, printTable } from "../output/output.ts";
 import { submitPlan } from "../submit/submission.ts";

@@ -1,4 +1,4 @@
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output/output.ts";
 import { targetQuery } from "../target.ts";

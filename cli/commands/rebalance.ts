@@ -1,5 +1,5 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { RebalanceView } from "../../node/core/views/maintenance-types.ts";
+import type { RebalanceView } from "../../contract/maintenance.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson, printTable } from "../output/output.ts";
 import { taskCount, waitForMoves } from "../wait/moves.ts";

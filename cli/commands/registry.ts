@@ -1,6 +1,8 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import { formatAge } from "../duration.ts";
-import type { ConfigView, LoginPutView, WriteView } from "../../node/core/views/types.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { ConfigView } from "../../contract/configs.ts";
+import type { LoginPutView } from "../../contract/registries.ts";
 import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
 import { type Login, registryHost } from "../../state/services/image.ts";
 import { LOGIN_PREFIX, REGISTRY_HOST } from "../../state/names.ts";

@@ -1,7 +1,10 @@
 import { createReadStream } from "node:fs";
 import { fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
-import type { ConfigView, JobView, NodeView, WriteView } from "../../node/core/views/types.ts";
-import type { NetworkView } from "../../node/core/views/overlay-types.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { ConfigView } from "../../contract/configs.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { NetworkView } from "../../contract/overlay.ts";
 import { openBackup } from "../../runtime/local/sealing.ts";
 import { presentData } from "../../state/apply/pins.ts";
 import { type Config, configKey } from "../../state/services/config.ts";

@@ -1,4 +1,5 @@
-import type { ConfigView, WriteView } from "../../node/core/views/types.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { ConfigView } from "../../contract/configs.ts";
 import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
 import { pathOf } from "../client/client.ts";
 import { readContent } from "../submit/content.ts";

@@ -1,5 +1,6 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { JobView, WriteView } from "../../node/core/views/types.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { JobView } from "../../contract/jobs.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { noteEnded } from "../output/ended.ts";

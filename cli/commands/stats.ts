@@ -1,5 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
-import type { TaskStatsView } from "../../node/core/views/types.ts";
+import type { TaskStatsView } from "../../contract/tasks.ts";
 import type { CommandContext } from "../context.ts";
 import { note, printJsonLine, printTable } from "../output/output.ts";
 import { STATS_HEADER, statsRow, statsRows, type StatsRow } from "../output/stats-table.ts";

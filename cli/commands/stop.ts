@@ -1,5 +1,7 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { JobView, TaskView, WriteView } from "../../node/core/views/types.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
 import { pathOf } from "../client/client.ts";
 import type { Client } from "../client/client.ts";

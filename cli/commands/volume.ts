@@ -1,5 +1,6 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { VolumeView, WriteView } from "../../node/core/views/types.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { VolumeView } from "../../contract/volumes.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output/output.ts";

@@ -1,4 +1,4 @@
-import type { ScoreView, WhyNotView, WhyView } from "../../node/core/views/why-types.ts";
+import type { ScoreView, WhyNotView, WhyView } from "../../contract/tasks.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson, printTable } from "../output/output.ts";

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { present } from "../../lib/assert.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
-import type { TokenView } from "../../node/core/views/types.ts";
+import type { TokenView } from "../../contract/nodes.ts";
 import { Client } from "../client/client.ts";
 import { parseHost } from "../client/endpoint.ts";
 import { DevNode } from "./node.ts";

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { faultOf, messageOf, OrchError } from "../../lib/errors.ts";
-import type { JobSpecView } from "../../node/core/views/types.ts";
+import type { JobSpecView } from "../../contract/jobs.ts";
 import { same } from "../../state/equal.ts";
 import { swarmServiceName } from "../../state/swarm/names.ts";
 import { dataMounts } from "../../state/tasks/volume.ts";

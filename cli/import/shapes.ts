@@ -1,5 +1,5 @@
 import type { RunningContainer } from "../../compose/swarm/shape.ts";
-import type { NodeView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 
 /* The fields of Docker's objects that the import reads. All other fields are passed on as is. */
 

@@ -2,7 +2,7 @@ import { realpathSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
-import type { NodeView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output/output.ts";

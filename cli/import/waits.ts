@@ -1,7 +1,9 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { LiveOverlayView, NetworkCheckView } from "../../node/core/views/overlay-types.ts";
-import type { JobView, NodeView, TaskView } from "../../node/core/views/types.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { LiveOverlayView, NetworkCheckView } from "../../contract/overlay.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { isTakenOn } from "../../state/overlay/handover.ts";
 import { portName } from "../../state/overlay/rows.ts";
 import { isOver, stateWord } from "../boundary.ts";

@@ -1,4 +1,5 @@
-import type { JobView, TaskView } from "../../node/core/views/types.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { isBatch } from "../../state/services/slots.ts";
 import { formatAge } from "../duration.ts";
 import { note, print, printTable } from "./output.ts";

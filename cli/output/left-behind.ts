@@ -1,5 +1,5 @@
 import { listInWords } from "../../lib/words.ts";
-import type { DrainView } from "../../node/core/views/maintenance-types.ts";
+import type { DrainView } from "../../contract/maintenance.ts";
 import { note } from "./output.ts";
 
 /**

@@ -1,5 +1,5 @@
 import { plain, plainJson } from "../../lib/plain.ts";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { drained } from "../drained.ts";
 import type { SourceLine } from "./log-merge.ts";
 import { paint, plainOutput, printable } from "./output.ts";

@@ -1,5 +1,5 @@
 import { listInWords } from "../../lib/words.ts";
-import type { JobView, ServiceView } from "../../node/core/views/types.ts";
+import type { JobView, ServiceView } from "../../contract/jobs.ts";
 
 /** Says what happens to the job's tasks on a lost node, in one line for each rule. */
 export function lossRuleLines({ services }: JobView): readonly string[] {

@@ -1,5 +1,5 @@
 import { listInWords } from "../../lib/words.ts";
-import type { NodeView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 
 const MAX_WARNINGS = 5;
 

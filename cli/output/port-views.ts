@@ -1,5 +1,5 @@
 import { type PortRange, portRanges, rangeText } from "../../lib/port-ranges.ts";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 
 /** How published ports appear in tables, and as URLs. */
 

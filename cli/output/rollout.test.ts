@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { jobView } from "../../node/core/views/job.ts";
-import type { JobView } from "../../node/core/views/types.ts";
+import type { JobView } from "../../contract/jobs.ts";
 import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";
 import { assess } from "../wait/job-progress.ts";
 import { rolloutError, timeoutHint } from "./rollout.ts";

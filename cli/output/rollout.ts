@@ -1,5 +1,5 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { JobView } from "../../node/core/views/types.ts";
+import type { JobView } from "../../contract/jobs.ts";
 import { print } from "./output.ts";
 
 /** Returns a line for each running rollout of the job. */

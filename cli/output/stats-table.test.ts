@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { TaskStatsView, TaskUsageView } from "../../node/core/views/types.ts";
+import type { TaskStatsView, TaskUsageView } from "../../contract/tasks.ts";
 import { bytes, statsRow, statsRows } from "./stats-table.ts";
 
 const MIB = 1024 * 1024;

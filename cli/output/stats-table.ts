@@ -1,4 +1,4 @@
-import type { TaskStatsView } from "../../node/core/views/types.ts";
+import type { TaskStatsView } from "../../contract/tasks.ts";
 
 /** A task's figures, with its use of CPU between two measurements. */
 export interface StatsRow extends TaskStatsView {

@@ -1,11 +1,8 @@
-import type {
-  ConfigView,
-  JobView,
-  NodeView,
-  ResourcesView,
-  TaskView,
-  VolumeView,
-} from "../../node/core/views/types.ts";
+import type { ConfigView } from "../../contract/configs.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { NodeView, ResourcesView } from "../../contract/nodes.ts";
+import type { TaskView } from "../../contract/tasks.ts";
+import type { VolumeView } from "../../contract/volumes.ts";
 import { stateWord } from "../boundary.ts";
 import { formatAge } from "../duration.ts";
 import { runningText } from "./ended.ts";

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { DoctorView } from "../../node/core/views/doctor-types.ts";
+import type { DoctorView } from "../../contract/doctor.ts";
 import { flagsOf, timeoutOf, withContext } from "../context.ts";
 
 export function addDoctor(program: Command): void {

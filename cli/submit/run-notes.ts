@@ -1,7 +1,9 @@
 import { isLoopbackHost } from "../../lib/loopback.ts";
 import { isPrivateHost, parseTcp } from "../../lib/tcp-address.ts";
-import type { JobDiffView } from "../../node/core/views/history-types.ts";
-import type { JobPutView, JobView, NodeView, TaskView } from "../../node/core/views/types.ts";
+import type { JobDiffView } from "../../contract/history.ts";
+import type { JobPutView, JobView } from "../../contract/jobs.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { RESTARTED } from "../../state/tasks/task.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { taskUrls, urlLines } from "../output/port-views.ts";

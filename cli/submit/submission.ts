@@ -17,8 +17,8 @@ import { withTravellingFiles } from "../../compose/document/travelling-files.ts"
 import { valueOf, type Variables } from "../../compose/document/variables.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { bootId } from "../../runtime/local/boot-id.ts";
-import type { PlanView } from "../../node/core/views/history-types.ts";
-import type { JobPutView } from "../../node/core/views/types.ts";
+import type { PlanView } from "../../contract/history.ts";
+import type { JobPutView } from "../../contract/jobs.ts";
 import type { Origin } from "../../state/jobs/job.ts";
 import { jobNameFrom } from "../../state/names.ts";
 import { problemText } from "../boundary.ts";

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { OrchError } from "../../lib/errors.ts";
-import type { EventView } from "../../node/core/views/types.ts";
+import type { EventView } from "../../contract/cluster.ts";
 import { followEvents } from "../client/follow-events.ts";
 import type { EventSource } from "../client/follow-events.ts";
 

@@ -1,4 +1,4 @@
-import type { DrainTaskView, DrainView } from "../../node/core/views/maintenance-types.ts";
+import type { DrainTaskView, DrainView } from "../../contract/maintenance.ts";
 
 /** How far a drain has come. The simulator checks that `done` is the truth. */
 export type DrainVerdict =

@@ -1,5 +1,6 @@
 import { isOver, stateWord } from "../boundary.ts";
-import type { JobView, TaskView } from "../../node/core/views/types.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { isBatchTask, withoutSchedules } from "../output/batch.ts";
 import { isBatch } from "../../state/services/slots.ts";
 import { PULLS } from "../../state/services/image.ts";

@@ -1,5 +1,6 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { JobView, TaskView } from "../../node/core/views/types.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { isOver, stateWord } from "../boundary.ts";
 import { ChangeWatch } from "./change-watch.ts";
 import { pathOf } from "../client/client.ts";

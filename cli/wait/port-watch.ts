@@ -1,7 +1,7 @@
 import { portsToWatch } from "../../lib/watched-ports.ts";
 import { someInWords } from "../../lib/words.ts";
-import type { ListenerView } from "../../node/core/views/overlay-types.ts";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { ListenerView } from "../../contract/overlay.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { type Client, pathOf } from "../client/client.ts";
 
 const ASK_MS = 4_000;

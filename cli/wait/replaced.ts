@@ -1,6 +1,6 @@
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { JobDiffView, ServiceDiffView } from "../../node/core/views/history-types.ts";
-import type { JobView } from "../../node/core/views/types.ts";
+import type { JobDiffView, ServiceDiffView } from "../../contract/history.ts";
+import type { JobView } from "../../contract/jobs.ts";
 import { type Client, pathOf } from "../client/client.ts";
 
 /**

@@ -1,17 +1,18 @@
-import type { LocalView, TaskStatsView, TaskView } from "../core/views/types.ts";
+import type { DoctorView } from "../../contract/doctor.ts";
+import type { LocalView } from "../../contract/local.ts";
+import type {
+  CheckStepView,
+  ListenerView,
+  LiveOverlayView,
+  Trial,
+} from "../../contract/overlay.ts";
+import type { TaskStatsView, TaskView } from "../../contract/tasks.ts";
 import type { Request, Response } from "../core/request.ts";
 import type { HistogramView } from "../../lib/histogram.ts";
 import type { Moment } from "../../lib/moment.ts";
 import type { ChannelRequest, LogLine } from "../../runtime/engine.ts";
 import type { Login, ResolvedImage } from "../../state/services/image.ts";
 import type { JobSpec } from "../../state/spec.ts";
-import type { DoctorView } from "../core/views/doctor-types.ts";
-import type {
-  CheckStepView,
-  ListenerView,
-  LiveOverlayView,
-  Trial,
-} from "../core/views/overlay-types.ts";
 import type { FedEvent } from "../streams/events.ts";
 
 export const MAX_PROBED = 100;

@@ -3,7 +3,7 @@ import { parseDurationMs } from "../../lib/duration.ts";
 import { fault } from "../../lib/errors.ts";
 import type { Fault } from "../../lib/errors.ts";
 import type { Moment } from "../../lib/moment.ts";
-import type { ProblemView } from "../core/views/types.ts";
+import type { ProblemView } from "../../contract/common.ts";
 
 /** The parsers and schemas for the query parameters and headers that a client can send. */
 

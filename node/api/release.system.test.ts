@@ -3,7 +3,8 @@ import { isVoter } from "../../consensus/membership.ts";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
 import { jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { NodeWorld } from "../../test/fixtures/node-world.ts";
-import { clusterSchema, faultSchema, writeSchema } from "./schemas.ts";
+import { clusterSchema } from "../../contract/cluster.ts";
+import { faultSchema, writeSchema } from "../../contract/common.ts";
 
 // Tests the mass-failure hold over the real HTTP server.
 

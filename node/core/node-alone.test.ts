@@ -3,7 +3,7 @@ import { USAGE } from "../../test/fixtures/cluster.ts";
 import { type Machine, NodeWorld } from "../../test/fixtures/node-world.ts";
 import type { Query } from "./request.ts";
 import { GOSSIP_MIN_MS, INDIRECT_PROBE_MS, PROBE_SILENT_MS } from "./timing.ts";
-import type { NodeView } from "./views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 
 /**
  * A manager, and a member that holds no log because it must not vote. Each knows the other's usage

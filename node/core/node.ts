@@ -34,7 +34,7 @@ import { StateAuditor } from "./state-audit.ts";
 import { LIST_PATIENCE_MS } from "./timing.ts";
 import { dateOf } from "./views/date.ts";
 import { staleAnswer } from "./views/stale.ts";
-import type { LocalView } from "./views/types.ts";
+import type { LocalView } from "../../contract/local.ts";
 import { isDetectorMessage, FailureDetector } from "./failure-detector/detector.ts";
 import type { NodeSetup } from "./node-setup.ts";
 import type { DiskImage } from "./ports/disk.ts";

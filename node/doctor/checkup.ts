@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { findingSchema } from "../api/doctor-schemas.ts";
+import { findingSchema } from "../../contract/doctor.ts";
 import type { MachineReport } from "./machine.ts";
 import type { TcpPath } from "./paths.ts";
 

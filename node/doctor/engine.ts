@@ -2,7 +2,7 @@ import { userInfo } from "node:os";
 import { faultOf } from "../../lib/errors.ts";
 import { engineAddresses } from "../../runtime/docker/address.ts";
 import { ANSWER_MS, askEngines, type EnginePresence } from "../../runtime/docker/presence.ts";
-import type { Finding } from "../api/doctor-schemas.ts";
+import type { Finding } from "../../contract/doctor.ts";
 import { hasProgram } from "../overlay/command.ts";
 import { engineObstacle } from "../overlay/requirements.ts";
 import type { NodeSettings } from "../settings/settings.ts";

@@ -1,7 +1,6 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { doctorSchema, type Finding } from "../api/doctor-schemas.ts";
-import type { DoctorView } from "../core/views/doctor-types.ts";
+import { doctorSchema, type DoctorView, type Finding } from "../../contract/doctor.ts";
 import { askNode } from "../machine/readiness.ts";
 import { loadRows } from "../overlay/saved-rows.ts";
 import { wasRemoved } from "../recovery/removed.ts";

@@ -1,5 +1,4 @@
-import type { Finding } from "../api/doctor-schemas.ts";
-import type { CheckName, DoctorView, FindingView } from "../core/views/doctor-types.ts";
+import type { CheckName, DoctorView, Finding, FindingView } from "../../contract/doctor.ts";
 import type { OverlayStatus } from "../overlay/overlay.ts";
 import type { NodeSettings } from "../settings/settings.ts";
 

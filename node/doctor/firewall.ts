@@ -2,7 +2,7 @@ import { networkInterfaces } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import { listInWords } from "../../lib/words.ts";
-import type { Finding } from "../api/doctor-schemas.ts";
+import type { Finding } from "../../contract/doctor.ts";
 import { ownAddresses } from "../machine/machine.ts";
 import { run } from "../overlay/command.ts";
 import { firewalldRules, withoutZone } from "../overlay/firewall/firewalld.ts";

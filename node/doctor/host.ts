@@ -4,7 +4,7 @@ import { dirname, resolve } from "node:path";
 import { messageOf } from "../../lib/errors.ts";
 import type { EnginePresence } from "../../runtime/docker/presence.ts";
 import { launcherFile } from "../../runtime/installation.ts";
-import type { Finding } from "../api/doctor-schemas.ts";
+import type { Finding } from "../../contract/doctor.ts";
 import { diskPressure } from "../machine/disk-pressure.ts";
 import { run } from "../overlay/command.ts";
 import { hasSystemd, isRoot, isUnderAnyUnit, unitOf } from "../service/systemd.ts";

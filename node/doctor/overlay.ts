@@ -5,7 +5,7 @@ import { overlap } from "../../lib/ip-range.ts";
 import { listInWords } from "../../lib/words.ts";
 import { nodeId } from "../../state/ids.ts";
 import { subnetAt, USUAL_RANGE } from "../../state/overlay/addresses.ts";
-import type { Finding } from "../api/doctor-schemas.ts";
+import type { Finding } from "../../contract/doctor.ts";
 import { hasProgram, run } from "../overlay/command.ts";
 import { createTables } from "../overlay/firewall/rules.ts";
 import { newRange } from "../overlay/new-range.ts";

@@ -1,5 +1,5 @@
 import { type Command, Option } from "commander";
-import type { DoctorView } from "../core/views/doctor-types.ts";
+import type { DoctorView } from "../../contract/doctor.ts";
 import { askNode } from "../machine/readiness.ts";
 import type { NodeSettings } from "../settings/settings.ts";
 import { findingLines, printReport } from "../../runtime/local/doctor-report.ts";

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { expect, test } from "vitest";
 import { nodeView } from "../../test/fixtures/views.ts";
-import type { NodeView } from "../core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import type { Checkup, Path } from "./checkup.ts";
 import { doctorView, note } from "./finding.ts";
 import { reportLines } from "../../runtime/local/doctor-report.ts";

@@ -1,8 +1,7 @@
 import { someInWords } from "../../lib/words.ts";
 import { describePressure } from "../../state/nodes/disk-pressure.ts";
-import type { Finding } from "../api/doctor-schemas.ts";
-import type { FindingView } from "../core/views/doctor-types.ts";
-import type { NodeView } from "../core/views/types.ts";
+import type { Finding, FindingView } from "../../contract/doctor.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { hostOf } from "../overlay/tunnel/paths.ts";
 import type { Checkup, Path } from "./checkup.ts";
 import { note, problem, shellWord } from "./finding.ts";

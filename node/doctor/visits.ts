@@ -1,5 +1,5 @@
 import { faultOf } from "../../lib/errors.ts";
-import type { NodeView } from "../core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import type { AskForCheckup } from "../overlay/inspection/inspector.ts";
 import { type Checkup, checkupSchema } from "./checkup.ts";
 

@@ -2,7 +2,7 @@ import { resolve } from "node:path";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { savedAddresses } from "./address-keeper.ts";
 import { type Identity, type JoinAddress, NO_WRITE } from "../core/ports/disk.ts";
-import type { LocalView } from "../core/views/types.ts";
+import type { LocalView } from "../../contract/local.ts";
 import { restartDetached } from "../machine/detach.ts";
 import { askNode } from "../machine/readiness.ts";
 import { orchVersion } from "../machine/version.ts";

@@ -1,6 +1,8 @@
 import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
-import type { EventView, LocalView, NodeView } from "../core/views/types.ts";
+import type { EventView } from "../../contract/cluster.ts";
+import type { LocalView } from "../../contract/local.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { askNode, request } from "./readiness.ts";
 
 /** Tells the person who has started a node what became of the name that it asked for. */

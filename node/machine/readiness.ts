@@ -5,7 +5,7 @@ import { text } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Fault, fault } from "../../lib/errors.ts";
 import { plain } from "../../lib/plain.ts";
-import type { LocalView } from "../core/views/types.ts";
+import type { LocalView } from "../../contract/local.ts";
 import { readSearchNote } from "./search-note.ts";
 
 /** How long a node may make no progress. A slow machine gets as long as its start has taken. */

@@ -9,7 +9,7 @@ import {
   type ProxiedService,
   traefikConfiguration,
 } from "../../state/overlay/traefik/configuration.ts";
-import { proxiedSchema } from "../api/overlay-schemas.ts";
+import { proxiedSchema } from "../../contract/overlay.ts";
 import type { NodeLoop } from "../event-loop.ts";
 import { PROVIDER_PORT } from "./site.ts";
 import type { LocalOverlay } from "./inspection/local-overlay.ts";

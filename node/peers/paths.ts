@@ -1,6 +1,6 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import { type NodeId, nodeId } from "../../state/ids.ts";
-import { nodeSchema } from "../api/schemas.ts";
+import { nodeSchema } from "../../contract/nodes.ts";
 import type { Network } from "../core/ports/network.ts";
 import type { Request } from "../core/request.ts";
 import type { NodeLoop } from "../event-loop.ts";

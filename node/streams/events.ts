@@ -1,8 +1,7 @@
 import type { StateEvent } from "../../state/outcome.ts";
 import { z } from "zod";
 import { swarmEventSchema } from "../../state/schemas/swarm.ts";
-import type { EventView } from "../core/views/types.ts";
-import { eventSchema } from "../api/schemas.ts";
+import { eventSchema, type EventView } from "../../contract/cluster.ts";
 
 /** How many events wait for one reader. */
 const MAX_QUEUED = 10_000;

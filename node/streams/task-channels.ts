@@ -6,8 +6,8 @@ import type { ChannelRequest } from "../../runtime/engine.ts";
 import type { Engines } from "../../runtime/engines.ts";
 import { type NodeId, nodeId, taskId } from "../../state/ids.ts";
 import type { Network } from "../core/ports/network.ts";
-import type { TaskView } from "../core/views/types.ts";
-import { channelRequestSchema } from "../api/channel-request.ts";
+import { channelRequestSchema } from "../../contract/channels.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import type { PeerPaths } from "../peers/paths.ts";
 
 /** The request of a node that opens a channel on another one. */

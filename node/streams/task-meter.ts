@@ -3,7 +3,7 @@ import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { TaskUsage } from "../../runtime/engine.ts";
 import type { Engines } from "../../runtime/engines.ts";
 import { nodeId, taskId } from "../../state/ids.ts";
-import type { TaskStatsView, TaskView } from "../core/views/types.ts";
+import type { TaskStatsView, TaskView } from "../../contract/tasks.ts";
 import type { PeerPaths } from "../peers/paths.ts";
 
 /** The timeout for a node to measure its tasks, and the extra time per task. */

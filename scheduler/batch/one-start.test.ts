@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
 import { assert, present } from "../../lib/assert.ts";
-import { taskSchema } from "../../node/api/schemas.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import { taskSchema, type TaskView } from "../../contract/tasks.ts";
 import { jobView } from "../../node/core/views/job.ts";
 import { taskView } from "../../node/core/views/query.ts";
-import type { JobView, TaskView } from "../../node/core/views/types.ts";
 import { whyView } from "../../node/core/views/why.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/tasks/task.ts";

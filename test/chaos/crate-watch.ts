@@ -6,7 +6,8 @@ import {
   SESSION_GRACE_MS,
   TICK_MS,
 } from "../../node/core/timing.ts";
-import type { NodeView, TaskView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { ANSWER_MS, ASK_MS } from "../../runtime/docker/presence.ts";
 import { ENGINE_PATIENCE_MS } from "../../scheduler/schedule.ts";
 import { taskProcesses } from "../fixtures/orch-process.ts";

@@ -1,4 +1,4 @@
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { connect } from "../../runtime/docker/client.ts";
 import { type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";
 import type { ProcessCluster } from "../fixtures/process-cluster.ts";

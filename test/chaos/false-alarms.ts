@@ -4,7 +4,7 @@ import { availableParallelism, loadavg } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { Events } from "../../bench/node-loss/events.ts";
-import type { NodeView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { bound, ProcessCluster } from "../fixtures/process-cluster.ts";
 import { FIXED_JOBS, settledJobs, startJobs } from "./jobs.ts";
 import { Namespaces } from "./namespaces.ts";

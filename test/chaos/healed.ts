@@ -1,4 +1,4 @@
-import type { NodeView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { until } from "../fixtures/node-process.ts";
 import { type ProcessCluster, viewLine } from "../fixtures/process-cluster.ts";
 import type { Clients } from "./clients.ts";

@@ -1,4 +1,5 @@
-import type { JobView, TaskView } from "../../node/core/views/types.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { until } from "../fixtures/node-process.ts";
 import { environmentOf, runs, taskProcesses } from "../fixtures/orch-process.ts";
 import type { ProcessCluster } from "../fixtures/process-cluster.ts";

@@ -1,4 +1,4 @@
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { everyTaskProcess } from "../fixtures/orch-process.ts";
 import type { ProcessCluster } from "../fixtures/process-cluster.ts";
 

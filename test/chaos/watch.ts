@@ -1,5 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
-import type { LocalView } from "../../node/core/views/types.ts";
+import type { LocalView } from "../../contract/local.ts";
 import type { NodeProcess } from "../fixtures/node-process.ts";
 import { viewLine } from "../fixtures/process-cluster.ts";
 

@@ -8,13 +8,11 @@ import { parseHost } from "../../cli/client/endpoint.ts";
 import { readSubmission, type ComposeChoice, submit } from "../../cli/submit/submission.ts";
 import { waitForJob } from "../../cli/wait/job.ts";
 import { assert, present } from "../../lib/assert.ts";
-import type {
-  ClusterView,
-  JobView,
-  LocalView,
-  NodeView,
-  TaskView,
-} from "../../node/core/views/types.ts";
+import type { ClusterView } from "../../contract/cluster.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { LocalView } from "../../contract/local.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 
 /**
  * `npm run demo` shows a failover with real processes. It exits with 0 only if everything worked.

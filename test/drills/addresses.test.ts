@@ -1,6 +1,7 @@
 import { expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { LocalView, NodeView } from "../../node/core/views/types.ts";
+import type { LocalView } from "../../contract/local.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { machinesIn, ONE_TO_ONE_NAT, publicHost, TWO_PROVIDERS } from "../fixtures/layouts.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { server } from "../fixtures/machine-image.ts";

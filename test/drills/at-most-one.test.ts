@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { replacementDelayMs, LEASE_MS } from "../../state/nodes/lease.ts";
 import { type NodeProcess, until } from "../fixtures/node-process.ts";
 import { type TaskProcess, taskProcesses } from "../fixtures/orch-process.ts";

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { DoctorView, FindingView } from "../../node/core/views/doctor-types.ts";
+import type { DoctorView, FindingView } from "../../contract/doctor.ts";
 import { reportLines } from "../../runtime/local/doctor-report.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { releaseFolder } from "../fixtures/releases.ts";

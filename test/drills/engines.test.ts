@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { NodeView, TaskView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { connect } from "../../runtime/docker/client.ts";
 import { type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";
 import { EngineProxy } from "../fixtures/engine-proxy.ts";

@@ -1,5 +1,5 @@
 import { beforeAll, expect, test } from "vitest";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { beforeAll, expect, test } from "vitest";
 import { imageAdditions, PROXY } from "../../bench/network/image.ts";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { IMAGE } from "../fixtures/machine-image.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 import { Traffic } from "../fixtures/traffic.ts";

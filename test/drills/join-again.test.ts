@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ownAddresses } from "../fixtures/loopback.ts";
 import { orch, type OrchFinished } from "../fixtures/orch-process.ts";
-import type { NodeView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { askNode } from "../../node/machine/readiness.ts";
 import { stopProcess } from "../../node/stop.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import type { LocalView } from "../../node/core/views/types.ts";
+import type { LocalView } from "../../contract/local.ts";
 import {
   type Layout,
   LAYOUTS,

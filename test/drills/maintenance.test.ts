@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { NodeView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { RealCluster, sleepers } from "../fixtures/real-cluster.ts";
 
 let cluster: RealCluster;

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import type { NodeView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { killTasks } from "../fixtures/orch-process.ts";
 import { patient, RealCluster, sleepers } from "../fixtures/real-cluster.ts";
 

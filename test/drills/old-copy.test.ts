@@ -1,7 +1,8 @@
 import { cpSync, rmSync } from "node:fs";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { LocalView, NodeView } from "../../node/core/views/types.ts";
+import type { LocalView } from "../../contract/local.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { patient, RealCluster, type RealNode } from "../fixtures/real-cluster.ts";
 
 /** Copies a data folder, as a backup or a clone of the machine does. */

@@ -1,6 +1,6 @@
 import { beforeAll, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { IMAGE } from "../fixtures/machine-image.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 

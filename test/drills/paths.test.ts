@@ -1,5 +1,5 @@
 import { beforeAll, expect, test } from "vitest";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { server } from "../fixtures/machine-image.ts";
 import type { OrchFinished } from "../fixtures/orch-process.ts";
 import { testMachines } from "../fixtures/test-machines.ts";

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { beforeAll, beforeEach, expect, test } from "vitest";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { connect } from "../../runtime/docker/client.ts";
 import { type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";
 import { orch, type OrchFinished } from "../fixtures/orch-process.ts";

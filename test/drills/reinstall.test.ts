@@ -1,5 +1,5 @@
 import { beforeAll, expect, test } from "vitest";
-import type { NodeView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { machinesIn, publicHost, TWO_PROVIDERS } from "../fixtures/layouts.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { IMAGE, server } from "../fixtures/machine-image.ts";

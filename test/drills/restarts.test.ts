@@ -3,12 +3,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { Pool } from "undici";
 import { present } from "../../lib/assert.ts";
-import type {
-  ConfigContentView,
-  LocalView,
-  NodeView,
-  TaskView,
-} from "../../node/core/views/types.ts";
+import type { ConfigContentView } from "../../contract/configs.ts";
+import type { LocalView } from "../../contract/local.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { LOG_BOUNDS } from "../../node/core/timing.ts";
 import { ownHost } from "../fixtures/loopback.ts";
 import type { Machine } from "../fixtures/machine.ts";

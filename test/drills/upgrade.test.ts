@@ -2,13 +2,11 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type {
-  ClusterView,
-  JobView,
-  LocalView,
-  NodeView,
-  TaskView,
-} from "../../node/core/views/types.ts";
+import type { ClusterView } from "../../contract/cluster.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { LocalView } from "../../contract/local.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { IMAGE, server } from "../fixtures/machine-image.ts";
 import { Machines } from "../fixtures/machines.ts";

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type Docker from "dockerode";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { NodeView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { connect } from "../../runtime/docker/client.ts";
 import { startDockerEngine } from "../fixtures/docker-engine.ts";
 import type { RealCluster } from "../fixtures/real-cluster.ts";

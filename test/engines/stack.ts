@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { RealCluster } from "../fixtures/real-cluster.ts";
 
 export const IMAGE = "orch-test/stack:1";

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from "vitest";
-import type { NodeView } from "../../node/core/views/types.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import { connect } from "../../runtime/docker/client.ts";
 import { startPrivateEngine } from "../fixtures/docker-engine.ts";
 import { newestDockerFolder } from "../needs/newer.ts";

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { cpSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { basename, join } from "node:path";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { startPrivateEngine } from "../fixtures/docker-engine.ts";
 import { PASSPHRASE, SECRET } from "./recorded.ts";
 import { ReleasedCluster, until } from "./released-cluster.ts";

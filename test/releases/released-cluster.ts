@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 import { present } from "../../lib/assert.ts";
-import type { LocalView } from "../../node/core/views/types.ts";
+import type { LocalView } from "../../contract/local.ts";
 import { RealNode } from "../fixtures/real-cluster.ts";
 
 const WAIT_MS = 60_000;

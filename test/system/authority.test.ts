@@ -1,5 +1,5 @@
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
-import type { LocalView } from "../../node/core/views/types.ts";
+import type { LocalView } from "../../contract/local.ts";
 import { HostileMember } from "../fixtures/hostile-member.ts";
 import { LocalNetworks } from "../fixtures/local-network.ts";
 import { patient, RealCluster } from "../fixtures/real-cluster.ts";

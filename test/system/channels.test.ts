@@ -16,7 +16,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { type DockerEngine, startDockerEngine } from "../fixtures/docker-engine.ts";
 import { orch, type OrchFinished, spawnOrch } from "../fixtures/orch-process.ts";
 import { patient, RealCluster } from "../fixtures/real-cluster.ts";

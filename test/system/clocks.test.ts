@@ -2,7 +2,10 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import type { EventView, JobView, LocalView, TaskView } from "../../node/core/views/types.ts";
+import type { EventView } from "../../contract/cluster.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { LocalView } from "../../contract/local.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { spawnOrch } from "../fixtures/orch-process.ts";
 import { patient, RealCluster, type RealNode } from "../fixtures/real-cluster.ts";
 

@@ -3,15 +3,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type {
-  ClusterView,
-  ConfigContentView,
-  EventView,
-  JobView,
-  NodeView,
-  TaskView,
-  WriteView,
-} from "../../node/core/views/types.ts";
+import type { ClusterView, EventView } from "../../contract/cluster.ts";
+import type { WriteView } from "../../contract/common.ts";
+import type { ConfigContentView } from "../../contract/configs.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { patient, RealCluster, sleepers } from "../fixtures/real-cluster.ts";
 import { MAX_CONFIG_BYTES } from "../../state/schemas/cluster.ts";
 

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { encodeHello, identityFrom } from "../../node/network/admission.ts";
 import type { NodeMessage } from "../../node/core/message.ts";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { encodeDigest } from "../../node/network/gossip-codec.ts";
 import { nodeIdOf } from "../../node/network/libp2p/identity.ts";
 import { requestJoin } from "../../node/network/libp2p/join.ts";

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { nameOf } from "../../runtime/docker/address.ts";
 import { connect } from "../../runtime/docker/client.ts";
 import { type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
-import type { TaskView } from "../../node/core/views/types.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { connect } from "../../runtime/docker/client.ts";
 import type { DockerEngine } from "../fixtures/docker-engine.ts";
 import { startDockerEngine } from "../fixtures/docker-engine.ts";

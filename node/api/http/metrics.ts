@@ -1,6 +1,6 @@
 import type { HistogramView } from "../../../lib/histogram.ts";
 import { OLD_METRICS } from "../../../lib/old-names.ts";
-import type { LocalView } from "../../core/views/types.ts";
+import type { LocalView } from "../../../contract/local.ts";
 
 /** Counters of the API since the node started. */
 export interface ApiCounters {

@@ -11,7 +11,11 @@ import type { ResultShape } from "../call.ts";
 import { jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { ADMIN_TOKEN, ApiServer } from "../../../test/fixtures/api-server.ts";
 import { ROUTES } from "../routes/all.ts";
-import { faultSchema, jobPutSchema, localSchema, SHAPES, taskSchema } from "../schemas.ts";
+import { faultSchema } from "../../../contract/common.ts";
+import { jobPutSchema } from "../../../contract/jobs.ts";
+import { localSchema } from "../../../contract/local.ts";
+import { SHAPES } from "../../../contract/shapes.ts";
+import { taskSchema } from "../../../contract/tasks.ts";
 import { type Api, startApi } from "./server.ts";
 import { SEALED } from "../../../test/fixtures/secrets.ts";
 

@@ -22,7 +22,8 @@ import {
 } from "./plain.ts";
 import { HISTORY_ROUTES } from "./history.ts";
 import { prepareJobPut, submissionParams } from "../submit/job-put.ts";
-import { taskSchema, writeSchema } from "../schemas.ts";
+import { writeSchema } from "../../../contract/common.ts";
+import { taskSchema } from "../../../contract/tasks.ts";
 import { SECRET_ROUTES } from "./secrets.ts";
 import { WHY_ROUTES } from "./why.ts";
 import { eventStream, logStream } from "./streams.ts";

@@ -2,7 +2,7 @@ import type { z } from "zod";
 import { decodeControl } from "../../../lib/channel.ts";
 import { OrchError } from "../../../lib/errors.ts";
 import type { ChannelRequest } from "../../../runtime/engine.ts";
-import { attachSchema, connectSchema, copySchema, execSchema } from "../channel-request.ts";
+import { attachSchema, connectSchema, copySchema, execSchema } from "../../../contract/channels.ts";
 import { NO_BODY, type Route, route } from "../call.ts";
 import { inputFault } from "../input.ts";
 import { READ_QUERY } from "./plain.ts";

@@ -2,7 +2,8 @@ import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { type ErrorCode, ERRORS, type Fault } from "../../../lib/errors.ts";
 import { ApiServer } from "../../../test/fixtures/api-server.ts";
-import { configContentSchema, faultSchema } from "../schemas.ts";
+import { faultSchema } from "../../../contract/common.ts";
+import { configContentSchema } from "../../../contract/configs.ts";
 import { MAX_CONFIG_BYTES } from "../../../state/schemas/cluster.ts";
 
 // Tests the routes of configs over the real HTTP server.

@@ -1,7 +1,8 @@
 import { z } from "zod";
 import { type ClusterReply, type HttpResult, json, NO_BODY, type Route, route } from "../call.ts";
 import { NAME_SCHEMA, NO_PARAMS, READ_QUERY, readRoute, WRITE_QUERY, writeRoute } from "./plain.ts";
-import { configContentSchema, writeSchema } from "../schemas.ts";
+import { writeSchema } from "../../../contract/common.ts";
+import { configContentSchema } from "../../../contract/configs.ts";
 import { configNameSchema } from "../../../state/schemas/service.ts";
 import { MAX_CONFIG_BYTES } from "../../../state/schemas/cluster.ts";
 

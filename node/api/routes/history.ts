@@ -2,9 +2,8 @@ import { z } from "zod";
 import { taskId } from "../../../state/ids.ts";
 import { replicaCountsSchema } from "../../../state/schemas/command.ts";
 import { serviceSchema } from "../../../state/schemas/service.ts";
-import type { JobDiffView } from "../../core/views/history-types.ts";
+import { type JobDiffView, previewSchema, versionSchema } from "../../../contract/history.ts";
 import { type Cluster, json, NO_BODY, route, type Route } from "../call.ts";
-import { previewSchema, versionSchema } from "../history-schemas.ts";
 import { diffServices } from "./job-diff.ts";
 import { prepareJobPut, submissionParams } from "../submit/job-put.ts";
 import {

@@ -3,7 +3,7 @@ import { topNetwork } from "../../../compose/export/networks.ts";
 import { serviceEntry } from "../../../compose/export/service.ts";
 import { isGlobal } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
-import type { ServiceDiffView } from "../../core/views/history-types.ts";
+import type { ServiceDiffView } from "../../../contract/history.ts";
 
 /**
  * Compares two versions of a job by the keys of a Compose file. Configs and secrets appear only

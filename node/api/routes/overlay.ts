@@ -6,13 +6,14 @@ import {
 } from "../../../state/overlay/traefik/configuration.ts";
 import { portNumberSchema } from "../../../state/schemas/service.ts";
 import type { JobSpec } from "../../../state/spec.ts";
-import type { ProblemView } from "../../core/views/types.ts";
+import type { ProblemView } from "../../../contract/common.ts";
+import { nodeSchema } from "../../../contract/nodes.ts";
+import { pathSchema, proxiedSchema } from "../../../contract/overlay.ts";
+import { taskSchema } from "../../../contract/tasks.ts";
 import { MAX_PROBED } from "../backend.ts";
 import { json, NO_BODY, type Route, route, type Cluster } from "../call.ts";
 import { changeWarnings, checkPaths, externalWarnings } from "../submit/network-checks.ts";
-import { pathSchema, proxiedSchema } from "../overlay-schemas.ts";
 import { NAME_SCHEMA, NO_PARAMS, READ_QUERY, readRoute } from "./plain.ts";
-import { nodeSchema, taskSchema } from "../schemas.ts";
 import { portsToWatch } from "../../../lib/watched-ports.ts";
 import { listInWords } from "../../../lib/words.ts";
 

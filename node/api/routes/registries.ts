@@ -3,11 +3,10 @@ import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { registryHost } from "../../../state/services/image.ts";
 import { isLoginName, LOGIN_PREFIX } from "../../../state/names.ts";
 import { loginSchema, registryHostSchema } from "../../../state/schemas/image.ts";
-import type { ProblemView } from "../../core/views/types.ts";
+import { type ProblemView, writeSchema } from "../../../contract/common.ts";
 import type { Resolution } from "../backend.ts";
 import { type ClusterReply, json, NO_BODY, type Route, route } from "../call.ts";
 import { NO_PARAMS, READ_QUERY, WRITE_QUERY } from "./plain.ts";
-import { writeSchema } from "../schemas.ts";
 
 /** The routes for logins to registries. A login is a secret with a name that no job can use. */
 

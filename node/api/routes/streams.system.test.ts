@@ -3,7 +3,9 @@ import type { Dispatcher } from "undici";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { ApiServer } from "../../../test/fixtures/api-server.ts";
 import { eventView } from "../../core/views/query.ts";
-import { eventSchema, faultSchema, logLineSchema, taskSchema } from "../schemas.ts";
+import { eventSchema } from "../../../contract/cluster.ts";
+import { faultSchema } from "../../../contract/common.ts";
+import { logLineSchema, taskSchema } from "../../../contract/tasks.ts";
 
 let server: ApiServer;
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { fault, OrchError } from "../../../lib/errors.ts";
-import type { EventView } from "../../core/views/types.ts";
+import type { EventView } from "../../../contract/cluster.ts";
 import type { HttpStream } from "../call.ts";
 import { begin, eventStream, logStream, send } from "./streams.ts";
 import type { Sink } from "./streams.ts";

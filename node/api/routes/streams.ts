@@ -1,7 +1,8 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { LogLine } from "../../../runtime/engine.ts";
-import type { EventView, LogLineView } from "../../core/views/types.ts";
+import type { EventView } from "../../../contract/cluster.ts";
+import type { LogLineView } from "../../../contract/tasks.ts";
 import type { HttpStream } from "../call.ts";
 import type { EventPosition } from "../input.ts";
 import { joinedTexts } from "../../peers/joined-texts.ts";

@@ -1,8 +1,7 @@
 import { z } from "zod";
-import type { TaskView } from "../../core/views/types.ts";
+import { taskSchema, type TaskView } from "../../../contract/tasks.ts";
 import type { Cluster, ClusterReply } from "../call.ts";
 import { NAME_SCHEMA } from "./plain.ts";
-import { taskSchema } from "../schemas.ts";
 
 /** How routes name a task in their path. */
 export const taskParams = z.strictObject({

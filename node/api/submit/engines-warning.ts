@@ -2,7 +2,7 @@ import { z } from "zod";
 import { isIngress, mayJoinOverlay } from "../../../state/overlay/networks.ts";
 import type { JobSpec } from "../../../state/spec.ts";
 import { engineKey } from "../../../state/tasks/volume.ts";
-import type { ProblemView } from "../../core/views/types.ts";
+import type { ProblemView } from "../../../contract/common.ts";
 import type { Cluster } from "../call.ts";
 
 const MAX_REASONS = 3;

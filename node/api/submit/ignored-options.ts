@@ -1,7 +1,7 @@
 import { describeIgnoredOptions } from "../../../state/overlay/network-options.ts";
 import { networksOf } from "../../../state/overlay/networks.ts";
 import type { JobSpec } from "../../../state/spec.ts";
-import type { ProblemView } from "../../core/views/types.ts";
+import type { ProblemView } from "../../../contract/common.ts";
 import type { Cluster } from "../call.ts";
 import { isInOverlay } from "./engines-warning.ts";
 

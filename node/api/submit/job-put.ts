@@ -1,7 +1,7 @@
 import { z } from "zod";
 import type { CommandOf } from "../../../state/command.ts";
 import { nameSchema } from "../../../state/schemas/service.ts";
-import type { ProblemView } from "../../core/views/types.ts";
+import type { ProblemView } from "../../../contract/common.ts";
 import type { Backend } from "../backend.ts";
 import type { Call } from "../call.ts";
 import { checkNetworking } from "../routes/overlay.ts";

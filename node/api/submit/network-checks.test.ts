@@ -7,7 +7,7 @@ import { failed } from "../../core/views/check-step.ts";
 import { listNetworks } from "../../core/views/overlay.ts";
 import { findPath } from "../../core/views/path.ts";
 import { changeWarnings, checkPaths, externalWarnings } from "./network-checks.ts";
-import { pathSchema } from "../overlay-schemas.ts";
+import { pathSchema } from "../../../contract/overlay.ts";
 
 const { state } = overlayShop();
 

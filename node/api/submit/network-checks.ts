@@ -5,15 +5,15 @@ import { same } from "../../../state/equal.ts";
 import { needsEngine, networkKey, networksOf } from "../../../state/overlay/networks.ts";
 import { jobSpecSchema } from "../../../state/schemas/job.ts";
 import type { JobSpec, NetworkSpec } from "../../../state/spec.ts";
-import type {
-  CheckStepView,
-  NetworkCheckView,
-  PathView,
-  Trial,
-} from "../../core/views/overlay-types.ts";
-import type { ProblemView } from "../../core/views/types.ts";
+import type { ProblemView } from "../../../contract/common.ts";
+import {
+  type CheckStepView,
+  type NetworkCheckView,
+  networkSchema,
+  type PathView,
+  type Trial,
+} from "../../../contract/overlay.ts";
 import type { Cluster } from "../call.ts";
-import { networkSchema } from "../overlay-schemas.ts";
 
 /** Tries the paths of all callers. Returns the steps of one that fails, or else of the first. */
 export async function checkPaths(

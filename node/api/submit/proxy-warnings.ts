@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import { DOCKER_API_LABEL, mountsSocket } from "../../../state/services/docker-socket.ts";
 import { engineKey } from "../../../state/tasks/volume.ts";
-import type { ProblemView } from "../../core/views/types.ts";
+import type { ProblemView } from "../../../contract/common.ts";
 import type { Cluster } from "../call.ts";
 
 /** Finds proxies that look for their services in a place that does not have them all. */

@@ -11,7 +11,7 @@ import {
 import { timingProblem } from "../../../compose/job/calendar.ts";
 import { readDocumentData } from "../../../compose/document/data.ts";
 import { invalidFault } from "../../../compose/document/problem.ts";
-import type { ProblemView } from "../../core/views/types.ts";
+import type { ProblemView } from "../../../contract/common.ts";
 import { originSchema } from "../../../state/schemas/job.ts";
 import { specInputSchema } from "./spec-input.ts";
 

@@ -1,4 +1,4 @@
-import type { CheckStepView } from "./overlay-types.ts";
+import type { CheckStepView } from "../../../contract/overlay.ts";
 
 type Step = CheckStepView["step"];
 

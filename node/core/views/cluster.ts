@@ -2,7 +2,7 @@ import { countHeld, massFailureHold } from "../../../scheduler/mass-failure.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { dateOf } from "./date.ts";
 import type { QueryContext, ViewContext } from "./query.ts";
-import type { ClusterView, MassFailureHoldView } from "./types.ts";
+import type { ClusterView, MassFailureHoldView } from "../../../contract/cluster.ts";
 
 export function clusterView(state: ClusterState, context: QueryContext): ClusterView {
   const nodes = [...state.nodes.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));

@@ -6,7 +6,8 @@ import {
 } from "../../../state/services/devices.ts";
 import { WHOLE_MILLI } from "../../../state/schemas/device.ts";
 import type { Task } from "../../../state/tasks/task.ts";
-import type { DeviceView, TaskView } from "./types.ts";
+import type { DeviceView } from "../../../contract/nodes.ts";
+import type { TaskView } from "../../../contract/tasks.ts";
 
 export function deviceViews({ devices = [] }: NodeDevices, use: DeviceUse): readonly DeviceView[] {
   return devices.map((device) => ({

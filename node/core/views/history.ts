@@ -3,7 +3,7 @@ import { same } from "../../../state/equal.ts";
 import { findVersion, type JobVersion, rollbackTarget } from "../../../state/jobs/job-history.ts";
 import type { HistoryQuery } from "../request.ts";
 import { dateOf } from "./date.ts";
-import type { VersionView } from "./history-types.ts";
+import type { VersionView } from "../../../contract/history.ts";
 import type { QueryResult } from "./query.ts";
 
 /** Answers a query about the versions of a job that exists. */

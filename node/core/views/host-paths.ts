@@ -10,7 +10,7 @@ import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { MAX_FOUND_PATHS } from "../../../state/schemas/job.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import { dataMounts, pathName, volumeKey } from "../../../state/tasks/volume.ts";
-import type { ProblemView } from "./types.ts";
+import type { ProblemView } from "../../../contract/common.ts";
 import { isLive } from "../../../state/tasks/task.ts";
 
 /* Says which paths of a job must be searched for, and where its tasks would miss their files. */

@@ -4,7 +4,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { configKey } from "../../../state/services/config.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { jobView } from "./job.ts";
-import type { JobSpecView } from "./types.ts";
+import type { JobSpecView } from "../../../contract/jobs.ts";
 
 /**
  * The limit on config content in one view. It keeps the exported Compose file small enough to be

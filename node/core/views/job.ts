@@ -18,7 +18,7 @@ import { lossRules } from "./maintenance.ts";
 import { outcomeText, shownState } from "./one-start.ts";
 import { messageText } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
-import type { JobView, ServiceView } from "./types.ts";
+import type { JobView, ServiceView } from "../../../contract/jobs.ts";
 import { rolloutField } from "./rollout.ts";
 
 /** The state of a service's slots. Each slot counts once, by its newest task. */

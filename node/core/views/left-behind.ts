@@ -7,7 +7,7 @@ import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { isBatch, isGlobal } from "../../../state/services/slots.ts";
 import { isLive, isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { anonymousData } from "../../../state/tasks/volume.ts";
-import type { LeftBehindView } from "./maintenance-types.ts";
+import type { LeftBehindView } from "../../../contract/maintenance.ts";
 
 /** Lists what the node's tasks cannot take along, and what those that have moved did not. */
 export function leftBehind(

@@ -3,7 +3,7 @@ import type { NodeId } from "../../../state/ids.ts";
 import type { NodeSetup } from "../node-setup.ts";
 import type { Replica } from "../replica.ts";
 import { logView } from "./log.ts";
-import type { LocalView } from "./types.ts";
+import type { LocalView } from "../../../contract/local.ts";
 
 /** What a node knows about itself without asking other nodes. */
 export function localView(

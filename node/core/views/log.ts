@@ -2,7 +2,7 @@ import { isVoter } from "../../../consensus/membership.ts";
 import { NONE } from "../../../consensus/message.ts";
 import type { Replica } from "../replica.ts";
 import { dateOrNull } from "./date.ts";
-import type { FollowerView, LogView } from "./types.ts";
+import type { FollowerView, LogView } from "../../../contract/cluster.ts";
 
 /** The state of this node's copy of the log and, on the manager, of all other copies. */
 export function logView(replica: Replica): LogView {

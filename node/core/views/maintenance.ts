@@ -16,7 +16,8 @@ import { startsOnce } from "../../../state/tasks/one-start.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import { isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { leftBehind } from "./left-behind.ts";
-import type { DrainTaskView, DrainView, LossRuleView, RebalanceView } from "./maintenance-types.ts";
+import type { LossRuleView } from "../../../contract/jobs.ts";
+import type { DrainTaskView, DrainView, RebalanceView } from "../../../contract/maintenance.ts";
 import { departureSteps, failedStep, finalFailure, replacementText, type Step } from "./moves.ts";
 import { messageText } from "./reason.ts";
 

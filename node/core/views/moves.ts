@@ -5,7 +5,7 @@ import { homeOf, isAway, isGentlyDrained } from "../../../state/tasks/maintenanc
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { PRIMARY_SLOT, primariesOf } from "../../../state/schemas/sidecar.ts";
 import { isUp, type Task } from "../../../state/tasks/task.ts";
-import type { DrainTaskView } from "./maintenance-types.ts";
+import type { DrainTaskView } from "../../../contract/maintenance.ts";
 import { messageText } from "./reason.ts";
 import { causeText } from "./rollout.ts";
 import { taskMessage } from "./task-message.ts";

@@ -3,7 +3,7 @@ import { isUnknown } from "../../../state/tasks/engine.ts";
 import { hasLostOutcome, hasUnknownOutcome } from "../../../state/tasks/one-start.ts";
 import { isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { messageText } from "./reason.ts";
-import type { TaskView } from "./types.ts";
+import type { TaskView } from "../../../contract/tasks.ts";
 
 /** Returns the state of a task as users see it. */
 export function shownState({ nodes }: ClusterState, task: Task): TaskView["state"] {

@@ -1,8 +1,7 @@
 import { expect, test } from "vitest";
 import { serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { overlayShop, tcpPort } from "../../../test/fixtures/overlay-shop.ts";
-import { pathSchema } from "../../api/overlay-schemas.ts";
-import type { PathView } from "./overlay-types.ts";
+import { pathSchema, type PathView } from "../../../contract/overlay.ts";
 import { listNetworks, listProxied, listServices } from "./overlay.ts";
 import { findPath } from "./path.ts";
 

@@ -32,7 +32,7 @@ import type {
   NetworkView,
   NodeOverlayView,
   ServiceAddressView,
-} from "./overlay-types.ts";
+} from "../../../contract/overlay.ts";
 import type { QueryResult } from "./query.ts";
 
 /** A service with its job. `key` is `<job>.<service>`. */

@@ -13,7 +13,7 @@ import type { Task } from "../../../state/tasks/task.ts";
 import type { Query } from "../request.ts";
 import { failed, passed, skipped } from "./check-step.ts";
 import { jobView } from "./job.ts";
-import type { CheckStepView, PathView } from "./overlay-types.ts";
+import type { CheckStepView, PathView } from "../../../contract/overlay.ts";
 import {
   allServices,
   endpointsOf,

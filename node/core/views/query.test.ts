@@ -12,7 +12,8 @@ import {
 import { jobView } from "./job.ts";
 import type { QueryContext } from "./query.ts";
 import { answerQuery, eventView } from "./query.ts";
-import type { JobView, ServiceView, TaskView } from "./types.ts";
+import type { JobView, ServiceView } from "../../../contract/jobs.ts";
+import type { TaskView } from "../../../contract/tasks.ts";
 
 const CONTEXT: QueryContext = {
   massFailurePercent: MASS_FAILURE_PERCENT,

@@ -38,18 +38,10 @@ import { taskMessage } from "./task-message.ts";
 import { whyNotView } from "./why-not.ts";
 import { slotOf, whyView } from "./why.ts";
 import { listVolumes } from "./volumes.ts";
-import type {
-  ClusterView,
-  ConfigContentView,
-  ConfigView,
-  EventView,
-  LogView,
-  SuspicionView,
-  NodeView,
-  ResourcesView,
-  TaskView,
-  UsageView,
-} from "./types.ts";
+import type { ClusterView, EventView, LogView } from "../../../contract/cluster.ts";
+import type { ConfigContentView, ConfigView } from "../../../contract/configs.ts";
+import type { NodeView, ResourcesView, SuspicionView, UsageView } from "../../../contract/nodes.ts";
+import type { TaskView } from "../../../contract/tasks.ts";
 
 /** What the views need besides the replicated state. */
 export interface ViewContext {

@@ -3,7 +3,7 @@ import type { Millis } from "../../../lib/millis.ts";
 import { listInWords } from "../../../lib/words.ts";
 import type { Exclusion, TaskMessage, Reason } from "../../../state/tasks/reason.ts";
 import { type ClusterDate, dateOf, dateOrNull } from "./date.ts";
-import type { ReasonView } from "./types.ts";
+import type { ReasonView } from "../../../contract/reason.ts";
 
 /**
  * Turns the scheduler's reasons into text. No other file does this, so a translation has to replace

@@ -15,7 +15,7 @@ import {
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { isLive, isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
 import { messageText } from "./reason.ts";
-import type { RolloutView } from "./rollout-types.ts";
+import type { RolloutView } from "../../../contract/jobs.ts";
 
 const CAUSES = {
   ended: "has ended",

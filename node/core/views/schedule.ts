@@ -9,8 +9,7 @@ import { isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { openRuns, runOfSlot } from "../../../state/services/timetable.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { dateOf, dateOrNull } from "./date.ts";
-import type { RunView, ScheduleView } from "./schedule-types.ts";
-import type { ServiceView } from "./types.ts";
+import type { RunView, ScheduleView, ServiceView } from "../../../contract/jobs.ts";
 
 const TASKS_NAMED = 10;
 

@@ -5,7 +5,7 @@ import { dataOfTask, nameOfVolume } from "../../../state/tables/indexes.ts";
 import { lacksVolume, usesData, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { dateOf } from "./date.ts";
 import type { QueryResult } from "./query.ts";
-import type { VolumeView } from "./types.ts";
+import type { VolumeView } from "../../../contract/volumes.ts";
 
 /**
  * Lists where data is, sorted by name and slot. `volume`: only the data with this name, or null.

@@ -13,7 +13,7 @@ import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import type { Task } from "../../../state/tasks/task.ts";
 import type { Measured } from "../membership/gossip.ts";
 import { causeOf, messageText } from "./reason.ts";
-import type { WhyNotView } from "./why-types.ts";
+import type { WhyNotView } from "../../../contract/tasks.ts";
 import { advantage, scoresOf, TIES } from "./why.ts";
 
 interface Now {

@@ -3,7 +3,7 @@ import { present } from "../../../lib/assert.ts";
 import { serviceSpec, type TestCluster, USAGE } from "../../../test/fixtures/cluster.ts";
 import { inZone, reserving, zoned } from "../../../test/fixtures/placement.ts";
 import { whyNotView } from "./why-not.ts";
-import type { WhyNotView } from "./why-types.ts";
+import type { WhyNotView } from "../../../contract/tasks.ts";
 import { slotOf, whyView } from "./why.ts";
 
 function whyNot(cluster: TestCluster, name: string, memoryMib = 0): WhyNotView {

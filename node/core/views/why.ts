@@ -6,7 +6,7 @@ import { explainsEmptySlot } from "./empty-slot.ts";
 import { outcomeText, shownState } from "./one-start.ts";
 import { causeOf, messageText } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
-import type { ScoreView, WhyView } from "./why-types.ts";
+import type { ScoreView, WhyView } from "../../../contract/tasks.ts";
 
 export const TIES: Readonly<Record<Tie, string>> = {
   data: "its data is there",

@@ -5,7 +5,7 @@ import type { Digests } from "../membership/gossip.ts";
 import type { MemberList } from "../membership/member-list.ts";
 import type { Member } from "../message.ts";
 import { type QueryResult, suspicionView, roundedRtt, unknownNode, usageView } from "./query.ts";
-import type { NodeView } from "./types.ts";
+import type { NodeView } from "../../../contract/nodes.ts";
 
 /**
  * What a node knows without holding the log: the members, what they gossip, and which it can reach.

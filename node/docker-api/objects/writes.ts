@@ -3,7 +3,7 @@ import { type ErrorCode, type Fault, OrchError } from "../../../lib/errors.ts";
 import { configLabelsSchema } from "../../../state/schemas/cluster.ts";
 import { problemOf } from "../../../state/schemas/data.ts";
 import type { UserCommand } from "../../core/request.ts";
-import { writeSchema } from "../../api/schemas.ts";
+import { writeSchema } from "../../../contract/common.ts";
 import type { DockerCall, Reply } from "../endpoint.ts";
 import { dockerError } from "../../../compose/swarm/errors.ts";
 

@@ -10,15 +10,17 @@ import { since } from "../../../state/schemas/levels.ts";
 import { pathSchema } from "../../../state/schemas/service.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import { type Inspector, MAX_PROBED, type NamedNode, type PathLook } from "../../api/backend.ts";
-import { liveOverlaySchema, stepsSchema, trialSchema } from "../../api/overlay-schemas.ts";
-import type { DoctorView } from "../../core/views/doctor-types.ts";
-import type {
-  CheckStepView,
-  ListenerView,
-  LiveOverlayView,
-  Trial,
-} from "../../core/views/overlay-types.ts";
-import type { TaskView } from "../../core/views/types.ts";
+import type { DoctorView } from "../../../contract/doctor.ts";
+import {
+  type CheckStepView,
+  type ListenerView,
+  liveOverlaySchema,
+  type LiveOverlayView,
+  stepsSchema,
+  type Trial,
+  trialSchema,
+} from "../../../contract/overlay.ts";
+import type { TaskView } from "../../../contract/tasks.ts";
 import type { NodeLoop } from "../../event-loop.ts";
 import {
   copiesOn,

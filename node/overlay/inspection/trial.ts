@@ -2,7 +2,7 @@ import { messageOf } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
 import { nodeId, taskId } from "../../../state/ids.ts";
 import { failed, passed, skipped } from "../../core/views/check-step.ts";
-import type { CheckStepView, Trial } from "../../core/views/overlay-types.ts";
+import type { CheckStepView, Trial } from "../../../contract/overlay.ts";
 import { dial } from "./dial.ts";
 import type { LocalOverlay } from "./local-overlay.ts";
 
