@@ -5,7 +5,7 @@ import { ERRORS, fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { ErrorCode, Fault } from "../../lib/errors.ts";
 import { codeOf, parseAnswer } from "../boundary.ts";
 import type { Endpoint } from "./endpoint.ts";
-import { splitLines } from "./lines.ts";
+import { splitLines } from "../streams.ts";
 import { ownSocketConnector } from "./own-socket.ts";
 import { newPool, type RequestPool } from "./undici.ts";
 

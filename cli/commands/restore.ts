@@ -16,7 +16,7 @@ import { codeOf } from "../boundary.ts";
 import { pathOf } from "../client/client.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { splitLines } from "../client/lines.ts";
+import { splitLines } from "../streams.ts";
 import { note, print, printJson } from "../output/output.ts";
 import { keyFrom, readPassphrase } from "../backup/passphrase.ts";
 

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "vitest";
-import { orch, sendEvents, sendJson, TestApi } from "../test/fixtures/api.ts";
-import type { ApiHandler } from "../test/fixtures/api.ts";
-import { jobView, nodeView, taskView } from "../test/fixtures/views.ts";
+import { orch, sendEvents, sendJson, TestApi } from "../../test/fixtures/api.ts";
+import type { ApiHandler } from "../../test/fixtures/api.ts";
+import { jobView, nodeView, taskView } from "../../test/fixtures/views.ts";
 
 // Tests the commands that wait for a change and follow the event stream. The real program talks to
 // a real server.

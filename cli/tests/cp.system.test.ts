@@ -15,9 +15,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { WebSocketServer } from "ws";
-import { encodeOutput } from "../lib/channel.ts";
-import { orch } from "../test/fixtures/api.ts";
-import { taskView } from "../test/fixtures/views.ts";
+import { encodeOutput } from "../../lib/channel.ts";
+import { orch } from "../../test/fixtures/api.ts";
+import { taskView } from "../../test/fixtures/views.ts";
 
 /** The address of a node that answers each copy with an archive of these names in `folder`. */
 async function serve(folder: string, names: readonly string[]): Promise<string> {

@@ -3,9 +3,9 @@ import type { ServerResponse } from "node:http";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { eventText, orch, sendEvents, sendJson, TestApi } from "../test/fixtures/api.ts";
-import type { ApiHandler } from "../test/fixtures/api.ts";
-import { clusterView, jobView, nodeView, taskView } from "../test/fixtures/views.ts";
+import { eventText, orch, sendEvents, sendJson, TestApi } from "../../test/fixtures/api.ts";
+import type { ApiHandler } from "../../test/fixtures/api.ts";
+import { clusterView, jobView, nodeView, taskView } from "../../test/fixtures/views.ts";
 
 // Runs the real program as a child process against a real server.
 

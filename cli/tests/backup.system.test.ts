@@ -10,13 +10,13 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { present } from "../lib/assert.ts";
-import { backupText } from "../node/streams/backup.ts";
-import { ClusterState } from "../state/cluster.ts";
-import type { Finished } from "../test/fixtures/api.ts";
-import { orch, sendJson, TestApi } from "../test/fixtures/api.ts";
-import { jobPut, serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
-import { PASSPHRASE } from "../test/releases/recorded.ts";
+import { present } from "../../lib/assert.ts";
+import { backupText } from "../../node/streams/backup.ts";
+import { ClusterState } from "../../state/cluster.ts";
+import type { Finished } from "../../test/fixtures/api.ts";
+import { orch, sendJson, TestApi } from "../../test/fixtures/api.ts";
+import { jobPut, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { PASSPHRASE } from "../../test/releases/recorded.ts";
 
 let api: TestApi | null = null;
 let folder = "";
@@ -215,7 +215,7 @@ test.for([
   api = await TestApi.start(
     Object.fromEntries(paths.map((path) => [`GET /v1/${path}`, sendJson([])])),
   );
-  const backup = join(import.meta.dirname, "../test/releases/42d1f2c/backup.jsonl");
+  const backup = join(import.meta.dirname, "../../test/releases/42d1f2c/backup.jsonl");
   writeFileSync(join(folder, "phrase"), passphrase);
   const flags = ["--dry-run", "--passphrase-file", join(folder, "phrase")];
   const done = await orch(["cluster", "restore", backup, ...flags], { ORCH_HOST: api.host });

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { ERRORS, fault } from "../lib/errors.ts";
+import { ERRORS, fault } from "../../lib/errors.ts";
 import {
   type ApiHandler,
   finished,
@@ -13,9 +13,9 @@ import {
   sendJson,
   startOrch,
   TestApi,
-} from "../test/fixtures/api.ts";
-import { configView } from "../test/fixtures/views.ts";
-import { MAX_CONFIG_BYTES } from "../state/schemas/cluster.ts";
+} from "../../test/fixtures/api.ts";
+import { configView } from "../../test/fixtures/views.ts";
+import { MAX_CONFIG_BYTES } from "../../state/schemas/cluster.ts";
 
 // Runs `orch config` as a child process against a real server.
 

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { ApiServer } from "../test/fixtures/api-server.ts";
-import { orch } from "../test/fixtures/orch-process.ts";
-import type { OrchFinished } from "../test/fixtures/orch-process.ts";
+import { ApiServer } from "../../test/fixtures/api-server.ts";
+import { orch } from "../../test/fixtures/orch-process.ts";
+import type { OrchFinished } from "../../test/fixtures/orch-process.ts";
 
 // Runs the real program against the real API of a node in memory.
 

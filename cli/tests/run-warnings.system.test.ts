@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { MAX_FILE_BYTES } from "../compose/document/limits.ts";
-import { ApiServer } from "../test/fixtures/api-server.ts";
-import { orch, type OrchFinished } from "../test/fixtures/orch-process.ts";
+import { MAX_FILE_BYTES } from "../../compose/document/limits.ts";
+import { ApiServer } from "../../test/fixtures/api-server.ts";
+import { orch, type OrchFinished } from "../../test/fixtures/orch-process.ts";
 
 /*
  * Each warning has its own tests. These check that it reaches the user of `orch run`. They run the

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { splitLines } from "./lines.ts";
+import { splitLines } from "./streams.ts";
 
 /** The lines of a text that arrives in chunks of `size` bytes. */
 async function linesOf(text: string, size: number): Promise<string[]> {

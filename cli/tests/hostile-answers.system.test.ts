@@ -1,10 +1,10 @@
 import { spawn } from "node:child_process";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { present } from "../lib/assert.ts";
-import { finished, ORCH, orch, sendJson, TestApi } from "../test/fixtures/api.ts";
-import type { Finished } from "../test/fixtures/api.ts";
-import { clusterView, configView, jobView, nodeView, taskView } from "../test/fixtures/views.ts";
-import { need } from "../test/needs/need.ts";
+import { present } from "../../lib/assert.ts";
+import { finished, ORCH, orch, sendJson, TestApi } from "../../test/fixtures/api.ts";
+import type { Finished } from "../../test/fixtures/api.ts";
+import { clusterView, configView, jobView, nodeView, taskView } from "../../test/fixtures/views.ts";
+import { need } from "../../test/needs/need.ts";
 
 // A hostile node answers with control characters. They must have no effect on the user's terminal.
 

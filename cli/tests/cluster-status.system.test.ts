@@ -1,9 +1,9 @@
 import { afterEach, expect, test } from "vitest";
-import type { FollowerView, MassFailureHoldView } from "../contract/cluster.ts";
-import type { LocalView } from "../contract/local.ts";
-import type { ApiHandler } from "../test/fixtures/api.ts";
-import { orch, sendJson, TestApi } from "../test/fixtures/api.ts";
-import { clusterView, nodeView } from "../test/fixtures/views.ts";
+import type { FollowerView, MassFailureHoldView } from "../../contract/cluster.ts";
+import type { LocalView } from "../../contract/local.ts";
+import type { ApiHandler } from "../../test/fixtures/api.ts";
+import { orch, sendJson, TestApi } from "../../test/fixtures/api.ts";
+import { clusterView, nodeView } from "../../test/fixtures/views.ts";
 
 let api: TestApi | null = null;
 

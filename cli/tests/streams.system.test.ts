@@ -3,10 +3,10 @@ import type { ServerResponse } from "node:http";
 import { Readable } from "node:stream";
 import { setImmediate as turn } from "node:timers/promises";
 import { afterEach, expect, test } from "vitest";
-import { present } from "../lib/assert.ts";
-import { orch, sendEvents, sendJson, startOrch, TestApi } from "../test/fixtures/api.ts";
-import type { ApiHandler } from "../test/fixtures/api.ts";
-import { jobView, nodeView, taskView } from "../test/fixtures/views.ts";
+import { present } from "../../lib/assert.ts";
+import { orch, sendEvents, sendJson, startOrch, TestApi } from "../../test/fixtures/api.ts";
+import type { ApiHandler } from "../../test/fixtures/api.ts";
+import { jobView, nodeView, taskView } from "../../test/fixtures/views.ts";
 
 // Tests the streams of logs and events. Runs the real program as a child process against a real
 // server.

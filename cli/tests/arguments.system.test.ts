@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { parseTimeoutMs } from "../node/api/input.ts";
-import { orch, sendJson, TestApi } from "../test/fixtures/api.ts";
+import { parseTimeoutMs } from "../../node/api/input.ts";
+import { orch, sendJson, TestApi } from "../../test/fixtures/api.ts";
 
 test.each([
   [["node", "rm", ""], "The argument <node> of `orch node rm` is empty"],

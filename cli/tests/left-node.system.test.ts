@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from "vitest";
-import type { ApiHandler } from "../test/fixtures/api.ts";
-import { orch, sendJson, TestApi } from "../test/fixtures/api.ts";
-import { nodeView } from "../test/fixtures/views.ts";
+import type { ApiHandler } from "../../test/fixtures/api.ts";
+import { orch, sendJson, TestApi } from "../../test/fixtures/api.ts";
+import { nodeView } from "../../test/fixtures/views.ts";
 
 /** A node that has left its cluster still answers for two seconds. */
 

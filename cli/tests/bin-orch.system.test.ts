@@ -3,8 +3,8 @@ import { copyFile, cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from "
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { finished, orch, ORCH } from "../test/fixtures/api.ts";
-import { parseAnswer } from "./boundary.ts";
+import { finished, orch, ORCH } from "../../test/fixtures/api.ts";
+import { parseAnswer } from "../boundary.ts";
 
 let folder = "";
 
@@ -23,9 +23,11 @@ describe("bin/orch", () => {
       await mkdir(join(checkout, part), { recursive: true });
     await copyFile(ORCH, join(checkout, "bin/orch"));
     for (const part of ["cli", "lib", "runtime"])
-      await cp(new URL(`../${part}`, import.meta.url), join(checkout, part), { recursive: true });
+      await cp(new URL(`../../${part}`, import.meta.url), join(checkout, part), {
+        recursive: true,
+      });
     await symlink(
-      new URL("../node_modules", import.meta.url).pathname,
+      new URL("../../node_modules", import.meta.url).pathname,
       join(checkout, "node_modules"),
     );
     await writeFile(join(checkout, "package.json"), '{"type":"module"}');
@@ -33,7 +35,7 @@ describe("bin/orch", () => {
       join(checkout, "node/main.ts"),
       "process.stdout.write(JSON.stringify([process.pid, ...process.argv.slice(2)]));",
     );
-    await symlink("../bin/orch", join(checkout, "links/one"));
+    await symlink("../../bin/orch", join(checkout, "links/one"));
     await symlink(join(checkout, "links/one"), join(folder, "two"));
     const child = spawn(join(folder, "two"), ["node", "start", "--name", "a b", "--help", "--"]);
     const { stdout, stderr } = await finished(child);
@@ -65,7 +67,7 @@ describe("bin/orch", () => {
   });
 
   test("prints the version of the package", async () => {
-    const text = await readFile(new URL("../package.json", import.meta.url), "utf8");
+    const text = await readFile(new URL("../../package.json", import.meta.url), "utf8");
     const { version } = parseAnswer<{ version: string }>(text);
     expect(JSON.parse((await orch(["version", "--json"], {})).stdout)).toMatchObject({ version });
     expect((await orch(["--version"], {})).stdout).toBe(`${version}\n`);
