@@ -29,8 +29,8 @@ import { backupSecrets, backupText } from "./streams/backup.ts";
 import { eventFeed, type FedEvent, fedEventSchema } from "./streams/events.ts";
 import { joinedTexts } from "./peers/joined-texts.ts";
 import { ImageResolver } from "./images/resolver.ts";
-import { imageSchema } from "../state/schemas/service.ts";
 import { NodeInspector, questionSchema } from "./overlay/inspection/inspector.ts";
+import { imageSchema } from "../state/schemas/image.ts";
 
 /**
  * How often an event stream checks whether its node has left the cluster, or has started or stopped

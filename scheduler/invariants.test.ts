@@ -5,8 +5,7 @@ import { ClusterState, decodeEnvelope, encodeEnvelope } from "../state/cluster.t
 import type { Command, Envelope, PlanAction } from "../state/command.ts";
 import type { NodeId } from "../state/ids.ts";
 import type { Outcome } from "../state/outcome.ts";
-import type { Task, TaskState } from "../state/tasks/task.ts";
-import { isTerminal, TRANSITIONS } from "../state/tasks/task.ts";
+import { isTerminal, type Task, type TaskState, TRANSITIONS } from "../state/tasks/task.ts";
 import { usesData } from "../state/tasks/volume.ts";
 import { nodeFacts, serviceSpec, TestCluster } from "../test/fixtures/cluster.ts";
 import { action, JOBS, NODES, perform, STATES, VOLUMES } from "../test/fixtures/random-cluster.ts";

@@ -5,7 +5,7 @@ import { isUnknown } from "../state/tasks/engine.ts";
 import { taskId } from "../state/ids.ts";
 import type { Job } from "../state/jobs/job.ts";
 import { mayHaveBegun } from "../state/tasks/one-start.ts";
-import type { Reason } from "../state/tasks/reason.ts";
+import type { Exclusion, Reason, TaskMessage } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
 import type { Task } from "../state/tasks/task.ts";
 import type { BusyNodes } from "./busy-nodes.ts";
@@ -16,14 +16,11 @@ import { byPriority, planClaims } from "./preemption/claims.ts";
 import type { Placement } from "./placement/choice.ts";
 import type { NodePool } from "./placement/node-pool.ts";
 import { PassCache } from "./pass-cache.ts";
-import type { ServicePlacer } from "./placement/place.ts";
-import { Placer } from "./placement/place.ts";
+import { Placer, type ServicePlacer } from "./placement/place.ts";
 import { Moves } from "./maintenance/moves.ts";
 import { patienceMs, waitForLostNode } from "./maintenance/patience.ts";
 import { avoiding, failedNodes } from "./failed-nodes.ts";
-import { hasReasonChanged } from "./reason-change.ts";
-import type { ServiceDiff, PlacementRequest } from "./reconcile.ts";
-import { lastStarted } from "./reconcile.ts";
+import { lastStarted, type PlacementRequest, type ServiceDiff } from "./reconcile.ts";
 import {
   delaysReplacementUntil,
   isUnobserved,
@@ -37,6 +34,7 @@ import { Room } from "./rollout/room.ts";
 import { serviceAhead } from "./rollout/sequence.ts";
 import { planReplacements } from "./rollout/steps.ts";
 import { diffOf, diffsOf, goesFirst, NO_SLOTS } from "./service-diffs.ts";
+import { same } from "../state/equal.ts";
 
 export interface Schedule {
   readonly actions: readonly PlanAction[];
@@ -471,4 +469,29 @@ function create(
     ...(placement && { decision: placement.decision }),
     reason: "code" in place ? place : { code: "placed", nodeName: place.nodeName, previous },
   };
+}
+
+/**
+ * Whether the reason of a pending task has changed so much that it should be stored again, which
+ * costs a log entry. Some figures change with every placement or failure on any node. These don't
+ * count, because otherwise each such change would update every pending task.
+ */
+function hasReasonChanged(before: TaskMessage, after: Reason): boolean {
+  if (typeof before === "string") return true;
+  if (before.code === "mass-failure-hold" && after.code === "mass-failure-hold") {
+    return before.untilMs !== after.untilMs;
+  }
+  if (before.code === "no-node-fits" && after.code === "no-node-fits") {
+    return (
+      before.nodes !== after.nodes ||
+      before.excluded.length !== after.excluded.length ||
+      before.excluded.some((exclusion, i) => !isSameExclusion(exclusion, after.excluded[i]))
+    );
+  }
+  return !same(before, after);
+}
+
+function isSameExclusion(a: Exclusion, b: Exclusion | undefined): boolean {
+  if (a.filter !== "resource" || b?.filter !== "resource") return same(a, b);
+  return a.nodes === b.nodes && a.resource === b.resource && a.needed === b.needed;
 }

@@ -10,8 +10,7 @@ import {
 } from "../test/fixtures/cluster.ts";
 import { ClusterState, decodeEnvelope, encodeEnvelope, MAX_KEYS } from "./cluster.ts";
 import type { Envelope } from "./command.ts";
-import type { TaskId } from "./ids.ts";
-import { taskId } from "./ids.ts";
+import { type TaskId, taskId } from "./ids.ts";
 
 function code(outcome: ReturnType<TestCluster["apply"]>): string {
   return outcome.kind === "refused"

@@ -1,54 +1,14 @@
-import { assert, unreachable } from "../lib/assert.ts";
+import { assert } from "../lib/assert.ts";
 import type { ChangeReader } from "../lib/change-log.ts";
 import { type Fault, fault } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { RollingHash } from "../lib/rolling-hash.ts";
-import { allocateForLog } from "../lib/byte-pool.ts";
-import { utf8Bytes, utf8Text } from "../lib/utf8.ts";
 import type { Allocation } from "./jobs/allocation.ts";
-import {
-  applyHoldRelease,
-  applyFeatureLevel,
-  applyInit,
-  applyJoinSecret,
-  applyRecover,
-} from "./apply/cluster.ts";
 import { dropUnused } from "./apply/config-use.ts";
-import { applyConfigCommand, isConfigCommand } from "./apply/configs.ts";
-import { withFoundPaths } from "./apply/found-paths.ts";
-import { applyJobRemove } from "./apply/job-removal.ts";
-import { applyJobVerb, applyTaskRestart } from "./apply/job-verbs.ts";
-import {
-  applyJobPut,
-  applyJobRestore,
-  applyJobStart,
-  applyJobStop,
-  applyTaskStop,
-} from "./apply/jobs.ts";
-import {
-  applyAdmit,
-  applyFacts,
-  applyLeave,
-  applyLiveness,
-  applyRemove,
-  applyRename,
-} from "./apply/nodes.ts";
-import {
-  applyAvailability,
-  applyLabels,
-  applyNodeUpdate,
-  applyRebalance,
-} from "./apply/maintenance.ts";
-import { applyNetworkCreate, applyNetworkRemove } from "./apply/networks.ts";
-import { applyPlan } from "./apply/plan.ts";
-import { applyReports } from "./apply/reports.ts";
-import { applyVolumeAdopt } from "./apply/volume-adopt.ts";
-import { applyVolumeForget, applyVolumeGone } from "./apply/volumes.ts";
 import type { Command, Envelope } from "./command.ts";
 import { type Timetable, timetableKey } from "./services/timetable.ts";
 import type { GpuShape } from "./services/gpu-mix.ts";
 import type { Config } from "./services/config.ts";
-import { assertEnvelope } from "./envelope-outline.ts";
 import { type Index, type NodeId, nodeId, type TaskId } from "./ids.ts";
 import type { Rows } from "./collections/indexed-map.ts";
 import type { Job } from "./jobs/job.ts";
@@ -63,7 +23,11 @@ import type { Task, TaskState } from "./tasks/task.ts";
 import type { VolumeRecord } from "./tasks/volume.ts";
 import { usesOverlay } from "./apply/job-overlay.ts";
 import type { JobSpec } from "./spec.ts";
-import { applyServiceCommand, isServiceCommand } from "./apply/services.ts";
+import { dispatch } from "./apply/dispatch.ts";
+import { commandOutlines, envelopeOutline } from "./schemas/command.ts";
+import { isObject } from "./schemas/outline.ts";
+import { allocateForLog } from "../lib/byte-pool.ts";
+import { utf8Bytes, utf8Text } from "../lib/utf8.ts";
 
 /**
  * How many outcomes are remembered by their idempotency keys. This is enough for a few seconds of
@@ -398,77 +362,6 @@ function hashOf(command: Command): number {
   return hash.number();
 }
 
-function dispatch(tables: Tables, command: Command, change: Change): Outcome {
-  if (isServiceCommand(command)) return applyServiceCommand(tables, command, change);
-  if (isConfigCommand(command)) return applyConfigCommand(tables, command, change);
-  switch (command.kind) {
-    case "cluster-init":
-      return applyInit(tables, command, change);
-    case "cluster-recover":
-      return applyRecover(tables, command, change);
-    case "join-secret-put":
-      return applyJoinSecret(tables, command, change);
-    case "feature-level":
-      return applyFeatureLevel(tables, command, change);
-    case "node-admit":
-      return applyAdmit(tables, command, change);
-    case "node-facts":
-      return applyFacts(tables, command, change);
-    case "node-liveness":
-      return applyLiveness(tables, command, change);
-    case "node-availability":
-      return applyAvailability(tables, command, change);
-    case "node-labels":
-      return applyLabels(tables, command, change);
-    case "node-rename":
-      return applyRename(tables, command, change);
-    case "node-update":
-      return applyNodeUpdate(tables, command, change);
-    case "rebalance":
-      return applyRebalance(tables, command, change);
-    case "node-leave":
-      return applyLeave(tables, command, change);
-    case "node-remove":
-      return applyRemove(tables, command, change);
-    case "hold-release":
-      return applyHoldRelease(tables, change);
-    case "job-put":
-      return withFoundPaths(tables, command, change, () => applyJobPut(tables, command, change));
-    case "job-stop":
-      return applyJobStop(tables, command, change);
-    case "job-start":
-      return applyJobStart(tables, command, change);
-    case "job-remove":
-      return applyJobRemove(tables, command, change);
-    case "job-restore":
-      return applyJobRestore(tables, command, change);
-    case "job-scale":
-    case "job-restart":
-    case "job-rollback":
-      return applyJobVerb(tables, command, change);
-    case "task-restart":
-      return applyTaskRestart(tables, command, change);
-    case "task-stop":
-      return applyTaskStop(tables, command, change);
-    case "volume-adopt":
-      return applyVolumeAdopt(tables, command, change);
-    case "volume-forget":
-      return applyVolumeForget(tables, command, change);
-    case "volume-gone":
-      return applyVolumeGone(tables, command, change);
-    case "network-create":
-      return applyNetworkCreate(tables, command, change);
-    case "network-remove":
-      return applyNetworkRemove(tables, command, change);
-    case "plan":
-      return { kind: "done", changed: applyPlan(tables, command, change), version: null };
-    case "task-reports":
-      return { kind: "done", changed: applyReports(tables, command, change), version: null };
-    default:
-      return unreachable(command);
-  }
-}
-
 /** Returns the bytes of a log entry: JSON in UTF-8. */
 export function encodeEnvelope(envelope: Envelope): Uint8Array {
   return utf8Bytes(JSON.stringify(envelope), allocateForLog);
@@ -484,4 +377,40 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
     return { command: { kind: "hold-release" }, timeMs: 0, key: null, since: null, patch: value };
   assertEnvelope(value);
   return value;
+}
+
+/**
+ * Stops the process if the value does not look like a log entry. This happens only if the entry is
+ * damaged, or if a newer version of orch wrote it. The node must not skip such an entry, because
+ * its state would then differ from that of the other nodes.
+ */
+function assertEnvelope(value: unknown): asserts value is Envelope {
+  assert(isObject(value), "a log entry is not an object");
+  const wrongPart = envelopeOutline(value);
+  if (wrongPart !== null) wrongOutline("a log entry", wrongPart);
+  const command: unknown = Reflect.get(value, "command");
+  assert(isObject(command), "a log entry has no command");
+  const kind: unknown = Reflect.get(command, "kind");
+  const outline = commandOutlines.get(kind);
+  // The messages are built only on failure, because this runs for every entry.
+  if (outline === undefined) {
+    const unknown = `this version of orch does not know the command ${JSON.stringify(kind)}`;
+    assert(false, `${unknown}; a newer version may have written it`);
+  }
+  const wrongField = outline(command);
+  if (wrongField !== null) wrongOutline(`the command ${String(kind)}`, wrongField);
+  const offset: unknown = Reflect.get(value, "dateOffsetMs");
+  assert(
+    offset === undefined || Number.isSafeInteger(offset),
+    "the date offset of a log entry is not a whole number",
+  );
+  const hasSecret = typeof Reflect.get(value, "joinSecret") === "string";
+  assert(
+    hasSecret === (kind === "node-remove"),
+    "a log entry has a join secret if it removes a node, and only then",
+  );
+}
+
+function wrongOutline(what: string, field: string): never {
+  assert(false, `${what} has a missing or wrong field: ${field}`);
 }

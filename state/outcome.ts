@@ -1,14 +1,25 @@
 import type { Millis } from "../lib/millis.ts";
 import type { Index, NodeId, TaskId } from "./ids.ts";
 import type { TaskMessage } from "./tasks/reason.ts";
-import type { cachedOutcomeSchema, outcomeSchema } from "./schemas/cluster.ts";
+import { cachedOutcomeSchema, type outcomeSchema } from "./schemas/cluster.ts";
 import type { DataOf } from "./schemas/data.ts";
 import type { swarmEventSchema } from "./schemas/swarm.ts";
 import type { Fault } from "../lib/errors.ts";
+import { plainRows, type TableDescriptor } from "./collections/table.ts";
 
 /** The result of a command: it was done, or it was refused with a reason. */
 export type Outcome = DataOf<typeof outcomeSchema>;
 export interface CachedOutcome extends DataOf<typeof cachedOutcomeSchema> {}
+
+/** The outcomes of the latest commands with an idempotency key, the oldest first. */
+export const CACHED_OUTCOMES: TableDescriptor<string, CachedOutcome> = {
+  name: "cachedOutcomes",
+  keyOf: ({ key }) => key,
+  format: plainRows<CachedOutcome>(cachedOutcomeSchema),
+  // Leave out the message of a refusal, because its wording may differ between versions of orch.
+  hashedText: ({ key, outcome }) =>
+    `${key} ${outcome.kind === "done" ? outcome.version : outcome.fault.code}`,
+};
 
 /** The outcomes of commands that return no version of a job or config. */
 export const UNCHANGED: Outcome = { kind: "done", changed: false, version: null };

@@ -14,8 +14,8 @@ import type {
   resourcesSchema,
   restartSchema,
   serviceSchema,
-  volumeSchema,
 } from "./schemas/service.ts";
+import type { volumeSchema } from "./schemas/mount.ts";
 
 /**
  * A job as the user specifies it. The schemas describe each field. Most unset fields are null.

@@ -1,5 +1,5 @@
 import { CONFIG_NAME, CONFIG_NAME_RULE } from "../../state/names.ts";
-import { mountTargetSchema, MAX_FILES, MAX_OWNER_ID } from "../../state/schemas/service.ts";
+import { MAX_FILES, MAX_OWNER_ID } from "../../state/schemas/service.ts";
 import type { JobContent, ServiceFile, ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
 import { quote } from "../document/tree.ts";
@@ -21,6 +21,7 @@ import {
   type Parsed,
 } from "./reading.ts";
 import { FILE, TOP_FILE, TOP_FILE_X_ORCH } from "./sections.ts";
+import { mountTargetSchema } from "../../state/schemas/mount.ts";
 
 type Kind = ServiceFile["kind"];
 

@@ -1,5 +1,4 @@
 import { VOLUME_NAME } from "../../state/names.ts";
-import { mountTargetSchema, pathSchema } from "../../state/schemas/service.ts";
 import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { CONSISTENCIES, noteUnknownOptions, PROPAGATIONS } from "../document/mount.ts";
 import type { Reading } from "../document/problem.ts";
@@ -27,6 +26,7 @@ import {
 import { VOLUME, VOLUME_BIND, VOLUME_IMAGE, VOLUME_TMPFS, VOLUME_VOLUME } from "./sections.ts";
 import { readOrch, type TopVolume } from "./top-volumes.ts";
 import { PATH_HINT, readImage } from "./program.ts";
+import { mountTargetSchema, pathSchema } from "../../state/schemas/mount.ts";
 
 const TARGET_HINT = "Write an absolute path in the container, such as /data.";
 const SOURCE_HINT = "Write an absolute path. It must exist on every node that may run the task.";

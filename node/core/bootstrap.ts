@@ -1,11 +1,11 @@
 import { encodeChange } from "../../consensus/membership.ts";
 import type { Entry } from "../../consensus/message.ts";
 import type { Millis } from "../../lib/millis.ts";
-import { encodeEnvelope } from "../../state/cluster.ts";
 import type { Command } from "../../state/command.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { type DiskWrite, type Identity, NO_WRITE } from "./ports/disk.ts";
+import { encodeEnvelope } from "../../state/cluster.ts";
 
 /**
  * The first disk write of a new cluster's first node: a log that makes it the only voter and the

@@ -1,8 +1,8 @@
 import { describe, expect, it, test } from "vitest";
-import { decodeEnvelope } from "../../state/cluster.ts";
 import { jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { type Machine, NodeWorld } from "../../test/fixtures/node-world.ts";
 import { ClusterClock } from "./cluster-clock.ts";
+import { decodeEnvelope } from "../../state/cluster.ts";
 
 const SECOND = 1_000;
 const HOUR = 3_600 * SECOND;

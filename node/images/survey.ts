@@ -2,8 +2,7 @@ import { z } from "zod";
 import { someInWords } from "../../lib/words.ts";
 import type { ImageSource } from "../../runtime/engine.ts";
 import type { NodeId } from "../../state/ids.ts";
-import { imagePinSchema, localImageSchema } from "../../state/schemas/image.ts";
-import { imageSchema } from "../../state/schemas/service.ts";
+import { imagePinSchema, imageSchema, localImageSchema } from "../../state/schemas/image.ts";
 import type { Remark } from "../api/backend.ts";
 import type { Copies } from "./choice.ts";
 

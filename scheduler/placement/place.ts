@@ -20,7 +20,7 @@ import type { NodePool } from "./node-pool.ts";
 import { type PathHome, PathHomes } from "./path-homes.ts";
 import { Replicas } from "./replicas.ts";
 import { primariesOf } from "../../state/schemas/sidecar.ts";
-import { Primaries } from "../sidecars.ts";
+import { Primaries } from "./primaries.ts";
 
 /** Places tasks during one pass. It keeps track of how the nodes fill up. */
 export class Placer {

@@ -4,8 +4,8 @@ import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { isGlobal, slotOfNode } from "../../state/services/slots.ts";
 import type { ServiceData } from "../placement/data-places.ts";
 import { isEligible } from "../placement/filter.ts";
-import { Primaries } from "../sidecars.ts";
 import type { Waiting } from "./future-node.ts";
+import { Primaries } from "../placement/primaries.ts";
 
 /** Returns the nodes on which a task would be placed if they had room for it. */
 export function possibleNodes(

@@ -1,6 +1,6 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
-import type { Command, CommandOf } from "../command.ts";
+import type { CommandOf } from "../command.ts";
 import {
   checkConfig,
   type Config,
@@ -22,37 +22,8 @@ import {
   servicesWith,
 } from "./config-use.ts";
 
-type ConfigCommand = Extract<Command, { kind: `${ConfigKind}-${string}` }>;
-
-export function isConfigCommand(command: Command): command is ConfigCommand {
-  return command.kind.startsWith("config-") || command.kind.startsWith("secret-");
-}
-
-export function applyConfigCommand(
-  tables: Tables,
-  command: ConfigCommand,
-  change: Change,
-): Outcome {
-  switch (command.kind) {
-    case "config-put":
-      return applyConfigPut(tables, "config", command, change);
-    case "config-remove":
-      return applyConfigRemove(tables, "config", command, change);
-    case "config-restore":
-      return applyConfigRestore(tables, "config", command, change);
-    case "secret-put":
-      return applyConfigPut(tables, "secret", command, change);
-    case "secret-remove":
-      return applyConfigRemove(tables, "secret", command, change);
-    case "secret-restore":
-      return applyConfigRestore(tables, "secret", command, change);
-    case "config-labels":
-      return applyConfigLabels(tables, command, change);
-  }
-}
-
 /** Creates a config or secret, or gives it a new version, even if the content is the same. */
-function applyConfigPut(
+export function applyConfigPut(
   tables: Tables,
   kind: ConfigKind,
   command: Omit<CommandOf<"config-put">, "kind">,
@@ -73,7 +44,7 @@ function applyConfigPut(
 }
 
 /** Replaces the labels. The version stays, so that no task restarts. */
-function applyConfigLabels(
+export function applyConfigLabels(
   tables: Tables,
   { of: kind, key, labels, ifIndex }: CommandOf<"config-labels">,
   change: Change,
@@ -88,7 +59,7 @@ function applyConfigLabels(
   return CHANGED;
 }
 
-function applyConfigRemove(
+export function applyConfigRemove(
   tables: Tables,
   kind: ConfigKind,
   command: Omit<CommandOf<"config-remove">, "kind">,
@@ -125,7 +96,7 @@ function applyConfigRemove(
  * Creates a config or secret with its version from the backup. It gets a later version if this
  * cluster may have used the same name and version for one that was removed.
  */
-function applyConfigRestore(
+export function applyConfigRestore(
   tables: Tables,
   kind: ConfigKind,
   command: Omit<CommandOf<"config-restore">, "kind">,

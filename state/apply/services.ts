@@ -1,5 +1,5 @@
 import { type Fault, fault } from "../../lib/errors.ts";
-import type { Command, CommandOf } from "../command.ts";
+import type { CommandOf } from "../command.ts";
 import { checkConfig } from "../services/config.ts";
 import { withoutMissing } from "../jobs/dependencies.ts";
 import { same } from "../equal.ts";
@@ -13,7 +13,7 @@ import { hasSameTasks } from "../services/service-change.ts";
 import type { ServiceRecord } from "../jobs/service-record.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables/tables.ts";
-import { applyConfigCommand, checkSpace } from "./configs.ts";
+import { applyConfigPut, checkSpace } from "./configs.ts";
 import { checkImages, pinImages } from "./images.ts";
 import { joinOverlay } from "./job-overlay.ts";
 import { applyJobRemove } from "./job-removal.ts";
@@ -23,7 +23,6 @@ import { checkModes } from "./mode-change.ts";
 import { checkExternal, missingNetwork } from "./networks.ts";
 import { withoutSecondStarts } from "./one-start.ts";
 import { pinFiles } from "./pins.ts";
-import { withFoundPaths } from "./found-paths.ts";
 import { startRollouts } from "./rollout-start.ts";
 import { checkGrowth } from "./sizes.ts";
 import { checkNewName, checkSwarmNames } from "./swarm-names.ts";
@@ -38,25 +37,8 @@ interface Draft extends Pick<Job, "refreshed" | "holders"> {
   readonly staysStopped?: boolean;
 }
 
-type ServiceCommand = Extract<Command, { kind: `service-${string}` }>;
-
-export function isServiceCommand(command: Command): command is ServiceCommand {
-  return command.kind.startsWith("service-");
-}
-
-export function applyServiceCommand(
-  tables: Tables,
-  command: ServiceCommand,
-  change: Change,
-): Outcome {
-  if (command.kind === "service-put")
-    return withFoundPaths(tables, command, change, () => applyWithLogin(tables, command, change));
-  if (command.kind === "service-remove") return applyServiceRemove(tables, command, change);
-  return applyServiceRollback(tables, command, change);
-}
-
 /** Stores the service and its login together, so that a refusal replaces no login that works. */
-function applyWithLogin(
+export function applyWithLogin(
   tables: Tables,
   command: CommandOf<"service-put">,
   change: Change,
@@ -67,7 +49,7 @@ function applyWithLogin(
     checkConfig("secret", login.name, login.data) ?? checkSpace(tables, "secret", [login]);
   const outcome = problem === null ? applyServicePut(tables, command, change) : refused(problem);
   if (outcome.kind === "done")
-    applyConfigCommand(tables, { kind: "secret-put", ...login, ifVersion: null }, change);
+    applyConfigPut(tables, "secret", { ...login, ifVersion: null }, change);
   return outcome;
 }
 
@@ -107,7 +89,7 @@ function applyServicePut(
 }
 
 /** Swaps the spec of a service with its previous one, which keeps its image and its files. */
-function applyServiceRollback(
+export function applyServiceRollback(
   tables: Tables,
   { job, service: name, ifIndex }: CommandOf<"service-rollback">,
   change: Change,
@@ -126,7 +108,7 @@ function applyServiceRollback(
 }
 
 /** Removes a service, even if others depend on it. The last service takes its job along. */
-function applyServiceRemove(
+export function applyServiceRemove(
   tables: Tables,
   { job, service: name, createdVersion }: CommandOf<"service-remove">,
   change: Change,

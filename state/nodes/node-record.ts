@@ -1,11 +1,29 @@
 import type { DataOf } from "../schemas/data.ts";
-import type { nodeFactsSchema, nodeRecordSchema } from "../schemas/node.ts";
+import { type nodeFactsSchema, nodeRecordSchema } from "../schemas/node.ts";
+import type { NodeId } from "../ids.ts";
+import { raftIdSchema } from "../schemas/ids.ts";
+import { plainRows, type TableDescriptor } from "../collections/table.ts";
 
 /** What a node tells the cluster about itself when it joins, and each time its session opens. */
 export interface NodeFacts extends DataOf<typeof nodeFactsSchema> {}
 
 /** A member of the cluster, in the replicated state. */
 export interface NodeRecord extends DataOf<typeof nodeRecordSchema> {}
+
+export const NODES: TableDescriptor<NodeId, NodeRecord> = {
+  name: "nodes",
+  keyOf: ({ id }) => id,
+  format: plainRows<NodeRecord>(nodeRecordSchema),
+  hashedText: JSON.stringify,
+};
+
+/** The former raft ids of nodes that were removed, or that joined again and got a new one. */
+export const RETIRED_RAFT_IDS: TableDescriptor<number, number> = {
+  name: "retiredRaftIds",
+  keyOf: (id) => id,
+  format: plainRows(raftIdSchema),
+  hashedText: String,
+};
 
 /** The datacenter of a node whose settings name none. */
 export const DEFAULT_DATACENTER = "dc1";

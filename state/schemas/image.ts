@@ -3,6 +3,12 @@ import { REGISTRY_HOST } from "../names.ts";
 import { countSchema, nodeIdSchema } from "./ids.ts";
 import { since } from "./levels.ts";
 
+/** Matches the name of an image, such as `host:5000/team/app:1.2@sha256:…`. */
+const IMAGE =
+  /^(?:[A-Za-z0-9.-]+(?::\d{1,5})?\/|\[[0-9a-fA-F:]+\](?::\d{1,5})?\/)?[a-z0-9]+(?:[._-]+[a-z0-9]+)*(?:\/[a-z0-9]+(?:[._-]+[a-z0-9]+)*)*(?::\w[\w.-]{0,127})?(?:@[A-Za-z][A-Za-z0-9+._-]*:[0-9a-fA-F]{32,})?$/;
+
+export const imageSchema = z.string().max(512).regex(IMAGE, "must be an image, such as nginx:1.27");
+
 export const imageDigestSchema = z.string().regex(/^sha(?:256|384|512):[0-9a-f]{64,128}$/);
 
 /** When to contact the registry. Without a policy, it is contacted only if the image is missing. */

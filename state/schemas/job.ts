@@ -2,15 +2,10 @@ import { z } from "zod";
 import { countSchema, nodeIdSchema } from "./ids.ts";
 import { since } from "./levels.ts";
 import { kindProblems } from "./kind-rules.ts";
-import {
-  duplicateOf,
-  nameSchema,
-  pathSchema,
-  serviceNameSchema,
-  serviceSchema,
-} from "./service.ts";
+import { duplicateOf, nameSchema, serviceNameSchema, serviceSchema } from "./service.ts";
 import { rolloutSchema } from "./rollout.ts";
 import type { DataOf } from "./data.ts";
+import { pathSchema } from "./mount.ts";
 
 export const MAX_SERVICES = 1000;
 

@@ -71,6 +71,8 @@ export const hooksSchema = z.array(
   }),
 );
 
+export const sizeMib = z.int().min(0).max(MAX_SIZE_MIB);
+
 /**
  * Only the options that the user has set. The others are absent rather than null, to save space: a
  * service is written to the log and sent to workers many times.

@@ -13,19 +13,17 @@ import {
   SERVICE_NAME,
   SERVICE_NAME_RULE,
   VARIABLE_NAME,
-  VOLUME_DRIVER,
-  VOLUME_NAME,
 } from "../names.ts";
 import { pathText } from "./data.ts";
 import { since } from "./levels.ts";
 import { networkSchema } from "./network.ts";
 import { scheduleSchema } from "./batch.ts";
 import { demandFields } from "./device.ts";
-import { keySchema, MAX_SIZE_MIB, optionsSchema, textSchema as text } from "./options.ts";
+import { keySchema, optionsSchema, sizeMib, textSchema as text } from "./options.ts";
 import { primariesOf } from "./sidecar.ts";
-import { imagePinSchema, pullPolicySchema } from "./image.ts";
+import { imagePinSchema, imageSchema, pullPolicySchema } from "./image.ts";
 import { swarmFields } from "./swarm.ts";
-import { rolloutFields } from "./rollout-config.ts";
+import { mountTargetSchema, pathSchema, volumeSchema } from "./mount.ts";
 
 /*
  * These schemas describe what a user may ask for. The Compose reader, the API, the messages between
@@ -56,8 +54,6 @@ export const MAX_REPLICAS = 100_000;
 export const MAX_CPU_MILLI = 10_000_000;
 /** Docker refuses a smaller memory limit. */
 export const MIN_MEMORY_LIMIT_MIB = 6;
-/** Linux refuses longer paths. */
-const MAX_PATH = 4096;
 /** Stacks use the delay between restarts to run a task once a week or a month. */
 export const MAX_RESTART_MS: number = 365 * 86_400_000;
 /** The limit of all other durations of a service: one day. */
@@ -69,15 +65,8 @@ export const MAX_RESTARTS = 1_000_000;
  */
 export const MAX_SERVICE_CHARACTERS: number = 32 * 1024;
 
-/** Matches the name of a volume on the engine, which may contain templates. */
-const ENGINE_VOLUME_NAME =
-  /^(?:[A-Za-z0-9]|\{\{[ ./\w"-]+\}\})(?:[A-Za-z0-9_.-]|\{\{[ ./\w"-]+\}\})*$/;
-
 const IP_ADDRESS =
   /^(?:(?:\d|[1-9]\d|1\d\d|2[0-4]\d|25[0-5])(?:\.(?:\d|[1-9]\d|1\d\d|2[0-4]\d|25[0-5])){3}|[0-9a-fA-F]{0,4}(?::[0-9a-fA-F]{0,4}){2,7})$/;
-/** Matches the name of an image, such as `host:5000/team/app:1.2@sha256:…`. */
-const IMAGE =
-  /^(?:[A-Za-z0-9.-]+(?::\d{1,5})?\/|\[[0-9a-fA-F:]+\](?::\d{1,5})?\/)?[a-z0-9]+(?:[._-]+[a-z0-9]+)*(?:\/[a-z0-9]+(?:[._-]+[a-z0-9]+)*)*(?::\w[\w.-]{0,127})?(?:@[A-Za-z][A-Za-z0-9+._-]*:[0-9a-fA-F]{32,})?$/;
 
 /** The name of a job or a config. */
 export const nameSchema = z.string().regex(NAME, NAME_RULE);
@@ -93,22 +82,12 @@ export const configNameSchema = z.string().regex(CONFIG_NAME, CONFIG_NAME_RULE);
 export const storedNameSchema = z
   .string()
   .refine((name) => CONFIG_NAME.test(name) || isLoginName(name), CONFIG_NAME_RULE);
-export const pathSchema = z
-  .string()
-  .max(MAX_PATH)
-  .regex(/^\/[^\0]*$/, "must be an absolute path");
-export const mountTargetSchema = z
-  .string()
-  .max(MAX_PATH)
-  .regex(/^\/+[^/\0][^\0]*$/, "must be an absolute path other than /");
 export const portNumberSchema = z.int().min(1).max(65_535);
 export const protocolSchema = z.enum(["tcp", "udp"]);
 export const addressSchema = z.string().regex(IP_ADDRESS, "must be an IP address");
 const cpuMilli = z.int().min(0).max(MAX_CPU_MILLI);
-const sizeMib = z.int().min(0).max(MAX_SIZE_MIB);
 export const durationSchema = z.int().min(0).max(MAX_DURATION_MS);
 
-export const imageSchema = z.string().max(512).regex(IMAGE, "must be an image, such as nginx:1.27");
 export const driverSchema = z.enum(["docker", "process", "memory"]);
 
 /** Amounts of resources as integers: CPU in thousandths of a CPU, memory and disk in MiB. */
@@ -130,98 +109,6 @@ export const portSchema = z.strictObject({
   /** If set, only the node of the task answers the port. */
   mode: z.literal("host").optional(),
 });
-
-/**
- * Whether all nodes reach the same content, for example on a network file system. If not, the tasks
- * that use it run only on the node that has the data.
- */
-const shared = z.boolean();
-
-/** How SELinux labels the content: `z` for several containers, `Z` for this one alone. */
-const selinux = z.enum(["z", "Z"]).optional();
-
-/**
- * The path as the Compose file has it, if it is relative there. Such a path exists only on the node
- * where `orch run` was called, so all replicas run there.
- */
-const relative = text.min(1).max(MAX_PATH).optional();
-
-export const volumeSchema = z.discriminatedUnion("kind", [
-  /** A volume that the engine manages. It belongs to the job and is named `<job>_<name>`. */
-  z.strictObject({
-    kind: z.literal("named"),
-    name: z.string().regex(VOLUME_NAME, "must have 1 to 128 letters, digits, _, . and -"),
-    /** The name on the engine, if it is not `<job>_<name>`. It may contain templates. */
-    engineName: z
-      .string()
-      .min(2)
-      .max(255)
-      .regex(ENGINE_VOLUME_NAME, "must have 2 to 255 letters, digits, _, . and -")
-      .optional(),
-    target: mountTargetSchema,
-    readOnly: z.boolean(),
-    /**
-     * How the engine creates the volume if it does not exist. Null means the engine's default: a
-     * folder on the machine.
-     */
-    driver: z
-      .strictObject({
-        name: z.string().regex(VOLUME_DRIVER, "must be the name of a volume driver, such as local"),
-        options: z.record(keySchema, text),
-      })
-      .nullable(),
-    labels: z.record(keySchema, text).optional(),
-    /** If set, orch never creates the volume, so tasks need a node that already has it. */
-    isExternal: z.literal(true).optional(),
-    /** Whether a new volume stays empty. Otherwise it gets the image's files from the target. */
-    noCopy: z.literal(true).optional(),
-    /** A folder of the volume, which is mounted instead of the whole volume. */
-    subpath: text.min(1).optional(),
-    /** Set if the volume is a folder of the machine: see the driver's option `device`. */
-    relative,
-    selinux,
-    shared,
-  }),
-  /**
-   * A volume without a name. The next container of the same slot on the same node gets it again.
-   * Unlike a named volume, it does not tie the slot to the node.
-   */
-  z.strictObject({
-    kind: z.literal("anonymous"),
-    target: mountTargetSchema,
-    readOnly: z.boolean(),
-  }),
-  /** A path on the node's machine. */
-  z.strictObject({
-    kind: z.literal("bind"),
-    source: pathSchema,
-    relative,
-    target: mountTargetSchema,
-    readOnly: z.boolean(),
-    propagation: z.enum(["private", "rprivate", "shared", "rshared", "slave", "rslave"]).optional(),
-    /** What happens to mounts below the path. Absent means that they are mounted too. */
-    recursive: z.enum(["disabled", "writable", "readonly"]).optional(),
-    /** Whether a missing folder is an error even when the service starts for the first time. */
-    mustExist: z.literal(true).optional(),
-    selinux,
-    shared,
-  }),
-  /** The files of another image, which can only be read. */
-  z.strictObject({
-    kind: z.literal("image"),
-    source: imageSchema,
-    target: mountTargetSchema,
-    /** A folder of the image, which is mounted instead of the whole image. */
-    subpath: text.min(1).optional(),
-  }),
-  z.strictObject({
-    kind: z.literal("tmpfs"),
-    target: mountTargetSchema,
-    sizeMib: sizeMib.min(1).nullable(),
-    /** The permissions of the folder, as a number. */
-    mode: z.int().min(0).max(0o7777).optional(),
-  }),
-]);
 
 const ownerIdSchema = z.int().min(0).max(MAX_OWNER_ID);
 
@@ -345,6 +232,25 @@ function portList<Item extends z.ZodType>(item: Item): z.ZodUnion<readonly z.Zod
     },
   });
 }
+
+/** `update_config` or `rollback_config`. state/jobs/rollout.ts has the defaults of absent fields. */
+const rolloutConfigSchema = z.strictObject({
+  /** How many slots are replaced at the same time. 0 means all. */
+  parallelism: countSchema.max(100_000).optional(),
+  delayMs: durationSchema.optional(),
+  monitorMs: durationSchema.optional(),
+  failureAction: z.enum(["pause", "continue", "rollback"]).optional(),
+  maxFailureRatio: z.number().min(0).max(1).optional(),
+  order: z.enum(["stop-first", "start-first"]).optional(),
+});
+
+/** The fields of a service that say how its tasks are replaced. */
+const rolloutFields = {
+  update: rolloutConfigSchema.optional(),
+  rollback: rolloutConfigSchema.optional(),
+  /** A new task of a rollout has failed if it is not up this long after it was free to start. */
+  progressDeadlineMs: durationSchema.min(1).optional(),
+};
 
 const fields = z.strictObject({
   name: serviceNameSchema,

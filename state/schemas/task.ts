@@ -9,13 +9,13 @@ import { messageSchema, reasonSchema } from "./reason.ts";
 import {
   addressSchema,
   containerFields,
-  mountTargetSchema,
   portNumberSchema,
   protocolSchema,
   restartSchema,
   serviceSchema,
 } from "./service.ts";
 import { swarmIdentitySchema } from "./swarm.ts";
+import { mountTargetSchema } from "./mount.ts";
 
 export const taskStateSchema = z.enum([
   "pending",

@@ -1,8 +1,9 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import { CONFIG_NAME, CONFIG_NAME_RULE, isLoginName } from "../names.ts";
-import { BASE64URL, type configSchema, MAX_CONFIG_BYTES, SEAL_BYTES } from "../schemas/cluster.ts";
+import { BASE64URL, configSchema, MAX_CONFIG_BYTES, SEAL_BYTES } from "../schemas/cluster.ts";
 import type { DataOf } from "../schemas/data.ts";
 import type { ServiceFile } from "../spec.ts";
+import { plainRows, type TableDescriptor } from "../collections/table.ts";
 
 /**
  * A config in the replicated state: a piece of content with a name and a version.
@@ -24,6 +25,30 @@ export type ConfigKind = ServiceFile["kind"];
 export function configKey(job: string | null, name: string): string {
   return job === null ? name : `${job}/${name}`;
 }
+
+export const CONFIGS: TableDescriptor<string, Config> = {
+  name: "configs",
+  keyOf: ({ job, name }) => configKey(job, name),
+  format: plainRows<Config>(configSchema),
+  // JSON would take twice as long, because it has to look for characters to escape in the content.
+  // The contents of the older versions were hashed when they were new.
+  hashedText: ({
+    job,
+    name,
+    version,
+    older,
+    data,
+    createdAtMs,
+    updatedAtMs,
+    modifiedIndex,
+    labels,
+  }) =>
+    `${configKey(job, name)} ${version} ${older.map((each) => each.version).join()} ${createdAtMs} ` +
+    `${updatedAtMs} ${modifiedIndex} ${labels === undefined ? "" : JSON.stringify(labels)}${data}`,
+};
+
+/** Their data is sealed, so nobody can read it without the sealing key. */
+export const SECRETS: TableDescriptor<string, Config> = { ...CONFIGS, name: "secrets" };
 
 /** The maximum size of a secret's content, as in Docker Swarm. */
 export const MAX_SECRET_BYTES: number = 500 * 1024;

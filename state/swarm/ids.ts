@@ -1,12 +1,13 @@
-import type { Config, ConfigKind } from "../services/config.ts";
-import type { NetworkRecord } from "../services/network-record.ts";
-import type { ServiceRecord } from "../jobs/service-record.ts";
-import type { Task } from "../tasks/task.ts";
+import type { ServiceFile } from "../spec.ts";
 
 /*
  * The ids that Docker's tools see: 25 digits in base 36. They must never change, because running
  * containers have them in their labels.
  */
+
+type ConfigKind = ServiceFile["kind"];
+/** What the id of a service is made of. */
+export type ServiceOrigin = Readonly<{ job: string; name: string; createdVersion: number }>;
 
 const SEEDS = Int32Array.of(0x811c9dc5, 0x9e3779b9, 0x7f4a7c15, 0x2545f491, 0x68e31da4);
 const DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz";
@@ -24,26 +25,24 @@ export function swarmNodeId(node: string): string {
   return idOf(`node ${node}`);
 }
 
-export function swarmServiceId(
-  service: Pick<ServiceRecord, "job" | "name" | "createdVersion">,
-): string {
+export function swarmServiceId(service: ServiceOrigin): string {
   return idOf(`service ${service.job}.${service.name} ${service.createdVersion}`);
 }
 
-export function swarmTaskId({ id, createdAtMs }: Pick<Task, "id" | "createdAtMs">): string {
+export function swarmTaskId({ id, createdAtMs }: { id: string; createdAtMs: number }): string {
   return idOf(`task ${id} ${createdAtMs}`);
 }
 
 /** `record` is undefined for a network that exists only because services join it. */
-export function swarmNetworkId(
-  name: string,
-  record: Pick<NetworkRecord, "createdIndex"> | undefined,
-): string {
+export function swarmNetworkId(name: string, record: { createdIndex: number } | undefined): string {
   const id = idOf(`network ${name} ${record?.createdIndex ?? 0}`);
   return record === undefined ? marked("network", id) : id;
 }
 
-export function swarmConfigId(kind: ConfigKind, { job, name, createdAtMs }: Config): string {
+export function swarmConfigId(
+  kind: ConfigKind,
+  { job, name, createdAtMs }: { job: string | null; name: string; createdAtMs: number },
+): string {
   const id = idOf(`${kind} ${job ?? ""}/${name} ${createdAtMs}`);
   return job === null ? id : marked(kind, id);
 }

@@ -1,4 +1,3 @@
-import type { Config } from "../services/config.ts";
 import type { ServiceSpec } from "../spec.ts";
 
 /** The label by which Docker's tools find everything that belongs to a stack. */
@@ -17,6 +16,6 @@ export function stackLabels(job: string, { swarmName }: Named): Readonly<Record<
 }
 
 /** The name of a config or secret for Docker's tools. */
-export function swarmConfigName({ job, name }: Pick<Config, "job" | "name">): string {
+export function swarmConfigName({ job, name }: { job: string | null; name: string }): string {
   return job === null ? name : `${job}_${name}`;
 }

@@ -5,10 +5,12 @@ import type { Job } from "../jobs/job.ts";
 import { openRollout } from "../jobs/rollout.ts";
 import { swarmServiceName } from "../swarm/names.ts";
 import type { Table } from "../collections/table.ts";
-import type { Change } from "./tables.ts";
 import { serviceEvent, type ServiceInJob } from "./swarm-events.ts";
-import type { SwarmEvent } from "../outcome.ts";
+import type { StateEvent, SwarmEvent } from "../outcome.ts";
 import { type ServiceRecord, serviceRecordKey } from "../jobs/service-record.ts";
+
+/** The log entry that causes a change. */
+type Entry = Pick<StateEvent, "index" | "timeMs">;
 
 /** Keeps the records of services in step with their jobs. */
 export class ServiceRecords {
@@ -41,7 +43,7 @@ export class ServiceRecords {
   }
 
   /** Records that `old` has become `job`. With `only`, no other service counts as changed. */
-  follow(old: Job | undefined, job: Job, only: string | null, change: Change): SwarmEvent[] {
+  follow(old: Job | undefined, job: Job, only: string | null, change: Entry): SwarmEvent[] {
     const left = new Map(servicesOf(old).map((spec) => [spec.name, { job: old ?? job, spec }]));
     const events = servicesOf(job).flatMap((spec) => {
       const before = left.get(spec.name);
@@ -61,7 +63,7 @@ export class ServiceRecords {
     return events;
   }
 
-  #update(before: ServiceInJob, after: ServiceInJob, change: Change): SwarmEvent[] {
+  #update(before: ServiceInJob, after: ServiceInJob, change: Entry): SwarmEvent[] {
     const { job, spec } = after;
     const { name } = spec;
     const rollout = openRollout(job, name);
@@ -78,11 +80,11 @@ export class ServiceRecords {
   }
 
   /** Records an update that has left the service as it was. Swarm counts that as a change. */
-  touch(job: Job, name: string, change: Change): void {
+  touch(job: Job, name: string, change: Entry): void {
     this.#put(job, name, job.spec.services.find((each) => each.name === name) ?? null, change);
   }
 
-  #create(job: Job, name: string, isByItself: boolean, { index, timeMs }: Change): ServiceRecord {
+  #create(job: Job, name: string, isByItself: boolean, { index, timeMs }: Entry): ServiceRecord {
     const record = {
       job: job.name,
       name,
@@ -97,7 +99,7 @@ export class ServiceRecords {
     return record;
   }
 
-  #put(job: Job, name: string, previous: ServiceSpec | null, { index, timeMs }: Change): void {
+  #put(job: Job, name: string, previous: ServiceSpec | null, { index, timeMs }: Entry): void {
     const old = this.of(job.name, name);
     if (old !== undefined)
       this.#table.put({ ...old, updatedAtMs: timeMs, modifiedIndex: index, previous });

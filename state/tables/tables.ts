@@ -1,32 +1,34 @@
 import { ChangeLog } from "../../lib/change-log.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { RollingHash } from "../../lib/rolling-hash.ts";
-import { type Config, configBytes, configKey, type ConfigKind } from "../services/config.ts";
+import {
+  type Config,
+  configBytes,
+  configKey,
+  type ConfigKind,
+  CONFIGS,
+  SECRETS,
+} from "../services/config.ts";
 import { failedVersions } from "./failed-versions.ts";
 import { type Index, type NodeId, slotName } from "../ids.ts";
 import { type Job, JOBS } from "../jobs/job.ts";
 import { HISTORIES, JobHistory } from "../jobs/job-history.ts";
 import { type NetworkRecord, NETWORKS } from "../services/network-record.ts";
 import { SERVICE_RECORDS } from "../jobs/service-record.ts";
-import type { NodeRecord } from "../nodes/node-record.ts";
-import type { CachedOutcome, StateEvent } from "../outcome.ts";
-import { USUAL_RANGE } from "../overlay/addresses.ts";
+import { type NodeRecord, NODES, RETIRED_RAFT_IDS } from "../nodes/node-record.ts";
+import { CACHED_OUTCOMES, type CachedOutcome, type StateEvent } from "../outcome.ts";
+import { ADDRESS_CURSORS, type AddressCursor, USUAL_RANGE } from "../overlay/addresses.ts";
 import {
   followAddresses,
   FORMER_ADDRESSES,
   type FormerAddress,
 } from "../overlay/former-addresses.ts";
 import type { TaskMessage } from "../tasks/reason.ts";
-import { cachedOutcomeSchema, type clusterRecordSchema, configSchema } from "../schemas/cluster.ts";
+import type { clusterRecordSchema } from "../schemas/cluster.ts";
 import type { DataOf } from "../schemas/data.ts";
-import { raftIdSchema } from "../schemas/ids.ts";
 import { type Timetable, timetableKey, TIMETABLES } from "../services/timetable.ts";
-import { nodeRecordSchema } from "../schemas/node.ts";
-import { addressCursorSchema } from "../schemas/overlay.ts";
-import { volumeRecordSchema } from "../schemas/volume.ts";
 import {
   type FrozenSection,
-  plainRows,
   type Section,
   Table,
   type TableDescriptor,
@@ -35,7 +37,7 @@ import type { ServiceSpec } from "../spec.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
 import { hashedText, taskSections } from "./task-sections.ts";
 import { TaskTable } from "./task-table.ts";
-import { volumeKey, type VolumeRecord } from "../tasks/volume.ts";
+import { volumeKey, type VolumeRecord, VOLUMES } from "../tasks/volume.ts";
 import { socketNews } from "../services/docker-socket.ts";
 import { configEvents, nodeEvents } from "./swarm-events.ts";
 import { ServiceRecords } from "./service-records.ts";
@@ -69,71 +71,6 @@ export interface FrozenState {
   /** The sections in the order in which snapshots contain them. */
   readonly sections: readonly FrozenSection[];
 }
-
-const NODES: TableDescriptor<NodeId, NodeRecord> = {
-  name: "nodes",
-  keyOf: ({ id }) => id,
-  format: plainRows<NodeRecord>(nodeRecordSchema),
-  hashedText: JSON.stringify,
-};
-
-/** The former raft ids of nodes that were removed, or that joined again and got a new one. */
-const RETIRED_RAFT_IDS: TableDescriptor<number, number> = {
-  name: "retiredRaftIds",
-  keyOf: (id) => id,
-  format: plainRows(raftIdSchema),
-  hashedText: String,
-};
-
-const CONFIGS: TableDescriptor<string, Config> = {
-  name: "configs",
-  keyOf: ({ job, name }) => configKey(job, name),
-  format: plainRows<Config>(configSchema),
-  // JSON would take twice as long, because it has to look for characters to escape in the content.
-  // The contents of the older versions were hashed when they were new.
-  hashedText: ({
-    job,
-    name,
-    version,
-    older,
-    data,
-    createdAtMs,
-    updatedAtMs,
-    modifiedIndex,
-    labels,
-  }) =>
-    `${configKey(job, name)} ${version} ${older.map((each) => each.version).join()} ${createdAtMs} ` +
-    `${updatedAtMs} ${modifiedIndex} ${labels === undefined ? "" : JSON.stringify(labels)}${data}`,
-};
-
-/** Their data is sealed, so nobody can read it without the sealing key. */
-const SECRETS: TableDescriptor<string, Config> = { ...CONFIGS, name: "secrets" };
-
-const VOLUMES: TableDescriptor<string, VolumeRecord> = {
-  name: "volumes",
-  keyOf: ({ name, slot }) => volumeKey(name, slot),
-  format: plainRows<VolumeRecord>(volumeRecordSchema),
-  hashedText: JSON.stringify,
-};
-
-type AddressCursor = DataOf<typeof addressCursorSchema>;
-
-const ADDRESS_CURSORS: TableDescriptor<string, AddressCursor> = {
-  name: "addressCursors",
-  keyOf: ({ pool }) => pool,
-  format: plainRows<AddressCursor>(addressCursorSchema),
-  hashedText: JSON.stringify,
-};
-
-/** The outcomes of the latest commands with an idempotency key, the oldest first. */
-const CACHED_OUTCOMES: TableDescriptor<string, CachedOutcome> = {
-  name: "cachedOutcomes",
-  keyOf: ({ key }) => key,
-  format: plainRows<CachedOutcome>(cachedOutcomeSchema),
-  // Leave out the message of a refusal, because its wording may differ between versions of orch.
-  hashedText: ({ key, outcome }) =>
-    `${key} ${outcome.kind === "done" ? outcome.version : outcome.fault.code}`,
-};
 
 /**
  * The replicated tables. They change only through the methods of this class, which also update the

@@ -1,12 +1,16 @@
-import type { ClusterState } from "../cluster.ts";
 import type { DataOf } from "../schemas/data.ts";
 import type { swarmIdentitySchema } from "../schemas/swarm.ts";
 import { isBatch, isGlobal } from "../services/slots.ts";
 import type { Task } from "./task.ts";
-import { swarmNodeId, swarmServiceId, swarmTaskId } from "../swarm/ids.ts";
+import { type ServiceOrigin, swarmNodeId, swarmServiceId, swarmTaskId } from "../swarm/ids.ts";
 import { STACK_LABEL, swarmServiceName } from "../swarm/names.ts";
 
 export interface SwarmIdentity extends DataOf<typeof swarmIdentitySchema> {}
+
+/** The part of the replicated state that an identity depends on. */
+export interface ServiceOrigins {
+  serviceRecord(job: string, service: string): ServiceOrigin | undefined;
+}
 
 export const SERVICE_NAME_LABEL = "com.docker.swarm.service.name";
 export const TASK_ID_LABEL = "com.docker.swarm.task.id";
@@ -19,11 +23,7 @@ export function shownSlot({ spec, slot }: Task): number | undefined {
 }
 
 /** Returns what Docker's tools call a task on this node. */
-export function swarmIdentity(
-  task: Task,
-  node: string,
-  state: Pick<ClusterState, "serviceRecord">,
-): SwarmIdentity {
+export function swarmIdentity(task: Task, node: string, state: ServiceOrigins): SwarmIdentity {
   const record = state.serviceRecord(task.job, task.service);
   const isOwn = record !== undefined && record.createdVersion <= task.version;
   return {

@@ -2,10 +2,14 @@ import { engineArchitecture } from "../../lib/architecture.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import type { Options, VolumeSpec } from "../spec.ts";
 import type { Task } from "./task.ts";
-import type { ClusterState } from "../cluster.ts";
 import { containerFields } from "../schemas/service.ts";
 import { isGlobal } from "../services/slots.ts";
-import { type SwarmIdentity, swarmIdentity, swarmTaskName } from "./swarm-identity.ts";
+import {
+  type ServiceOrigins,
+  type SwarmIdentity,
+  swarmIdentity,
+  swarmTaskName,
+} from "./swarm-identity.ts";
 import { swarmNodeId } from "../swarm/ids.ts";
 import { stackLabels } from "../swarm/names.ts";
 
@@ -17,7 +21,7 @@ import { stackLabels } from "../swarm/names.ts";
 interface Subject {
   readonly task: Task;
   readonly node: Pick<NodeRecord, "id" | "name" | "os" | "arch">;
-  readonly state: Pick<ClusterState, "serviceRecord">;
+  readonly state: ServiceOrigins;
 }
 
 const VALUES: Readonly<Record<string, (subject: Subject) => string>> = {

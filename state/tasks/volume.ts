@@ -1,11 +1,12 @@
 import type { NodeRecord } from "../nodes/node-record.ts";
 import type { DataOf } from "../schemas/data.ts";
 import { MAX_NODE_VOLUMES } from "../schemas/node.ts";
-import type { volumeRecordSchema } from "../schemas/volume.ts";
+import { volumeRecordSchema } from "../schemas/volume.ts";
 import { isGlobal } from "../services/slots.ts";
 import type { JobSpec, ServiceSpec, VolumeSpec } from "../spec.ts";
 import { swarmServiceName } from "../swarm/names.ts";
 import type { Task } from "./task.ts";
+import { plainRows, type TableDescriptor } from "../collections/table.ts";
 
 export interface VolumeRecord extends DataOf<typeof volumeRecordSchema> {}
 
@@ -175,6 +176,13 @@ export function hostPath(path: string): string | null {
   const normal = `/${parts.join("/")}`;
   return PATHS_OF_EVERY_MACHINE.test(normal) ? null : normal;
 }
+
+export const VOLUMES: TableDescriptor<string, VolumeRecord> = {
+  name: "volumes",
+  keyOf: ({ name, slot }) => volumeKey(name, slot),
+  format: plainRows<VolumeRecord>(volumeRecordSchema),
+  hashedText: JSON.stringify,
+};
 
 /** Returns the key of a record. Slots are numbers, so the last dot always ends the name. */
 export function volumeKey(name: string, slot: number): string {

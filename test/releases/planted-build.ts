@@ -40,7 +40,7 @@ const ADDITIONS: readonly Addition[] = [
     'planted(2, z.object({ kind: z.literal("cheer") })),',
   ],
   [
-    "state/cluster.ts",
+    "state/apply/dispatch.ts",
     "  switch (command.kind) {",
     `case "cheer":
       tables.releaseHold(change, "the cluster was cheered");

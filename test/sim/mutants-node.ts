@@ -368,7 +368,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0056",
     name: "a removed service keeps its record",
-    file: "state/jobs/service-record.ts",
+    file: "state/tables/service-records.ts",
     find: "this.#table.remove(serviceRecordKey(job.name, name));",
     replace: "",
   },

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { jobSpecSchema, MAX_SERVICES } from "../../../state/schemas/job.ts";
-import { MAX_VOLUMES, serviceSchema, volumeSchema } from "../../../state/schemas/service.ts";
+import { MAX_VOLUMES, serviceSchema } from "../../../state/schemas/service.ts";
+import { volumeSchema } from "../../../state/schemas/mount.ts";
 
 /**
  * The spec of a job as a client sends it. The first release accepted a spec without the fields

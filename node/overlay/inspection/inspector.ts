@@ -7,7 +7,6 @@ import { takenPorts } from "../../../state/overlay/handover.ts";
 import { fixedIngressPorts } from "../../../state/overlay/networks.ts";
 import { MAX_FOUND_PATHS } from "../../../state/schemas/job.ts";
 import { since } from "../../../state/schemas/levels.ts";
-import { pathSchema } from "../../../state/schemas/service.ts";
 import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import { type Inspector, MAX_PROBED, type NamedNode, type PathLook } from "../../api/backend.ts";
 import type { DoctorView } from "../../../contract/doctor.ts";
@@ -34,6 +33,7 @@ import { findListeners, type Listener } from "./listeners.ts";
 import type { LocalOverlay } from "./local-overlay.ts";
 import { PathLooks } from "../../machine/path-looks.ts";
 import { tryPath } from "./trial.ts";
+import { pathSchema } from "../../../state/schemas/mount.ts";
 
 /** How long a submission waits for all nodes together. */
 const SURVEY_MS = 5_000;

@@ -1,0 +1,133 @@
+import { unreachable } from "../../lib/assert.ts";
+import {
+  applyFeatureLevel,
+  applyHoldRelease,
+  applyInit,
+  applyJoinSecret,
+  applyRecover,
+} from "./cluster.ts";
+import {
+  applyConfigLabels,
+  applyConfigPut,
+  applyConfigRemove,
+  applyConfigRestore,
+} from "./configs.ts";
+import { withFoundPaths } from "./found-paths.ts";
+import { applyJobRemove } from "./job-removal.ts";
+import { applyJobVerb, applyTaskRestart } from "./job-verbs.ts";
+import {
+  applyJobPut,
+  applyJobRestore,
+  applyJobStart,
+  applyJobStop,
+  applyTaskStop,
+} from "./jobs.ts";
+import {
+  applyAdmit,
+  applyFacts,
+  applyLeave,
+  applyLiveness,
+  applyRemove,
+  applyRename,
+} from "./nodes.ts";
+import { applyAvailability, applyLabels, applyNodeUpdate, applyRebalance } from "./maintenance.ts";
+import { applyNetworkCreate, applyNetworkRemove } from "./networks.ts";
+import { applyPlan } from "./plan.ts";
+import { applyReports } from "./reports.ts";
+import { applyVolumeAdopt } from "./volume-adopt.ts";
+import { applyVolumeForget, applyVolumeGone } from "./volumes.ts";
+import type { Command } from "../command.ts";
+import type { Outcome } from "../outcome.ts";
+import type { Change, Tables } from "../tables/tables.ts";
+import { applyServiceRemove, applyServiceRollback, applyWithLogin } from "./services.ts";
+
+/** Applies a command by the rule for its kind. */
+// oxlint-disable-next-line max-lines-per-function -- one switch lists every command
+export function dispatch(tables: Tables, command: Command, change: Change): Outcome {
+  switch (command.kind) {
+    case "cluster-init":
+      return applyInit(tables, command, change);
+    case "cluster-recover":
+      return applyRecover(tables, command, change);
+    case "join-secret-put":
+      return applyJoinSecret(tables, command, change);
+    case "feature-level":
+      return applyFeatureLevel(tables, command, change);
+    case "node-admit":
+      return applyAdmit(tables, command, change);
+    case "node-facts":
+      return applyFacts(tables, command, change);
+    case "node-liveness":
+      return applyLiveness(tables, command, change);
+    case "node-availability":
+      return applyAvailability(tables, command, change);
+    case "node-labels":
+      return applyLabels(tables, command, change);
+    case "node-rename":
+      return applyRename(tables, command, change);
+    case "node-update":
+      return applyNodeUpdate(tables, command, change);
+    case "rebalance":
+      return applyRebalance(tables, command, change);
+    case "node-leave":
+      return applyLeave(tables, command, change);
+    case "node-remove":
+      return applyRemove(tables, command, change);
+    case "hold-release":
+      return applyHoldRelease(tables, change);
+    case "job-put":
+      return withFoundPaths(tables, command, change, () => applyJobPut(tables, command, change));
+    case "job-stop":
+      return applyJobStop(tables, command, change);
+    case "job-start":
+      return applyJobStart(tables, command, change);
+    case "job-remove":
+      return applyJobRemove(tables, command, change);
+    case "job-restore":
+      return applyJobRestore(tables, command, change);
+    case "job-scale":
+    case "job-restart":
+    case "job-rollback":
+      return applyJobVerb(tables, command, change);
+    case "service-put":
+      return withFoundPaths(tables, command, change, () => applyWithLogin(tables, command, change));
+    case "service-remove":
+      return applyServiceRemove(tables, command, change);
+    case "service-rollback":
+      return applyServiceRollback(tables, command, change);
+    case "config-put":
+      return applyConfigPut(tables, "config", command, change);
+    case "config-remove":
+      return applyConfigRemove(tables, "config", command, change);
+    case "config-restore":
+      return applyConfigRestore(tables, "config", command, change);
+    case "secret-put":
+      return applyConfigPut(tables, "secret", command, change);
+    case "secret-remove":
+      return applyConfigRemove(tables, "secret", command, change);
+    case "secret-restore":
+      return applyConfigRestore(tables, "secret", command, change);
+    case "config-labels":
+      return applyConfigLabels(tables, command, change);
+    case "task-restart":
+      return applyTaskRestart(tables, command, change);
+    case "task-stop":
+      return applyTaskStop(tables, command, change);
+    case "volume-adopt":
+      return applyVolumeAdopt(tables, command, change);
+    case "volume-forget":
+      return applyVolumeForget(tables, command, change);
+    case "volume-gone":
+      return applyVolumeGone(tables, command, change);
+    case "network-create":
+      return applyNetworkCreate(tables, command, change);
+    case "network-remove":
+      return applyNetworkRemove(tables, command, change);
+    case "plan":
+      return { kind: "done", changed: applyPlan(tables, command, change), version: null };
+    case "task-reports":
+      return { kind: "done", changed: applyReports(tables, command, change), version: null };
+    default:
+      return unreachable(command);
+  }
+}
