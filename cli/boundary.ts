@@ -2,14 +2,7 @@ import type { Fault } from "../lib/errors.ts";
 import { TRANSITIONS } from "../state/tasks/task.ts";
 import type { TaskView } from "../contract/tasks.ts";
 
-/** Reads data from outside this program: system errors and answers of nodes. */
-
-/** The system code of an error, such as `ENOENT`; null if it has none. */
-export function codeOf(error: unknown): string | null {
-  if (error instanceof AggregateError) return codeOf(error.errors[0]);
-  if (!(error instanceof Error) || !("code" in error)) return null;
-  return typeof error.code === "string" ? error.code : null;
-}
+/** Reads data from outside this program: variables and answers of nodes. */
 
 /** Parses the answer of a node. The type is not checked, because the answer comes from orch. */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the path decides the type
@@ -61,4 +54,10 @@ const PAUSES = { restart: "restarting", order: "waiting", unseen: "unknown" } as
  */
 export function stateWord({ state, pause }: TaskView): string {
   return state === "running" && pause !== null ? PAUSES[pause] : state;
+}
+
+/** A `KEY` without a value takes its value from this process's environment, as in `docker run`. */
+export function withValue(variable: string): string {
+  if (variable.includes("=")) return variable;
+  return `${variable}=${process.env[variable] ?? ""}`;
 }

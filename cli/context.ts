@@ -1,7 +1,7 @@
 import type { Command } from "commander";
-import { fault, OrchError } from "../lib/errors.ts";
 import { parseFlagDurationMs } from "./duration.ts";
 import type { Client } from "./client/client.ts";
+import { usageError } from "./errors.ts";
 
 /** The flags that every command takes. */
 export interface GlobalFlags {
@@ -64,11 +64,14 @@ export function timeoutOf({ timeout }: GlobalFlags): number {
 function parseTimeoutMs(text: string): number {
   const timeoutMs = parseFlagDurationMs(text);
   if (timeoutMs !== null && timeoutMs > 0) return Math.min(timeoutMs, LONGEST_TIMER_MS);
-  throw new OrchError(
-    fault("usage", `Invalid --timeout "${text}"`, "Give a duration above zero, such as 30s or 2m."),
-  );
+  throw usageError(`Invalid --timeout "${text}"`, "Give a duration above zero, such as 30s or 2m.");
 }
 
 export function flagsOf(command: Command): GlobalFlags {
   return command.optsWithGlobals<GlobalFlags>();
+}
+
+/** Gathers the values of a flag that may be repeated. */
+export function collect(value: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, value];
 }

@@ -5,6 +5,7 @@ import { pathOf } from "./client/client.ts";
 import type { Client } from "./client/client.ts";
 import { findTarget, looksLikeTaskId, type Target } from "./target.ts";
 import { bySlot } from "./output/views.ts";
+import { usageError } from "./errors.ts";
 
 /**
  * Returns the running tasks that `text` names: a task id, a slot, a service, or a job with only one
@@ -39,7 +40,7 @@ async function tasksOf(client: Client, target: Target): Promise<readonly TaskVie
   if (only !== undefined && others.length === 0) return tasksOfService(client, name, only.name);
   const names = services.map((service) => `${name}.${service.name}`).join(", ");
   const message = `Job ${name} has ${services.length} services`;
-  throw new OrchError(fault("usage", message, `Name one of them: ${names}.`));
+  throw usageError(message, `Name one of them: ${names}.`);
 }
 
 async function tasksOfService(

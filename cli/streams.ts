@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import { LineDecoder } from "../lib/line-buffer.ts";
 
 /** Splits a stream of UTF-8 text into lines, without their line ends. */
@@ -5,4 +6,13 @@ export async function* splitLines(chunks: AsyncIterable<Uint8Array>): AsyncGener
   const lines = new LineDecoder();
   for await (const chunk of chunks) yield* lines.add(chunk);
   yield* lines.end();
+}
+
+/** Waits until a stream accepts data again. Also ends if the stream closes or fails. */
+export async function drained(stream: NodeJS.WritableStream): Promise<void> {
+  const over = new AbortController();
+  const { signal } = over;
+  const events = [once(stream, "drain", { signal }), once(stream, "close", { signal })];
+  await Promise.race(events).catch(() => undefined);
+  over.abort();
 }

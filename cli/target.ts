@@ -1,7 +1,7 @@
-import { fault, OrchError } from "../lib/errors.ts";
 import type { JobView } from "../contract/jobs.ts";
 import { CONFIG_NAME, CONFIG_NAME_RULE, isServiceName, NAME, NAME_RULE } from "../state/names.ts";
 import { type Client, pathOf } from "./client/client.ts";
+import { usageError } from "./errors.ts";
 
 /** What a user can name in `orch stop` and `orch logs`. */
 export type Target =
@@ -30,12 +30,9 @@ export function parseTarget(text: string): Target {
   const ofSlot = rest === null ? undefined : SLOT.exec(rest)?.[1];
   const service = ofSlot ?? rest;
   if (!JOB_OR_TASK.test(job) || (service !== null && !isServiceName(service))) {
-    throw new OrchError(
-      fault(
-        "usage",
-        `"${text}" is not the name of a job, service, slot or task`,
-        "Examples: `hello` is a job, `hello.web` a service, `hello.web.1` a slot. `orch ps` lists task ids.",
-      ),
+    throw usageError(
+      `"${text}" is not the name of a job, service, slot or task`,
+      "Examples: `hello` is a job, `hello.web` a service, `hello.web.1` a slot. `orch ps` lists task ids.",
     );
   }
   if (service === null) return { kind: "job-or-task", name: job };
@@ -75,12 +72,9 @@ export async function targetQuery(
   if (text === null) return "";
   const target = await preferService(client, text);
   if (target.kind === "slot") {
-    throw new OrchError(
-      fault(
-        "usage",
-        `"${text}" is a slot, but \`orch ${command}\` lists the tasks of a job or service`,
-        `Use \`orch ${command} ${target.job}.${target.service}\`.`,
-      ),
+    throw usageError(
+      `"${text}" is a slot, but \`orch ${command}\` lists the tasks of a job or service`,
+      `Use \`orch ${command} ${target.job}.${target.service}\`.`,
     );
   }
   const query = new URLSearchParams({ job: target.kind === "service" ? target.job : target.name });
@@ -105,7 +99,5 @@ export function requireName(
   const [pattern, rule] = kind === "job" ? [NAME, NAME_RULE] : [CONFIG_NAME, CONFIG_NAME_RULE];
   if (pattern.test(name)) return;
   const where = variable === null ? "" : ` in ${variable}`;
-  throw new OrchError(
-    fault("usage", `Invalid ${kind} name "${name}"${where}`, `A ${kind}'s name ${rule}.`),
-  );
+  throw usageError(`Invalid ${kind} name "${name}"${where}`, `A ${kind}'s name ${rule}.`);
 }

@@ -4,7 +4,7 @@ import type { ClusterState } from "../../state/cluster.ts";
 import { type BackupHead, BackupReader } from "../../state/snapshot/backup.ts";
 import { SnapshotError } from "../../state/collections/snapshot-error.ts";
 import { isRecord, parseAnswer } from "../boundary.ts";
-import { parseFault } from "../client/client.ts";
+import { parseFault } from "../client/faults.ts";
 
 export interface Backup {
   readonly head: BackupHead;

@@ -1,6 +1,7 @@
 import { randomBytes, scryptSync } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { messageOf } from "../../lib/errors.ts";
+import { usageError } from "../errors.ts";
 
 /** How hard it is to guess a passphrase: 64 MiB of memory and about 0.2 s for each attempt. */
 const COST = { N: 2 ** 16, r: 8, p: 1, maxmem: 2 ** 27 };
@@ -12,11 +13,11 @@ export function readPassphrase(file: string): string {
   try {
     text = readFileSync(file, "utf8");
   } catch (error) {
-    throw new OrchError(fault("usage", `Cannot read ${file}: ${messageOf(error)}`, ""), error);
+    throw usageError(`Cannot read ${file}: ${messageOf(error)}`, "", error);
   }
   const [line = ""] = text.split(/\r?\n/);
   if (line !== "") return line;
-  throw new OrchError(fault("usage", `${file} has no passphrase in its first line`, ""));
+  throw usageError(`${file} has no passphrase in its first line`);
 }
 
 export function newSalt(): string {

@@ -13,10 +13,11 @@ import {
 } from "../../lib/channel.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { parseAnswer } from "../boundary.ts";
-import { type Client, parseFault, pathOf } from "./client.ts";
-import { drained } from "../drained.ts";
+import { type Client, pathOf } from "./client.ts";
+import { drained } from "../streams.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { ownSocket } from "./own-socket.ts";
+import { parseFault } from "./faults.ts";
 
 /** The kind of channel to a task. It is the last part of the route. */
 type ChannelKind = "exec" | "attach" | "copy-from" | "copy-to" | "connect";

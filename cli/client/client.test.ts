@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { parseFault, pathOf } from "./client.ts";
+import { pathOf } from "./client.ts";
+import { parseFault } from "./faults.ts";
 
 const AT = { host: "http://127.0.0.1:7401" };
 

@@ -1,13 +1,21 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Dispatcher } from "undici";
-import { ERRORS, fault, messageOf, OrchError } from "../../lib/errors.ts";
-import type { ErrorCode, Fault } from "../../lib/errors.ts";
-import { codeOf, parseAnswer } from "../boundary.ts";
+import { type Fault, OrchError } from "../../lib/errors.ts";
+import { parseAnswer } from "../boundary.ts";
+import { codeOf } from "../errors.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { splitLines } from "../streams.ts";
 import { ownSocketConnector } from "./own-socket.ts";
 import { newPool, type RequestPool } from "./undici.ts";
+import {
+  parseFault,
+  nobodyFault,
+  lostFault,
+  timeoutFault,
+  uncertainFault,
+  reasonOf,
+} from "./faults.ts";
 
 export interface ClientOptions {
   /**
@@ -371,109 +379,9 @@ export function pathOf(
   return `/v1/${collection}/${encodeURIComponent(name)}${rest}`;
 }
 
-const CODE_BY_STATUS: Readonly<Record<number, ErrorCode>> = {
-  401: "unauthorized",
-  403: "forbidden",
-  404: "not-found",
-  409: "conflict",
-  413: "too-large",
-  429: "overloaded",
-  503: "no-manager",
-  504: "unknown",
-};
-
-/**
- * Returns the fault in the body of an answer. If the body has none, the status decides the fault.
- */
-export function parseFault(status: number, body: string, endpoint: Pick<Endpoint, "host">): Fault {
-  try {
-    const value = parseAnswer<Partial<Fault>>(body);
-    if (typeof value.message === "string" && value.code !== undefined && value.code in ERRORS) {
-      return fault(value.code, value.message, value.hint ?? "", value.details ?? {});
-    }
-  } catch {
-    // The body is not JSON, so the answer may not come from an orch node.
-  }
-  return fault(
-    CODE_BY_STATUS[status] ?? "bug",
-    `${endpoint.host} answered with status ${status}, but without an error message`,
-    "Check that this is the address of an orch node, and read the log of that node.",
-    { status, body: body.slice(0, 1_000) },
-  );
-}
-
-function nobodyFault(failures: Readonly<Record<string, string>>): OrchError {
-  const tried = Object.entries(failures).map(([host, reason]) => `${host} (${reason})`);
-  const where = tried.join(", ") || "there is no node on this machine that you may use";
-  return new OrchError(
-    fault(
-      "unreachable",
-      `No node can be reached: ${where}`,
-      "Start this machine's node with `orch node start`. If it has none, run `orch node init`, or `orch dev` for a test. To use a node that runs elsewhere, name it with --host.",
-      { failures },
-    ),
-  );
-}
-
-function lostFault(endpoint: Endpoint | undefined, reason: string): OrchError {
-  return new OrchError(
-    fault(
-      "unreachable",
-      `The connection to ${endpoint?.host ?? "the node"} broke: ${reason}`,
-      "Try again.",
-    ),
-  );
-}
-
-function timeoutFault(timeoutMs: number, failures: Readonly<Record<string, string>>): OrchError {
-  return new OrchError(
-    fault(
-      "no-manager",
-      `No answer within ${secondsOf(timeoutMs)} s`,
-      "Try again, or wait longer with --timeout.",
-      { failures },
-    ),
-  );
-}
-
 /** Whether the node may have made the change that this attempt asked for. */
 function isUncertain(attempt: Attempt): boolean {
   return (
     attempt.kind === "lost" || (attempt.kind === "unavailable" && attempt.fault.code === "unknown")
   );
-}
-
-/**
- * The fault for a write that may have been done. A repeated command would have a new idempotency
- * key, so the change could be made twice.
- */
-function uncertainFault(timeoutMs: number, failures: Readonly<Record<string, string>>): OrchError {
-  return new OrchError(
-    fault(
-      "unknown",
-      `No node confirmed the change within ${secondsOf(timeoutMs)} s, so it may or may not have been made`,
-      "Before you repeat the command, check with `orch ps`, `orch job ls`, `orch config ls` or `orch node ls` whether the change was made.",
-      { failures },
-    ),
-  );
-}
-
-function secondsOf(durationMs: number): number {
-  return Math.round(durationMs / 100) / 10;
-}
-
-const REASONS: Readonly<Record<string, string>> = {
-  ECONNREFUSED: "connection refused",
-  ENOENT: "no such socket",
-  EACCES: "permission denied",
-  ECONNRESET: "connection reset",
-  UND_ERR_SOCKET: "connection closed",
-  UND_ERR_HEADERS_TIMEOUT: "no answer in time",
-  UND_ERR_CONNECT_TIMEOUT: "no connection in time",
-  ENOTFOUND: "unknown host name",
-};
-
-function reasonOf(error: unknown): string {
-  const code = codeOf(error);
-  return (code === null ? undefined : REASONS[code]) ?? messageOf(error);
 }

@@ -1,7 +1,8 @@
 import { lstatSync, readFileSync, statSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { codeOf, isRecord } from "../boundary.ts";
+import { isRecord } from "../boundary.ts";
+import { codeOf } from "../errors.ts";
 import type { DevPointer, EndpointSources } from "./endpoint.ts";
 
 /**

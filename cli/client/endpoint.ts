@@ -1,4 +1,5 @@
-import { fault, OrchError } from "../../lib/errors.ts";
+import { OrchError } from "../../lib/errors.ts";
+import { usageError } from "../errors.ts";
 
 /** An address of a node's API. */
 export interface Endpoint {
@@ -77,11 +78,8 @@ export function parseHost(text: string, token: string | null): Endpoint {
 }
 
 function badHost(text: string): OrchError {
-  return new OrchError(
-    fault(
-      "usage",
-      `Invalid address "${text}"`,
-      "Use an address such as unix:///var/lib/orch/orch.sock or http://127.0.0.1:7401.",
-    ),
+  return usageError(
+    `Invalid address "${text}"`,
+    "Use an address such as unix:///var/lib/orch/orch.sock or http://127.0.0.1:7401.",
   );
 }

@@ -1,4 +1,3 @@
-import { fault, OrchError } from "../../lib/errors.ts";
 import type { WriteView } from "../../contract/common.ts";
 import type { ConfigContentView, ConfigView } from "../../contract/configs.ts";
 import { pathOf } from "../client/client.ts";
@@ -7,6 +6,7 @@ import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output/output.ts";
 import { requireName } from "../target.ts";
 import { printConfigs } from "../output/views.ts";
+import { usageError } from "../errors.ts";
 
 export interface ConfigSetFlags {
   readonly ifVersion?: string;
@@ -56,11 +56,8 @@ export async function configRm(
 
 export function readVersion(text: string): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw new OrchError(
-    fault(
-      "usage",
-      `Invalid --if-version "${text}"`,
-      "Give the version that `ls` shows, or 0 if there must be none yet.",
-    ),
+  throw usageError(
+    `Invalid --if-version "${text}"`,
+    "Give the version that `ls` shows, or 0 if there must be none yet.",
   );
 }

@@ -6,8 +6,9 @@ import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { Channel } from "../client/channel.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { drained } from "../drained.ts";
+import { drained } from "../streams.ts";
 import { runningTask } from "../running-task.ts";
+import { usageError } from "../errors.ts";
 
 /** A path in a task, as in `hello.web.1:/etc/hosts`. */
 interface TaskPath {
@@ -25,7 +26,7 @@ export async function cp({ client }: CommandContext, from: string, to: string): 
   if (source === null && target !== null) return copyTo(client, from, target);
   const hint =
     "Write it as TASK:PATH, as in hello.web.1:/etc/hosts. A local path may begin with ./";
-  throw new OrchError(fault("usage", "Exactly one of the two paths must be in a task", hint));
+  throw usageError("Exactly one of the two paths must be in a task", hint);
 }
 
 function parsePath(text: string): TaskPath | null {

@@ -1,11 +1,11 @@
 import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
 import { request } from "undici";
-import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { messageOf } from "../../lib/errors.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { launcherFile } from "../../runtime/installation.ts";
-import { codeOf } from "../boundary.ts";
+import { codeOf, usageError } from "../errors.ts";
 import { Client } from "../client/client.ts";
 import type { GlobalFlags } from "../context.ts";
 import { startDevCluster } from "../dev/cluster.ts";
@@ -100,12 +100,9 @@ async function untilOver(over: AbortSignal): Promise<void> {
 function nodeCount(text: string): number {
   const count = Number(text);
   if (Number.isInteger(count) && count >= 1 && count <= MAX_NODES) return count;
-  throw new OrchError(
-    fault(
-      "usage",
-      `Invalid --nodes "${text}"`,
-      `Give a number from 1 to ${MAX_NODES}. A cluster of three survives the loss of one node.`,
-    ),
+  throw usageError(
+    `Invalid --nodes "${text}"`,
+    `Give a number from 1 to ${MAX_NODES}. A cluster of three survives the loss of one node.`,
   );
 }
 

@@ -1,4 +1,3 @@
-import { fault, OrchError } from "../../lib/errors.ts";
 import type { ClusterView, EventView } from "../../contract/cluster.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { Client } from "../client/client.ts";
@@ -8,6 +7,7 @@ import { parseEventStream } from "../client/event-stream.ts";
 import { eventOf, followEvents } from "../client/follow-events.ts";
 import { paint, print, printJsonLine } from "../output/output.ts";
 import type { Part } from "../output/output.ts";
+import { usageError } from "../errors.ts";
 
 export interface EventFlags {
   readonly follow?: boolean;
@@ -75,12 +75,9 @@ async function* pastEvents(
 function readSince(text: string): Since {
   const since = /^\d+$/.test(text) ? (): string => text : parseSince(text);
   if (since !== null) return since;
-  throw new OrchError(
-    fault(
-      "usage",
-      `Invalid --since "${text}"`,
-      "Give a log index (120), a duration (10m) or a time (2026-01-31T12:00:00Z).",
-    ),
+  throw usageError(
+    `Invalid --since "${text}"`,
+    "Give a log index (120), a duration (10m) or a time (2026-01-31T12:00:00Z).",
   );
 }
 

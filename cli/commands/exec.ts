@@ -1,12 +1,13 @@
 import { constants } from "node:os";
 import type { ChannelSignal } from "../../lib/channel.ts";
-import { fault, OrchError } from "../../lib/errors.ts";
 import { Channel } from "../client/channel.ts";
 import type { CommandContext } from "../context.ts";
-import { drained } from "../drained.ts";
+import { drained } from "../streams.ts";
 import { note } from "../output/output.ts";
 import { runningTask } from "../running-task.ts";
 import { isInteractive, passThrough, terminalSize } from "../terminal.ts";
+import { withValue } from "../boundary.ts";
+import { usageError } from "../errors.ts";
 
 export interface ExecFlags {
   /** True if the user asks for a terminal, and false for none. */
@@ -27,7 +28,7 @@ export async function exec(
 ): Promise<void> {
   if (command.length === 0) {
     const hint = `For a shell, run \`orch exec ${target} sh\`.`;
-    throw new OrchError(fault("usage", "There is no command to run", hint));
+    throw usageError("There is no command to run", hint);
   }
   const hasTerminal = flags.tty ?? isInteractive();
   const environment = (flags.env ?? []).map(withValue);
@@ -54,11 +55,6 @@ export async function attach({ client }: CommandContext, target: string): Promis
   if (channel.started.hasTerminal && process.stdin.isTTY)
     note(`Connected with ${slot}. To leave it running, press Ctrl-P and then Ctrl-Q.`);
   process.exitCode = await connectTerminal(channel);
-}
-
-/** `KEY=value`, or `KEY` for the value that this shell has. */
-function withValue(variable: string): string {
-  return variable.includes("=") ? variable : `${variable}=${process.env[variable] ?? ""}`;
 }
 
 /**

@@ -1,9 +1,9 @@
-import { fault, OrchError } from "../../lib/errors.ts";
 import type { JobDiffView, VersionView } from "../../contract/history.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
 import { note, paint, print, printJson, printTable } from "../output/output.ts";
+import { usageError } from "../errors.ts";
 
 /** `orch job history JOB` */
 export async function jobHistory(
@@ -50,7 +50,7 @@ export async function jobDiff(
 export function parseVersion(job: string, text: string): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);
   const hint = `Give a number. \`orch job history ${job}\` lists the versions.`;
-  throw new OrchError(fault("usage", `"${text}" is not a version`, hint));
+  throw usageError(`"${text}" is not a version`, hint);
 }
 
 const MARKS = {

@@ -1,4 +1,3 @@
-import { fault, OrchError } from "../../lib/errors.ts";
 import type { WriteView } from "../../contract/common.ts";
 import type { VersionView } from "../../contract/history.ts";
 import type { JobView } from "../../contract/jobs.ts";
@@ -11,6 +10,7 @@ import { note, paint, print, printJson } from "../output/output.ts";
 import { PortWatch } from "../wait/port-watch.ts";
 import { findTarget, parseTarget, preferService } from "../target.ts";
 import { readJob, waitForJob } from "../wait/job.ts";
+import { usageError } from "../errors.ts";
 import { parseVersion } from "./job-history.ts";
 import { taskVerb } from "./task.ts";
 
@@ -26,7 +26,7 @@ export async function scale(
   const wishes = await Promise.all(words.map((word) => parseScale(context.client, word)));
   const [job = "", other] = new Set(wishes.map((wish) => wish.job));
   if (other !== undefined)
-    throw usage(
+    throw usageError(
       "One command can scale the services of only one job",
       `Scale ${job} first, and then ${other}.`,
     );
@@ -43,7 +43,7 @@ async function parseScale(
   const [, name, digits] = /^(.+)=(\d{1,9})$/.exec(word) ?? [];
   const target = name === undefined ? null : await preferService(client, name);
   if (target === null || target.kind === "slot")
-    throw usage(
+    throw usageError(
       `"${word}" does not have the form JOB.SERVICE=N`,
       "Example: `orch scale shop.web=3`.",
     );
@@ -58,7 +58,7 @@ async function onlyService(client: Client, job: string): Promise<string> {
   const [only, other] = services;
   if (only !== undefined && other === undefined) return only.name;
   const names = services.map(({ name }) => `${job}.${name}`).join(", ");
-  throw usage(`Job ${job} has ${services.length} services`, `Name one of them: ${names}.`);
+  throw usageError(`Job ${job} has ${services.length} services`, `Name one of them: ${names}.`);
 }
 
 /** `orch restart JOB|JOB.SERVICE|SLOT` */
@@ -96,7 +96,7 @@ export async function rollback(
   const target = parseTarget(job);
   if (target.kind !== "job-or-task") {
     const hint = `Use \`orch rollback ${target.job}\`. It restarts only the services that differ.`;
-    throw usage("Only a whole job has versions", hint);
+    throw usageError("Only a whole job has versions", hint);
   }
   await change(
     context,
@@ -149,8 +149,4 @@ async function change(
     note("Job ", paint("green", name), ` is ${job.status} (${counts.join(", ")}).`);
     noteEnded(job);
   }
-}
-
-function usage(message: string, hint: string): OrchError {
-  return new OrchError(fault("usage", message, hint));
 }

@@ -1,10 +1,10 @@
-import type { JobSpecView, JobView } from "../../contract/jobs.ts";
+import type { JobSpecView, JobView, ServiceView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
+import { listInWords } from "../../lib/words.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
 import { printSchedules } from "../output/batch.ts";
-import { lossRuleLines } from "../output/loss-rules.ts";
 import { paint, print, printJson } from "../output/output.ts";
 import { bySlot, jobStyle, printJobs, printServices, printTasks } from "../output/views.ts";
 import { printRollouts } from "../output/rollout.ts";
@@ -52,4 +52,20 @@ export async function jobInspect({ client, quiet }: CommandContext, name: string
   const job = await client.get<JobSpecView>(pathOf("jobs", name, "/spec"));
   if (quiet) print(job.name);
   else printJson(job);
+}
+
+/** Says what happens to the job's tasks on a lost node, in one line for each rule. */
+function lossRuleLines({ services }: JobView): readonly string[] {
+  return [...Map.groupBy(services, ruleText)].map(
+    ([rule, group]) =>
+      `If a node is lost, its tasks of ${listInWords(group.map(({ name }) => name))} ${rule}.`,
+  );
+}
+
+function ruleText({ type, whenLost: { rule, afterMs } }: ServiceView): string {
+  if (rule === "waits-for-data") return "wait for it, because it has their data";
+  if (rule === "not-replaced" && type === "batch")
+    return "are not replaced, because they have no retries";
+  if (rule === "not-replaced") return "are not replaced, because each node has its own";
+  return afterMs === 0 ? "move at once" : `move after ${Math.ceil(afterMs / 1_000)} s`;
 }

@@ -18,6 +18,7 @@ import { note, paint } from "../output/output.ts";
 import { findTarget, looksLikeTaskId } from "../target.ts";
 import type { Target } from "../target.ts";
 import { bySlot } from "../output/views.ts";
+import { usageError } from "../errors.ts";
 
 export interface LogFlags {
   readonly follow?: boolean;
@@ -100,9 +101,7 @@ function noteMissing({ task, why }: Missing): void {
 
 function readFlags(flags: LogFlags): Selection {
   if (flags.tail !== undefined && !/^\d{1,6}$/.test(flags.tail)) {
-    throw new OrchError(
-      fault("usage", `Invalid --tail "${flags.tail}"`, "Give a number of lines, such as 100."),
-    );
+    throw usageError(`Invalid --tail "${flags.tail}"`, "Give a number of lines, such as 100.");
   }
   return { follow: flags.follow ?? false, tail: flags.tail ?? null, since: readSince(flags.since) };
 }
@@ -111,12 +110,9 @@ function readSince(text: string | undefined): Since | null {
   if (text === undefined) return null;
   const since = parseSince(text);
   if (since !== null) return since;
-  throw new OrchError(
-    fault(
-      "usage",
-      `Invalid --since "${text}"`,
-      "Give a duration (10m) or a time (2026-01-31T12:00:00Z).",
-    ),
+  throw usageError(
+    `Invalid --since "${text}"`,
+    "Give a duration (10m) or a time (2026-01-31T12:00:00Z).",
   );
 }
 
@@ -167,12 +163,9 @@ async function tasksOf(client: Client, target: Target): Promise<readonly TaskVie
   const usual = live.length > 0 ? [...live, ...last, ...finished] : newestOfSlots(all);
   const tasks = [...new Set([...tasksOfBatchRuns(view, all), ...usual])].toSorted(bySlot);
   if (tasks.length <= MAX_TASKS) return tasks;
-  throw new OrchError(
-    fault(
-      "usage",
-      `Job ${job} has ${tasks.length} tasks, but \`orch logs\` can merge at most ${MAX_TASKS}`,
-      "Name a service, a slot or a task.",
-    ),
+  throw usageError(
+    `Job ${job} has ${tasks.length} tasks, but \`orch logs\` can merge at most ${MAX_TASKS}`,
+    "Name a service, a slot or a task.",
   );
 }
 

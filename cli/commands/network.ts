@@ -1,10 +1,10 @@
-import { fault, OrchError } from "../../lib/errors.ts";
 import type { NetworkCheckView, NetworkView, ServiceAddressView } from "../../contract/overlay.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { runningText } from "../output/ended.ts";
 import { note, paint, print, printJson, printTable } from "../output/output.ts";
 import { portsText } from "../output/port-views.ts";
+import { usageError } from "../errors.ts";
 import { managerOrLocal } from "./no-manager.ts";
 
 const COLOURS = { ok: "green", failed: "red", skipped: "dim" } as const;
@@ -63,7 +63,7 @@ export async function networkCheck(
   const [, name, port] = /^(\w[^:/\s]*)(?::([1-9]\d*))?$/.exec(to) ?? [];
   if (name === undefined || Number(port) > 65_535) {
     const hint = "Give a name with or without a TCP port, such as db or db:5432.";
-    throw new OrchError(fault("usage", `Invalid destination "${to}"`, hint));
+    throw usageError(`Invalid destination "${to}"`, hint);
   }
   const rest = `/reach/${encodeURIComponent(name)}${port === undefined ? "" : `?port=${port}`}`;
   const check = await client.get<NetworkCheckView>(pathOf("tasks", from, rest));

@@ -1,4 +1,3 @@
-import { fault, OrchError } from "../../lib/errors.ts";
 import type { DrainView } from "../../contract/maintenance.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { LABEL_KEY } from "../../state/names.ts";
@@ -6,6 +5,7 @@ import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { noteLeftBehind } from "../output/left-behind.ts";
 import { note, print, printJson } from "../output/output.ts";
+import { usageError } from "../errors.ts";
 
 /** `orch node label NODE [KEY=VALUE|KEY-]…`. Prints the labels that the node has afterwards. */
 export async function nodeLabel(
@@ -35,5 +35,5 @@ function parseChange(word: string): readonly [string, string | null] {
   const [, key = "", value = null] = /^([^=]+)(?:=(.*)|-)$/.exec(word) ?? [];
   if (LABEL_KEY.test(key)) return [key, value];
   const hint = "Write KEY=VALUE to set a label, such as disk=ssd, or KEY- to remove it.";
-  throw new OrchError(fault("usage", `Invalid label "${word}"`, hint));
+  throw usageError(`Invalid label "${word}"`, hint);
 }

@@ -1,4 +1,3 @@
-import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import type { JobSpecView, JobView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
@@ -7,6 +6,7 @@ import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, paint, print, printJson } from "../output/output.ts";
+import { usageError } from "../errors.ts";
 
 /** `orch node rename NODE NAME` */
 export async function nodeRename(
@@ -16,7 +16,7 @@ export async function nodeRename(
 ): Promise<void> {
   if (!NODE_NAME.test(name)) {
     const hint = `The name of a node ${NODE_NAME_RULE}.`;
-    throw new OrchError(fault("usage", `Invalid name ${JSON.stringify(name)}`, hint));
+    throw usageError(`Invalid name ${JSON.stringify(name)}`, hint);
   }
   const { id, name: before } = await client.get<NodeView>(pathOf("nodes", wanted));
   const warnings = before === name ? [] : renameWarnings(await jobSpecs(client), before, name);

@@ -1,11 +1,11 @@
 import { once } from "node:events";
 import { createServer, type Socket } from "node:net";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
-import { codeOf } from "../boundary.ts";
+import { codeOf, usageError } from "../errors.ts";
 import { Channel } from "../client/channel.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { drained } from "../drained.ts";
+import { drained } from "../streams.ts";
 import { note, print } from "../output/output.ts";
 import { runningTasks } from "../running-task.ts";
 
@@ -50,7 +50,7 @@ function parseForward(word: string): Forward {
   const local = Number(match?.[1] ?? port);
   if (match !== null && port > 0 && port < 65_536 && local < 65_536) return { local, port };
   const hint = "Give the task's port, as in 80, or also the port on this machine, as in 8080:80.";
-  throw new OrchError(fault("usage", `Invalid port "${word}"`, hint));
+  throw usageError(`Invalid port "${word}"`, hint);
 }
 
 function cannotListen(port: number, error: unknown): OrchError {

@@ -1,15 +1,16 @@
-import { fault, OrchError } from "../../lib/errors.ts";
+import { OrchError } from "../../lib/errors.ts";
 import { formatAge } from "../duration.ts";
 import type { WriteView } from "../../contract/common.ts";
 import type { ConfigView } from "../../contract/configs.ts";
 import type { LoginPutView } from "../../contract/registries.ts";
-import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
+import { ask } from "../../runtime/local/prompt.ts";
 import { type Login, registryHost } from "../../state/services/image.ts";
 import { LOGIN_PREFIX, REGISTRY_HOST } from "../../state/names.ts";
 import { pathOf } from "../client/client.ts";
 import { readContent } from "../submit/content.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson, printTable } from "../output/output.ts";
+import { usageError } from "../errors.ts";
 
 export interface LoginFlags {
   readonly username?: string;
@@ -54,12 +55,6 @@ async function loginOf(host: string, flags: LoginFlags): Promise<Login> {
   return { kind: "password", username, password };
 }
 
-async function ask(question: string, echo: "shown" | "hidden"): Promise<string> {
-  const answer = await answerAt(process.stdin, process.stderr, question, echo);
-  if (answer === "interrupted") process.exit(INTERRUPTED);
-  return answer ?? "";
-}
-
 /** `orch registry logout HOST` */
 export async function registryLogout(
   { client, json, quiet }: CommandContext,
@@ -95,5 +90,5 @@ function hostOf(text: string): string {
 function usage(message: string): OrchError {
   const hint =
     "Examples: `orch registry login ghcr.io -u NAME < token.txt`, `orch registry login gcr.io --helper gcloud`.";
-  return new OrchError(fault("usage", message, hint));
+  return usageError(message, hint);
 }

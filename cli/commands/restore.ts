@@ -12,7 +12,7 @@ import type { JobContent, JobSpec } from "../../state/spec.ts";
 import { dataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
 import { type Backup, readBackup } from "../backup/file.ts";
 import { restorableData } from "../backup/data.ts";
-import { codeOf } from "../boundary.ts";
+import { codeOf, usageError } from "../errors.ts";
 import { pathOf } from "../client/client.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
@@ -279,6 +279,6 @@ async function* linesOf(file: string): AsyncGenerator<string> {
   } catch (error) {
     if (codeOf(error) === null) throw error;
     const reason = codeOf(error) === "ENOENT" ? "the file does not exist" : messageOf(error);
-    throw new OrchError(fault("usage", `Cannot read ${file}: ${reason}`, ""), error);
+    throw usageError(`Cannot read ${file}: ${reason}`, "", error);
   }
 }

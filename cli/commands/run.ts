@@ -1,4 +1,4 @@
-import { fault, OrchError } from "../../lib/errors.ts";
+import { OrchError } from "../../lib/errors.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
@@ -12,6 +12,7 @@ import type { ComposeSubmission } from "../submit/submission.ts";
 import { requireName } from "../target.ts";
 import { bySlot } from "../output/views.ts";
 import { waitForJob } from "../wait/job.ts";
+import { usageError } from "../errors.ts";
 
 export interface RunFlags {
   readonly name?: string;
@@ -131,11 +132,8 @@ function imageOnlyFlag(flags: RunFlags): string | null {
 }
 
 function usage(message: string): OrchError {
-  return new OrchError(
-    fault(
-      "usage",
-      message,
-      "Examples: `orch run compose.yaml`, `orch run -f compose.yaml -f more.yaml`, `orch run --image nginx -p 8080:80`.",
-    ),
+  return usageError(
+    message,
+    "Examples: `orch run compose.yaml`, `orch run -f compose.yaml -f more.yaml`, `orch run --image nginx -p 8080:80`.",
   );
 }

@@ -1,6 +1,6 @@
 import type { WriteView } from "../../contract/common.ts";
 import type { ConfigView } from "../../contract/configs.ts";
-import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
+import { ask } from "../../runtime/local/prompt.ts";
 import { pathOf } from "../client/client.ts";
 import { readContent } from "../submit/content.ts";
 import type { CommandContext } from "../context.ts";
@@ -22,18 +22,13 @@ export async function secretSet(
   requireName("secret", name);
   const ifVersion = flags.ifVersion === undefined ? null : readVersion(flags.ifVersion);
   const isTyped = file === "-" && process.stdin.isTTY;
-  const bytes = isTyped ? await ask(name) : await readContent("secret", name, file);
+  const bytes = isTyped
+    ? new TextEncoder().encode(await ask(`Content of secret ${name} (not shown): `, "hidden"))
+    : await readContent("secret", name, file);
   const written = await client.writeBytes<WriteView>(pathOf("secrets", name), bytes, ifVersion);
   if (json) return printJson(written);
   if (quiet) return print(name);
   note(`Secret ${name} was set to version ${written.version ?? "-"}.`);
-}
-
-async function ask(name: string): Promise<Uint8Array> {
-  const question = `Content of secret ${name} (not shown): `;
-  const answer = await answerAt(process.stdin, process.stderr, question, "hidden");
-  if (answer === "interrupted") process.exit(INTERRUPTED);
-  return new TextEncoder().encode(answer ?? "");
 }
 
 /** `orch secret ls` */

@@ -1,4 +1,3 @@
-import { fault, OrchError } from "../../lib/errors.ts";
 import type { WriteView } from "../../contract/common.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import { pathOf } from "../client/client.ts";
@@ -6,6 +5,7 @@ import type { CommandContext } from "../context.ts";
 import { noteEnded } from "../output/ended.ts";
 import { note, print, printJson } from "../output/output.ts";
 import { preferService } from "../target.ts";
+import { usageError } from "../errors.ts";
 
 /** `orch start JOB|JOB.SERVICE` */
 export async function start({ client, json, quiet }: CommandContext, text: string): Promise<void> {
@@ -13,7 +13,7 @@ export async function start({ client, json, quiet }: CommandContext, text: strin
   if (target.kind === "slot") {
     const message = `"${text}" is a slot, but only jobs and services can be started`;
     const service = `${target.job}.${target.service}`;
-    throw new OrchError(fault("usage", message, `Use \`orch start ${service}\`.`));
+    throw usageError(message, `Use \`orch start ${service}\`.`);
   }
   const isService = target.kind === "service";
   const name = isService ? target.job : target.name;

@@ -1,10 +1,10 @@
-import { fault, OrchError } from "../../lib/errors.ts";
 import type { WriteView } from "../../contract/common.ts";
 import type { VolumeView } from "../../contract/volumes.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output/output.ts";
 import { printVolumes } from "../output/views.ts";
+import { usageError } from "../errors.ts";
 
 export interface VolumeForgetFlags {
   readonly slot?: string;
@@ -43,5 +43,5 @@ export async function volumeForget(
 function readSlot(text: string): number {
   if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
   const hint = "Give the number of the replica, as `orch volume ls` shows it.";
-  throw new OrchError(fault("usage", `Invalid --slot "${text}"`, hint));
+  throw usageError(`Invalid --slot "${text}"`, hint);
 }

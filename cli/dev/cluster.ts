@@ -2,10 +2,11 @@ import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { present } from "../../lib/assert.ts";
-import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { messageOf } from "../../lib/errors.ts";
 import type { TokenView } from "../../contract/nodes.ts";
 import { Client } from "../client/client.ts";
 import { parseHost } from "../client/endpoint.ts";
+import { usageError } from "../errors.ts";
 import { DevNode } from "./node.ts";
 import { freePorts, publishPlans } from "./ports.ts";
 
@@ -94,12 +95,9 @@ async function planNodes(
   folder: string,
 ): Promise<DevNode[]> {
   if (folder.length > MAX_FOLDER_LENGTH) {
-    throw new OrchError(
-      fault(
-        "usage",
-        `The path ${folder} is too long for the sockets of the nodes`,
-        "Set TMPDIR to a folder with a shorter path.",
-      ),
+    throw usageError(
+      `The path ${folder} is too long for the sockets of the nodes`,
+      "Set TMPDIR to a folder with a shorter path.",
     );
   }
   const ports = await freePorts(count * 2);

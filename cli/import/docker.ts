@@ -2,6 +2,7 @@ import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { RunningContainer } from "../../compose/swarm/shape.ts";
 import { parseAnswer } from "../boundary.ts";
 import { newPool, type RequestPool } from "../client/undici.ts";
+import { usageError } from "../errors.ts";
 import type { Inventory, Network, Orch, OrchNode, Service, Spec, Swarm } from "./shapes.ts";
 
 /** The config that exists in Swarm while an import moves services. */
@@ -24,7 +25,7 @@ export class Docker {
     else {
       const hint =
         "Write unix:///path/to/docker.sock, or tcp://host:port for an engine without TLS.";
-      throw new OrchError(fault("usage", `Invalid address "${address}"`, hint));
+      throw usageError(`Invalid address "${address}"`, hint);
     }
   }
 

@@ -3,7 +3,8 @@ import { existsSync } from "node:fs";
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { exportJob } from "../../compose/export/job.ts";
-import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { messageOf } from "../../lib/errors.ts";
+import { usageError } from "../errors.ts";
 import type { Plan } from "./plan.ts";
 import type { Swarm } from "./shapes.ts";
 
@@ -58,12 +59,9 @@ export async function writeFiles(
       await rename(draft, path);
       written.push({ path, result: "written" });
     } catch (error) {
-      throw new OrchError(
-        fault(
-          "usage",
-          `Cannot write ${path}: ${messageOf(error)}`,
-          "Name another folder with --out.",
-        ),
+      throw usageError(
+        `Cannot write ${path}: ${messageOf(error)}`,
+        "Name another folder with --out.",
       );
     }
   }

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
-import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
+import { ask } from "../../runtime/local/prompt.ts";
 import { readContent } from "../submit/content.ts";
 
 /** Reads each secret from the file of its name in `folder`, or asks for it. Throws OrchError. */
@@ -27,12 +27,6 @@ async function askFor(name: string): Promise<Uint8Array> {
   const typed = await ask(`Content of the secret ${name} (or Enter, to name a file): `, "hidden");
   const file = typed === "" ? await ask("File: ", "shown") : "";
   return file === "" ? Buffer.from(typed) : readContent("secret", name, file);
-}
-
-async function ask(question: string, echo: "shown" | "hidden"): Promise<string> {
-  const answer = await answerAt(process.stdin, process.stderr, question, echo);
-  if (answer === "interrupted") process.exit(INTERRUPTED);
-  return answer ?? "";
 }
 
 function lacking(secrets: readonly string[]): OrchError {

@@ -6,6 +6,7 @@ import type { NodeView } from "../../contract/nodes.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output/output.ts";
+import { usageError } from "../errors.ts";
 import { Docker, readOrch, readSwarm, requireManager } from "./docker.ts";
 import { composeFiles, writeFiles } from "./files.ts";
 import { lockMachine, lockSwarm } from "./lock.ts";
@@ -98,7 +99,7 @@ function dockerOf({ endpoint: { socketPath, host } }: Client): Docker {
   if (socketPath !== null)
     return new Docker(`unix://${join(dirname(realpathSync(socketPath)), "docker.sock")}`);
   const message = `The import needs the Docker socket of a node, which ${host} does not offer`;
-  throw new OrchError(fault("usage", message, "Run it on the machine of a node, without --host."));
+  throw usageError(message, "Run it on the machine of a node, without --host.");
 }
 
 function requireNoObstacles({ chosen }: Plan): void {

@@ -1,6 +1,6 @@
 import { plain, plainJson } from "../../lib/plain.ts";
 import type { TaskView } from "../../contract/tasks.ts";
-import { drained } from "../drained.ts";
+import { drained } from "../streams.ts";
 import type { SourceLine } from "./log-merge.ts";
 import { paint, plainOutput, printable } from "./output.ts";
 

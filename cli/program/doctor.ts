@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { DoctorView } from "../../contract/doctor.ts";
 import { flagsOf, timeoutOf, withContext } from "../context.ts";
+import { usageError } from "../errors.ts";
 
 export function addDoctor(program: Command): void {
   program
@@ -26,7 +27,7 @@ export function addDoctor(program: Command): void {
 async function askCluster(command: Command): Promise<void> {
   if (command.args.length > 0) {
     const message = `"${command.args[0]}" cannot be combined with --host`;
-    throw new OrchError(fault("usage", message, "Leave out one of the two."));
+    throw usageError(message, "Leave out one of the two.");
   }
   const { printReport } = await import("../../runtime/local/doctor-report.ts");
   await withContext(flagsOf(command), async (context) => {

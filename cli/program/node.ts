@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import { fault, OrchError } from "../../lib/errors.ts";
 import { flagsOf, withContext } from "../context.ts";
+import { usageError } from "../errors.ts";
 import { addMaintenance } from "./maintenance.ts";
 
 const NODE_PROGRAMS = [
@@ -83,5 +83,5 @@ export function addNode(program: Command): void {
 function refuseHost(command: Command, name: "stop" | "uninstall"): void {
   if (flagsOf(command).host === undefined) return;
   const message = `Only this machine's node can be ${name === "stop" ? "stopped" : "uninstalled"}, so --host is not allowed`;
-  throw new OrchError(fault("usage", message, `Run \`orch node ${name}\` on the node's machine.`));
+  throw usageError(message, `Run \`orch node ${name}\` on the node's machine.`);
 }

@@ -1,5 +1,5 @@
 import { Argument, Command, CommanderError, Option } from "commander";
-import { ERRORS, fault, faultOf, OrchError } from "../../lib/errors.ts";
+import { ERRORS, faultOf } from "../../lib/errors.ts";
 import { refuseWrongWords } from "../../lib/strict-help.ts";
 import { exampleFile, releaseNumber } from "../../runtime/installation.ts";
 import type { Shell } from "../completion/scripts.ts";
@@ -7,6 +7,7 @@ import type { DevFlags } from "../commands/dev.ts";
 import type { EventFlags } from "../commands/events.ts";
 import type { LogFlags } from "../commands/logs.ts";
 import { flagsOf, withContext } from "../context.ts";
+import { usageError } from "../errors.ts";
 import { separateExec } from "./exec-words.ts";
 import { addJobHistory, addJobVerbs, addTask } from "./history.ts";
 import { helpStyle } from "./help.ts";
@@ -130,9 +131,7 @@ function refuseEmpty(command: Command): void {
     for (let named: Command | null = command; named !== null; named = named.parent)
       names.unshift(named.name());
     const title = `<${argument.name()}>`;
-    throw new OrchError(
-      fault("usage", `The argument ${title} of \`${names.join(" ")}\` is empty`, ""),
-    );
+    throw usageError(`The argument ${title} of \`${names.join(" ")}\` is empty`);
   }
 }
 

@@ -1,10 +1,6 @@
 import type { Command } from "commander";
 import type { RunFlags } from "../commands/run.ts";
-import { flagsOf, withContext } from "../context.ts";
-
-function collect(value: string, earlier: readonly string[] = []): readonly string[] {
-  return [...earlier, value];
-}
+import { collect, flagsOf, withContext } from "../context.ts";
 
 export function addRun(program: Command): void {
   withJobOptions(program.command("run"))

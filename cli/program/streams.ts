@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { ExecFlags } from "../commands/exec.ts";
 import type { StatsFlags } from "../commands/stats.ts";
-import { flagsOf, withContext } from "../context.ts";
+import { collect, flagsOf, withContext } from "../context.ts";
 
 /** The commands that connect with running tasks. */
 
@@ -80,8 +80,4 @@ function addExec(program: Command): void {
       const quiet = { ...flagsOf(command), quiet: true };
       await withContext(quiet, (context) => exec(context, target, words, flags));
     });
-}
-
-function collect(value: string, earlier: readonly string[] = []): readonly string[] {
-  return [...earlier, value];
 }

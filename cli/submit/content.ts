@@ -1,7 +1,7 @@
 import { createReadStream } from "node:fs";
-import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { messageOf, OrchError } from "../../lib/errors.ts";
 import { type ConfigKind, configTooLarge, maxBytesOf } from "../../state/services/config.ts";
-import { codeOf } from "../boundary.ts";
+import { codeOf, usageError } from "../errors.ts";
 
 /**
  * Reads the content of a config or secret from a file, or from stdin for `-`. Stops reading when it
@@ -36,5 +36,5 @@ const REASONS: Readonly<Record<string, string>> = {
 
 function unreadable(file: string, error: unknown): OrchError {
   const reason = REASONS[codeOf(error) ?? ""] ?? messageOf(error);
-  return new OrchError(fault("usage", `Cannot read ${file}: ${reason}`, ""), error);
+  return usageError(`Cannot read ${file}: ${reason}`, "", error);
 }

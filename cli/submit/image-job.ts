@@ -1,5 +1,6 @@
-import { fault, OrchError } from "../../lib/errors.ts";
 import { jobNameFrom } from "../../state/names.ts";
+import { withValue } from "../boundary.ts";
+import { usageError } from "../errors.ts";
 import type { ComposeSubmission } from "./submission.ts";
 
 /** The flags of `orch run --image`. The node checks most of their values. */
@@ -67,18 +68,10 @@ function serviceType(text: string): string {
   if (["service", "system", "batch", "system-batch"].includes(text)) return text;
   const hint =
     "Use service, system (in Swarm: global), batch (replicated-job) or system-batch (global-job). A schedule needs a file with `x-orch.schedule`.";
-  throw new OrchError(fault("usage", `Invalid --type "${text}"`, hint));
+  throw usageError(`Invalid --type "${text}"`, hint);
 }
 
 function replicaCount(text: string): number {
   if (/^\d{1,6}$/.test(text)) return Number(text);
-  throw new OrchError(
-    fault("usage", `Invalid --replicas "${text}"`, "Give a whole number, such as 3."),
-  );
-}
-
-/** A `KEY` without a value takes its value from this process's environment, as in `docker run`. */
-function withValue(variable: string): string {
-  if (variable.includes("=")) return variable;
-  return `${variable}=${process.env[variable] ?? ""}`;
+  throw usageError(`Invalid --replicas "${text}"`, "Give a whole number, such as 3.");
 }

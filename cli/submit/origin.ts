@@ -12,7 +12,7 @@ import {
 import { homedir, hostname } from "node:os";
 import { basename, dirname, isAbsolute, join, resolve } from "node:path";
 import type { Origin } from "../../state/jobs/job.ts";
-import { codeOf } from "../boundary.ts";
+import { codeOf } from "../errors.ts";
 
 /**
  * Files in these folders stand for an open pipe or for stdin, as in `orch run <(generate)`. The

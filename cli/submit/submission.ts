@@ -15,7 +15,7 @@ import { stayingFileWarnings } from "../../compose/document/staying-files.ts";
 import type { Tree } from "../../compose/document/tree.ts";
 import { withTravellingFiles } from "../../compose/document/travelling-files.ts";
 import { valueOf, type Variables } from "../../compose/document/variables.ts";
-import { fault, OrchError } from "../../lib/errors.ts";
+import { OrchError } from "../../lib/errors.ts";
 import { bootId } from "../../runtime/local/boot-id.ts";
 import type { PlanView } from "../../contract/history.ts";
 import type { JobPutView } from "../../contract/jobs.ts";
@@ -24,6 +24,7 @@ import { jobNameFrom } from "../../state/names.ts";
 import { problemText } from "../boundary.ts";
 import { pathOf } from "../client/client.ts";
 import type { Client } from "../client/client.ts";
+import { usageError } from "../errors.ts";
 import { findComposeFiles, MACHINE_FILES, nameOf } from "./compose-files.ts";
 import { fileOrigin } from "./origin.ts";
 import { lookAtPath } from "./travelling-paths.ts";
@@ -128,9 +129,7 @@ function chosenFiles(choice: ComposeChoice): readonly string[] {
   const found = findComposeFiles(process.cwd());
   if (found.length > 0) return found;
   const hint = "Name one: `orch run FILE`. To run an image without a file, use `--image IMAGE`.";
-  throw new OrchError(
-    fault("usage", "There is no compose.yaml in this folder or in one above it", hint),
-  );
+  throw usageError("There is no compose.yaml in this folder or in one above it", hint);
 }
 
 /**
@@ -146,7 +145,7 @@ function userVariables(envFiles: readonly string[], folder: string, reading: Rea
     // Like Docker Compose, ignore a folder with this name.
     const isFile = read.kind !== "missing" && MACHINE_FILES.read(path, 0).kind === "file";
     if (envFiles.length === 0 && !isFile) return [];
-    throw new OrchError(fault("usage", capitalized(read.message), read.hint));
+    throw usageError(capitalized(read.message), read.hint);
   });
   return withEnvFiles(texts, ownVariables(), reading);
 }
@@ -172,7 +171,7 @@ async function readMain(file: string, reading: Reading): Promise<MainFile> {
   const read = readText(MACHINE_FILES, path, MAX_FILE_BYTES);
   if (read.kind === "text") return { name: nameOf(path), path, text: read.text };
   const hint = "Name a Compose file. To run an image without a file, use `orch run --image IMAGE`.";
-  throw new OrchError(fault("usage", capitalized(read.message), read.hint || hint));
+  throw usageError(capitalized(read.message), read.hint || hint);
 }
 
 function capitalized(sentence: string): string {

@@ -8,7 +8,7 @@ import { settled } from "./merge.ts";
 import { PartReader, type Scope } from "./parts.ts";
 import type { Reading } from "./problem.ts";
 import { withProfiles } from "./profiles.ts";
-import { expandedSize } from "./size.ts";
+import { expandedSize } from "./tree.ts";
 import { textAt, withEntries, type Tree } from "./tree.ts";
 import { valueOf, type Variables } from "./variables.ts";
 import { parseTrees } from "./yaml-tree.ts";

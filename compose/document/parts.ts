@@ -8,7 +8,7 @@ import { ROOT } from "./merge-rules.ts";
 import { Merger } from "./merge.ts";
 import { absolutePath, withAbsolutePaths, type Base } from "./paths.ts";
 import type { Reading } from "./problem.ts";
-import { expandedSize } from "./size.ts";
+import { expandedSize } from "./tree.ts";
 import {
   describeTree,
   emptyTree,

@@ -12,7 +12,6 @@ import { MAX_NARROW_PORTS } from "../../state/schemas/service.ts";
 import { DEFAULTS, MODES } from "../document/limits.ts";
 import { OPTION_KEYS } from "../job/options.ts";
 import { fileEntry, mountEntry } from "./mounts.ts";
-import { batchEntries } from "./kind.ts";
 import { networkEntries } from "./networks.ts";
 import { durationText, type Section, section, sizeText, unless } from "./values.ts";
 import { withDockerApi } from "../../state/services/docker-socket.ts";
@@ -214,4 +213,12 @@ function optionEntries(options: Options): Section {
     ([name, [key]]) => [key, values[name] ?? null] as const,
   );
   return Object.fromEntries(entries.filter(([, value]) => value !== null));
+}
+
+/** Writes the keys under `x-orch` that only batch services have. */
+function batchEntries({ schedule, deadlineMs }: ServiceSpec): Section {
+  const deadline = durationText(deadlineMs ?? null);
+  if (schedule === undefined) return { deadline };
+  const { timeZone, ...others } = schedule;
+  return { deadline, schedule: { ...others, time_zone: timeZone } };
 }

@@ -18,6 +18,7 @@ import {
   ok,
   type Parsed,
   readChoice,
+  readerOf,
   readInteger,
   readParsed,
   readRecord,
@@ -56,10 +57,7 @@ export interface Deploy {
 export function readDeploy(reading: Reading, service: Fields): Deploy {
   const field = service.get("deploy");
   const fields: Fields = field === undefined ? new Map() : readSection(reading, field, DEPLOY);
-  const at = <T>(key: string, read: (reading: Reading, value: Field) => T): T | null => {
-    const value = fields.get(key);
-    return value === undefined || isNothing(value) ? null : read(reading, value);
-  };
+  const at = readerOf(reading, fields);
   const isDnsrr = at("endpoint_mode", readEndpointMode) === "dnsrr";
   const update = at("update_config", readRollout);
   const rollback = at("rollback_config", readRollout);

@@ -4,16 +4,16 @@ import type { Reading } from "../document/problem.ts";
 import { describeTree, quote } from "../document/tree.ts";
 import { parseComposeDurationMs } from "./quantities.ts";
 import {
-  isNothing,
+  type Field,
   listItems,
   readBoolean,
+  readerOf,
   readInteger,
   readParsed,
   readSection,
   readString,
   refuse,
   warn,
-  type Field,
 } from "./reading.ts";
 import { HEALTHCHECK } from "./sections.ts";
 
@@ -34,23 +34,21 @@ const TEST_HINT =
  */
 export function readHealth(reading: Reading, field: Field): HealthCheck | null {
   const fields = readSection(reading, field, HEALTHCHECK);
-  const at = <T>(key: string, read: (value: Field) => T | null): T | null => {
-    const value = fields.get(key);
-    return value === undefined || isNothing(value) ? null : read(value);
-  };
+  const at = readerOf(reading, fields);
   const duration = (key: string): number | null =>
-    at(key, (value) => readParsed(reading, value, parseComposeDurationMs)) || null;
-  const test = at("test", (value) => readTest(reading, value));
+    at(key, (_, value) => readParsed(reading, value, parseComposeDurationMs)) || null;
+  const test = at("test", readTest);
   const health = {
     test,
     intervalMs: duration("interval"),
     timeoutMs: duration("timeout"),
     retries:
-      at("retries", (value) => readInteger(reading, value, { min: 0, max: MAX_RESTARTS })) || null,
+      at("retries", (_, value) => readInteger(reading, value, { min: 0, max: MAX_RESTARTS })) ||
+      null,
     startPeriodMs: duration("start_period"),
     startIntervalMs: duration("start_interval"),
   };
-  const isOff = at("disable", (value) => readBoolean(reading, value)) === true;
+  const isOff = at("disable", readBoolean) === true;
   const ignored = fields.get("test");
   if (isOff && test !== null && test[0] !== "NONE" && ignored !== undefined) {
     warn(

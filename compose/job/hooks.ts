@@ -4,9 +4,9 @@ import { readCommand, readEnvironment, readWorkingDir } from "./program.ts";
 import {
   type Field,
   type Fields,
-  isNothing,
   listItems,
   readBoolean,
+  readerOf,
   readSection,
   readWord,
   refuse,
@@ -27,10 +27,7 @@ export function readHooks(reading: Reading, field: Field): readonly Hook[] {
 
 /** Reads the keys that all hooks have. The command is empty if there is none. */
 export function readHook(reading: Reading, fields: Fields): Hook {
-  const at = <T>(key: string, read: (reading: Reading, field: Field) => T): T | null => {
-    const field = fields.get(key);
-    return field === undefined || isNothing(field) ? null : read(reading, field);
-  };
+  const at = readerOf(reading, fields);
   const user = at("user", readWord);
   const privileged = at("privileged", readBoolean);
   const workingDir = at("working_dir", readWorkingDir);

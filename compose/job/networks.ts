@@ -10,11 +10,11 @@ import {
   asksForNothing,
   type Field,
   type Fields,
-  isNothing,
   listItems,
   mapEntries,
   MAX_ITEMS,
   readBoolean,
+  readerOf,
   readInteger,
   readRecord,
   readSection,
@@ -48,20 +48,6 @@ function put<T, Key extends keyof T>(draft: T, key: Key, value: T[Key] | null | 
   if (value === null || value === undefined) return;
   if (typeof value === "object" && Object.keys(value).length === 0) return;
   draft[key] = value;
-}
-
-/**
- * Returns a function that reads a key of a section. That function returns null if the key has no
- * value.
- */
-function readerOf(
-  reading: Reading,
-  fields: Fields,
-): <T>(key: string, read: (reading: Reading, field: Field) => T) => T | null {
-  return (key, read) => {
-    const field = fields.get(key);
-    return field === undefined || isNothing(field) ? null : read(reading, field);
-  };
 }
 
 /** Reads a boolean. Returns null for `false`, which is the same as not set. */

@@ -3,16 +3,17 @@ import type { PortSpec } from "../../state/spec.ts";
 import {
   asksForNothing,
   bad,
+  type Field,
   isNothing,
   ok,
+  type Parsed,
   parseWith,
   readChoice,
+  readerOf,
   readParsed,
   readSection,
   readWord,
   refuse,
-  type Field,
-  type Parsed,
 } from "./reading.ts";
 import type { Reading } from "../document/problem.ts";
 import { PORT } from "./sections.ts";
@@ -190,21 +191,18 @@ function parseRange(text: string): Range | null {
 
 function readLongPort(reading: Reading, item: Field): readonly PortSpec[] | null {
   const fields = readSection(reading, item, PORT);
-  const at = <T>(key: string, read: (value: Field) => T | null): T | null => {
-    const value = fields.get(key);
-    return value === undefined || isNothing(value) ? null : read(value);
-  };
-  const mode = at("mode", (value) => readChoice(reading, value, ["host", "ingress"] as const));
-  at("name", (value) => readWord(reading, value));
-  at("app_protocol", (value) => readWord(reading, value));
+  const at = readerOf(reading, fields);
+  const mode = at("mode", (_, value) => readChoice(reading, value, ["host", "ingress"] as const));
+  at("name", readWord);
+  at("app_protocol", readWord);
   const protocol = fields.has("protocol")
-    ? at("protocol", (value) => readChoice(reading, inLowerCase(value), PROTOCOLS))
+    ? at("protocol", (_, value) => readChoice(reading, inLowerCase(value), PROTOCOLS))
     : "tcp";
   const target = fields.get("target");
   if (target === undefined)
     return refuse(reading, item, "a port needs a target", "Write `target: 80`.");
   const container = readParsed(reading, target, parseSinglePort);
-  const address = at("host_ip", (value) => readParsed(reading, value, parseAddress));
+  const address = at("host_ip", (_, value) => readParsed(reading, value, parseAddress));
   const published = fields.get("published");
   const isFree =
     published === undefined ||

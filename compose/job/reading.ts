@@ -318,3 +318,17 @@ export function readChoice<T extends string>(
   const reason = others(text) ?? { message: `must not be ${quote(text)}`, hint: known };
   return refuse(reading, field, reason.message, reason.hint);
 }
+
+/**
+ * Returns a function that reads a key of a section. That function returns null if the key has no
+ * value.
+ */
+export function readerOf(
+  reading: Reading,
+  fields: Fields,
+): <T>(key: string, read: (reading: Reading, field: Field) => T) => T | null {
+  return (key, read) => {
+    const field = fields.get(key);
+    return field === undefined || isNothing(field) ? null : read(reading, field);
+  };
+}

@@ -33,11 +33,15 @@ export async function answerAt(
 }
 
 /**
- * Asks for a token at this process's terminal, and does not show it. Returns an empty text if there
- * is no answer. Ctrl-C ends the process.
+ * Asks at this process's terminal. Returns an empty text if there is no answer. Ctrl-C ends the
+ * process.
  */
-export async function askToken(question: string): Promise<string> {
-  const answer = await answerAt(process.stdin, process.stderr, question, "hidden");
+export async function ask(question: string, echo: "shown" | "hidden"): Promise<string> {
+  const answer = await answerAt(process.stdin, process.stderr, question, echo);
   if (answer === "interrupted") process.exit(INTERRUPTED);
-  return answer?.trim() ?? "";
+  return answer ?? "";
+}
+
+export async function askToken(question: string): Promise<string> {
+  return (await ask(question, "hidden")).trim();
 }
