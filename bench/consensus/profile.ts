@@ -41,7 +41,7 @@ const LAYERS: readonly (readonly [RegExp, string])[] = [
   [/ node\/machine\/usage/, "usage"],
   [/ consensus\//, "raft"],
   [/rolling-hash|digestOf/, "hash"],
-  [/(en|de)codeEnvelope|envelope-outline/, "envelope"],
+  [/(encode|decode|assert)Envelope/, "envelope"],
   [/ state\//, "apply"],
   [/ scheduler\//, "scheduler"],
   [/core\/replica/, "replica"],

@@ -13,7 +13,7 @@ import { isTerminal } from "../tasks/task.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
 import { serviceAddresses } from "./addresses.ts";
 import { withCreatedNetworks } from "./networks.ts";
-import { checkServiceSizes } from "./sizes.ts";
+import { checkServiceSizes } from "./job-checks.ts";
 
 /** Where a port without a number is published. Docker Swarm uses the same range. */
 const INGRESS_RANGE = { first: 30_000, last: 32_767 };

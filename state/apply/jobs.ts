@@ -22,7 +22,7 @@ import { checkImages, hasGotImage, pinImages } from "./images.ts";
 import { hasSameTasks } from "../services/service-change.ts";
 import { isBatch } from "../services/slots.ts";
 import { startRollouts } from "./rollout-start.ts";
-import { checkServiceSizes } from "./sizes.ts";
+import { checkServiceSizes } from "./job-checks.ts";
 import { checkStandalone, checkSwarmNames, withSwarmFields } from "./swarm-names.ts";
 
 /**

@@ -24,7 +24,7 @@ import { checkExternal, missingNetwork } from "./networks.ts";
 import { withoutSecondStarts } from "./one-start.ts";
 import { pinFiles } from "./pins.ts";
 import { startRollouts } from "./rollout-start.ts";
-import { checkGrowth } from "./sizes.ts";
+import { checkGrowth } from "./job-checks.ts";
 import { checkNewName, checkSwarmNames } from "./swarm-names.ts";
 
 /* Commands for one service. They leave the other services of its job alone. See decision 0056. */
