@@ -1,12 +1,12 @@
 import type { ClusterState } from "../state/cluster.ts";
-import { type Job, retryVersion } from "../state/jobs/job.ts";
+import { type Job, retryVersion, serviceVersion } from "../state/jobs/job.ts";
 import { hasLostOutcome, hasUnknownOutcome, startsOnce } from "../state/tasks/one-start.ts";
 import { isTerminal, type Task } from "../state/tasks/task.ts";
 import type { Run } from "../state/services/timetable.ts";
 
 /** Whether the task does the work that its slot has now. Without a schedule there is no `run`. */
 export function isAtWork(job: Job, task: Task, run: Run | undefined): boolean {
-  if (run === undefined) return task.version >= (job.serviceVersions[task.service] ?? job.version);
+  if (run === undefined) return task.version >= serviceVersion(job, task.service);
   // Runs count from 1 again if the service has had no schedule in between.
   return task.run === run.number && task.createdAtMs >= run.startedAtMs;
 }

@@ -1,7 +1,6 @@
 import type { Millis } from "../lib/millis.ts";
 import type { NodeId } from "../state/ids.ts";
-import type { Task } from "../state/tasks/task.ts";
-import { isTerminal } from "../state/tasks/task.ts";
+import { isTerminal, type Task } from "../state/tasks/task.ts";
 
 /**
  * How long a service avoids a node on which one of its tasks could not run. The time is long, so

@@ -16,8 +16,6 @@ const STEP = 15 * SECOND;
 const WEEK = 7 * 24 * 60 * MINUTE;
 const START = 1_000_000_000;
 
-type Step = readonly [at: number, what: "down" | "ready" | "leave" | "remove", nodes: string];
-
 /** Creates a cluster. Each letter of `nodes` is the name of one node. */
 function clusterOf(nodes: string): TestCluster {
   const cluster = new TestCluster();
@@ -26,10 +24,12 @@ function clusterOf(nodes: string): TestCluster {
   return cluster;
 }
 
-/** Carries out the steps. Their times are relative to START. */
-function play(cluster: TestCluster, steps: readonly (Step | readonly [number, "release"])[]): void {
-  for (const [at, what, nodes = ""] of steps) {
-    cluster.now = START + at;
+/** Carries out steps such as `0 down ab, 5 release`. Their times are relative to START. */
+function play(cluster: TestCluster, steps: string): void {
+  for (const step of steps.split(", ")) {
+    const [at, what, nodes = ""] = step.split(" ");
+    expect(step).toMatch(/^\d+ (release|(down|ready|leave|remove) [a-z]+)$/);
+    cluster.now = START + Number(at);
     if (what === "release") cluster.apply({ kind: "hold-release" });
     for (const name of nodes) {
       const node = idOf(name);
@@ -50,180 +50,85 @@ function seen(cluster: TestCluster, sharePercent: number, at: number): string {
 }
 
 describe("the mass-failure hold", () => {
-  it.each<[why: string, nodes: string, steps: Step[], at: number, wanted: string]>([
-    ["one lost node is not a mass failure", "abc", [[0, "down", "a"]], 0, "off"],
-    ["two lost nodes of three are not a mass failure", "abc", [[0, "down", "ab"]], 0, "off"],
-    ["three lost nodes of four are a mass failure", "abcd", [[0, "down", "abc"]], 0, "3 of 4"],
-    [
-      "losing exactly the given share is not a mass failure",
-      "abcdef",
-      [[0, "down", "abc"]],
-      0,
-      "off",
-    ],
-    [
-      "losing more than the given share is a mass failure",
-      "abcdef",
-      [[0, "down", "abcd"]],
-      0,
-      "4 of 6",
-    ],
-    ["losing all nodes is a mass failure", "abcd", [[0, "down", "abcd"]], 0, "4 of 4"],
+  it.each<[why: string, nodes: string, steps: string, at: number, wanted: string]>([
+    ["one lost node is not a mass failure", "abc", "0 down a", 0, "off"],
+    ["two lost nodes of three are not a mass failure", "abc", "0 down ab", 0, "off"],
+    ["three lost nodes of four are a mass failure", "abcd", "0 down abc", 0, "3 of 4"],
+    ["losing exactly the given share is not a mass failure", "abcdef", "0 down abc", 0, "off"],
+    ["losing more than the given share is a mass failure", "abcdef", "0 down abcd", 0, "4 of 6"],
+    ["losing all nodes is a mass failure", "abcd", "0 down abcd", 0, "4 of 4"],
     [
       "nodes may go down one after the other within the window",
       "abcd",
-      [
-        [0, "down", "a"],
-        [30_000, "down", "b"],
-        [60_000, "down", "c"],
-      ],
+      "0 down a, 30000 down b, 60000 down c",
       60_000,
       "3 of 4",
     ],
     [
       "a node that goes down a millisecond after the window does not count",
       "abcd",
-      [
-        [0, "down", "a"],
-        [30_000, "down", "b"],
-        [60_001, "down", "c"],
-      ],
+      "0 down a, 30000 down b, 60001 down c",
       60_001,
       "off",
     ],
     [
       "the window may begin with any of the lost nodes",
       "abcdefg",
-      [
-        [0, "down", "a"],
-        [50_000, "down", "bc"],
-        [70_000, "down", "de"],
-      ],
+      "0 down a, 50000 down bc, 70000 down de",
       70_000,
       "4 of 6",
     ],
     [
       "overlapping mass failures count as one",
       "abcdefg",
-      [
-        [0, "down", "ab"],
-        [50_000, "down", "cd"],
-        [100_000, "down", "e"],
-      ],
+      "0 down ab, 50000 down cd, 100000 down e",
       100_000,
       "5 of 7",
     ],
-    [
-      "a node that is back no longer counts",
-      "abcdef",
-      [
-        [0, "down", "abcde"],
-        [5, "ready", "a"],
-      ],
-      5,
-      "4 of 6",
-    ],
-    [
-      "the hold ends when enough nodes are back",
-      "abcdef",
-      [
-        [0, "down", "abcd"],
-        [5, "ready", "a"],
-      ],
-      5,
-      "off",
-    ],
+    ["a node that is back no longer counts", "abcdef", "0 down abcde, 5 ready a", 5, "4 of 6"],
+    ["the hold ends when enough nodes are back", "abcdef", "0 down abcd, 5 ready a", 5, "off"],
     [
       "the hold ends when fewer than three are still down",
       "abcd",
-      [
-        [0, "down", "abcd"],
-        [5, "ready", "ab"],
-      ],
+      "0 down abcd, 5 ready ab",
       5,
       "off",
     ],
     [
       "a node that goes down again later no longer counts with the others",
       "abcd",
-      [
-        [0, "down", "abc"],
-        [100_000, "ready", "a"],
-        [100_000, "down", "a"],
-      ],
+      "0 down abc, 100000 ready a, 100000 down a",
       100_000,
       "off",
     ],
     [
       "a node that goes down again within the window still counts",
       "abcd",
-      [
-        [0, "down", "abc"],
-        [10_000, "ready", "a"],
-        [20_000, "down", "a"],
-      ],
+      "0 down abc, 10000 ready a, 20000 down a",
       20_000,
       "3 of 4",
     ],
-    [
-      "a node that leaves does not count",
-      "abcdef",
-      [
-        [0, "down", "abcd"],
-        [5, "leave", "a"],
-      ],
-      5,
-      "3 of 5",
-    ],
-    [
-      "a removed node does not count",
-      "abcdef",
-      [
-        [0, "down", "abcd"],
-        [5, "remove", "ab"],
-      ],
-      5,
-      "off",
-    ],
-    [
-      "a node that was already leaving does not count",
-      "abcdef",
-      [
-        [0, "leave", "a"],
-        [5, "down", "abc"],
-      ],
-      5,
-      "off",
-    ],
+    ["a node that leaves does not count", "abcdef", "0 down abcd, 5 leave a", 5, "3 of 5"],
+    ["a removed node does not count", "abcdef", "0 down abcd, 5 remove ab", 5, "off"],
+    ["a node that was already leaving does not count", "abcdef", "0 leave a, 5 down abc", 5, "off"],
     [
       "nodes that have been down for weeks do not count as lost with a later node",
       "abcdefg",
-      [
-        [0, "down", "abcd"],
-        [WEEK, "down", "e"],
-      ],
+      `0 down abcd, ${WEEK} down e`,
       WEEK,
       "off",
     ],
     [
       "nodes that have been down for weeks do not count as present in a mass failure",
       "abcdefghi",
-      [
-        [0, "down", "abcd"],
-        [WEEK, "down", "efg"],
-      ],
+      `0 down abcd, ${WEEK} down efg`,
       WEEK,
       "3 of 5",
     ],
     [
       "later failures of single nodes do not add up to a mass failure",
       "abcdefgh",
-      [
-        [0, "down", "abc"],
-        [100_000, "down", "d"],
-        [200_000, "down", "e"],
-        [250_000, "down", "f"],
-      ],
+      "0 down abc, 100000 down d, 200000 down e, 250000 down f",
       250_000,
       "off",
     ],
@@ -236,28 +141,25 @@ describe("the mass-failure hold", () => {
   it("counts only nodes that may run tasks", () => {
     const cluster = clusterOf("abc");
     for (const name of "xyz") cluster.admitWith(name, { mayWork: false });
-    play(cluster, [[0, "down", "xyza"]]);
+    play(cluster, "0 down xyza");
     expect(seen(cluster, 50, 0)).toBe("off");
-    play(cluster, [[1, "down", "bc"]]);
+    play(cluster, "1 down bc");
     expect(seen(cluster, 50, 1)).toBe("3 of 3");
   });
 
   it("never begins at 100 percent, and otherwise compares the share of lost nodes", () => {
     const cluster = clusterOf("abcd");
-    play(cluster, [[0, "down", "abcd"]]);
+    play(cluster, "0 down abcd");
     expect(seen(cluster, 100, 0)).toBe("off");
     expect(seen(cluster, 99, 0)).toBe("4 of 4");
-    play(cluster, [[1, "ready", "a"]]);
+    play(cluster, "1 ready a");
     expect(seen(cluster, 75, 1)).toBe("off");
     expect(seen(cluster, 74, 1)).toBe("3 of 4");
   });
 
   it("lasts for a fixed time after the last node went down, rounded up to a full step", () => {
     const cluster = clusterOf("abcd");
-    play(cluster, [
-      [0, "down", "ab"],
-      [20_001, "down", "c"],
-    ]);
+    play(cluster, "0 down ab, 20001 down c");
     const { sinceMs, untilMs } = massFailureHold(cluster.state, 50, cluster.now) ?? {
       sinceMs: 0,
       untilMs: 0,
@@ -272,17 +174,11 @@ describe("the mass-failure hold", () => {
 
   it("a release covers the nodes that went down before it in the log, even in the same millisecond", () => {
     const cluster = clusterOf("abcdefgh");
-    play(cluster, [
-      [0, "down", "abcde"],
-      [0, "release"],
-    ]);
+    play(cluster, "0 down abcde, 0 release");
     expect(seen(cluster, 50, 0)).toBe("off");
-    play(cluster, [[0, "down", "fgh"]]);
+    play(cluster, "0 down fgh");
     expect(seen(cluster, 50, 0)).toBe("3 of 3");
-    play(cluster, [
-      [1, "ready", "a"],
-      [2, "down", "a"],
-    ]);
+    play(cluster, "1 ready a, 2 down a");
     expect(seen(cluster, 50, 2)).toBe("4 of 4");
   });
 });
@@ -290,7 +186,7 @@ describe("the mass-failure hold", () => {
 describe("releasing the hold", () => {
   it("adds one event, and a second release changes nothing", () => {
     const cluster = clusterOf("abcd");
-    play(cluster, [[0, "down", "abc"]]);
+    play(cluster, "0 down abc");
     const { length } = cluster.events;
     expect(cluster.apply({ kind: "hold-release" })).toMatchObject({ kind: "done", changed: true });
     const index = cluster.log.length;
@@ -310,7 +206,7 @@ describe("releasing the hold", () => {
   it("changes nothing if no node that counts is down", () => {
     const cluster = clusterOf("ab");
     cluster.admitWith("x", { mayWork: false });
-    play(cluster, [[0, "down", "x"]]);
+    play(cluster, "0 down x");
     expect(cluster.apply({ kind: "hold-release" })).toMatchObject({ changed: false });
   });
 });
@@ -323,9 +219,9 @@ describe("a node's record", () => {
       return [livenessAtMs, livenessIndex];
     };
     expect(of()).toEqual([START, 1]);
-    play(cluster, [[5, "ready", "a"]]);
+    play(cluster, "5 ready a");
     expect(of(), "the node was already ready").toEqual([START, 1]);
-    play(cluster, [[10, "down", "a"]]);
+    play(cluster, "10 down a");
     expect(of()).toEqual([START + 10, 3]);
     cluster.apply({ kind: "node-leave", node: idOf("a"), force: false });
     const facts = nodeFacts("a", { datacenter: "elsewhere" });
@@ -428,7 +324,7 @@ describe("the number of held tasks", () => {
     const cluster = clusterOf("abcd");
     cluster.put("j", serviceSpec("s", { replicas: 8 }), serviceSpec("t", { replicas: 4 }));
     cluster.settle();
-    play(cluster, [[0, "down", "abc"]]);
+    play(cluster, "0 down abc");
     const held = (): number => {
       const hold = massFailureHold(cluster.state, 50, cluster.now);
       return hold === null ? -1 : countHeld(cluster.state, hold);

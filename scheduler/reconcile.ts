@@ -1,7 +1,7 @@
 import { unreachable } from "../lib/assert.ts";
 import type { Millis } from "../lib/millis.ts";
 import { isPassedCheck } from "../state/tasks/check-task.ts";
-import { type Job, retryVersion } from "../state/jobs/job.ts";
+import { type Job, retryVersion, serviceVersion } from "../state/jobs/job.ts";
 import { homeOf, isAway as hasLeft, outlivesNode } from "../state/tasks/maintenance.ts";
 import type { Reason } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
@@ -92,7 +92,7 @@ export function reconcile(
   now: Millis,
   { mayUpdate, wanted }: { readonly mayUpdate: boolean; readonly wanted: SlotSet },
 ): ServiceDiff {
-  const version = job.serviceVersions[service.name] ?? job.version;
+  const version = serviceVersion(job, service.name);
   const diff = newDiff(failedNodes(slots.values(), version, now));
   const fresh: PlacementRequest[] = [];
   const rollout = openRollout(job, service.name);

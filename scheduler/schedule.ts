@@ -3,7 +3,7 @@ import type { ClusterState } from "../state/cluster.ts";
 import type { PlanAction } from "../state/command.ts";
 import { isUnknown } from "../state/tasks/engine.ts";
 import { taskId } from "../state/ids.ts";
-import type { Job } from "../state/jobs/job.ts";
+import { type Job, serviceVersion } from "../state/jobs/job.ts";
 import { mayHaveBegun } from "../state/tasks/one-start.ts";
 import type { Exclusion, Reason, TaskMessage } from "../state/tasks/reason.ts";
 import type { ServiceSpec } from "../state/spec.ts";
@@ -229,7 +229,7 @@ class Pass {
     const lose: PlanAction = { kind: "lose", task: task.id, reason };
     if (task.desired === "stopped" || service === undefined) return this.#add(lose);
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
-    const version = job.serviceVersions[service.name] ?? job.version;
+    const version = serviceVersion(job, service.name);
     const failed = failedNodes(slots.values(), version, this.#now);
     const { spec } = versionAfter(job, service, task);
     const place = this.#usePlacer()
@@ -253,7 +253,7 @@ class Pass {
     if (service.dependsOn.length === 0 || job.stopped.includes(service.name)) return;
     const slots = this.#state.slotsOfJob(job.name).get(service.name) ?? NO_SLOTS;
     const tasks = [...slots.values()].flat();
-    const version = job.serviceVersions[service.name] ?? job.version;
+    const version = serviceVersion(job, service.name);
     const waiting = tasks.filter(
       (task) => isWaiting(task) && (task.released !== null || task.version >= version),
     );
@@ -411,7 +411,7 @@ class Pass {
     const hold = this.#hold;
     if (hold === null) return null;
     const before = pending === null ? previous : this.#state.tasks.get(pending.previous ?? NO_TASK);
-    const version = job.serviceVersions[service.name] ?? job.version;
+    const version = serviceVersion(job, service.name);
     if (!holdsReplacement(hold, before ?? undefined, version)) return null;
     const { untilMs, down, nodes } = hold;
     this.#wakeAt(untilMs);

@@ -1,14 +1,13 @@
 import type { Millis } from "../lib/millis.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import { isUnknown } from "../state/tasks/engine.ts";
-import { type Job, retryVersion } from "../state/jobs/job.ts";
+import { type Job, retryVersion, serviceVersion } from "../state/jobs/job.ts";
 import type { Reason } from "../state/tasks/reason.ts";
 import { startsOnce } from "../state/tasks/one-start.ts";
 import { resultOf } from "./batch-result.ts";
 import { wantedSlots } from "./slots.ts";
 import type { Dependency, ServiceSpec } from "../state/spec.ts";
-import type { Task } from "../state/tasks/task.ts";
-import { isTerminal } from "../state/tasks/task.ts";
+import { isTerminal, type Task } from "../state/tasks/task.ts";
 import { openRollout } from "../state/jobs/rollout.ts";
 
 /*
@@ -75,7 +74,7 @@ function waitFor(
   const wait = { service: name, condition, trouble: "", isPending: false };
   const service = job.spec.services.find((candidate) => candidate.name === name);
   if (service === undefined) return { ...wait, trouble: "the job does not have it" };
-  const version = job.serviceVersions[name] ?? job.version;
+  const version = serviceVersion(job, name);
   const slots = state.slotsOfJob(job.name).get(name);
   let ready = 0;
   let pending = 0;
@@ -160,7 +159,7 @@ export function releasedAt(
   if (!hasRun) return null;
   // An update has waited already, while the earlier task still ran.
   const previous = tasks.find(({ id }) => id === task.previous);
-  const version = job.serviceVersions[task.service] ?? job.version;
+  const version = serviceVersion(job, task.service);
   const isUpdate = previous !== undefined && previous.version < version;
   return Math.min(task.createdAtMs, isUpdate ? job.updatedAtMs : Infinity) + LATE_MS;
 }

@@ -13,7 +13,6 @@ import { type Index, type NodeId, nodeId, type TaskId } from "./ids.ts";
 import type { Rows } from "./collections/indexed-map.ts";
 import type { Job } from "./jobs/job.ts";
 import type { JobVersion } from "./jobs/job-history.ts";
-import type { NetworkRecord } from "./services/network-record.ts";
 import type { ServiceRecord } from "./jobs/service-record.ts";
 import type { NodeRecord } from "./nodes/node-record.ts";
 import { CHANGED, type Outcome, type StateEvent } from "./outcome.ts";
@@ -28,6 +27,7 @@ import { commandOutlines, envelopeOutline } from "./schemas/command.ts";
 import { isObject } from "./schemas/outline.ts";
 import { allocateForLog } from "../lib/byte-pool.ts";
 import { utf8Bytes, utf8Text } from "../lib/utf8.ts";
+import type { NetworkRecord } from "./overlay/networks.ts";
 
 /**
  * How many outcomes are remembered by their idempotency keys. This is enough for a few seconds of
@@ -388,9 +388,9 @@ function assertEnvelope(value: unknown): asserts value is Envelope {
   assert(isObject(value), "a log entry is not an object");
   const wrongPart = envelopeOutline(value);
   if (wrongPart !== null) wrongOutline("a log entry", wrongPart);
-  const command: unknown = Reflect.get(value, "command");
+  const { command, dateOffsetMs: offset } = value;
   assert(isObject(command), "a log entry has no command");
-  const kind: unknown = Reflect.get(command, "kind");
+  const { kind } = command;
   const outline = commandOutlines.get(kind);
   // The messages are built only on failure, because this runs for every entry.
   if (outline === undefined) {
@@ -399,12 +399,11 @@ function assertEnvelope(value: unknown): asserts value is Envelope {
   }
   const wrongField = outline(command);
   if (wrongField !== null) wrongOutline(`the command ${String(kind)}`, wrongField);
-  const offset: unknown = Reflect.get(value, "dateOffsetMs");
   assert(
     offset === undefined || Number.isSafeInteger(offset),
     "the date offset of a log entry is not a whole number",
   );
-  const hasSecret = typeof Reflect.get(value, "joinSecret") === "string";
+  const hasSecret = typeof value["joinSecret"] === "string";
   assert(
     hasSecret === (kind === "node-remove"),
     "a log entry has a join secret if it removes a node, and only then",

@@ -5,9 +5,8 @@ import type { IndexOf, Rows } from "../../state/collections/indexed-map.ts";
 import { networksOfJob } from "../../state/tables/indexes.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { isLoginName } from "../../state/names.ts";
-import type { NetworkRecord } from "../../state/services/network-record.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
-import { networkKey } from "../../state/overlay/networks.ts";
+import { networkKey, type NetworkRecord } from "../../state/overlay/networks.ts";
 import type { ServiceRecord } from "../../state/jobs/service-record.ts";
 import type { NetworkSpec, ServiceSpec } from "../../state/spec.ts";
 import {

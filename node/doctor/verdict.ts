@@ -1,11 +1,11 @@
 import { someInWords } from "../../lib/words.ts";
-import { describePressure } from "../../state/nodes/disk-pressure.ts";
 import type { Finding, FindingView } from "../../contract/doctor.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { hostOf } from "../overlay/tunnel/paths.ts";
 import type { Checkup, Path } from "./checkup.ts";
 import { note, problem, shellWord } from "./finding.ts";
 import type { Visit } from "./visits.ts";
+import { describePressure } from "../../state/nodes/node-record.ts";
 
 /* Compares what the nodes have found, and decides which machine must be mended. No I/O. */
 

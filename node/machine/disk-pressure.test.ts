@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import type { DiskPressure } from "../../state/nodes/disk-pressure.ts";
 import { type DiskFigures, diskPressure } from "./disk-pressure.ts";
+import type { DiskPressure } from "../../state/nodes/node-record.ts";
 
 /** A disk of 4 TB with blocks of one MiB, of which a hundredth is free. */
 function disk(changes: Partial<DiskFigures>): DiskFigures {

@@ -1,4 +1,4 @@
-import type { DiskPressure } from "../../state/nodes/disk-pressure.ts";
+import type { DiskPressure } from "../../state/nodes/node-record.ts";
 
 /** What `statfs` says about one of the node's disks. */
 export interface DiskFigures {

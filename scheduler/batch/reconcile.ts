@@ -1,6 +1,6 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import type { Job } from "../../state/jobs/job.ts";
+import { type Job, serviceVersion } from "../../state/jobs/job.ts";
 import { hasUnknownOutcome } from "../../state/tasks/one-start.ts";
 import type { Reason } from "../../state/tasks/reason.ts";
 import { cannotOverlap } from "../../state/schemas/kind-rules.ts";
@@ -33,7 +33,7 @@ export function reconcileBatch(
   now: Millis,
 ): ServiceDiff {
   const slots = state.slotsOfJob(job.name).get(service.name) ?? new Map<number, readonly Task[]>();
-  const version = job.serviceVersions[service.name] ?? job.version;
+  const version = serviceVersion(job, service.name);
   const diff = newDiff(failedNodes(slots.values(), version, now));
   const wanted = wantedSlots(state, job, service);
   const timetable = state.timetable(job.name, service.name);

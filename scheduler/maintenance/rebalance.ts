@@ -1,7 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { foundPathsOf } from "../../state/jobs/host-paths.ts";
-import type { Job } from "../../state/jobs/job.ts";
+import { type Job, serviceVersion } from "../../state/jobs/job.ts";
 import { MAX_REBALANCE_MOVES, mayRebalance } from "../../state/tasks/maintenance.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { hasSameTasks } from "../../state/services/service-change.ts";
@@ -100,7 +100,7 @@ function movableServices(
       .flatMap((ofNode) => [...ofNode.entries()])
       .toSorted(([a], [b]) => b - a)
       .map(([, task]) => task);
-    const failed = failedNodes(slots, job.serviceVersions[service.name] ?? job.version, now);
+    const failed = failedNodes(slots, serviceVersion(job, service.name), now);
     return { service, choice: new NodeChoice(pool, service, slots), failed, tasks: new Set(tasks) };
   });
 }

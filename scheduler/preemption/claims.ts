@@ -15,14 +15,14 @@ import {
 } from "../../state/jobs/priority.ts";
 import { PRIORITIES } from "../../state/schemas/device.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isBatch, isGlobal } from "../../state/services/slots.ts";
+import { isBatch, isGlobal, slotOfNode } from "../../state/services/slots.ts";
 import type { Task } from "../../state/tasks/task.ts";
 import { compareCreation } from "../../state/tables/task-table.ts";
-import { DataPlaces } from "../placement/data-places.ts";
-import { classOf } from "../placement/filter.ts";
+import { DataPlaces, type ServiceData } from "../placement/data-places.ts";
+import { classOf, isEligible } from "../placement/filter.ts";
 import { compete } from "../placement/claim-filter.ts";
 import { FutureNode, type Waiting } from "./future-node.ts";
-import { possibleNodes } from "./possible-nodes.ts";
+import { Primaries } from "../placement/primaries.ts";
 
 /** A mistyped priority must not empty a large cluster before somebody can react. */
 export const PREEMPTIONS_PER_MINUTE = 100;
@@ -227,4 +227,31 @@ class ClaimPlanner implements Claims {
 function lacksRoom({ message }: Task): boolean {
   if (typeof message === "string") return false;
   return message.code === "no-node-fits" || message.code === "data-elsewhere";
+}
+
+/** Returns the nodes on which a task would be placed if they had room for it. */
+function possibleNodes(
+  state: ClusterState,
+  job: Job,
+  { task: { slot }, service }: Waiting,
+  data: ServiceData | null,
+): readonly NodeRecord[] {
+  const all = [...state.nodes.values()];
+  const own = isGlobal(service) ? all.filter((node) => slotOfNode(node) === slot) : all;
+  const nodes = own.filter((node) => isEligible(node, service));
+  if (data === null) return nodes;
+  const primaries = new Primaries(state, job, new Map());
+  const ofPrimaries = primaries.nodesFor(service);
+  if ("code" in ofPrimaries) return [];
+  const ofNetwork = data.group.isOnOneNode ? primaries.nodeOfAny(data.group.services) : null;
+  const ofData = data.placesOf(slot).map(({ node }) => node);
+  const ties = [...ofPrimaries, ...ofData, ofNetwork].filter((id) => id !== null);
+  const found = data.foundFor(slot);
+  const mayShare = ties.length > 0 || (nodes.length === 1 && !data.isSpread());
+  return nodes.filter(
+    (node) =>
+      ties.every((id) => id === node.id) &&
+      found.every((volume) => volume.nodes.includes(node)) &&
+      (mayShare || !data.isTakenOn(node.id)),
+  );
 }

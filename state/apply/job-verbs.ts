@@ -8,7 +8,6 @@ import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import { problemOf } from "../schemas/data.ts";
 import { jobSpecSchema } from "../schemas/job.ts";
 import { isGlobal, mayHaveSlot } from "../services/slots.ts";
-import { checkModes } from "./mode-change.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
@@ -24,6 +23,7 @@ import {
 import { dataOf, keyOfFile } from "./pins.ts";
 import { type Intent, startRollouts } from "./rollout-start.ts";
 import { checkStandalone, checkSwarmNames } from "./swarm-names.ts";
+import { checkModes } from "./job-checks.ts";
 
 type Verb = CommandOf<"job-scale" | "job-restart" | "job-rollback">;
 

@@ -9,10 +9,8 @@ import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
 import { checkSpace, putVersion } from "./configs.ts";
-import { checkModes } from "./mode-change.ts";
 import { isUnknown } from "../tasks/engine.ts";
 import { mustOutlast } from "../jobs/dependencies.ts";
-import { checkGuessedName } from "./guessed-name.ts";
 import { withoutSecondStarts } from "./one-start.ts";
 import { type NewVersion, pinFiles } from "./pins.ts";
 import { settlePaths } from "./relative-paths.ts";
@@ -22,7 +20,7 @@ import { checkImages, hasGotImage, pinImages } from "./images.ts";
 import { hasSameTasks } from "../services/service-change.ts";
 import { isBatch } from "../services/slots.ts";
 import { startRollouts } from "./rollout-start.ts";
-import { checkServiceSizes } from "./job-checks.ts";
+import { checkGuessedName, checkModes, checkServiceSizes } from "./job-checks.ts";
 import { checkStandalone, checkSwarmNames, withSwarmFields } from "./swarm-names.ts";
 
 /**

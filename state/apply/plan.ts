@@ -4,15 +4,13 @@ import { checkSpec } from "../tasks/check-task.ts";
 import type { CommandOf, PlanAction } from "../command.ts";
 import { isUnknown } from "../tasks/engine.ts";
 import { same } from "../equal.ts";
-import { type NodeId, taskId } from "../ids.ts";
-import { isRemoved, type Job } from "../jobs/job.ts";
+import { type NodeId, slotName, taskId } from "../ids.ts";
+import { isRemoved, type Job, retryVersion } from "../jobs/job.ts";
 import { homeOfPrimary, isGentlyDrained, mayReturnTo } from "../tasks/maintenance.ts";
 import { hasForerunner } from "../jobs/heirs.ts";
 import { ingressHost, overlayHasRoom } from "../overlay/membership.ts";
 import type { Reason } from "../tasks/reason.ts";
 import { chooseDevices, grantsOn } from "../services/devices.ts";
-import { batchFields, putTimetable } from "./batch.ts";
-import { applyClaim } from "./claims.ts";
 import { PRIMARY_SLOT } from "../schemas/sidecar.ts";
 import { isBatch, isGlobal, hasChangingSlots, mayHaveSlot } from "../services/slots.ts";
 import type { ServiceSpec } from "../spec.ts";
@@ -27,6 +25,8 @@ import { outlastsRun } from "./one-start.ts";
 import { dataElsewhere, recordData, updateData, usedVolumes } from "./volumes.ts";
 import { hasOldVersion, type TaskVersion, versionAfter, versionBeside } from "../jobs/rollout.ts";
 import { advanceRollout, promote, retire } from "./rollout-steps.ts";
+import { openRuns, runOfSlot, timetableKey } from "../services/timetable.ts";
+import { PRIORITY_GAP, taskPriority } from "../jobs/priority.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -375,4 +375,74 @@ function mayForget(tables: Tables, task: Task): boolean {
     task.node === null ||
     tables.nodes.rows.get(task.node)?.liveness !== "down"
   );
+}
+
+/**
+ * Stores the next revision of a timetable. Returns false if the timetable or its job has changed
+ * since the scheduler read them. So a run begins once, even if two managers have planned it.
+ */
+function putTimetable(
+  tables: Tables,
+  { timetable, jobIndex, message }: Extract<PlanAction, { kind: "timetable" }>,
+  change: Change,
+): boolean {
+  const { job, service, revision } = timetable;
+  if (tables.jobs.rows.get(job)?.modifiedIndex !== jobIndex) return false;
+  const old = tables.timetables.rows.get(timetableKey(job, service));
+  if (revision !== (old?.revision ?? 0) + 1) return false;
+  tables.putTimetable(timetable, change, message);
+  return true;
+}
+
+/** Returns the run and the deadline of a slot's next task. Null if no run needs the task. */
+function batchFields(
+  tables: Tables,
+  job: Job,
+  service: ServiceSpec,
+  slot: number,
+  { timeMs }: Change,
+): Pick<Task, "run" | "deadlineAtMs"> | null {
+  const { name, schedule, deadlineMs } = service;
+  if (schedule !== undefined) {
+    const open = openRuns(tables.timetables.rows.get(timetableKey(job.name, name)));
+    const run = runOfSlot(open, service, slot);
+    if (run === undefined) return null;
+    const deadline = deadlineMs === undefined ? {} : { deadlineAtMs: run.startedAtMs + deadlineMs };
+    return { run: run.number, ...deadline };
+  }
+  if (deadlineMs === undefined) return {};
+  // The replacement of a lost or rejected task gets no extra time.
+  const previous = tables.tasks.ofSlot(job.name, name, slot).at(-1);
+  const isSameWork =
+    previous !== undefined &&
+    previous.version >= retryVersion(job, name) &&
+    previous.mustRestart !== true;
+  const inheritedMs = isSameWork ? previous.deadlineAtMs : undefined;
+  return { deadlineAtMs: inheritedMs ?? timeMs + deadlineMs };
+}
+
+/** Sets or clears the claim of a pending task, and stops its victims. Returns whether it did. */
+function applyClaim(
+  tables: Tables,
+  task: Task,
+  { claim, victims }: Extract<PlanAction, { kind: "claim" }>,
+  change: Change,
+): boolean {
+  const { claim: before = null, ...rest } = { ...task, modifiedIndex: change.index };
+  if (task.state !== "pending" || (same(before, claim) && victims.length === 0)) return false;
+  if (claim === null) {
+    tables.putTask(rest, change, "no longer claims a node");
+    return true;
+  }
+  const priorityOf = (each: Task): number => taskPriority(tables.jobs.rows.get(each.job), each);
+  const node = tables.nodes.rows.get(claim.node);
+  const tasks = victims.flatMap((id) => tables.tasks.all.get(id) ?? []);
+  if (node?.liveness !== "ready" || priorityOf(task) !== claim.priority) return false;
+  if (tasks.some((each) => priorityOf(each) > claim.priority - PRIORITY_GAP)) return false;
+  tables.putTask({ ...rest, claim }, change, `claims the room that becomes free on ${node.name}`);
+  const by = slotName(task.job, task.service, task.slot);
+  const preempted = { by, atMs: change.timeMs };
+  for (const victim of tasks)
+    stopTask(tables, { ...victim, preempted }, { code: "preempted", by }, change);
+  return true;
 }

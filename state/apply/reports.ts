@@ -3,8 +3,13 @@ import { plain } from "../../lib/plain.ts";
 import type { CommandOf } from "../command.ts";
 import type { TaskMessage } from "../tasks/reason.ts";
 import type { Change, Tables } from "../tables/tables.ts";
-import type { Task, TaskReport } from "../tasks/task.ts";
-import { isTerminal, MAX_MESSAGE_CHARACTERS, TRANSITIONS } from "../tasks/task.ts";
+import {
+  isTerminal,
+  MAX_MESSAGE_CHARACTERS,
+  type Task,
+  type TaskReport,
+  TRANSITIONS,
+} from "../tasks/task.ts";
 import { updateData } from "./volumes.ts";
 import { PULLS } from "../services/image.ts";
 

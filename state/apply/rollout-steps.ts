@@ -1,7 +1,7 @@
 import { isWorking } from "../tasks/check-task.ts";
 import type { PlanAction } from "../command.ts";
 import { withoutMissing } from "../jobs/dependencies.ts";
-import type { Job } from "../jobs/job.ts";
+import { type Job, serviceVersion } from "../jobs/job.ts";
 import { mayJoinOverlay } from "../overlay/networks.ts";
 import type { Reason } from "../tasks/reason.ts";
 import { counts, isOutdated, openRollout, type Rollout, rulesOf } from "../jobs/rollout.ts";
@@ -90,7 +90,7 @@ export function advanceRollout(
     return put({ state: "done", from: null, finishedAtMs: change.timeMs }, "is complete");
   if (step === "pause") return put({ state: "paused" }, "is paused: only failed slots are left");
   if (rollout.failedSlots.includes(step.slot)) return false;
-  const version = job.serviceVersions[service.name] ?? job.version;
+  const version = serviceVersion(job, service.name);
   const failure = { ...step, service: service.name, version };
   const failed = { failure, failedSlots: [...rollout.failedSlots, step.slot] };
   const { failureAction, maxFailureRatio } = rulesOf(service, rollout);

@@ -19,12 +19,11 @@ import { joinOverlay } from "./job-overlay.ts";
 import { applyJobRemove } from "./job-removal.ts";
 import { checkScale, replicasOfStep } from "./job-verbs.ts";
 import { stopTask } from "./jobs.ts";
-import { checkModes } from "./mode-change.ts";
 import { checkExternal, missingNetwork } from "./networks.ts";
 import { withoutSecondStarts } from "./one-start.ts";
 import { pinFiles } from "./pins.ts";
 import { startRollouts } from "./rollout-start.ts";
-import { checkGrowth } from "./job-checks.ts";
+import { checkGrowth, checkModes } from "./job-checks.ts";
 import { checkNewName, checkSwarmNames } from "./swarm-names.ts";
 
 /* Commands for one service. They leave the other services of its job alone. See decision 0056. */

@@ -1,7 +1,6 @@
 import type { Job } from "./job.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
-import type { Task } from "../tasks/task.ts";
-import { isTerminal } from "../tasks/task.ts";
+import { isTerminal, type Task } from "../tasks/task.ts";
 import { referencesOf, withReferences } from "../schemas/sidecar.ts";
 
 /** The tasks of a job, by service and slot. */

@@ -3,6 +3,8 @@ import { jobRowSchema, type jobSchema, type originSchema } from "../schemas/job.
 import type { Task } from "../tasks/task.ts";
 import { accept } from "../collections/snapshot-error.ts";
 import type { TableDescriptor } from "../collections/table.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
+import { mayHaveSlot } from "../services/slots.ts";
 
 /** A job in the replicated state. */
 export interface Job extends DataOf<typeof jobSchema> {}
@@ -27,6 +29,11 @@ export const JOBS: TableDescriptor<string, Job> = {
   hashedText: JSON.stringify,
 };
 
+/** The job's version that last changed the service. Tasks of earlier versions are outdated. */
+export function serviceVersion(job: Job, service: string): number {
+  return job.serviceVersions[service] ?? job.version;
+}
+
 /**
  * A slot whose task has given up before this version gets another try. That is the job's version,
  * unless the latest versions were only for other services.
@@ -43,4 +50,16 @@ export function retryingAll({ retryVersions: _dropped, ...job }: Job): Job {
 /** Whether `service-remove` has removed the task's service. A new one may have the same name. */
 export function isRemoved({ removed }: Job, { service, version }: Task): boolean {
   return removed?.some((each) => each.service === service && version < each.version) ?? false;
+}
+
+/** Whether a task was lost in its node's present downtime, and its slot should still run. */
+export function mayStillServe(task: Task, node: NodeRecord, job: Job | undefined): boolean {
+  if (task.state !== "lost" || task.desired === "stopped" || task.startedAtMs === null)
+    return false;
+  if (task.trial === "beside") return false;
+  if (node.liveness !== "down" || task.modifiedIndex < node.livenessIndex) return false;
+  if (job === undefined || job.stopped.includes(task.service)) return false;
+  return job.spec.services.some(
+    (service) => service.name === task.service && mayHaveSlot(service, task.slot),
+  );
 }

@@ -1,4 +1,4 @@
-import type { Job } from "./job.ts";
+import { type Job, serviceVersion } from "./job.ts";
 import type { DataOf } from "../schemas/data.ts";
 import type { rolloutFailureSchema, rolloutSchema } from "../schemas/rollout.ts";
 import { hasSameTasks } from "../services/service-change.ts";
@@ -45,7 +45,7 @@ export function openRollout(job: Job, service: string): Rollout | null {
 }
 
 export function isOutdated(job: Job, task: Task): boolean {
-  return task.version < (job.serviceVersions[task.service] ?? job.version);
+  return task.version < serviceVersion(job, task.service);
 }
 
 /** Whether the task counts toward the promised healthy count of its service. */

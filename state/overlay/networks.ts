@@ -1,5 +1,8 @@
 import type { JobSpec, NetworkSpec, PortSpec, ServiceSpec } from "../spec.ts";
 import { portName } from "./rows.ts";
+import type { DataOf } from "../schemas/data.ts";
+import { networkRecordSchema } from "../schemas/network.ts";
+import { plainRows, type TableDescriptor } from "../collections/table.ts";
 
 const USUAL: readonly NetworkSpec[] = [{ name: "default" }];
 
@@ -69,3 +72,12 @@ export function aliasesIn(
   );
   return [...aliases, ...everywhere];
 }
+
+export interface NetworkRecord extends DataOf<typeof networkRecordSchema> {}
+
+export const NETWORKS: TableDescriptor<string, NetworkRecord> = {
+  name: "networks",
+  keyOf: ({ name }) => name,
+  format: plainRows<NetworkRecord>(networkRecordSchema),
+  hashedText: JSON.stringify,
+};

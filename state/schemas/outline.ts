@@ -35,6 +35,6 @@ function testOf(field: z.core.$ZodType): Test {
   return (value) => (value === undefined ? mayBeMissing : fits(value));
 }
 
-export function isObject(value: unknown): value is object {
+export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }

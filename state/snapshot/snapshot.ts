@@ -7,6 +7,7 @@ import type { FrozenSection } from "../collections/table.ts";
 import { type FrozenState, Tables } from "../tables/tables.ts";
 import { accept, check, SnapshotError } from "../collections/snapshot-error.ts";
 import { ServiceNumbers, SharedParts } from "../collections/shared-parts.ts";
+import { isObject } from "../schemas/outline.ts";
 
 /*
  * A snapshot is a sequence of chunks. Each chunk is a JSON object in UTF-8:
@@ -248,10 +249,6 @@ function parse(text: string): unknown {
   } catch {
     throw new SnapshotError("it is not JSON");
   }
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function newer(what: string): SnapshotError {

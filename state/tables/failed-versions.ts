@@ -1,4 +1,4 @@
-import type { Job } from "../jobs/job.ts";
+import { type Job, serviceVersion } from "../jobs/job.ts";
 import { isOutdated, rulesOf } from "../jobs/rollout.ts";
 import type { Task } from "../tasks/task.ts";
 import type { TaskTable } from "./task-table.ts";
@@ -13,10 +13,10 @@ export function* failedVersions(
   tasks: TaskTable,
 ): Generator<readonly [first: number, last: number]> {
   for (const service of job.spec.services) {
-    const since = job.serviceVersions[service.name] ?? job.version;
+    const since = serviceVersion(job, service.name);
     // The first version of a service has no rollout, so only its tasks show that it was broken.
     if (since > old.version && isBroken(old, tasks.services(job.name).get(service.name)))
-      yield [old.serviceVersions[service.name] ?? old.version, old.version];
+      yield [serviceVersion(old, service.name), old.version];
     const rollout = job.rollouts?.find((each) => each.service === service.name);
     if (rollout === undefined || rollout.failure === null) continue;
     const { version } = rollout.failure;

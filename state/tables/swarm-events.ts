@@ -1,7 +1,6 @@
 import type { Config, ConfigKind } from "../services/config.ts";
 import type { Job } from "../jobs/job.ts";
 import { isLoginName } from "../names.ts";
-import type { NetworkRecord } from "../services/network-record.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import type { Rollout } from "../jobs/rollout.ts";
 import type { ServiceRecord } from "../jobs/service-record.ts";
@@ -9,6 +8,7 @@ import type { ServiceSpec } from "../spec.ts";
 import { swarmConfigId, swarmNetworkId, swarmNodeId, swarmServiceId } from "../swarm/ids.ts";
 import { swarmConfigName, swarmServiceName } from "../swarm/names.ts";
 import type { SwarmEvent } from "../outcome.ts";
+import type { NetworkRecord } from "../overlay/networks.ts";
 
 /*
  * What `docker events` shows of a change. It is noted during the change, because the ids of removed

@@ -13,7 +13,6 @@ import { failedVersions } from "./failed-versions.ts";
 import { type Index, type NodeId, slotName } from "../ids.ts";
 import { type Job, JOBS } from "../jobs/job.ts";
 import { HISTORIES, JobHistory } from "../jobs/job-history.ts";
-import { type NetworkRecord, NETWORKS } from "../services/network-record.ts";
 import { SERVICE_RECORDS } from "../jobs/service-record.ts";
 import { type NodeRecord, NODES, RETIRED_RAFT_IDS } from "../nodes/node-record.ts";
 import { CACHED_OUTCOMES, type CachedOutcome, type StateEvent } from "../outcome.ts";
@@ -41,6 +40,7 @@ import { volumeKey, type VolumeRecord, VOLUMES } from "../tasks/volume.ts";
 import { socketNews } from "../services/docker-socket.ts";
 import { configEvents, nodeEvents } from "./swarm-events.ts";
 import { ServiceRecords } from "./service-records.ts";
+import { type NetworkRecord, NETWORKS } from "../overlay/networks.ts";
 
 /** The log entry that causes a change, and the events that the change causes. */
 export interface Change {

@@ -1,13 +1,11 @@
 import { ChangeLog, type ChangeReader } from "../../lib/change-log.ts";
-import type { Allocation } from "../jobs/allocation.ts";
-import { NodeAllocation, NOTHING_ALLOCATED } from "../jobs/allocation.ts";
+import { type Allocation, NodeAllocation, NOTHING_ALLOCATED } from "../jobs/allocation.ts";
 import { DraftMap, type WritableMap } from "../collections/draft-map.ts";
 import type { NodeId, TaskId } from "../ids.ts";
 import { GpuMix } from "../services/gpu-mix.ts";
 import { IndexedMap, type Rows, type WritableRows } from "../collections/indexed-map.ts";
 import { claimOf } from "../jobs/priority.ts";
-import type { Task, TaskState } from "../tasks/task.ts";
-import { isTerminal } from "../tasks/task.ts";
+import { isTerminal, type Task, type TaskState } from "../tasks/task.ts";
 
 /** All tasks, with an index for each kind of look-up. So no look-up has to go through all tasks. */
 export class TaskTable {

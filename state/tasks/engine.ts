@@ -1,7 +1,6 @@
 import type { NodeRecord } from "../nodes/node-record.ts";
 import type { DriverName, ServiceSpec } from "../spec.ts";
-import type { Task } from "./task.ts";
-import { isTerminal } from "./task.ts";
+import { isTerminal, type Task } from "./task.ts";
 
 /** Returns the driver that runs the tasks of a service. */
 export function neededDriver({ driver, image }: Pick<ServiceSpec, "driver" | "image">): DriverName {

@@ -1,9 +1,9 @@
 import type { Prng } from "../../lib/prng.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import type { DiskPressure } from "../../state/nodes/disk-pressure.ts";
 import { jobPut, liveOf, managerBut, REPLICAS, waitFor } from "./partition-drills.ts";
 import { Violation } from "./violation.ts";
 import type { SimWorld } from "./world.ts";
+import type { DiskPressure } from "../../state/nodes/node-record.ts";
 
 const JOB = "roomy";
 const WAIT_MS = 60_000;

@@ -1,6 +1,5 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId, TaskId } from "../../../state/ids.ts";
-import { mayStillServe } from "../../../state/jobs/lost-task.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { isLive, type Task } from "../../../state/tasks/task.ts";
 import { downAtMs, soonestDownAtMs } from "../failure-detector/down-deadline.ts";
@@ -10,6 +9,7 @@ import { FLAP_DAMPING_MS, SESSION_ALONE_MS, SESSION_MISSED_MS } from "../timing.
 import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 import type { SessionTable } from "./worker-sessions.ts";
+import { mayStillServe } from "../../../state/jobs/job.ts";
 
 /** Decides which nodes are down and which are ready again. */
 export class NodeLiveness implements ManagerPart {

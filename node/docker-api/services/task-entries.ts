@@ -6,12 +6,12 @@ import { shownSlot } from "../../../state/tasks/swarm-identity.ts";
 import { swarmNodeId, swarmTaskId } from "../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../state/swarm/names.ts";
 import { isLive, isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
-import { mayStillServe } from "../../../state/jobs/lost-task.ts";
 import { jobsOf, type NodeEntry, type ServiceEntry, stackOf } from "../catalog.ts";
 import type { DockerRequest } from "../endpoint.ts";
 import { idSearch, idTerms, referenceSearch, stackSearch, stackTerm } from "../search.ts";
 import { pick } from "../../../compose/swarm/references.ts";
 import type { Scene } from "./scene.ts";
+import { mayStillServe } from "../../../state/jobs/job.ts";
 
 /* Which tasks Docker's tools see. */
 
