@@ -99,7 +99,7 @@ export const transferSchema = z.object({
 });
 export interface TransferView extends DataOf<typeof transferSchema> {}
 
-/** One line of a backup. docs/guides/operations.md describes the format. */
+/** One line of a backup. docs/guides/recovery.md describes the format. */
 export const backupLineSchema: z.ZodType = z
   .looseObject({})
   .describe(
