@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { parseTimeoutMs } from "../../node/api/input.ts";
+import { parseTimeoutMs } from "../../contract/input.ts";
 import { orch, sendJson, TestApi } from "../../test/fixtures/api.ts";
 
 test.each([

@@ -4,8 +4,8 @@ import type { ErrorCode } from "../../lib/errors.ts";
 import { boundMessage } from "../../state/schemas/data.ts";
 import type { Query, UserCommand } from "../core/request.ts";
 import type { Backend } from "./backend.ts";
-import { DEFAULT_TIMEOUT_MS, HEADERS, inputFault } from "./input.ts";
-import type { EventPosition, HeaderName } from "./input.ts";
+import { DEFAULT_TIMEOUT_MS, HEADERS, inputFault } from "../../contract/input.ts";
+import type { EventPosition, HeaderName } from "../../contract/input.ts";
 
 /**
  * Defines what a route of the API is. A route receives parsed input and returns its answer as data,

@@ -4,7 +4,7 @@ import { ERRORS } from "../../../lib/errors.ts";
 import type { ErrorCode } from "../../../lib/errors.ts";
 import { OLD_FIELDS } from "../../../lib/old-names.ts";
 import type { ResultShape, Route } from "../call.ts";
-import { HEADERS } from "../input.ts";
+import { HEADERS } from "../../../contract/input.ts";
 import { SHAPES } from "../../../contract/shapes.ts";
 
 /** Builds the OpenAPI 3.1 document from the table of routes and their schemas. */

@@ -7,7 +7,7 @@ import { CONFIG_ROUTES } from "./configs.ts";
 import { enginesWarning } from "../submit/engines-warning.ts";
 import { ignoredOptionsWarning } from "../submit/ignored-options.ts";
 import { momentMs } from "../../../lib/moment.ts";
-import { QUERY } from "../input.ts";
+import { QUERY } from "../../../contract/input.ts";
 import { MAINTENANCE_ROUTES } from "./maintenance.ts";
 import { OPERATION_ROUTES } from "./operations.ts";
 import {

@@ -4,7 +4,7 @@ import { OrchError } from "../../../lib/errors.ts";
 import type { ChannelRequest } from "../../../runtime/engine.ts";
 import { attachSchema, connectSchema, copySchema, execSchema } from "../../../contract/channels.ts";
 import { NO_BODY, type Route, route } from "../call.ts";
-import { inputFault } from "../input.ts";
+import { inputFault } from "../../../contract/input.ts";
 import { READ_QUERY } from "./plain.ts";
 import { readTask, taskParams } from "./task-input.ts";
 

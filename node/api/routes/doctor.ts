@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { json, NO_BODY, type Route, route } from "../call.ts";
-import { QUERY } from "../input.ts";
+import { QUERY } from "../../../contract/input.ts";
 import { NO_PARAMS } from "./plain.ts";
 
 export const DOCTOR_ROUTES: readonly Route[] = [

@@ -5,7 +5,7 @@ import { type NodeId, nodeId } from "../../../state/ids.ts";
 import { openBackup } from "../../../runtime/local/sealing.ts";
 import type { Cluster, Route } from "../call.ts";
 import { json, NO_BODY, route } from "../call.ts";
-import { QUERY } from "../input.ts";
+import { QUERY } from "../../../contract/input.ts";
 import { EMPTY_BODY, forwarded, NAME_SCHEMA, NO_PARAMS, WRITE_QUERY, writeRoute } from "./plain.ts";
 import { clusterSchema } from "../../../contract/cluster.ts";
 import { nodeSchema } from "../../../contract/nodes.ts";

@@ -4,8 +4,8 @@ import { withOldFields } from "../../../lib/old-names.ts";
 import type { Query, UserCommand } from "../../core/request.ts";
 import type { ResultShape, Call, ClusterReply, HttpResult, Route } from "../call.ts";
 import { json, NO_BODY, route } from "../call.ts";
-import type { HeaderName } from "../input.ts";
-import { QUERY } from "../input.ts";
+import type { HeaderName } from "../../../contract/input.ts";
+import { QUERY } from "../../../contract/input.ts";
 
 /**
  * Builders for routes that only pass on one query or one command to the cluster, and the schemas

@@ -4,7 +4,7 @@ import type { LogLine } from "../../../runtime/engine.ts";
 import type { EventView } from "../../../contract/cluster.ts";
 import type { LogLineView } from "../../../contract/tasks.ts";
 import type { HttpStream } from "../call.ts";
-import type { EventPosition } from "../input.ts";
+import type { EventPosition } from "../../../contract/input.ts";
 import { joinedTexts } from "../../peers/joined-texts.ts";
 import type { FedEvent } from "../../streams/events.ts";
 

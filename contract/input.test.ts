@@ -7,7 +7,7 @@ import {
   parseTimeoutMs,
   parseVersion,
 } from "./input.ts";
-import { momentMs } from "../../lib/moment.ts";
+import { momentMs } from "../lib/moment.ts";
 
 test.each([
   ["10m", { kind: "ago", ms: 600_000 }],

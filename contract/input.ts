@@ -1,9 +1,9 @@
 import { z } from "zod";
-import { parseDurationMs } from "../../lib/duration.ts";
-import { fault } from "../../lib/errors.ts";
-import type { Fault } from "../../lib/errors.ts";
-import type { Moment } from "../../lib/moment.ts";
-import type { ProblemView } from "../../contract/common.ts";
+import { parseDurationMs } from "../lib/duration.ts";
+import { fault } from "../lib/errors.ts";
+import type { Fault } from "../lib/errors.ts";
+import type { Moment } from "../lib/moment.ts";
+import type { ProblemView } from "./common.ts";
 
 /** The parsers and schemas for the query parameters and headers that a client can send. */
 
