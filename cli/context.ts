@@ -29,8 +29,9 @@ const LONGEST_TIMER_MS = 2 ** 31 - 1;
 
 /** Runs a command with a client, and closes the client afterwards. */
 export async function withContext(
-  flags: GlobalFlags,
+  command: Command,
   body: (context: CommandContext) => Promise<void>,
+  flags: GlobalFlags = flagsOf(command),
 ): Promise<void> {
   const [{ Client }, { chooseEndpoints }, { findEndpointSources }, { note }] = await Promise.all([
     import("./client/client.ts"),

@@ -1,9 +1,8 @@
 import { fault, OrchError } from "../lib/errors.ts";
 import type { JobView } from "../contract/jobs.ts";
 import type { TaskView } from "../contract/tasks.ts";
-import { pathOf } from "./client/client.ts";
-import type { Client } from "./client/client.ts";
-import { findTarget, looksLikeTaskId, type Target } from "./target.ts";
+import { type Client, pathOf } from "./client/client.ts";
+import { findTarget, looksLikeTaskId, requireService, type Target } from "./target.ts";
 import { bySlot } from "./output/views.ts";
 import { usageError } from "./errors.ts";
 
@@ -52,9 +51,6 @@ async function tasksOfService(
   const tasks = await client.get<readonly TaskView[]>(`/v1/tasks?${query}`);
   if (tasks.length > 0) return tasks;
   // Find out whether the job and its service exist.
-  const { services } = await client.get<JobView>(pathOf("jobs", job));
-  if (services.some(({ name }) => name === service)) return [];
-  const names = services.map(({ name }) => `${job}.${name}`).join(", ");
-  const message = `Job ${job} has no service ${service}`;
-  throw new OrchError(fault("not-found", message, `Its services are ${names}.`));
+  requireService(await client.get<JobView>(pathOf("jobs", job)), service);
+  return [];
 }

@@ -1,5 +1,6 @@
 import type { JobView } from "../contract/jobs.ts";
 import { CONFIG_NAME, CONFIG_NAME_RULE, isServiceName, NAME, NAME_RULE } from "../state/names.ts";
+import { fault, OrchError } from "../lib/errors.ts";
 import { type Client, pathOf } from "./client/client.ts";
 import { usageError } from "./errors.ts";
 
@@ -100,4 +101,12 @@ export function requireName(
   if (pattern.test(name)) return;
   const where = variable === null ? "" : ` in ${variable}`;
   throw usageError(`Invalid ${kind} name "${name}"${where}`, `A ${kind}'s name ${rule}.`);
+}
+
+/** Throws OrchError `not-found` if the job has no such service. */
+export function requireService({ name: job, services }: JobView, service: string): void {
+  if (services.some(({ name }) => name === service)) return;
+  const names = services.map(({ name }) => `${job}.${name}`).join(", ");
+  const message = `Job ${job} has no service ${service}`;
+  throw new OrchError(fault("not-found", message, `Its services are ${names}.`));
 }

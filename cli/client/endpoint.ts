@@ -1,4 +1,4 @@
-import { OrchError } from "../../lib/errors.ts";
+import type { OrchError } from "../../lib/errors.ts";
 import { usageError } from "../errors.ts";
 
 /** An address of a node's API. */

@@ -1,12 +1,10 @@
 import { setTimeout as delay } from "node:timers/promises";
-import { OrchError } from "../../lib/errors.ts";
-import type { Fault } from "../../lib/errors.ts";
+import { type Fault, OrchError } from "../../lib/errors.ts";
 import type { EventView } from "../../contract/cluster.ts";
 import { parseAnswer } from "../boundary.ts";
 import type { Client } from "./client.ts";
 import type { Since } from "../duration.ts";
-import { parseEventStream } from "./event-stream.ts";
-import type { ServerEvent } from "./event-stream.ts";
+import { parseEventStream, type ServerEvent } from "./event-stream.ts";
 
 /** A node sends a comment every 15 s. After a longer silence the connection counts as broken. */
 const SILENCE_MS = 40_000;

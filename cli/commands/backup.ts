@@ -1,6 +1,5 @@
 import { once } from "node:events";
-import { open, rename, rm } from "node:fs/promises";
-import type { FileHandle } from "node:fs/promises";
+import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { type Backup, readBackup } from "../backup/file.ts";

@@ -13,8 +13,7 @@ import { nextSteps, unfinishedFault, upgradeUnderOldManager } from "../../state/
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
 import { MANAGER_MS, noManager } from "./no-manager.ts";
-import { note, paint, print, printJson } from "../output/output.ts";
-import type { Part } from "../output/output.ts";
+import { note, paint, type Part, print, printJson } from "../output/output.ts";
 
 /** A line of the output: a label and the parts of its value. */
 type Row = readonly [string, ...Part[]];

@@ -5,8 +5,7 @@ import type { CommandContext } from "../context.ts";
 import { parseSince, type Since } from "../duration.ts";
 import { parseEventStream } from "../client/event-stream.ts";
 import { eventOf, followEvents } from "../client/follow-events.ts";
-import { paint, print, printJsonLine } from "../output/output.ts";
-import type { Part } from "../output/output.ts";
+import { paint, type Part, print, printJsonLine } from "../output/output.ts";
 import { usageError } from "../errors.ts";
 
 export interface EventFlags {

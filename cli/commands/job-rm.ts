@@ -4,8 +4,7 @@ import type { WriteView } from "../../contract/common.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { VolumeView } from "../../contract/volumes.ts";
 import { ChangeWatch } from "../wait/change-watch.ts";
-import { pathOf } from "../client/client.ts";
-import type { Client } from "../client/client.ts";
+import { type Client, pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output/output.ts";
 

@@ -1,22 +1,18 @@
 import { setTimeout as delay } from "node:timers/promises";
-import { ERRORS, fault, messageOf, OrchError } from "../../lib/errors.ts";
-import type { Fault } from "../../lib/errors.ts";
+import { ERRORS, type Fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { LogLineView, TaskView } from "../../contract/tasks.ts";
 import { tasksOfBatchRuns } from "../output/batch.ts";
 import { isOver, parseAnswer } from "../boundary.ts";
 import { ChangeWatch } from "../wait/change-watch.ts";
-import { pathOf } from "../client/client.ts";
-import type { Client } from "../client/client.ts";
+import { type Client, pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { parseSince, type Since } from "../duration.ts";
 import { newestOfSlots } from "../wait/job-progress.ts";
-import { mergeByTime, ResumePoint } from "../output/log-merge.ts";
-import type { SourceLine } from "../output/log-merge.ts";
+import { mergeByTime, ResumePoint, type SourceLine } from "../output/log-merge.ts";
 import { LogPrinter } from "../output/log-printer.ts";
 import { note, paint } from "../output/output.ts";
-import { findTarget, looksLikeTaskId } from "../target.ts";
-import type { Target } from "../target.ts";
+import { findTarget, looksLikeTaskId, requireService, type Target } from "../target.ts";
 import { bySlot } from "../output/views.ts";
 import { usageError } from "../errors.ts";
 
@@ -136,16 +132,7 @@ async function tasksOf(client: Client, target: Target): Promise<readonly TaskVie
   });
   // Without this read, an unknown job would have an empty output instead of an error.
   const view = await client.get<JobView>(pathOf("jobs", job));
-  if (target.kind === "service" && !view.services.some(({ name }) => name === target.service)) {
-    const names = view.services.map(({ name }) => `${job}.${name}`).join(", ");
-    throw new OrchError(
-      fault(
-        "not-found",
-        `Job ${job} has no service ${target.service}`,
-        `Its services are ${names}.`,
-      ),
-    );
-  }
+  if (target.kind === "service") requireService(view, target.service);
   query.set("all", "true");
   const all = await client.get<readonly TaskView[]>(`/v1/tasks?${query}`);
   const unended = all.filter((task) => !isOver(task));

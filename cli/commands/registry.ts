@@ -1,4 +1,4 @@
-import { OrchError } from "../../lib/errors.ts";
+import type { OrchError } from "../../lib/errors.ts";
 import { formatAge } from "../duration.ts";
 import type { WriteView } from "../../contract/common.ts";
 import type { ConfigView } from "../../contract/configs.ts";

@@ -1,4 +1,4 @@
-import { OrchError } from "../../lib/errors.ts";
+import type { OrchError } from "../../lib/errors.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
@@ -7,8 +7,7 @@ import { imageSubmission } from "../submit/image-job.ts";
 import { note, paint, print, printJson } from "../output/output.ts";
 import { noteIdle } from "../output/batch.ts";
 import { reachableUrls, runsText, versionNotes } from "../submit/run-notes.ts";
-import { readSubmission, submit } from "../submit/submission.ts";
-import type { ComposeSubmission } from "../submit/submission.ts";
+import { type ComposeSubmission, readSubmission, submit } from "../submit/submission.ts";
 import { requireName } from "../target.ts";
 import { bySlot } from "../output/views.ts";
 import { waitForJob } from "../wait/job.ts";

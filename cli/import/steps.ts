@@ -1,5 +1,4 @@
-import type { Move } from "./stages.ts";
-import { bindsLater, type Stage } from "./stages.ts";
+import { bindsLater, type Move, type Stage } from "./stages.ts";
 
 /** A stage brings the services to that stage in orch. Each step may be repeated. */
 export interface Step {

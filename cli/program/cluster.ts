@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { RestoreFlags } from "../commands/restore.ts";
-import { flagsOf, withContext } from "../context.ts";
+import { withContext } from "../context.ts";
+import type { ImportFlags } from "../import/swarm.ts";
 
 export function addCluster(program: Command): void {
   const cluster = program
@@ -13,7 +14,7 @@ export function addCluster(program: Command): void {
     .description("show the manager, the voters and the quorum")
     .action(async (_flags: unknown, command: Command) => {
       const { clusterStatus } = await import("../commands/cluster.ts");
-      await withContext(flagsOf(command), clusterStatus);
+      await withContext(command, clusterStatus);
     });
   cluster
     .command("transfer")
@@ -21,7 +22,7 @@ export function addCluster(program: Command): void {
     .argument("[node]", "name or id (default: the most up-to-date voter)")
     .action(async (node: string | undefined, _flags: unknown, command: Command) => {
       const { clusterTransfer } = await import("../commands/cluster.ts");
-      await withContext(flagsOf(command), (context) => clusterTransfer(context, node ?? null));
+      await withContext(command, (context) => clusterTransfer(context, node ?? null));
     });
   cluster
     .command("release")
@@ -30,14 +31,14 @@ export function addCluster(program: Command): void {
     )
     .action(async (_flags: unknown, command: Command) => {
       const { clusterRelease } = await import("../commands/cluster.ts");
-      await withContext(flagsOf(command), clusterRelease);
+      await withContext(command, clusterRelease);
     });
   cluster
     .command("finalize")
     .description("end an upgrade: allow the new features, and give up the way back")
     .action(async (_flags: unknown, command: Command) => {
       const { clusterFinalize } = await import("../commands/cluster.ts");
-      await withContext(flagsOf(command), clusterFinalize);
+      await withContext(command, clusterFinalize);
     });
   cluster
     .command("backup")
@@ -47,7 +48,7 @@ export function addCluster(program: Command): void {
     .action(async (file: string, flags: { passphraseFile?: string }, command: Command) => {
       const { clusterBackup } = await import("../commands/backup.ts");
       const passphrase = flags.passphraseFile ?? null;
-      await withContext(flagsOf(command), (context) => clusterBackup(context, file, passphrase));
+      await withContext(command, (context) => clusterBackup(context, file, passphrase));
     });
   cluster
     .command("restore")
@@ -57,7 +58,7 @@ export function addCluster(program: Command): void {
     .option("--passphrase-file <file>", "the passphrase of the secrets in the backup")
     .action(async (file: string, flags: RestoreFlags, command: Command) => {
       const { clusterRestore } = await import("../commands/restore.ts");
-      await withContext(flagsOf(command), (context) => clusterRestore(context, file, flags));
+      await withContext(command, (context) => clusterRestore(context, file, flags));
     });
   cluster
     .command("recover")
@@ -69,5 +70,27 @@ export function addCluster(program: Command): void {
       // main.ts handles this command itself, unless a global flag comes before `cluster`.
       const { becomeNode } = await import("../become-node.ts");
       becomeNode(["recover", ...command.args]);
+    });
+}
+
+export function addImport(program: Command): void {
+  program
+    .command("import")
+    .description("move a running Docker Swarm to orch")
+    .commandsGroup("Cluster:")
+    .command("swarm")
+    .summary("show what will differ, write Compose files, and move services if asked")
+    .description(
+      "Reads a Swarm, shows what will differ in orch, and writes one Compose file for each stack. Only --move changes a cluster. Run it on a manager of the Swarm.",
+    )
+    .argument("[name...]", "stacks and services (default: all)")
+    .option("--from <address>", "the Docker socket of a manager", "unix:///var/run/docker.sock")
+    .option("--out <folder>", "where to write the Compose files", "swarm-stacks")
+    .option("--move", "start the services in orch, and stop them in Swarm")
+    .option("--secrets <folder>", "read each secret from the file with its name, instead of asking")
+    .option("--discard-anonymous-volumes", "also move services that lose an anonymous volume")
+    .action(async (names: string[], flags: ImportFlags, command: Command) => {
+      const { importSwarm } = await import("../import/swarm.ts");
+      await withContext(command, (context) => importSwarm(context, names, flags));
     });
 }

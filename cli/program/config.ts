@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { ConfigSetFlags } from "../commands/config.ts";
-import { flagsOf, withContext } from "../context.ts";
+import { withContext } from "../context.ts";
+import type { LoginFlags } from "../commands/registry.ts";
 
 export function addConfig(program: Command): void {
   const config = program
@@ -19,7 +20,7 @@ export function addConfig(program: Command): void {
     )
     .action(async (name: string, file: string, flags: ConfigSetFlags, command: Command) => {
       const { configSet } = await import("../commands/config.ts");
-      await withContext(flagsOf(command), (context) => configSet(context, name, file, flags));
+      await withContext(command, (context) => configSet(context, name, file, flags));
     });
   config
     .command("get")
@@ -27,14 +28,14 @@ export function addConfig(program: Command): void {
     .argument("<name>")
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { configGet } = await import("../commands/config.ts");
-      await withContext(flagsOf(command), (context) => configGet(context, name));
+      await withContext(command, (context) => configGet(context, name));
     });
   config
     .command("ls")
     .description("list configs")
     .action(async (_flags: unknown, command: Command) => {
       const { configLs } = await import("../commands/config.ts");
-      await withContext(flagsOf(command), configLs);
+      await withContext(command, configLs);
     });
   config
     .command("rm")
@@ -42,7 +43,7 @@ export function addConfig(program: Command): void {
     .argument("<name>")
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { configRm } = await import("../commands/config.ts");
-      await withContext(flagsOf(command), (context) => configRm(context, name));
+      await withContext(command, (context) => configRm(context, name));
     });
 }
 
@@ -65,14 +66,14 @@ export function addSecret(program: Command): void {
     )
     .action(async (name: string, file: string, flags: ConfigSetFlags, command: Command) => {
       const { secretSet } = await import("../commands/secret.ts");
-      await withContext(flagsOf(command), (context) => secretSet(context, name, file, flags));
+      await withContext(command, (context) => secretSet(context, name, file, flags));
     });
   secret
     .command("ls")
     .description("list secrets, without their content")
     .action(async (_flags: unknown, command: Command) => {
       const { secretLs } = await import("../commands/secret.ts");
-      await withContext(flagsOf(command), secretLs);
+      await withContext(command, secretLs);
     });
   secret
     .command("rm")
@@ -80,6 +81,42 @@ export function addSecret(program: Command): void {
     .argument("<name>")
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { secretRm } = await import("../commands/secret.ts");
-      await withContext(flagsOf(command), (context) => secretRm(context, name));
+      await withContext(command, (context) => secretRm(context, name));
+    });
+}
+
+export function addRegistry(program: Command): void {
+  const registry = program
+    .command("registry")
+    .summary("manage the logins with which nodes pull images")
+    .description(
+      "Manages the logins with which all nodes pull private images. The cluster stores them as secrets.",
+    )
+    .commandsGroup("Jobs:");
+  registry
+    .command("login")
+    .description("store a login; the password comes from stdin, or orch asks for it")
+    .argument("<host>", "the registry, such as ghcr.io or docker.io")
+    .option("-u, --username <name>", "the user name; on a terminal, orch asks for it")
+    .option("--password-stdin", "read the password from stdin, even on a terminal")
+    .option("--helper <name>", "run docker-credential-<name> on the node at each pull instead")
+    .action(async (host: string, flags: LoginFlags, command: Command) => {
+      const { registryLogin } = await import("../commands/registry.ts");
+      await withContext(command, (context) => registryLogin(context, host, flags));
+    });
+  registry
+    .command("logout")
+    .description("remove a login")
+    .argument("<host>")
+    .action(async (host: string, _flags: unknown, command: Command) => {
+      const { registryLogout } = await import("../commands/registry.ts");
+      await withContext(command, (context) => registryLogout(context, host));
+    });
+  registry
+    .command("ls")
+    .description("list the registries that have a login")
+    .action(async (_flags: unknown, command: Command) => {
+      const { registryLs } = await import("../commands/registry.ts");
+      await withContext(command, registryLs);
     });
 }

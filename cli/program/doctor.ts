@@ -30,7 +30,7 @@ async function askCluster(command: Command): Promise<void> {
     throw usageError(message, "Leave out one of the two.");
   }
   const { printReport } = await import("../../runtime/local/doctor-report.ts");
-  await withContext(flagsOf(command), async (context) => {
+  await withContext(command, async (context) => {
     const view = await context.client.find<DoctorView>("/v1/doctor");
     if (view !== null) return printReport(view, context);
     const hint = "Name a node that is upgraded, or run `orch doctor` on the machine itself.";

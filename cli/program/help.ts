@@ -1,5 +1,4 @@
-import { Help } from "commander";
-import type { Argument, Command, HelpConfiguration, Option } from "commander";
+import { type Argument, type Command, Help, type HelpConfiguration, type Option } from "commander";
 
 /**
  * The style of help texts: commands come before options, and `orch --help` lists all subcommands.

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { flagsOf, withContext } from "../context.ts";
+import { withContext } from "../context.ts";
 
 const NO_WAIT = ["--no-wait", "do not wait until the job runs"] as const;
 
@@ -15,7 +15,7 @@ export function addJobVerbs(parent: Command): void {
     .option(...NO_WAIT)
     .action(async (words: string[], flags: { wait: boolean }, command: Command) => {
       const { scale } = await import("../commands/job-verbs.ts");
-      await withContext(flagsOf(command), (context) => scale(context, words, flags.wait));
+      await withContext(command, (context) => scale(context, words, flags.wait));
     });
   parent
     .command("restart")
@@ -25,7 +25,7 @@ export function addJobVerbs(parent: Command): void {
     .option(...NO_WAIT)
     .action(async (target: string, flags: { wait: boolean }, command: Command) => {
       const { restart } = await import("../commands/job-verbs.ts");
-      await withContext(flagsOf(command), (context) => restart(context, target, flags.wait));
+      await withContext(command, (context) => restart(context, target, flags.wait));
     });
   parent
     .command("rollback")
@@ -36,7 +36,7 @@ export function addJobVerbs(parent: Command): void {
     .option(...NO_WAIT)
     .action(async (job: string, flags: { to?: string; wait: boolean }, command: Command) => {
       const { rollback } = await import("../commands/job-verbs.ts");
-      await withContext(flagsOf(command), (context) => rollback(context, job, flags));
+      await withContext(command, (context) => rollback(context, job, flags));
     });
 }
 
@@ -47,7 +47,7 @@ export function addJobHistory(job: Command): void {
     .argument("<job>")
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { jobHistory } = await import("../commands/job-history.ts");
-      await withContext(flagsOf(command), (context) => jobHistory(context, name));
+      await withContext(command, (context) => jobHistory(context, name));
     });
   const diff = job
     .command("diff")
@@ -57,7 +57,7 @@ export function addJobHistory(job: Command): void {
     .argument("[to]", "a version (default: the present version)")
     .action(async (name: string, from?: string, to?: string) => {
       const { jobDiff } = await import("../commands/job-history.ts");
-      await withContext(flagsOf(diff), (context) => jobDiff(context, name, { from, to }));
+      await withContext(diff, (context) => jobDiff(context, name, { from, to }));
     });
 }
 
@@ -80,7 +80,7 @@ export function addTask(program: Command): void {
       .argument("<task>", "JOB.SERVICE.N or a task id")
       .action(async (name: string, _flags: unknown, command: Command) => {
         const { taskVerb } = await import("../commands/task.ts");
-        await withContext(flagsOf(command), (context) => taskVerb(context, verb, name));
+        await withContext(command, (context) => taskVerb(context, verb, name));
       });
   }
 }

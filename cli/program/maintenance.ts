@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { DrainFlags } from "../commands/node-drain.ts";
 import type { RebalanceFlags } from "../commands/rebalance.ts";
-import { flagsOf, withContext } from "../context.ts";
+import { withContext } from "../context.ts";
 
 const SWITCHES = [
   ["undrain", "uncordon", "end or cancel a drain, so that the node takes new tasks again"],
@@ -19,7 +19,7 @@ export function addMaintenance(program: Command, node: Command): void {
     .option("--no-wait", "do not wait until the tasks have moved")
     .action(async (name: string, flags: DrainFlags, command: Command) => {
       const { nodeDrain } = await import("../commands/node-drain.ts");
-      await withContext(flagsOf(command), (context) => nodeDrain(context, name, flags));
+      await withContext(command, (context) => nodeDrain(context, name, flags));
     });
   for (const [word, verb, summary] of SWITCHES) {
     node
@@ -28,7 +28,7 @@ export function addMaintenance(program: Command, node: Command): void {
       .argument("<node>", "name or id")
       .action(async (name: string, _flags: unknown, command: Command) => {
         const { nodeCordon } = await import("../commands/node-drain.ts");
-        await withContext(flagsOf(command), (context) => nodeCordon(context, name, verb));
+        await withContext(command, (context) => nodeCordon(context, name, verb));
       });
   }
   node
@@ -40,7 +40,7 @@ export function addMaintenance(program: Command, node: Command): void {
     .action(
       async (name: string, words: string[], flags: { datacenter?: string }, command: Command) => {
         const { nodeLabel } = await import("../commands/node-label.ts");
-        await withContext(flagsOf(command), (context) =>
+        await withContext(command, (context) =>
           nodeLabel(context, name, words, flags.datacenter ?? null),
         );
       },
@@ -52,7 +52,7 @@ export function addMaintenance(program: Command, node: Command): void {
     .argument("<new-name>")
     .action(async (wanted: string, name: string, _flags: unknown, command: Command) => {
       const { nodeRename } = await import("../commands/node-rename.ts");
-      await withContext(flagsOf(command), (context) => nodeRename(context, wanted, name));
+      await withContext(command, (context) => nodeRename(context, wanted, name));
     });
   program
     .command("rebalance")
@@ -65,6 +65,6 @@ export function addMaintenance(program: Command, node: Command): void {
     .option("--no-wait", "do not wait until the tasks have moved")
     .action(async (job: string | undefined, flags: RebalanceFlags, command: Command) => {
       const { rebalance } = await import("../commands/rebalance.ts");
-      await withContext(flagsOf(command), (context) => rebalance(context, job ?? null, flags));
+      await withContext(command, (context) => rebalance(context, job ?? null, flags));
     });
 }

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { flagsOf, withContext } from "../context.ts";
+import { withContext } from "../context.ts";
 
 export function addNetwork(program: Command): void {
   program
@@ -10,7 +10,7 @@ export function addNetwork(program: Command): void {
     .description("list the services with their addresses, healthy tasks and ports")
     .action(async (_flags: unknown, command: Command) => {
       const { serviceLs } = await import("../commands/network.ts");
-      await withContext(flagsOf(command), serviceLs);
+      await withContext(command, serviceLs);
     });
   const network = program
     .command("network")
@@ -21,7 +21,7 @@ export function addNetwork(program: Command): void {
     .description("list the networks with their services")
     .action(async (_flags: unknown, command: Command) => {
       const { networkLs } = await import("../commands/network.ts");
-      await withContext(flagsOf(command), networkLs);
+      await withContext(command, networkLs);
     });
   network
     .command("inspect")
@@ -29,7 +29,7 @@ export function addNetwork(program: Command): void {
     .argument("<name>")
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { networkInspect } = await import("../commands/network.ts");
-      await withContext(flagsOf(command), (context) => networkInspect(context, name));
+      await withContext(command, (context) => networkInspect(context, name));
     });
   asCheck(
     network.command("check").description("check step by step whether a task reaches a service"),
@@ -48,6 +48,6 @@ function asCheck(check: Command): void {
     .argument("<to>", "the name that the caller uses, with or without a TCP port, such as db:5432")
     .action(async (from: string, to: string, _flags: unknown, command: Command) => {
       const { networkCheck } = await import("../commands/network.ts");
-      await withContext(flagsOf(command), (context) => networkCheck(context, from, to));
+      await withContext(command, (context) => networkCheck(context, from, to));
     });
 }

@@ -38,7 +38,7 @@ export function addNode(program: Command): void {
     .description("list nodes")
     .action(async (_flags: unknown, command: Command) => {
       const { nodeLs } = await import("../commands/node.ts");
-      await withContext(flagsOf(command), nodeLs);
+      await withContext(command, nodeLs);
     });
   node
     .command("inspect")
@@ -46,7 +46,7 @@ export function addNode(program: Command): void {
     .argument("<node>", "name or id")
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { nodeInspect } = await import("../commands/node.ts");
-      await withContext(flagsOf(command), (context) => nodeInspect(context, name));
+      await withContext(command, (context) => nodeInspect(context, name));
     });
   addMaintenance(program, node);
   node
@@ -56,9 +56,7 @@ export function addNode(program: Command): void {
     .option("--no-wait", "do not wait until the node has left")
     .action(async (name: string | undefined, flags: { wait: boolean }, command: Command) => {
       const { nodeLeave } = await import("../commands/node-leave.ts");
-      await withContext(flagsOf(command), (context) =>
-        nodeLeave(context, name ?? null, flags.wait),
-      );
+      await withContext(command, (context) => nodeLeave(context, name ?? null, flags.wait));
     });
   node
     .command("rm")
@@ -67,7 +65,7 @@ export function addNode(program: Command): void {
     .option("--force", "remove the node even if it is up; it then stops its own tasks")
     .action(async (name: string, flags: { force?: boolean }, command: Command) => {
       const { nodeRm } = await import("../commands/node-leave.ts");
-      await withContext(flagsOf(command), (context) => nodeRm(context, name, flags.force ?? false));
+      await withContext(command, (context) => nodeRm(context, name, flags.force ?? false));
     });
   node
     .command("token")
@@ -75,7 +73,7 @@ export function addNode(program: Command): void {
     .option("--rotate", "create a new token first, so that the old one stops working")
     .action(async (flags: { rotate?: true }, command: Command) => {
       const { nodeToken } = await import("../commands/node.ts");
-      await withContext(flagsOf(command), (context) => nodeToken(context, flags.rotate ?? false));
+      await withContext(command, (context) => nodeToken(context, flags.rotate ?? false));
     });
 }
 

@@ -11,18 +11,16 @@ import { usageError } from "../errors.ts";
 import { separateExec } from "./exec-words.ts";
 import { addJobHistory, addJobVerbs, addTask } from "./history.ts";
 import { helpStyle } from "./help.ts";
-import { addCluster } from "./cluster.ts";
-import { addConfig, addSecret } from "./config.ts";
+import { addCluster, addImport } from "./cluster.ts";
+import { addConfig, addRegistry, addSecret } from "./config.ts";
 import { addDoctor } from "./doctor.ts";
 import { addRun } from "./run.ts";
 import { addStreams } from "./streams.ts";
 import { usageFault } from "./usage-hint.ts";
 import { addNetwork } from "./network.ts";
 import { addNode } from "./node.ts";
-import { addImport } from "./import.ts";
 import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
-import { addRegistry } from "./registry.ts";
 
 // The module of a command is imported only when the command runs, so that `orch ps` starts quickly.
 
@@ -149,7 +147,7 @@ function addStop(program: Command): void {
     .option("-y, --yes", "do not ask before a whole job is stopped; orch asks only on a terminal")
     .action(async (target: string, flags: { yes?: true }, command: Command) => {
       const { stop } = await import("../commands/stop.ts");
-      await withContext(flagsOf(command), (context) => stop(context, target, flags.yes ?? false));
+      await withContext(command, (context) => stop(context, target, flags.yes ?? false));
     });
 }
 
@@ -163,7 +161,7 @@ function addStart(program: Command): void {
     .argument("<target>", "JOB or JOB.SERVICE")
     .action(async (target: string, _flags: unknown, command: Command) => {
       const { start } = await import("../commands/start.ts");
-      await withContext(flagsOf(command), (context) => start(context, target));
+      await withContext(command, (context) => start(context, target));
     });
 }
 
@@ -182,7 +180,7 @@ function addPs(program: Command): void {
         command: Command,
       ) => {
         const { ps } = await import("../commands/ps.ts");
-        await withContext(flagsOf(command), (context) =>
+        await withContext(command, (context) =>
           ps(context, { job: job ?? null, all: flags.all ?? false, node: flags.node ?? null }),
         );
       },
@@ -204,7 +202,7 @@ function addLogs(program: Command): void {
     .option("-t, --timestamps", "show the time of each line")
     .action(async (target: string, flags: LogFlags, command: Command) => {
       const { logs } = await import("../commands/logs.ts");
-      await withContext(flagsOf(command), (context) => logs(context, target, flags));
+      await withContext(command, (context) => logs(context, target, flags));
     });
 }
 
@@ -219,7 +217,7 @@ function addJob(program: Command): void {
     .description("list jobs")
     .action(async (_flags: unknown, command: Command) => {
       const { jobLs } = await import("../commands/job.ts");
-      await withContext(flagsOf(command), jobLs);
+      await withContext(command, jobLs);
     });
   job
     .command("status")
@@ -227,7 +225,7 @@ function addJob(program: Command): void {
     .argument("<job>")
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { jobStatus } = await import("../commands/job.ts");
-      await withContext(flagsOf(command), (context) => jobStatus(context, name));
+      await withContext(command, (context) => jobStatus(context, name));
     });
   job
     .command("inspect")
@@ -235,7 +233,7 @@ function addJob(program: Command): void {
     .argument("<job>")
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { jobInspect } = await import("../commands/job.ts");
-      await withContext(flagsOf(command), (context) => jobInspect(context, name));
+      await withContext(command, (context) => jobInspect(context, name));
     });
   job
     .command("export")
@@ -243,7 +241,7 @@ function addJob(program: Command): void {
     .argument("<job>")
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { jobExport } = await import("../commands/job-export.ts");
-      await withContext(flagsOf(command), (context) => jobExport(context, name));
+      await withContext(command, (context) => jobExport(context, name));
     });
   addJobHistory(job);
   addJobVerbs(job);
@@ -254,7 +252,7 @@ function addJob(program: Command): void {
     .option("--force", "also remove jobs that run; they are stopped first")
     .action(async (names: string[], flags: { force?: boolean }, command: Command) => {
       const { jobRm } = await import("../commands/job-rm.ts");
-      await withContext(flagsOf(command), (context) => jobRm(context, names, flags.force ?? false));
+      await withContext(command, (context) => jobRm(context, names, flags.force ?? false));
     });
 }
 
@@ -271,7 +269,7 @@ function addEvents(program: Command): void {
     .option("--job <job>", "print only events of this job")
     .action(async (flags: EventFlags, command: Command) => {
       const { events } = await import("../commands/events.ts");
-      await withContext(flagsOf(command), (context) => events(context, flags));
+      await withContext(command, (context) => events(context, flags));
     });
 }
 

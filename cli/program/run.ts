@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { RunFlags } from "../commands/run.ts";
-import { collect, flagsOf, withContext } from "../context.ts";
+import { collect, withContext } from "../context.ts";
 
 export function addRun(program: Command): void {
   withJobOptions(program.command("run"))
@@ -9,7 +9,7 @@ export function addRun(program: Command): void {
     .option("--no-wait", "do not wait until the job runs")
     .action(async (operands: string[], flags: RunFlags, command: Command) => {
       const { run } = await import("../commands/run.ts");
-      await withContext(flagsOf(command), (context) => run(context, operands, flags));
+      await withContext(command, (context) => run(context, operands, flags));
     });
   withJobOptions(program.command("plan"))
     .summary("show what `orch run` would do")
@@ -18,7 +18,7 @@ export function addRun(program: Command): void {
     )
     .action(async (operands: string[], flags: RunFlags, command: Command) => {
       const { plan } = await import("../commands/plan.ts");
-      await withContext(flagsOf(command), (context) => plan(context, operands, flags));
+      await withContext(command, (context) => plan(context, operands, flags));
     });
 }
 

@@ -16,7 +16,7 @@ export function addStreams(program: Command): void {
     .argument("<target>", TARGET)
     .action(async (target: string, _flags: unknown, command: Command) => {
       const { attach } = await import("../commands/exec.ts");
-      await withContext(flagsOf(command), (context) => attach(context, target));
+      await withContext(command, (context) => attach(context, target));
     });
   program
     .command("cp")
@@ -28,7 +28,7 @@ export function addStreams(program: Command): void {
     .argument("<destination>", "a folder to copy it into, or its new path")
     .action(async (from: string, to: string, _flags: unknown, command: Command) => {
       const { cp } = await import("../commands/cp.ts");
-      await withContext(flagsOf(command), (context) => cp(context, from, to));
+      await withContext(command, (context) => cp(context, from, to));
     });
   program
     .command("port-forward")
@@ -40,7 +40,7 @@ export function addStreams(program: Command): void {
     .argument("<port...>", "the task's port, or LOCAL:PORT for another port on this machine")
     .action(async (target: string, ports: string[], _flags: unknown, command: Command) => {
       const { portForward } = await import("../commands/port-forward.ts");
-      await withContext(flagsOf(command), (context) => portForward(context, target, ports));
+      await withContext(command, (context) => portForward(context, target, ports));
     });
   program
     .command("stats")
@@ -50,7 +50,7 @@ export function addStreams(program: Command): void {
     .option("--no-stream", "print the figures only once")
     .action(async (job: string | undefined, flags: StatsFlags, command: Command) => {
       const { stats } = await import("../commands/stats.ts");
-      await withContext(flagsOf(command), (context) => stats(context, job ?? null, flags));
+      await withContext(command, (context) => stats(context, job ?? null, flags));
     });
 }
 
@@ -78,6 +78,6 @@ function addExec(program: Command): void {
       const { exec } = await import("../commands/exec.ts");
       // Only the command writes to stderr.
       const quiet = { ...flagsOf(command), quiet: true };
-      await withContext(quiet, (context) => exec(context, target, words, flags));
+      await withContext(command, (context) => exec(context, target, words, flags), quiet);
     });
 }

@@ -1,6 +1,5 @@
 import type { Command, CommanderError } from "commander";
-import { fault } from "../../lib/errors.ts";
-import type { Fault } from "../../lib/errors.ts";
+import { fault, type Fault } from "../../lib/errors.ts";
 import { suggest } from "../../lib/suggest.ts";
 
 /** Maps the command names of other tools to the matching `orch` commands. */

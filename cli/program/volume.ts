@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { VolumeForgetFlags } from "../commands/volume.ts";
-import { flagsOf, withContext } from "../context.ts";
+import { withContext } from "../context.ts";
 
 export function addVolume(program: Command): void {
   const volume = program
@@ -15,7 +15,7 @@ export function addVolume(program: Command): void {
     .description("list the volumes and paths that tie tasks to a node")
     .action(async (_flags: unknown, command: Command) => {
       const { volumeLs } = await import("../commands/volume.ts");
-      await withContext(flagsOf(command), volumeLs);
+      await withContext(command, volumeLs);
     });
   volume
     .command("inspect")
@@ -23,7 +23,7 @@ export function addVolume(program: Command): void {
     .argument("<name>")
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { volumeInspect } = await import("../commands/volume.ts");
-      await withContext(flagsOf(command), (context) => volumeInspect(context, name));
+      await withContext(command, (context) => volumeInspect(context, name));
     });
   volume
     .command("forget")
@@ -32,6 +32,6 @@ export function addVolume(program: Command): void {
     .option("--slot <n>", "forget only the data of this replica")
     .action(async (name: string, flags: VolumeForgetFlags, command: Command) => {
       const { volumeForget } = await import("../commands/volume.ts");
-      await withContext(flagsOf(command), (context) => volumeForget(context, name, flags));
+      await withContext(command, (context) => volumeForget(context, name, flags));
     });
 }

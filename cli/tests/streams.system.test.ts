@@ -81,7 +81,11 @@ test("the output of running and completed tasks is sorted by time", async () => 
 
 test("replicas whose output is missing are named after the output, and the exit code is 1", async () => {
   const down = { code: "unreachable", message: "node n2 is down", details: {}, hint: "" };
-  const lost = { slot: "hello.web.3", state: "lost", startedAt: "2026-01-31T12:00:00.000Z" };
+  const lost = {
+    slot: "hello.web.3",
+    state: "lost",
+    startedAt: "2026-01-31T12:00:00.000Z",
+  } as const;
   const api = await serve({
     "GET /v1/jobs/hello": sendJson(jobView()),
     "GET /v1/tasks": sendJson([

@@ -1,8 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { OrchError } from "../../lib/errors.ts";
 import type { EventView } from "../../contract/cluster.ts";
-import { followEvents } from "../client/follow-events.ts";
-import type { EventSource } from "../client/follow-events.ts";
+import { type EventSource, followEvents } from "../client/follow-events.ts";
 
 export interface WatchOptions {
   /** Whether an event is about the thing that the command waits for. */

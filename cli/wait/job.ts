@@ -3,15 +3,12 @@ import type { JobView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { isOver, stateWord } from "../boundary.ts";
 import { ChangeWatch } from "./change-watch.ts";
-import { pathOf } from "../client/client.ts";
-import type { Client } from "../client/client.ts";
-import { assess, changeLines, onlySlot, unproven } from "./job-progress.ts";
-import type { Assessment } from "./job-progress.ts";
+import { type Client, pathOf } from "../client/client.ts";
+import { assess, type Assessment, changeLines, onlySlot, unproven } from "./job-progress.ts";
 import { note } from "../output/output.ts";
 import { PortWatch } from "./port-watch.ts";
 import { requireNotReplaced } from "./replaced.ts";
-import { startSpinner } from "../output/spinner.ts";
-import type { Spinner } from "../output/spinner.ts";
+import { type Spinner, startSpinner } from "../output/spinner.ts";
 import { rolloutError, rolloutProgress, timeoutHint } from "../output/rollout.ts";
 
 export interface JobSnapshot {

@@ -139,7 +139,7 @@ function readScalar(data: Readonly<Record<string, unknown>>, at: Position): Scal
   return relative === undefined ? scalar : { ...scalar, relative };
 }
 
-function isObject(data: unknown): data is Readonly<Record<string, unknown>> {
+export function isObject(data: unknown): data is Readonly<Record<string, unknown>> {
   return typeof data === "object" && data !== null && !Array.isArray(data);
 }
 

@@ -8,17 +8,17 @@ import { ROOT } from "./merge-rules.ts";
 import { Merger } from "./merge.ts";
 import { absolutePath, withAbsolutePaths, type Base } from "./paths.ts";
 import type { Reading } from "./problem.ts";
-import { expandedSize } from "./tree.ts";
 import {
   describeTree,
   emptyTree,
+  expandedSize,
   isEmpty,
   quote,
+  type ScalarTree,
   textAt,
+  type Tree,
   valueAt,
   withEntries,
-  type ScalarTree,
-  type Tree,
 } from "./tree.ts";
 import { Interpolator, type Variables } from "./variables.ts";
 import { parseTrees } from "./yaml-tree.ts";

@@ -1,5 +1,20 @@
-import { Composer, isAlias, isMap, isScalar, isSeq, Lexer, LineCounter, Parser, visit } from "yaml";
-import type { CST, Document, Pair, ParsedNode, Scalar, YAMLMap } from "yaml";
+import {
+  Composer,
+  type CST,
+  type Document,
+  isAlias,
+  isMap,
+  isScalar,
+  isSeq,
+  Lexer,
+  LineCounter,
+  type Pair,
+  type ParsedNode,
+  Parser,
+  type Scalar,
+  visit,
+  type YAMLMap,
+} from "yaml";
 import { hasInvisible, invisibleName, misplacedIn } from "./invisible.ts";
 import {
   MAX_DEPTH,

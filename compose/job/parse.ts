@@ -11,7 +11,7 @@ import { isBatch } from "../../state/services/slots.ts";
 import type { JobContent, JobSpec, ServiceSpec } from "../../state/spec.ts";
 import { NO_FILES } from "../document/files.ts";
 import { loadDocument } from "../document/load.ts";
-import { ProblemList, type Problem } from "../document/problem.ts";
+import { type Problem, ProblemList, type Reading } from "../document/problem.ts";
 import { readTopNetworks } from "./networks.ts";
 import { keyOf, settleDependencies } from "./depends-on.ts";
 import { settleLinks } from "./links.ts";
@@ -29,7 +29,6 @@ import {
   warn,
   type Field,
 } from "./reading.ts";
-import type { Reading } from "../document/problem.ts";
 import { contentsOf, readTopFiles } from "./files.ts";
 import { TOP, TOP_X_ORCH } from "./sections.ts";
 import { readService, type JobScope } from "./service.ts";

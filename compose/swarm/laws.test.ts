@@ -8,9 +8,10 @@ import { parseText } from "../../test/fixtures/compose.ts";
 import { clusterWith, KEYS } from "../../test/fixtures/every-key.ts";
 import { listedReferences } from "../../test/fixtures/references.ts";
 import { referencesOf } from "../../node/docker-api/references.ts";
+import { isObject } from "../document/data.ts";
 import { examineSpec, type OldService, readSpec } from "./read.ts";
 import type { References } from "./references.ts";
-import { type DockerSpec, isObject } from "./shape.ts";
+import type { DockerSpec } from "./shape.ts";
 import { showSpec, withDefaults } from "./show.ts";
 import { TABLE, valueAt, withValue } from "./table.ts";
 

@@ -1,5 +1,5 @@
 import { same } from "../../state/equal.ts";
-import { isObject } from "./shape.ts";
+import { isObject } from "../document/data.ts";
 
 /** The lists of a service whose order does not matter. Clients sort them as they like. */
 const UNORDERED: ReadonlySet<string> = new Set(

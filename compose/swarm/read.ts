@@ -14,11 +14,10 @@ import {
   withDockerApi,
 } from "../../state/services/docker-socket.ts";
 import { dockerError, rpcError, unsupported } from "./errors.ts";
-import { withChosenFiles, withSharedFiles } from "./chosen-files.ts";
 import { isAlike, merge } from "./merge.ts";
 import { identityIn, MAX_NAME, newIdentity } from "./names.ts";
 import { withNewerFields } from "./newer-fields.ts";
-import { pick, type References } from "./references.ts";
+import { pick, type References, withChosenFiles, withSharedFiles } from "./references.ts";
 import { checkSubnets } from "./networks.ts";
 import { REFUSED, templateRefusals } from "./refused.ts";
 import type { Context, Fields } from "./row.ts";

@@ -1,7 +1,9 @@
 import type { ConfigKind } from "../../state/services/config.ts";
-import type { NetworkSpec } from "../../state/spec.ts";
+import type { NetworkSpec, ServiceSpec } from "../../state/spec.ts";
 import { swarmNetworkId } from "../../state/swarm/ids.ts";
+import { swarmConfigName } from "../../state/swarm/names.ts";
 import { dockerError, notFound } from "./errors.ts";
+import type { DockerSpec } from "./shape.ts";
 
 interface Reference {
   readonly id: string;
@@ -84,4 +86,30 @@ export function pick<Thing extends { readonly id: string; readonly name: string 
     throw dockerError(400, message);
   }
   throw notFound(kind, reference);
+}
+
+/**
+ * Keeps only the configs and secrets whose ids the client has sent. If a stack was started with
+ * both `docker stack deploy` and `orch run`, two of them have the same name, but may differ.
+ */
+export function withChosenFiles(references: References, { TaskTemplate }: DockerSpec): References {
+  const { Configs = [], Secrets = [] } = TaskTemplate.ContainerSpec;
+  const ids = new Set([
+    ...Configs.map((each) => each.ConfigID),
+    ...Secrets.map((each) => each.SecretID),
+  ]);
+  const files: References["files"] = (kind, reference) =>
+    references.files(kind, reference).filter(({ id }) => ids.has(id));
+  return { ...references, files };
+}
+
+/** Replaces each content of the job for which the client has chosen one that a user has created. */
+export function withSharedFiles(chosen: References, job: string, spec: ServiceSpec): ServiceSpec {
+  const files = spec.files.map((file) => {
+    const name = swarmConfigName({ job, name: file.name });
+    const found = file.external ? undefined : findFile(chosen, file.kind, job, name);
+    if (found === undefined || found.job !== undefined) return file;
+    return { ...file, external: true, name, version: 0, isFolder: false };
+  });
+  return { ...spec, files };
 }

@@ -1,14 +1,11 @@
 import { z } from "zod";
 import { sortedRecord } from "../job/reading.ts";
+import { isObject } from "../document/data.ts";
 
 /*
  * Docker's ServiceSpec. Parsing a value gives what Swarm would return for it: the fields in Swarm's
  * order, without unknown fields and zero values, and with the values that Swarm fills in.
  */
-
-export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
 
 /** As in Go, the case of a field's name does not matter, and null is the same as no value. */
 export function struct<Shape extends z.ZodRawShape>(

@@ -1,7 +1,8 @@
+import { isObject } from "../document/data.ts";
 import { CONTAINER_ROWS } from "./container.ts";
 import type { Row, Rows } from "./row.ts";
 import { SERVICE_ROWS } from "./service.ts";
-import { type DockerSpec, dockerSpecSchema, isObject } from "./shape.ts";
+import { type DockerSpec, dockerSpecSchema } from "./shape.ts";
 import { TASK_ROWS } from "./task.ts";
 
 /** A row that knows its place in the spec. */

@@ -4,7 +4,7 @@ import { SnapshotError } from "../../state/collections/snapshot-error.ts";
 import { type Patch, patched } from "../../state/tables/patch.ts";
 import { nearest, problemIn } from "./allowed.ts";
 import { Patches } from "./patches.ts";
-import { OldState, readSnapshot } from "./state.ts";
+import { type OldState, readSnapshot } from "./state.ts";
 
 /**
  * Converts the snapshot in a backup. Throws SnapshotError if it is none, and OrchError data-older.

@@ -2,8 +2,16 @@ import { STATUS_CODES } from "node:http";
 import type { Reply } from "../endpoint.ts";
 import { dockerError } from "../../../compose/swarm/errors.ts";
 import { type EngineRequest, noEngine, type OwnEngine } from "./engine.ts";
-import type { Framing, Head, HttpConnection } from "./http.ts";
-import { answerFraming, framingOf, isLastMessage, statusOf, tooLarge } from "./http.ts";
+import {
+  answerFraming,
+  type Framing,
+  framingOf,
+  type Head,
+  type HttpConnection,
+  isLastMessage,
+  statusOf,
+  tooLarge,
+} from "./http.ts";
 import { mapInSlices } from "./pace.ts";
 
 /** The limit for a body that orch reads itself. Bodies for the engine have none. */

@@ -12,8 +12,7 @@ import {
 } from "../catalog.ts";
 import { INGRESS } from "../objects/network-shape.ts";
 import { referenceSearch } from "../search.ts";
-import { pick } from "../../../compose/swarm/references.ts";
-import type { References } from "../../../compose/swarm/references.ts";
+import { pick, type References } from "../../../compose/swarm/references.ts";
 import { showSpec } from "../../../compose/swarm/show.ts";
 import type { DockerSpec } from "../../../compose/swarm/shape.ts";
 import { referencesOf } from "../references.ts";

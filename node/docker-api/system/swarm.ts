@@ -3,8 +3,14 @@ import type { OrchError } from "../../../lib/errors.ts";
 import { swarmClusterId } from "../../../state/swarm/ids.ts";
 import { newSecret } from "../../network/cluster-id.ts";
 import { formatToken } from "../../network/libp2p/token.ts";
-import type { DockerCall, Endpoint, Question, Reply, World } from "../endpoint.ts";
-import { ok } from "../endpoint.ts";
+import {
+  type DockerCall,
+  type Endpoint,
+  ok,
+  type Question,
+  type Reply,
+  type World,
+} from "../endpoint.ts";
 import {
   dockerError,
   outOfSequence,
