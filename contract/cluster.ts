@@ -1,9 +1,11 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
 import { upgradeSchema } from "../state/schemas/upgrade.ts";
-import { count, time } from "./common.ts";
+import { count, named, shape, time, writeSchema } from "./common.ts";
+import { backupKeySchema, EMPTY_BODY, NAME_SCHEMA, QUERY, WRITE_QUERY } from "./input.ts";
+import { one, read, route, write } from "./route.ts";
 
-export const eventSchema = z.object({
+export const eventSchema = shape("Event", {
   index: count.describe("The log entry that caused the event"),
   nth: count.describe("The number of the event among those of its log entry, from 1"),
   time,
@@ -26,7 +28,7 @@ export const eventSchema = z.object({
 export interface EventView extends DataOf<typeof eventSchema> {}
 
 /** The state of a node's copy of the log. */
-export const logSchema = z.object({
+export const logSchema = shape("Log", {
   baseIndex: count.describe(
     "The last entry that was removed from the log, because a snapshot replaces it",
   ),
@@ -55,7 +57,7 @@ export interface LogView extends DataOf<typeof logSchema> {}
 export type FollowerView = LogView["followers"][number];
 
 /** Many nodes went down at once, so their tasks are not replaced for some minutes. */
-export const massFailureHoldSchema = z.object({
+export const massFailureHoldSchema = shape("MassFailureHold", {
   down: count.describe("Nodes that went down together and are still down"),
   nodes: count.describe("Number of nodes in the cluster before that"),
   held: count.describe("Tasks that are not replaced yet because of the hold"),
@@ -66,7 +68,7 @@ export const massFailureHoldSchema = z.object({
 });
 export interface MassFailureHoldView extends DataOf<typeof massFailureHoldSchema> {}
 
-export const clusterSchema = z.object({
+export const clusterSchema = shape("Cluster", {
   id: z.string(),
   manager: z.string().nullable(),
   term: count,
@@ -92,7 +94,7 @@ export const clusterSchema = z.object({
 });
 export interface ClusterView extends DataOf<typeof clusterSchema> {}
 
-export const transferSchema = z.object({
+export const transferSchema = shape("Transfer", {
   from: z.string().describe("The manager before the transfer"),
   manager: z.string().describe("The manager now"),
   changed: z.boolean().describe("False if the requested node was the manager already"),
@@ -100,8 +102,78 @@ export const transferSchema = z.object({
 export interface TransferView extends DataOf<typeof transferSchema> {}
 
 /** One line of a backup. docs/guides/recovery.md describes the format. */
-export const backupLineSchema: z.ZodType = z
-  .looseObject({})
-  .describe(
-    "The first line describes the backup (orchBackup, clusterId, index, time, orchVersion, secretsSalt), and the last line has the fields lines and sha256. A line with a fault means that the backup is incomplete",
-  );
+export const backupLineSchema: z.ZodType = named(
+  "BackupLine",
+  z
+    .looseObject({})
+    .describe(
+      "The first line describes the backup (orchBackup, clusterId, index, time, orchVersion, secretsSalt), and the last line has the fields lines and sha256. A line with a fault means that the backup is incomplete",
+    ),
+);
+
+export const CLUSTER_ROUTES = {
+  getCluster: read({
+    path: "/v1/cluster",
+    summary: "Returns the state of the cluster as a whole",
+    answer: one(clusterSchema),
+  }),
+  watchEvents: route({
+    path: "/v1/events",
+    summary: "Sends past events and then new ones, as server-sent events",
+    query: z.strictObject({ since: QUERY.eventsSince }),
+    headers: ["last-event-id"],
+    answer: { kind: "events", schema: eventSchema },
+    faults: ["overloaded"],
+  }),
+  transferManager: route({
+    method: "POST",
+    path: "/v1/cluster/transfer",
+    summary: "Makes another voter the manager, and answers when it has taken over",
+    query: WRITE_QUERY,
+    headers: ["orch-timeout"],
+    body: z
+      .strictObject({
+        node: NAME_SCHEMA.nullish().describe("Id or name (default: the most up-to-date voter)"),
+      })
+      .nullish(),
+    answer: one(transferSchema),
+    faults: ["not-found", "conflict", "no-manager"],
+  }),
+  finalizeUpgrade: route({
+    method: "POST",
+    path: "/v1/cluster/finalize",
+    summary: "Raises the feature level after an upgrade. Older versions cannot run afterwards",
+    query: WRITE_QUERY,
+    headers: ["orch-timeout"],
+    body: EMPTY_BODY,
+    answer: one(writeSchema),
+    faults: ["too-old", "no-manager"],
+  }),
+  releaseHold: write({
+    method: "POST",
+    path: "/v1/cluster/release",
+    summary: "Ends a mass-failure hold, so that the waiting tasks are replaced now",
+    body: EMPTY_BODY,
+    faults: ["conflict"],
+  }),
+  backupCluster: route({
+    method: "POST",
+    path: "/v1/cluster/backup",
+    summary: "Returns all current jobs, configs and tasks, one JSON object per line",
+    query: WRITE_QUERY,
+    headers: ["orch-timeout"],
+    body: z
+      .strictObject({
+        secrets: z
+          .strictObject({
+            key: backupKeySchema.describe("A key that the client makes from a passphrase"),
+            salt: z.string().min(1).max(100).describe("Stored in the first line of the backup"),
+          })
+          .nullish()
+          .describe("With this, the backup also has the secrets, sealed with this key"),
+      })
+      .nullish(),
+    answer: { kind: "lines", schema: backupLineSchema },
+    faults: ["no-manager", "unreachable", "overloaded", "key-missing"],
+  }),
+};

@@ -1,6 +1,5 @@
 import { z } from "zod";
-import { ERRORS } from "../lib/errors.ts";
-import type { Fault } from "../lib/errors.ts";
+import { ERRORS, type Fault } from "../lib/errors.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 
 /*
@@ -12,6 +11,22 @@ import type { DataOf } from "../state/schemas/data.ts";
 export const time = z.iso.datetime().describe("ISO 8601, UTC");
 export const count = z.int().min(0);
 
+/** The schemas that have a name in the OpenAPI document. */
+export const SHAPES = z.registry<{ id: string }>();
+
+export function named<Schema extends z.ZodType>(id: string, schema: Schema): Schema {
+  SHAPES.add<z.ZodType>(schema, { id });
+  return schema;
+}
+
+/** The schema of an object that has a name in the OpenAPI document. */
+export function shape<Fields extends z.ZodRawShape>(
+  id: string,
+  fields: Fields,
+): z.ZodObject<Fields> {
+  return named(id, z.object(fields));
+}
+
 /** Returns the keys of a table. Unlike Object.keys, it keeps their exact type. */
 export function keysOf<T extends object>(table: T): Extract<keyof T, string>[] {
   const keys: Extract<keyof T, string>[] = [];
@@ -19,7 +34,7 @@ export function keysOf<T extends object>(table: T): Extract<keyof T, string>[] {
   return keys;
 }
 
-export const writeSchema = z.object({
+export const writeSchema = shape("Write", {
   version: count
     .nullable()
     .describe(
@@ -30,7 +45,7 @@ export const writeSchema = z.object({
 export interface WriteView extends DataOf<typeof writeSchema> {}
 
 /** A problem in a Compose file or request: an entry of `details.problems`, or a warning. */
-export const problemSchema = z.object({
+export const problemSchema = shape("Problem", {
   path: z.string(),
   file: z.string().describe("Empty if the problem is not in a file"),
   line: count.describe("From 1; 0 if the problem is not in a file"),
@@ -40,7 +55,12 @@ export const problemSchema = z.object({
 });
 export interface ProblemView extends DataOf<typeof problemSchema> {}
 
-export const faultSchema: z.ZodType<Fault> = z.object({
+/** A problem that is not at a place in a file. */
+export function problemAt(path: string, message: string, hint: string): ProblemView {
+  return { path, file: "", line: 0, column: 0, message, hint };
+}
+
+export const faultSchema: z.ZodType<Fault> = shape("Fault", {
   code: z.enum(keysOf(ERRORS)),
   message: z.string().describe("What failed, and where"),
   details: z.record(z.string(), z.unknown()),

@@ -1,5 +1,8 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
+import { shape } from "./common.ts";
+import { QUERY } from "./input.ts";
+import { one, read } from "./route.ts";
 
 const text = z.string();
 
@@ -28,7 +31,7 @@ export const findingSchema = z.object({
 export interface Finding extends DataOf<typeof findingSchema> {}
 export type CheckName = Finding["check"];
 
-export const doctorSchema = z.object({
+export const doctorSchema = shape("Doctor", {
   ok: z.boolean().describe("False if a finding is a problem"),
   scope: z.enum(["machine", "cluster"]),
   checked: z.array(text).describe("The names of the nodes whose machines have run the checks"),
@@ -38,3 +41,16 @@ export const doctorSchema = z.object({
 });
 export interface DoctorView extends DataOf<typeof doctorSchema> {}
 export type FindingView = DoctorView["findings"][number];
+
+export const DOCTOR_ROUTES = {
+  checkMachines: read({
+    path: "/v1/doctor",
+    summary: "Checks the machines of all nodes and the paths between them, also without a manager",
+    query: z.strictObject({
+      timeout: QUERY.timeout,
+      quick: QUERY.all.describe("Only the quick checks, and only on the answering node"),
+    }),
+    answer: one(doctorSchema),
+    faults: ["unreachable"],
+  }),
+};

@@ -1,10 +1,14 @@
 import { z } from "zod";
+import { replicaCountsSchema } from "../state/schemas/command.ts";
 import type { DataOf } from "../state/schemas/data.ts";
-import { problemSchema } from "./common.ts";
+import { problemSchema, shape } from "./common.ts";
+import { jobParams, NAME_SCHEMA, READ_QUERY } from "./input.ts";
+import { listOf, one, read, write } from "./route.ts";
+import { submissionParams, submissionSchema } from "./submission.ts";
 
 const text = z.string();
 
-export const versionSchema = z.object({
+export const versionSchema = shape("Version", {
   version: z.int(),
   status: z.enum(["current", "earlier", "failed"]),
   cause: text.describe("How the version came about"),
@@ -19,7 +23,7 @@ export const versionSchema = z.object({
 });
 export interface VersionView extends DataOf<typeof versionSchema> {}
 
-export const jobDiffSchema = z.object({
+export const jobDiffSchema = shape("JobDiff", {
   name: text,
   from: z.int().nullable().describe("Null if there is no earlier version"),
   to: z.int(),
@@ -54,9 +58,82 @@ export const previewSchema = z.object({
   counts: z.record(action, z.int()).describe("Includes the steps that were left out"),
 });
 
-export const planSchema = jobDiffSchema.extend({
+export const planSchema = shape("Plan", {
+  ...jobDiffSchema.shape,
   ...previewSchema.shape,
   warnings: z.array(problemSchema),
 });
 export interface PlanView extends DataOf<typeof planSchema> {}
 export type PlanStepView = PlanView["steps"][number];
+
+const versionText = z
+  .string()
+  .regex(/^\d{1,15}$/, "expected a version")
+  .transform(Number)
+  .optional();
+
+/** The routes that show the versions of a job, and those that make a new one without a file. */
+export const HISTORY_ROUTES = {
+  planJob: read({
+    method: "POST",
+    path: "/v1/jobs/{name}/plan",
+    summary: "Shows what a submission would change, place, restart and stop; changes nothing",
+    params: submissionParams,
+    body: submissionSchema,
+    answer: one(planSchema),
+    faults: ["too-large", "not-found", "conflict", "key-missing", "unreachable", "no-manager"],
+  }),
+  getJobHistory: read({
+    path: "/v1/jobs/{name}/history",
+    summary: "Lists the versions of a job, the newest first",
+    params: jobParams,
+    answer: listOf(versionSchema),
+  }),
+  getJobDiff: read({
+    path: "/v1/jobs/{name}/diff",
+    summary: "Compares two versions of a job",
+    params: jobParams,
+    query: READ_QUERY.extend({
+      from: versionText.describe("The first version (default: the one before the second)"),
+      to: versionText.describe("The second version (default: the present one)"),
+    }),
+    answer: one(jobDiffSchema),
+  }),
+  scaleJob: write({
+    method: "POST",
+    path: "/v1/jobs/{name}/scale",
+    summary: "Sets the number of replicas of services; the other replicas keep running",
+    params: jobParams,
+    headers: ["if-match"],
+    body: z.strictObject({ replicas: replicaCountsSchema.describe("The number for each service") }),
+    faults: ["not-found", "conflict", "version-mismatch"],
+  }),
+  restartJob: write({
+    method: "POST",
+    path: "/v1/jobs/{name}/restart",
+    summary: "Replaces the tasks of a job or of one of its services in a rollout",
+    params: jobParams,
+    headers: ["if-match"],
+    body: z
+      .strictObject({ service: NAME_SCHEMA.nullish().describe("Restart only this service") })
+      .nullish(),
+    faults: ["not-found", "conflict", "version-mismatch"],
+  }),
+  rollBackJob: write({
+    method: "POST",
+    path: "/v1/jobs/{name}/rollback",
+    summary: "Gives a job a new version with the services, configs and secrets of an earlier one",
+    params: jobParams,
+    headers: ["if-match"],
+    body: z
+      .strictObject({
+        to: z
+          .int()
+          .min(0)
+          .nullish()
+          .describe("The version (default: the newest that differs and has not failed)"),
+      })
+      .nullish(),
+    faults: ["not-found", "conflict", "version-mismatch"],
+  }),
+};

@@ -1,5 +1,5 @@
-import * as fc from "fast-check";
 import { expect, test } from "vitest";
+import { momentMs } from "../lib/moment.ts";
 import {
   parseEventId,
   parseEventsFrom,
@@ -7,7 +7,8 @@ import {
   parseTimeoutMs,
   parseVersion,
 } from "./input.ts";
-import { momentMs } from "../lib/moment.ts";
+
+import * as fc from "fast-check";
 
 test.each([
   ["10m", { kind: "ago", ms: 600_000 }],

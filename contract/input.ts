@@ -1,11 +1,10 @@
 import { z } from "zod";
 import { parseDurationMs } from "../lib/duration.ts";
-import { fault } from "../lib/errors.ts";
-import type { Fault } from "../lib/errors.ts";
+import { fault, type Fault } from "../lib/errors.ts";
 import type { Moment } from "../lib/moment.ts";
-import type { ProblemView } from "./common.ts";
+import { problemAt } from "./common.ts";
 
-/** The parsers and schemas for the query parameters and headers that a client can send. */
+/** The parsers and schemas for the parts of requests that several routes share. */
 
 export const DEFAULT_TIMEOUT_MS = 15_000;
 /**
@@ -101,7 +100,12 @@ const timeout = parsed(
 const flag = z
   .enum(["true", "false", "1", "0"])
   .transform((text) => text === "true" || text === "1");
-const name = z.string().min(1).max(256);
+
+/**
+ * A name or id by which a client refers to a job, a node or another object. The object may not
+ * exist.
+ */
+export const NAME_SCHEMA: z.ZodString = z.string().min(1).max(256);
 
 /** The schemas of the query parameters. */
 export const QUERY = {
@@ -114,9 +118,9 @@ export const QUERY = {
     .enum(["linearizable", "stale"])
     .optional()
     .describe("stale: return what the answering node knows itself, without asking the manager"),
-  job: name.optional().describe("Only tasks of this job"),
-  service: name.optional().describe("Only tasks of services with this name"),
-  node: name.optional().describe("Only tasks on this node, named by id or name"),
+  job: NAME_SCHEMA.optional().describe("Only tasks of this job"),
+  service: NAME_SCHEMA.optional().describe("Only tasks of services with this name"),
+  node: NAME_SCHEMA.optional().describe("Only tasks on this node, named by id or name"),
   all: flag.optional().describe("Include tasks that have ended"),
   force: flag.optional().describe("Remove the node even if it is up"),
   follow: flag.optional().describe("Keep the connection open and send new lines"),
@@ -137,6 +141,29 @@ export const QUERY = {
       "Only events after this log index, or since this time: a duration ago (10m) or an RFC 3339 time",
     ),
 } as const;
+
+export const READ_QUERY = z.strictObject({
+  timeout: QUERY.timeout,
+  consistency: QUERY.consistency,
+});
+export const WRITE_QUERY = z.strictObject({ timeout: QUERY.timeout });
+
+export const NO_PARAMS = z.strictObject({});
+export const nodeParams = z.strictObject({ id: NAME_SCHEMA.describe("The node's id or name") });
+export const jobParams = z.strictObject({ name: NAME_SCHEMA });
+export const taskParams = z.strictObject({
+  id: NAME_SCHEMA.describe("A task id, or a slot <job>.<service>.<n> for its newest task"),
+});
+
+/** The schema for routes that take no body. A body that a client sends anyway is ignored. */
+export const NO_BODY: z.ZodType<null> = z.unknown().transform(() => null);
+/** The body of a write that needs no data: a client may leave it out or send `{}`. */
+export const EMPTY_BODY = z.strictObject({}).nullish();
+
+/** A key that the client makes from a passphrase: 32 bytes in base64url. */
+export const backupKeySchema = z
+  .string()
+  .regex(/^[\w-]{43}$/, "must be 32 bytes in base64url without padding");
 
 /** The request headers that the API uses, by their lower-case name. */
 export const HEADERS = {
@@ -171,14 +198,9 @@ export type HeaderName = keyof typeof HEADERS;
  * "path", "query", "body" or "header". The details list every problem.
  */
 export function inputFault(where: string, error: z.ZodError): Fault {
-  const problems: ProblemView[] = error.issues.slice(0, 100).map((issue) => ({
-    path: issue.path.map(String).join("."),
-    file: "",
-    line: 0,
-    column: 0,
-    message: issue.message,
-    hint: "",
-  }));
+  const problems = error.issues
+    .slice(0, 100)
+    .map((issue) => problemAt(issue.path.map(String).join("."), issue.message, ""));
   const [first] = problems;
   const at = first === undefined || first.path === "" ? "" : `${first.path}: `;
   const more = problems.length > 1 ? ` (and ${problems.length - 1} more)` : "";

@@ -1,8 +1,14 @@
 import { z } from "zod";
 import { runSchema, scheduleSchema } from "../state/schemas/batch.ts";
+import { contentSchema } from "../state/schemas/command.ts";
 import type { DataOf } from "../state/schemas/data.ts";
-import { jobSpecSchema, originSchema } from "../state/schemas/job.ts";
-import { count, problemSchema, time, writeSchema } from "./common.ts";
+import { jobSpecSchema, originSchema, restoredVersionSchema } from "../state/schemas/job.ts";
+import { nameSchema } from "../state/schemas/service.ts";
+import { volumeRecordSchema } from "../state/schemas/volume.ts";
+import { count, problemSchema, shape, time, writeSchema } from "./common.ts";
+import { backupKeySchema, jobParams, NAME_SCHEMA, QUERY, WRITE_QUERY } from "./input.ts";
+import { listOf, one, read, write } from "./route.ts";
+import { specInputSchema, submissionParams, submissionSchema } from "./submission.ts";
 
 const plainTime = z.iso.datetime();
 
@@ -55,7 +61,7 @@ const lossRuleSchema = z
   .describe("What happens to a task whose node is lost");
 export interface LossRuleView extends DataOf<typeof lossRuleSchema> {}
 
-export const serviceSchema = z.object({
+export const serviceSchema = shape("Service", {
   name: z.string(),
   type: z.enum(["service", "system", "batch", "system-batch"]),
   schedule: scheduleViewSchema.optional(),
@@ -84,7 +90,7 @@ export const serviceSchema = z.object({
 });
 export interface ServiceView extends DataOf<typeof serviceSchema> {}
 
-export const jobSchema = z.object({
+export const jobSchema = shape("Job", {
   name: z.string(),
   origin: originSchema
     .nullable()
@@ -97,7 +103,8 @@ export const jobSchema = z.object({
 });
 export interface JobView extends DataOf<typeof jobSchema> {}
 
-export const jobWithSpecSchema = jobSchema.extend({
+export const jobWithSpecSchema = shape("JobWithSpec", {
+  ...jobSchema.shape,
   stopped: z.array(z.string()).describe("The services that the user has stopped"),
   spec: jobSpecSchema,
   configs: z
@@ -106,8 +113,94 @@ export const jobWithSpecSchema = jobSchema.extend({
 });
 export interface JobSpecView extends DataOf<typeof jobWithSpecSchema> {}
 
-export const jobPutSchema = writeSchema.extend({
+export const jobPutSchema = shape("JobPut", {
+  ...writeSchema.shape,
   name: z.string(),
   warnings: z.array(problemSchema).describe("Parts of the file that have no effect"),
 });
 export interface JobPutView extends DataOf<typeof jobPutSchema> {}
+
+export const JOB_ROUTES = {
+  listJobs: read({
+    path: "/v1/jobs",
+    summary: "Lists all jobs, including stopped ones",
+    answer: listOf(jobSchema),
+  }),
+  getJob: read({
+    path: "/v1/jobs/{name}",
+    summary: "Returns one job with its services",
+    params: jobParams,
+    answer: one(jobSchema),
+  }),
+  getJobSpec: read({
+    path: "/v1/jobs/{name}/spec",
+    summary: "Returns one job with everything that was asked for, but no content of a secret",
+    params: jobParams,
+    answer: one(jobWithSpecSchema),
+  }),
+  putJob: write({
+    method: "PUT",
+    path: "/v1/jobs/{name}",
+    summary: "Submits a job as a Compose file or as a spec",
+    params: submissionParams,
+    headers: ["if-match"],
+    body: submissionSchema,
+    answer: one(jobPutSchema),
+    faults: [
+      "too-large",
+      "not-found",
+      "version-mismatch",
+      "conflict",
+      "cannot-place",
+      "key-missing",
+      "unreachable",
+    ],
+  }),
+  stopJob: write({
+    method: "POST",
+    path: "/v1/jobs/{name}/stop",
+    summary: "Stops a job or one of its services; the job stays in the list",
+    params: jobParams,
+    body: z
+      .strictObject({ service: NAME_SCHEMA.nullish().describe("Stop only this service") })
+      .nullish(),
+    faults: ["not-found"],
+  }),
+  startJob: write({
+    method: "POST",
+    path: "/v1/jobs/{name}/start",
+    summary: "Lets a stopped job or one of its stopped services run again, as it was",
+    params: jobParams,
+    body: z
+      .strictObject({ service: NAME_SCHEMA.nullish().describe("Start only this service") })
+      .nullish(),
+    faults: ["not-found", "conflict"],
+  }),
+  removeJob: write({
+    method: "DELETE",
+    path: "/v1/jobs/{name}",
+    summary: "Removes a stopped job with its tasks; with force, also a job that runs",
+    params: jobParams,
+    query: WRITE_QUERY.extend({ force: QUERY.force }),
+    faults: ["not-found", "conflict"],
+  }),
+  restoreJob: write({
+    method: "POST",
+    path: "/v1/jobs/{name}/restore",
+    summary: "Creates a job from a backup, unless there is a job of this name",
+    params: z.strictObject({ name: nameSchema }),
+    body: z.strictObject({
+      spec: specInputSchema,
+      stopped: z.array(NAME_SCHEMA).describe("The services that stay stopped"),
+      version: restoredVersionSchema,
+      origin: originSchema.nullish().describe("Where the job came from"),
+      volumes: z.array(volumeRecordSchema).optional().describe("Where the job's data was"),
+      contents: z
+        .array(contentSchema)
+        .nullish()
+        .describe("The configs and secrets that came with the job, as they are in the backup"),
+      key: backupKeySchema.nullish().describe("The key that opens the secrets in contents"),
+    }),
+    faults: ["conflict", "too-large", "not-found", "key-missing", "unreachable"],
+  }),
+};

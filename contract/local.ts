@@ -1,10 +1,11 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
 import { logSchema } from "./cluster.ts";
-import { count, time } from "./common.ts";
+import { count, shape, time } from "./common.ts";
+import { one, route } from "./route.ts";
 
 /** Everyone on the machine may read this, so it has only what is needed to join. */
-export const healthSchema = z.object({
+export const healthSchema = shape("Health", {
   status: z.literal("ok"),
   id: z.string(),
   cluster: z.string(),
@@ -13,7 +14,7 @@ export const healthSchema = z.object({
 export interface HealthView extends DataOf<typeof healthSchema> {}
 
 /** What a node knows about itself. */
-export const localSchema = z.object({
+export const localSchema = shape("Local", {
   date: time.describe("The cluster's date, which may differ from that of this node's machine"),
   id: z.string(),
   name: z.string(),
@@ -41,3 +42,33 @@ export const localSchema = z.object({
   version: z.string(),
 });
 export interface LocalView extends DataOf<typeof localSchema> {}
+
+/** The routes that describe the answering node. */
+export const LOCAL_ROUTES = {
+  getHealth: route({
+    path: "/healthz",
+    summary: "Shows that the process is up and which node it is; needs no token",
+    open: true,
+    answer: one(healthSchema),
+  }),
+  getReadiness: route({
+    path: "/readyz",
+    summary: "Answers 200 once the node has applied all committed entries, and 503 before",
+    answer: one(localSchema),
+  }),
+  getRaft: route({
+    path: "/debug/raft",
+    summary: "Returns this node's Raft state: term, role, indexes, configuration, state hash",
+    answer: one(localSchema),
+  }),
+  getMetrics: route({
+    path: "/metrics",
+    summary: "Returns the metrics of this node for Prometheus",
+    answer: { kind: "text" },
+  }),
+  getOpenapi: route({
+    path: "/v1/openapi.json",
+    summary: "Returns this document",
+    answer: { kind: "document" },
+  }),
+};

@@ -1,7 +1,11 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
+import { MAX_REBALANCE_MOVES } from "../state/tasks/maintenance.ts";
+import { shape } from "./common.ts";
+import { EMPTY_BODY, NAME_SCHEMA, nodeParams, READ_QUERY } from "./input.ts";
+import { one, read, write } from "./route.ts";
 
-export const drainSchema = z.object({
+export const drainSchema = shape("Drain", {
   node: z.string(),
   name: z.string(),
   availability: z.enum(["active", "cordoned", "draining"]),
@@ -32,7 +36,7 @@ export interface DrainView extends DataOf<typeof drainSchema> {}
 export type DrainTaskView = DrainView["tasks"][number];
 export type LeftBehindView = NonNullable<DrainView["leftBehind"]>[number];
 
-export const rebalanceSchema = z.object({
+export const rebalanceSchema = shape("Rebalance", {
   moves: z.array(
     z.object({
       task: z.string(),
@@ -48,3 +52,51 @@ export const rebalanceSchema = z.object({
     .describe("The tasks whose last move has failed"),
 });
 export interface RebalanceView extends DataOf<typeof rebalanceSchema> {}
+
+export const MAINTENANCE_ROUTES = {
+  drainNode: write({
+    method: "POST",
+    path: "/v1/nodes/{id}/drain",
+    summary: "Begins to move the tasks of a node to other nodes, and keeps new tasks away",
+    params: nodeParams,
+    body: z
+      .strictObject({ force: z.boolean().optional().describe("Stop the tasks that cannot move") })
+      .nullish(),
+    faults: ["not-found", "conflict"],
+  }),
+  getDrain: read({
+    path: "/v1/nodes/{id}/drain",
+    summary: "Lists the tasks that are still on a node, and what a drain does with each",
+    params: nodeParams,
+    answer: one(drainSchema),
+  }),
+  cordonNode: write({
+    method: "POST",
+    path: "/v1/nodes/{id}/cordon",
+    summary: "Keeps new tasks away from a node; its tasks stay",
+    params: nodeParams,
+    body: EMPTY_BODY,
+    faults: ["not-found", "conflict"],
+  }),
+  uncordonNode: write({
+    method: "POST",
+    path: "/v1/nodes/{id}/uncordon",
+    summary: "Ends a cordon or a drain, so that the node takes new tasks again",
+    params: nodeParams,
+    body: EMPTY_BODY,
+    faults: ["not-found", "conflict"],
+  }),
+  planRebalance: read({
+    path: "/v1/rebalance",
+    summary: "Lists the moves that would spread the tasks more evenly; changes nothing",
+    query: READ_QUERY.extend({ job: NAME_SCHEMA.optional() }),
+    answer: one(rebalanceSchema),
+    faults: ["not-found", "no-manager"],
+  }),
+  rebalance: write({
+    method: "POST",
+    path: "/v1/rebalance",
+    summary: "Begins to move the tasks of a rebalance plan",
+    body: z.strictObject({ tasks: z.array(NAME_SCHEMA).max(MAX_REBALANCE_MOVES) }),
+  }),
+};

@@ -1,10 +1,13 @@
 import { z } from "zod";
+import { NODE_NAME, NODE_NAME_RULE } from "../state/names.ts";
 import type { DataOf } from "../state/schemas/data.ts";
-import { diskPressureSchema } from "../state/schemas/node.ts";
-import { count, time } from "./common.ts";
+import { diskPressureSchema, labelChangeSchema } from "../state/schemas/node.ts";
+import { count, shape, time } from "./common.ts";
+import { EMPTY_BODY, nodeParams, QUERY, WRITE_QUERY } from "./input.ts";
 import { nodeOverlaySchema } from "./overlay.ts";
+import { listOf, one, read, write } from "./route.ts";
 
-export const resourcesSchema = z.object({
+export const resourcesSchema = shape("Resources", {
   cpuMilli: count,
   memoryMib: count,
   diskMib: count,
@@ -25,7 +28,7 @@ const bytesPerS = z
     "Over all interfaces except the loopback, smoothed; null if the machine does not report it",
   );
 
-export const usageSchema = z.object({
+export const usageSchema = shape("Usage", {
   cpuMilli: z.number(),
   memoryMib: z.number(),
   diskMib: z.number(),
@@ -38,7 +41,7 @@ export interface UsageView extends DataOf<typeof usageSchema> {}
 
 const UNKNOWN = "Null in a stale answer of a node that holds no log, because it does not know this";
 
-export const nodeSchema = z.object({
+export const nodeSchema = shape("Node", {
   id: z.string(),
   name: z.string(),
   status: z
@@ -102,5 +105,68 @@ export interface NodeView extends DataOf<typeof nodeSchema> {}
 export type DeviceView = NonNullable<NodeView["devices"]>[number];
 export type SuspicionView = NodeView["suspectedBy"][number];
 
-export const tokenSchema = z.object({ token: z.string() });
+export const tokenSchema = shape("Token", { token: z.string() });
 export interface TokenView extends DataOf<typeof tokenSchema> {}
+
+export const NODE_ROUTES = {
+  listNodes: read({
+    path: "/v1/nodes",
+    summary: "Lists the nodes of the cluster",
+    answer: listOf(nodeSchema),
+  }),
+  getJoinToken: read({
+    path: "/v1/nodes/token",
+    summary: "Returns the token that a node needs to join this cluster",
+    answer: one(tokenSchema),
+  }),
+  getNode: read({
+    path: "/v1/nodes/{id}",
+    summary: "Returns one node",
+    params: nodeParams,
+    answer: one(nodeSchema),
+  }),
+  labelNode: write({
+    method: "POST",
+    path: "/v1/nodes/{id}/labels",
+    summary: "Changes the labels or the datacenter of a node; the value null removes a label",
+    params: nodeParams,
+    body: z.strictObject(labelChangeSchema.shape).partial(),
+    faults: ["not-found", "too-large"],
+  }),
+  renameNode: write({
+    method: "POST",
+    path: "/v1/nodes/{id}/rename",
+    summary: "Gives a node another name, which outlasts its restarts",
+    params: nodeParams,
+    body: z.strictObject({ name: z.string().regex(NODE_NAME, NODE_NAME_RULE) }),
+    faults: ["not-found", "conflict", "too-old"],
+  }),
+  putJoinToken: write({
+    method: "PUT",
+    path: "/v1/nodes/token",
+    summary: "Replaces the join token; the old token stops working",
+    body: z.strictObject({
+      secret: z
+        .string()
+        .regex(/^[\w-]{43}$/, "expected 32 bytes in base64url without padding")
+        .describe("The secret part of the new token: 32 random bytes in base64url"),
+    }),
+    faults: ["conflict"],
+  }),
+  leaveCluster: write({
+    method: "POST",
+    path: "/v1/nodes/{id}/leave",
+    summary: "Moves a node's tasks and its vote to other nodes, then removes the node",
+    params: nodeParams,
+    body: EMPTY_BODY,
+    faults: ["not-found", "conflict"],
+  }),
+  removeNode: write({
+    method: "DELETE",
+    path: "/v1/nodes/{id}",
+    summary: "Removes a node that is gone for good; with force, also a node that is up",
+    params: nodeParams,
+    query: WRITE_QUERY.extend({ force: QUERY.force }),
+    faults: ["not-found", "conflict"],
+  }),
+};

@@ -1,7 +1,12 @@
 import { z } from "zod";
 import type { ProxiedService } from "../state/overlay/traefik/configuration.ts";
 import type { DataOf } from "../state/schemas/data.ts";
+import { newNetworkSchema } from "../state/schemas/network.ts";
 import { endpointRowSchema, ingressPortSchema } from "../state/schemas/overlay.ts";
+import { portNumberSchema } from "../state/schemas/service.ts";
+import { shape } from "./common.ts";
+import { jobParams, NAME_SCHEMA, nodeParams, READ_QUERY } from "./input.ts";
+import { listOf, one, read, write } from "./route.ts";
 
 const text = z.string();
 const texts = z.array(text);
@@ -20,7 +25,7 @@ export const nodeOverlaySchema = z.discriminatedUnion("status", [
 export type NodeOverlayView = DataOf<typeof nodeOverlaySchema>;
 
 /** What a node says about its part in the overlay right now. */
-export const liveOverlaySchema = z.object({
+export const liveOverlaySchema = shape("LiveOverlay", {
   wireguard: z.enum(["kernel", "userspace"]).nullable().describe("Null without the overlay"),
   tunnels: z.array(
     z.object({
@@ -41,7 +46,7 @@ export const liveOverlaySchema = z.object({
 });
 export interface LiveOverlayView extends DataOf<typeof liveOverlaySchema> {}
 
-export const serviceAddressSchema = z.object({
+export const serviceAddressSchema = shape("ServiceAddress", {
   name: text.describe("<job>.<service>"),
   address,
   endpointMode: z.enum(["vip", "dnsrr"]),
@@ -65,7 +70,7 @@ const endpoint = z.object({
 });
 export interface EndpointView extends DataOf<typeof endpoint> {}
 
-export const networkSchema = z.object({
+export const networkSchema = shape("Network", {
   name: text,
   driver: text.describe("Any driver but overlay means a network of each node's engine"),
   created: z.boolean().optional().describe("Set if the network also exists without services"),
@@ -94,7 +99,7 @@ export const stepsSchema = z.array(
 export type CheckStepView = DataOf<typeof stepsSchema>[number];
 
 /** The steps end with the first one that has failed. */
-export const checkSchema = z.object({
+export const checkSchema = shape("NetworkCheck", {
   ok: z.boolean().describe("False if the last step has failed"),
   steps: stepsSchema,
 });
@@ -127,9 +132,79 @@ export const proxiedSchema: z.ZodType<readonly ProxiedService[]> = z.array(
 );
 
 /** The TCP ports on which a running task takes connections from outside. */
-export const listenerSchema = z.object({
+export const listenerSchema = shape("Listener", {
   task: text,
   service: text,
   ports: z.array(z.int()).nullable().describe("Null if the node cannot tell, or does not answer"),
 });
 export interface ListenerView extends DataOf<typeof listenerSchema> {}
+
+export const OVERLAY_ROUTES = {
+  listServices: read({
+    path: "/v1/services",
+    summary: "Lists the services of all jobs with their addresses and published ports",
+    answer: listOf(serviceAddressSchema),
+  }),
+  listNetworks: read({
+    path: "/v1/networks",
+    summary: "Lists the networks of all services that are not stopped",
+    answer: listOf(networkSchema),
+  }),
+  getNetwork: read({
+    path: "/v1/networks/{name}",
+    summary: "Returns one network with its services and tasks",
+    params: z.strictObject({ name: NAME_SCHEMA }),
+    answer: one(networkSchema),
+  }),
+  restoreNetwork: write({
+    method: "POST",
+    path: "/v1/networks/{name}/restore",
+    summary: "Creates a network from a backup, unless there is a network of this name",
+    params: newNetworkSchema.pick({ name: true }),
+    body: newNetworkSchema.omit({ name: true }),
+    faults: ["conflict", "too-large"],
+  }),
+  checkNetwork: read({
+    path: "/v1/tasks/{id}/reach/{name}",
+    summary: "Checks step by step whether a task reaches a service, and tries a TCP connection",
+    params: z.strictObject({
+      id: NAME_SCHEMA.describe("The caller: a task, a slot or <job>.<service>"),
+      name: NAME_SCHEMA.describe("The name that the caller uses, or <job>.<service>"),
+    }),
+    query: READ_QUERY.extend({
+      port: z
+        .string()
+        .transform(Number)
+        .pipe(portNumberSchema)
+        .optional()
+        .describe("Default: the service's first published or exposed TCP port"),
+    }),
+    answer: one(checkSchema),
+    faults: ["not-found", "no-manager", "unreachable"],
+  }),
+  listListeners: read({
+    path: "/v1/jobs/{name}/listeners",
+    summary: "Asks on which ports the newest tasks with TCP ports and no health check listen",
+    params: jobParams,
+    answer: listOf(listenerSchema),
+  }),
+  getNodeOverlay: read({
+    path: "/v1/nodes/{id}/overlay",
+    summary: "Asks a node about its tunnels and its published ports",
+    params: nodeParams,
+    answer: one(liveOverlaySchema),
+    faults: ["not-found", "no-manager", "unreachable"],
+  }),
+  getTraefik: read({
+    path: "/v1/traefik",
+    summary:
+      "Returns the traefik.* labels of all services in the format of Traefik's HTTP provider",
+    query: READ_QUERY.extend({
+      exposedByDefault: z
+        .enum(["true", "false"])
+        .optional()
+        .describe("false: only services with traefik.enable=true"),
+    }),
+    answer: { kind: "document" },
+  }),
+};

@@ -1,11 +1,13 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
 import { TRANSITIONS } from "../state/tasks/task.ts";
-import { count, faultSchema, keysOf, time } from "./common.ts";
+import { count, faultSchema, keysOf, named, shape, time } from "./common.ts";
+import { EMPTY_BODY, NAME_SCHEMA, QUERY, READ_QUERY, taskParams } from "./input.ts";
 import { deviceSchema } from "./nodes.ts";
 import { reasonSchema } from "./reason.ts";
+import { listOf, one, read, write } from "./route.ts";
 
-export const taskSchema = z.object({
+export const taskSchema = shape("Task", {
   id: z.string(),
   job: z.string(),
   service: z.string(),
@@ -58,7 +60,7 @@ const grown = z
   .nullable()
   .describe("Since the task's start; null if its engine does not count it");
 
-export const taskStatsSchema = z.object({
+export const taskStatsSchema = shape("TaskStats", {
   task: z.string(),
   slot: z.string(),
   node: z.string().nullable(),
@@ -82,7 +84,7 @@ export const taskStatsSchema = z.object({
 export interface TaskStatsView extends DataOf<typeof taskStatsSchema> {}
 export type TaskUsageView = NonNullable<TaskStatsView["usage"]>;
 
-export const logLineSchema = z.object({
+export const logLineSchema = shape("LogLine", {
   stream: z.enum(["stdout", "stderr"]),
   time,
   text: z.string().describe("Without the line end"),
@@ -90,7 +92,10 @@ export const logLineSchema = z.object({
 export interface LogLineView extends DataOf<typeof logLineSchema> {}
 
 /** One line of a task's output, or as the last line a fault that says why it ends early. */
-export const logEntrySchema = z.union([logLineSchema, z.object({ fault: faultSchema })]);
+export const logEntrySchema = named(
+  "LogEntry",
+  z.union([logLineSchema, z.object({ fault: faultSchema })]),
+);
 
 const scores = z.array(
   z.object({
@@ -104,7 +109,7 @@ export type ScoreView = DataOf<typeof scores>[number];
 
 const about = { task: z.string(), slot: z.string(), message: z.string() };
 
-export const whySchema = z.object({
+export const whySchema = shape("Why", {
   ...about,
   nodeName: z.string().nullable().describe("Null: the task has no node"),
   considered: z
@@ -118,7 +123,7 @@ export const whySchema = z.object({
 });
 export interface WhyView extends DataOf<typeof whySchema> {}
 
-export const whyNotSchema = z.object({
+export const whyNotSchema = shape("WhyNot", {
   ...about,
   nodeName: z.string(),
   verdict: z.enum(["placed", "excluded", "avoided", "outscored", "possible"]),
@@ -126,3 +131,76 @@ export const whyNotSchema = z.object({
   scores: scores.describe("If the node is outscored: the better node, and then this one"),
 });
 export interface WhyNotView extends DataOf<typeof whyNotSchema> {}
+
+const TASK = NAME_SCHEMA.describe("A task, a slot or <job>.<service>");
+
+export const TASK_ROUTES = {
+  listTasks: read({
+    path: "/v1/tasks",
+    summary:
+      "Lists the tasks that have not ended, and those that say why a slot is empty, or all tasks",
+    query: READ_QUERY.extend({
+      job: QUERY.job,
+      service: QUERY.service,
+      node: QUERY.node,
+      all: QUERY.all,
+    }),
+    answer: listOf(taskSchema),
+    faults: ["not-found", "no-manager"],
+  }),
+  getTask: read({
+    path: "/v1/tasks/{id}",
+    summary: "Returns one task",
+    params: taskParams,
+    answer: one(taskSchema),
+  }),
+  restartTask: write({
+    method: "POST",
+    path: "/v1/tasks/{id}/restart",
+    summary: "Stops a task, and gives its slot a new one whatever its restart policy says",
+    params: taskParams,
+    body: EMPTY_BODY,
+    faults: ["not-found", "conflict"],
+  }),
+  stopTask: write({
+    method: "POST",
+    path: "/v1/tasks/{id}/stop",
+    summary: "Stops a task for good; its slot gets a new task if the service still needs one",
+    params: taskParams,
+    body: EMPTY_BODY,
+    faults: ["not-found"],
+  }),
+  getTaskLogs: read({
+    path: "/v1/tasks/{id}/logs",
+    summary: "Returns the output of a task on any node, one JSON object per line",
+    params: taskParams,
+    query: READ_QUERY.extend({ follow: QUERY.follow, tail: QUERY.tail, since: QUERY.since }),
+    answer: { kind: "lines", schema: logEntrySchema },
+    faults: ["not-found", "no-manager", "unreachable", "overloaded"],
+  }),
+  explainTask: read({
+    path: "/v1/tasks/{id}/why",
+    summary: "Explains why a task is on its node, or why it is pending",
+    params: z.strictObject({ id: TASK }),
+    answer: one(whySchema),
+  }),
+  explainTaskForNode: read({
+    path: "/v1/tasks/{id}/why-not/{name}",
+    summary: "Explains why a task is not on a certain node",
+    params: z.strictObject({ id: TASK, name: NAME_SCHEMA.describe("The name or id of a node") }),
+    answer: one(whyNotSchema),
+  }),
+  getTaskStats: read({
+    path: "/v1/tasks/{id}/stats",
+    summary: "Returns what a task uses now, from the node that runs it",
+    params: taskParams,
+    answer: listOf(taskStatsSchema),
+  }),
+  listTaskStats: read({
+    path: "/v1/stats",
+    summary: "Returns what all running tasks use now, from all their nodes",
+    query: READ_QUERY.extend({ job: QUERY.job, service: QUERY.service, node: QUERY.node }),
+    answer: listOf(taskStatsSchema),
+    faults: ["not-found", "no-manager"],
+  }),
+};

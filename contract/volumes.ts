@@ -1,9 +1,12 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
-import { time } from "./common.ts";
+import { MAX_REPLICAS } from "../state/schemas/service.ts";
+import { shape, time } from "./common.ts";
+import { NAME_SCHEMA, nodeParams } from "./input.ts";
+import { listOf, read, write } from "./route.ts";
 
 /** Where the data of one slot is. */
-export const volumeSchema = z.object({
+export const volumeSchema = shape("Volume", {
   name: z.string().describe("<job>_<volume>, or <job>:<path> for a path of the machine"),
   slot: z.number().describe("The number of the replica to which the data belongs"),
   job: z.string(),
@@ -20,3 +23,43 @@ export const volumeSchema = z.object({
   createdAt: time,
 });
 export interface VolumeView extends DataOf<typeof volumeSchema> {}
+
+const volumeParams = z.strictObject({
+  name: z.string().min(1).max(5_000).describe("The volume's name, as in the list"),
+});
+
+export const VOLUME_ROUTES = {
+  listVolumes: read({
+    path: "/v1/volumes",
+    summary: "Shows which node has the data of which replica",
+    answer: listOf(volumeSchema),
+  }),
+  getVolume: read({
+    path: "/v1/volumes/{name}",
+    summary: "Shows which node has the data of each replica of one volume",
+    params: volumeParams,
+    answer: listOf(volumeSchema),
+  }),
+  forgetVolume: write({
+    method: "POST",
+    path: "/v1/volumes/{name}/forget",
+    summary: "Forgets where data is, so that its service can start elsewhere without it",
+    params: volumeParams,
+    body: z
+      .strictObject({ slot: z.int().min(1).nullish().describe("Forget only this replica's data") })
+      .nullish(),
+    faults: ["not-found", "conflict"],
+  }),
+  adoptVolume: write({
+    method: "POST",
+    path: "/v1/nodes/{id}/volumes",
+    summary: "Records that the node has the data of one replica, which then runs only there",
+    params: nodeParams,
+    body: z.strictObject({
+      volume: z.string().min(1).max(5_000).describe("The engine's name, or <job>:<path>"),
+      slot: z.int().min(1).max(MAX_REPLICAS),
+      job: NAME_SCHEMA,
+    }),
+    faults: ["not-found", "conflict"],
+  }),
+};

@@ -94,7 +94,7 @@ describe("a node that is no longer a member", () => {
 
 const PUT = { kind: "config-put", name: "x", data: "", ifVersion: null } as const;
 
-it.each(["rejected", "stopped"])(
+it.each(["rejected", "stopped"] as const)(
   "the output of a %s task that never started is refused, and the refusal says why",
   async (state) => {
     const { backend, worker } = cast();

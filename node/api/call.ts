@@ -1,15 +1,22 @@
 import { z } from "zod";
-import { fault, OrchError } from "../../lib/errors.ts";
-import type { ErrorCode } from "../../lib/errors.ts";
+import { keysOf } from "../../contract/common.ts";
+import {
+  DEFAULT_TIMEOUT_MS,
+  type EventPosition,
+  type HeaderName,
+  HEADERS,
+  inputFault,
+} from "../../contract/input.ts";
+import { type RouteDefinition, shapeOf } from "../../contract/route.ts";
+import { type ErrorCode, fault, OrchError } from "../../lib/errors.ts";
+import { withOldFields } from "../../lib/old-names.ts";
 import { boundMessage } from "../../state/schemas/data.ts";
 import type { Query, UserCommand } from "../core/request.ts";
 import type { Backend } from "./backend.ts";
-import { DEFAULT_TIMEOUT_MS, HEADERS, inputFault } from "../../contract/input.ts";
-import type { EventPosition, HeaderName } from "../../contract/input.ts";
 
 /**
- * Defines what a route of the API is. A route receives parsed input and returns its answer as data,
- * so only server.ts deals with HTTP.
+ * Joins the routes of contract/ with their handlers. A handler receives parsed input and returns
+ * its answer as data, so only server.ts deals with HTTP.
  */
 
 /**
@@ -69,35 +76,9 @@ export interface HttpStream {
   readonly broken: (error: unknown) => string;
 }
 
-/** How the OpenAPI document describes an answer. `shape` is a key of `SHAPES`. */
-export type ResultShape =
-  | { readonly kind: "one"; readonly shape: string }
-  | { readonly kind: "list"; readonly shape: string }
-  | { readonly kind: "lines"; readonly shape: string }
-  | { readonly kind: "events"; readonly shape: string }
-  /** A WebSocket. `shape` is that of the first message. */
-  | { readonly kind: "channel"; readonly shape: string }
-  | { readonly kind: "text" }
-  | { readonly kind: "document" };
-
-/** One route. Its path is written as in OpenAPI: `/v1/jobs/{name}`. */
-export interface Route {
+/** A route of the contract together with its handler. */
+export interface Route extends RouteDefinition {
   readonly id: string;
-  readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  readonly path: string;
-  readonly summary: string;
-  /** Whether clients on TCP can use the route without a token. */
-  readonly open: boolean;
-  readonly params: z.ZodObject;
-  readonly query: z.ZodObject;
-  readonly headers: readonly HeaderName[];
-  /** The schema of the JSON body; null if the route takes none. */
-  readonly body: z.ZodType | null;
-  /** The size limit of the body if the route takes raw bytes; null for all other routes. */
-  readonly maxBytes: number | null;
-  readonly answer: ResultShape;
-  /** The error codes that this route can return, besides those that every route can return. */
-  readonly faults: readonly ErrorCode[];
   readonly run: (raw: RawCall, context: RouteContext) => Promise<HttpResult>;
 }
 
@@ -110,7 +91,8 @@ export interface RouteContext {
 }
 
 /** A request whose parts have all been checked and parsed. */
-export interface Call<P, Q, B> {
+export interface Call<P = unknown, Q = unknown, B = unknown> {
+  readonly route: RouteDefinition;
   readonly params: P;
   readonly query: Q;
   readonly body: B;
@@ -149,24 +131,41 @@ export interface ClusterReply {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** The schema for routes that take no body. A body that a client sends anyway is ignored. */
-export const NO_BODY: z.ZodType<null> = z.unknown().transform(() => null);
+export type Handler<C extends Call> = (
+  call: C,
+  context: RouteContext,
+) => HttpResult | Promise<HttpResult>;
 
-interface Definition<
-  P extends z.ZodObject,
-  Q extends z.ZodObject,
-  B extends z.ZodType,
-> extends Omit<Route, "open" | "params" | "query" | "body" | "maxBytes" | "headers" | "run"> {
-  readonly open?: true;
-  readonly maxBytes?: number;
-  readonly params: P;
-  readonly query: Q;
-  readonly headers: readonly HeaderName[];
-  readonly body: B;
-  readonly run: (
-    call: Call<z.infer<P>, z.infer<Q>, z.infer<B>>,
-    context: RouteContext,
-  ) => HttpResult | Promise<HttpResult>;
+type CallOf<D extends RouteDefinition> = Call<
+  z.infer<D["params"]>,
+  z.infer<D["query"]>,
+  z.infer<D["body"]>
+>;
+
+/** Gives each route of a table its handler. The compiler refuses a missing or unknown one. */
+export function handlersOf<Table extends Record<keyof Table, RouteDefinition>>(
+  table: Table,
+  handlers: { readonly [Id in keyof Table & string]: Handler<CallOf<Table[Id]>> },
+): readonly Route[] {
+  return keysOf(table).map((id) => withHandler(id, table[id], handlers[id]));
+}
+
+/** A handler that sends one query to the cluster and returns the answer. */
+export function reads<C extends Call>(query: (call: C) => Query): Handler<C> {
+  return async (call) => {
+    const { body, headers } = await call.cluster.read(query(call));
+    return json(withOldFields(shapeOf(call.route.answer), body), headers);
+  };
+}
+
+/** A handler that makes one change with one command. */
+export function writes<C extends Call>(
+  command: (call: C) => UserCommand | Promise<UserCommand>,
+): Handler<C> {
+  return async (call) => {
+    const done = await call.cluster.write(await command(call), call.key);
+    return json(done.body, { ...done.headers, "idempotency-key": call.key });
+  };
 }
 
 const commonQuery = z.object({
@@ -174,29 +173,26 @@ const commonQuery = z.object({
   consistency: z.enum(["linearizable", "stale"]).optional(),
 });
 
-/**
- * Builds a route. Its `run` receives input that the route's schemas have parsed. Input that does
- * not match them is refused with the fault `invalid`.
- */
-export function route<P extends z.ZodObject, Q extends z.ZodObject, B extends z.ZodType>(
-  definition: Definition<P, Q, B>,
+/** Input that does not match the route's schemas is refused with the fault `invalid`. */
+function withHandler<D extends RouteDefinition>(
+  id: string,
+  route: D,
+  handler: Handler<CallOf<D>>,
 ): Route {
   return {
-    ...definition,
-    open: definition.open ?? false,
-    body: definition.body === NO_BODY ? null : definition.body,
-    maxBytes: definition.maxBytes ?? null,
+    ...route,
+    id,
     run: async (raw, context) => {
-      const headers = headersOf(definition.headers, raw.headers);
-      const params = parse("path", definition.params, raw.params);
-      const query = parse("query", definition.query, raw.query);
-      const body = parse("body", definition.body, raw.body);
-      const bytes = definition.maxBytes === undefined ? NO_BYTES : bytesOf(raw);
+      const headers = headersOf(route.headers, raw.headers);
+      const params = parse<D["params"]>("path", route.params, raw.params);
+      const query = parse<D["query"]>("query", route.query, raw.query);
+      const body = parse<D["body"]>("body", route.body, raw.body);
+      const bytes = route.maxBytes === null ? NO_BYTES : bytesOf(raw);
       const common = commonQuery.parse(query);
       const timeoutMs = common.timeout ?? headers.timeoutMs ?? DEFAULT_TIMEOUT_MS;
       const stale = common.consistency === "stale";
       const cluster = clusterOf(context.backend, timeoutMs, stale);
-      return definition.run({ params, query, body, bytes, ...headers, cluster }, context);
+      return handler({ route, params, query, body, bytes, ...headers, cluster }, context);
     },
   };
 }

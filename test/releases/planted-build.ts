@@ -47,12 +47,14 @@ const ADDITIONS: readonly Addition[] = [
       return { kind: "done", changed: true, version: null };`,
   ],
   [
-    "node/api/routes/operations.ts",
-    "const clusterRoutes: readonly Route[] = [",
-    `writeRoute({
-      id: "cheer", method: "POST", path: "/v1/cluster/cheer", summary: "Cheers", params: NO_PARAMS,
-      query: WRITE_QUERY, body: EMPTY_BODY, faults: [], command: () => ({ kind: "cheer" }),
-    }),`,
+    "contract/cluster.ts",
+    "export const CLUSTER_ROUTES = {",
+    'cheer: write({ method: "POST", path: "/v1/cluster/cheer", summary: "Cheers", body: EMPTY_BODY }),',
+  ],
+  [
+    "node/api/routes/cluster.ts",
+    "handlersOf(CLUSTER_ROUTES, {",
+    'cheer: writes(() => ({ kind: "cheer" })),',
   ],
   // This build writes snapshots often, so that a node that goes back has to read one.
   ["node/core/timing.ts", "  raft: RAFT_BOUNDS,", "snapshotEntries: 40,"],

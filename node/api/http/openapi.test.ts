@@ -95,8 +95,8 @@ test("every reference has a schema, and every schema is used", () => {
   expect(names.filter((name) => !known.includes(name))).toEqual([]);
   // OpenAPI cannot describe the data of event streams and WebSockets, so no `$ref` points to these
   // schemas. Only descriptions mention them.
-  const described = ["Exec", "Attach", "Copy", "Connect", "Event"];
-  expect(known.filter((name) => !names.includes(name))).toEqual(described);
+  const described = ["Attach", "Connect", "Copy", "Event", "Exec"];
+  expect(known.filter((name) => !names.includes(name)).toSorted()).toEqual(described);
   expect(text).not.toContain("$defs");
   expect(text).not.toContain('"$id"');
 });

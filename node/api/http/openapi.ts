@@ -1,11 +1,11 @@
 import { z } from "zod";
+import { SHAPES } from "../../../contract/common.ts";
+import { HEADERS, NO_BODY } from "../../../contract/input.ts";
+import { type Answer, shapeOf } from "../../../contract/route.ts";
 import { assert, unreachable } from "../../../lib/assert.ts";
-import { ERRORS } from "../../../lib/errors.ts";
-import type { ErrorCode } from "../../../lib/errors.ts";
+import { type ErrorCode, ERRORS } from "../../../lib/errors.ts";
 import { OLD_FIELDS } from "../../../lib/old-names.ts";
-import type { ResultShape, Route } from "../call.ts";
-import { HEADERS } from "../../../contract/input.ts";
-import { SHAPES } from "../../../contract/shapes.ts";
+import type { Route } from "../call.ts";
 
 /** Builds the OpenAPI 3.1 document from the table of routes and their schemas. */
 
@@ -20,9 +20,6 @@ const COMMON_FAULTS: readonly ErrorCode[] = [
   "overloaded",
   "bug",
 ];
-
-const shapes = z.registry<{ id: string }>();
-for (const [id, schema] of Object.entries(SHAPES)) shapes.add(schema, { id });
 
 /** Builds the document for these routes. `orchVersion` becomes the version of the API. */
 export function openapiDocument(routes: readonly Route[], orchVersion: string): Json {
@@ -76,7 +73,7 @@ function requestBodyOf({ body, maxBytes }: Route): Json {
     const bytes = { "application/octet-stream": { schema: { maxLength: maxBytes } } };
     return { requestBody: { required: true, content: bytes } };
   }
-  if (body === null) return {};
+  if (body === NO_BODY) return {};
   const json = { "application/json": { schema: jsonSchema(body) } };
   const required = !body.safeParse(undefined).success;
   return { requestBody: { required, content: json } };
@@ -132,14 +129,16 @@ function responsesOf(route: Route): Json {
   return responses;
 }
 
-function content(answer: ResultShape): Json {
+function content(answer: Answer): Json {
   switch (answer.kind) {
     case "one":
-      return { "application/json": { schema: reference(answer.shape) } };
+      return { "application/json": { schema: reference(shapeOf(answer)) } };
     case "list":
-      return { "application/json": { schema: { type: "array", items: reference(answer.shape) } } };
+      return {
+        "application/json": { schema: { type: "array", items: reference(shapeOf(answer)) } },
+      };
     case "lines":
-      return { "application/x-ndjson": { schema: reference(answer.shape) } };
+      return { "application/x-ndjson": { schema: reference(shapeOf(answer)) } };
     case "events":
       // OpenAPI 3.1 cannot describe the data of an event stream, so only the description names its
       // schema.
@@ -147,7 +146,7 @@ function content(answer: ResultShape): Json {
         "text/event-stream": {
           schema: {
             type: "string",
-            description: `The data of each event is a ${answer.shape} as JSON`,
+            description: `The data of each event is a ${shapeOf(answer)} as JSON`,
           },
         },
       };
@@ -156,7 +155,7 @@ function content(answer: ResultShape): Json {
       return {
         "application/octet-stream": {
           schema: {
-            description: `Binary messages; the first one of the client is a ${answer.shape} as JSON`,
+            description: `Binary messages; the first one of the client is a ${shapeOf(answer)} as JSON`,
           },
         },
       };
@@ -174,7 +173,7 @@ function reference(shape: string): Json {
 }
 
 function componentSchemas(): Json {
-  const { schemas } = z.toJSONSchema(shapes, {
+  const { schemas } = z.toJSONSchema(SHAPES, {
     uri: (id) => `${REFERENCE}${id}`,
     io: "output",
     override: ({ jsonSchema: schema }) => tidy(schema, "output"),

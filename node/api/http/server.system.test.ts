@@ -7,14 +7,13 @@ import { z } from "zod";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { withOldFields } from "../../../lib/old-names.ts";
 import { type ErrorCode, ERRORS, type Fault, OrchError } from "../../../lib/errors.ts";
-import type { ResultShape } from "../call.ts";
+import { type Answer, shapeOf } from "../../../contract/route.ts";
 import { jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { ADMIN_TOKEN, ApiServer } from "../../../test/fixtures/api-server.ts";
 import { ROUTES } from "../routes/all.ts";
 import { faultSchema } from "../../../contract/common.ts";
 import { jobPutSchema } from "../../../contract/jobs.ts";
 import { localSchema } from "../../../contract/local.ts";
-import { SHAPES } from "../../../contract/shapes.ts";
 import { taskSchema } from "../../../contract/tasks.ts";
 import { type Api, startApi } from "./server.ts";
 import { SEALED } from "../../../test/fixtures/secrets.ts";
@@ -154,15 +153,14 @@ test("every answer matches its schema in the document", async () => {
 });
 
 /** Returns the answer without the fields that its schema does not declare. */
-function declared(answer: ResultShape, reply: Reply): unknown {
+function declared(answer: Answer, reply: Reply): unknown {
   if (answer.kind !== "one" && answer.kind !== "list" && answer.kind !== "lines")
     return said(answer, reply);
-  const shape = SHAPES[answer.shape] ?? z.never();
-  const schema = answer.kind === "one" ? shape : z.array(shape);
-  return withOldFields(answer.shape, schema.parse(said(answer, reply)));
+  const schema = answer.kind === "one" ? answer.schema : z.array(answer.schema);
+  return withOldFields(shapeOf(answer), schema.parse(said(answer, reply)));
 }
 
-function said(answer: ResultShape, reply: Reply): unknown {
+function said(answer: Answer, reply: Reply): unknown {
   return answer.kind === "lines" ? reply.text.trimEnd().split("\n").map(jsonOf) : reply.body;
 }
 

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { nodeView } from "../../../test/fixtures/views.ts";
 import type { Cluster } from "../call.ts";
-import { enginesWarning } from "./engines-warning.ts";
+import { enginesWarning, ignoredOptionsWarning } from "./engines-warning.ts";
 
 const web = serviceSpec("web");
 const db = serviceSpec("db");
@@ -60,4 +60,17 @@ test("only a job outside the overlay gets warnings, with the reasons of the node
   ]);
   const inside = { ...web, overlay: { address: "10.192.0.1", ports: [] } };
   expect(await enginesWarning(job, { read: reader(nodes, inside) })).toEqual([]);
+});
+
+test.for([
+  [{ overlay: { address: "10.192.0.1", ports: [] } }, [expect.stringMatching(/back: a=b$/)]],
+  [{}, []],
+] as const)("options are reported once, and only in the overlay (%#)", async ([stored, wanted]) => {
+  const networks = [{ name: "back", driverOptions: { a: "b" } }];
+  const job = jobSpec("shop", ...["web", "db"].map((name) => serviceSpec(name, { networks })));
+  const body = { spec: jobSpec("shop", serviceSpec("web", stored)) };
+  const read = (): Promise<{ body: object; headers: Record<string, string> }> =>
+    Promise.resolve({ body, headers: {} });
+  const warnings = await ignoredOptionsWarning(job, { read });
+  expect(warnings.map(({ message }) => message)).toEqual(wanted);
 });

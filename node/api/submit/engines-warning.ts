@@ -1,8 +1,9 @@
 import { z } from "zod";
-import { isIngress, mayJoinOverlay } from "../../../state/overlay/networks.ts";
+import { problemAt, type ProblemView } from "../../../contract/common.ts";
+import { describeIgnoredOptions } from "../../../state/overlay/network-options.ts";
+import { isIngress, mayJoinOverlay, networksOf } from "../../../state/overlay/networks.ts";
 import type { JobSpec } from "../../../state/spec.ts";
 import { engineKey } from "../../../state/tasks/volume.ts";
-import type { ProblemView } from "../../../contract/common.ts";
 import type { Cluster } from "../call.ts";
 
 const MAX_REASONS = 3;
@@ -57,7 +58,7 @@ export async function enginesWarning(
     "Give these nodes what `orch node inspect` asks for, and run the job again.",
     `If other nodes have the overlay and no volume holds the job, \`orch stop ${job}\` and then \`orch run\` move it there.`,
   ].join(" ");
-  return messages.map((message) => ({ path: "", file: "", line: 0, column: 0, message, hint }));
+  return messages.map((message) => problemAt("", message, hint));
 }
 
 export async function isInOverlay(job: string, cluster: Pick<Cluster, "read">): Promise<boolean> {
@@ -70,4 +71,17 @@ async function nodesIfOutside(job: string, cluster: Pick<Cluster, "read">): Prom
   if (await isInOverlay(job, cluster)) return null;
   const nodes = nodesSchema.parse((await cluster.read({ kind: "nodes" })).body);
   return nodes.filter(({ driver }) => driver.includes("docker"));
+}
+
+const OPTIONS_HINT =
+  "Remove them. Or give the network `driver: bridge` and a subnet under `ipam`. Then the engine creates it with these options, and its services share one node.";
+
+/** Returns a warning for each network of a submitted job whose options the overlay drops. */
+export async function ignoredOptionsWarning(
+  { name: job, services }: JobSpec,
+  cluster: Pick<Cluster, "read">,
+): Promise<readonly ProblemView[]> {
+  const messages = describeIgnoredOptions(services.flatMap(networksOf));
+  if (messages.length === 0 || !(await isInOverlay(job, cluster).catch(() => true))) return [];
+  return messages.map((message) => problemAt("", message, OPTIONS_HINT));
 }

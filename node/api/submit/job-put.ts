@@ -1,22 +1,17 @@
-import { z } from "zod";
+import { problemAt, type ProblemView } from "../../../contract/common.ts";
+import type { JobSubmission } from "../../../contract/submission.ts";
+import { bootId } from "../../../runtime/local/boot-id.ts";
+import { hasRelativePaths } from "../../../state/apply/relative-paths.ts";
 import type { CommandOf } from "../../../state/command.ts";
-import { nameSchema } from "../../../state/schemas/service.ts";
-import type { ProblemView } from "../../../contract/common.ts";
-import type { Backend } from "../backend.ts";
-import type { Call } from "../call.ts";
-import { checkNetworking } from "../routes/overlay.ts";
+import { type NodeId, nodeId } from "../../../state/ids.ts";
+import { configKey } from "../../../state/services/config.ts";
+import type { JobContent, JobSpec } from "../../../state/spec.ts";
+import type { Backend, Resolution } from "../backend.ts";
+import type { Call, Cluster } from "../call.ts";
+import { checkNetworking } from "./network-checks.ts";
 import { searchPaths } from "./path-search.ts";
 import { proxyWarnings } from "./proxy-warnings.ts";
-import { imageWarnings } from "../routes/registries.ts";
-import { callerOf } from "./relative-paths.ts";
-import { sealContents } from "./sealed.ts";
-import { type JobSubmission, submissionOf } from "./submission.ts";
-
-export const submissionParams = z.strictObject({
-  name: z
-    .union([z.literal("-"), nameSchema])
-    .describe("The job's name; - uses the name in the file, or the body's defaultName"),
-});
+import { submissionOf } from "./submission.ts";
 
 /** Turns a submission into its command. Changes nothing, so a plan can use the same command. */
 export async function prepareJobPut(
@@ -47,4 +42,41 @@ export async function prepareJobPut(
       ...imageWarnings(resolution),
     ],
   };
+}
+
+/** Names this node as the caller if the job has relative paths and they are on this machine. */
+function callerOf(
+  spec: JobSpec,
+  submission: JobSubmission,
+  backend: Pick<Backend, "local">,
+): { readonly caller?: NodeId } {
+  const isHere = hasRelativePaths(spec) && submission.bootId === bootId();
+  return isHere ? { caller: nodeId(backend.local().id) } : {};
+}
+
+/** Seals the secrets among the contents that come with a job. */
+export async function sealContents(
+  cluster: Pick<Cluster, "seal">,
+  job: string,
+  contents: readonly JobContent[],
+): Promise<readonly JobContent[]> {
+  return Promise.all(
+    contents.map(async (content) => {
+      if (content.kind === "config") return content;
+      const bytes = Buffer.from(content.data, "base64url");
+      return { ...content, data: await cluster.seal(configKey(job, content.name), bytes) };
+    }),
+  );
+}
+
+/** Warnings for a job's image tags that have no digest, or whose image only some nodes have. */
+function imageWarnings({ failures, remarks = [] }: Resolution): readonly ProblemView[] {
+  const unresolved = failures.map(({ service, image, reason, hint }) => ({
+    service,
+    message: `the digest of ${image} was not found: ${reason}`,
+    hint: `${hint} The service keeps the digest that it has. Without one, its replicas may differ until you run the job again.`.trim(),
+  }));
+  return [...unresolved, ...remarks].map(({ service, message, hint }) =>
+    problemAt(`services.${service}.image`, message, hint),
+  );
 }

@@ -1,11 +1,5 @@
 import { z } from "zod";
-import { didYouMean } from "../../../lib/suggest.ts";
-import { listInWords } from "../../../lib/words.ts";
-import { same } from "../../../state/equal.ts";
-import { needsEngine, networkKey, networksOf } from "../../../state/overlay/networks.ts";
-import { jobSpecSchema } from "../../../state/schemas/job.ts";
-import type { JobSpec, NetworkSpec } from "../../../state/spec.ts";
-import type { ProblemView } from "../../../contract/common.ts";
+import { problemAt, type ProblemView } from "../../../contract/common.ts";
 import {
   type CheckStepView,
   type NetworkCheckView,
@@ -13,7 +7,15 @@ import {
   type PathView,
   type Trial,
 } from "../../../contract/overlay.ts";
+import { didYouMean } from "../../../lib/suggest.ts";
+import { listInWords } from "../../../lib/words.ts";
+import { same } from "../../../state/equal.ts";
+import { needsEngine, networkKey, networksOf } from "../../../state/overlay/networks.ts";
+import { labelWarning, proxiedService } from "../../../state/overlay/traefik/configuration.ts";
+import { jobSpecSchema } from "../../../state/schemas/job.ts";
+import type { JobSpec, NetworkSpec } from "../../../state/spec.ts";
 import type { Cluster } from "../call.ts";
+import { isInOverlay } from "./engines-warning.ts";
 
 /** Tries the paths of all callers. Returns the steps of one that fails, or else of the first. */
 export async function checkPaths(
@@ -59,7 +61,7 @@ export async function externalWarnings(
     if (known.includes(key)) return [];
     const message = `no other running job has the external network "${key}"`;
     const hint = `${didYouMean(key, known, "orch network ls")} Ignore this if other jobs join it later, or if it is a network of the engine.`;
-    return { file: "", line: 0, column: 0, path: `networks.${name}`, message, hint };
+    return problemAt(`networks.${name}`, message, hint);
   });
 }
 
@@ -93,7 +95,7 @@ export async function changeWarnings(
     const keys = listInWords(changed.map(([, word]) => word));
     const message = `the change of ${keys} has no effect on nodes that already have the network ${key}, because an engine cannot change a network`;
     const hint = `To apply it, run \`orch job rm --force ${job}\` and then the file again. Named volumes stay.`;
-    return { file: "", line: 0, column: 0, path: `networks.${network.name}`, message, hint };
+    return problemAt(`networks.${network.name}`, message, hint);
   });
 }
 
@@ -103,4 +105,38 @@ function engineNetworks(spec: JobSpec, isInOverlay: boolean): ReadonlyMap<string
     .flatMap(networksOf)
     .filter((network) => network.isExternal !== true && (!isInOverlay || needsEngine(network)));
   return new Map(networks.map((network) => [networkKey(spec.name, network), network]));
+}
+
+/** Returns warnings about a submitted job. Throws OrchError `conflict` if a port is taken. */
+export async function checkNetworking(
+  spec: JobSpec,
+  cluster: Cluster,
+): Promise<readonly ProblemView[]> {
+  const unchecked = await checkPorts(spec, cluster);
+  const networks = await Promise.all([
+    externalWarnings(spec, cluster),
+    changeWarnings(spec, cluster),
+  ]);
+  return [...networks.flat(), ...traefikWarnings(spec), ...unchecked];
+}
+
+/** Throws OrchError `conflict` if a program has a port of the job. Warns about silent nodes. */
+export async function checkPorts(spec: JobSpec, cluster: Cluster): Promise<readonly ProblemView[]> {
+  const silent = await cluster.inspector.requireFreePorts(spec, () => true, cluster.left());
+  if (silent.length === 0) return [];
+  const names = silent.length > 5 ? `${silent.length} nodes` : listInWords(silent);
+  const message = `the check for programs on the published ports got no answer from ${names}`;
+  const hint =
+    "Such a program keeps its port. `orch node inspect` shows the ports that a node does not answer.";
+  return [problemAt("", message, hint)];
+}
+
+function traefikWarnings({ name, services }: JobSpec): readonly ProblemView[] {
+  return services.flatMap((service) => {
+    const proxied = proxiedService(name, service);
+    const message = proxied && labelWarning(proxied);
+    if (message === null) return [];
+    const hint = "This matters only if Traefik reads its configuration from orch.";
+    return problemAt(`services.${service.name}`, message, hint);
+  });
 }

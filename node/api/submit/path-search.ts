@@ -1,11 +1,11 @@
 import { z } from "zod";
+import { problemAt, problemSchema, type ProblemView } from "../../../contract/common.ts";
 import { someInWords } from "../../../lib/words.ts";
 import type { CommandOf } from "../../../state/command.ts";
 import { type FoundPath, searchedMounts } from "../../../state/jobs/host-paths.ts";
 import { nodeIdSchema } from "../../../state/schemas/ids.ts";
 import { MAX_PATH_NODES } from "../../../state/schemas/job.ts";
 import type { JobSpec } from "../../../state/spec.ts";
-import { problemSchema, type ProblemView } from "../../../contract/common.ts";
 import type { PathLook } from "../backend.ts";
 import type { Cluster } from "../call.ts";
 
@@ -134,5 +134,5 @@ function namesOf(nodes: readonly Seen[]): string {
 }
 
 function warning(path: string, message: string, hint: string): ProblemView {
-  return { file: "", line: 0, column: 0, path, message, hint };
+  return problemAt(path, message, hint);
 }

@@ -1,8 +1,8 @@
 import { z } from "zod";
-import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
+import { problemAt, type ProblemView } from "../../../contract/common.ts";
 import { DOCKER_API_LABEL, mountsSocket } from "../../../state/services/docker-socket.ts";
+import type { JobSpec, ServiceSpec } from "../../../state/spec.ts";
 import { engineKey } from "../../../state/tasks/volume.ts";
-import type { ProblemView } from "../../../contract/common.ts";
 import type { Cluster } from "../call.ts";
 
 /** Finds proxies that look for their services in a place that does not have them all. */
@@ -31,7 +31,7 @@ export async function proxyWarnings(
 ): Promise<readonly ProblemView[]> {
   const warnings: ProblemView[] = [];
   const warn = ({ name }: ServiceSpec, message: string, hint: string): void =>
-    void warnings.push({ file: "", line: 0, column: 0, path: `services.${name}`, message, hint });
+    void warnings.push(problemAt(`services.${name}`, message, hint));
   const holders = services.filter((each) => each.dockerApi !== undefined || mountsSocket(each));
   let engines: number | undefined;
   for (const proxy of services) {

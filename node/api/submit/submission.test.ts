@@ -5,7 +5,8 @@ import { OrchError } from "../../../lib/errors.ts";
 import type { Fault } from "../../../lib/errors.ts";
 import { jobSpecSchema } from "../../../state/schemas/job.ts";
 import { loadFolder } from "../../../test/fixtures/document.ts";
-import { submissionOf, submissionSchema } from "./submission.ts";
+import { submissionOf } from "./submission.ts";
+import { submissionSchema } from "../../../contract/submission.ts";
 
 const COMPOSE = "name: shop\nservices:\n  web:\n    image: nginx\n";
 

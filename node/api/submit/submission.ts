@@ -1,81 +1,29 @@
 import { z } from "zod";
+import { readDocumentData } from "../../../compose/document/data.ts";
+import { invalidFault } from "../../../compose/document/problem.ts";
+import { timingProblem } from "../../../compose/job/calendar.ts";
+import {
+  type DocumentOptions,
+  parseCompose,
+  parseDocument,
+  type ParseOutcome,
+} from "../../../compose/job/parse.ts";
+import type { ProblemView } from "../../../contract/common.ts";
+import { inputFault } from "../../../contract/input.ts";
+import type { JobSubmission } from "../../../contract/submission.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { Origin } from "../../../state/jobs/job.ts";
 import type { JobContent, JobSpec } from "../../../state/spec.ts";
-import {
-  parseCompose,
-  parseDocument,
-  type DocumentOptions,
-  type ParseOutcome,
-} from "../../../compose/job/parse.ts";
-import { timingProblem } from "../../../compose/job/calendar.ts";
-import { readDocumentData } from "../../../compose/document/data.ts";
-import { invalidFault } from "../../../compose/document/problem.ts";
-import type { ProblemView } from "../../../contract/common.ts";
-import { originSchema } from "../../../state/schemas/job.ts";
-import { specInputSchema } from "./spec-input.ts";
 
-/** The body of PUT /v1/jobs/{name}. */
-export interface JobSubmission {
-  readonly compose?: string | null | undefined;
-  readonly document?:
-    | { readonly files: readonly string[]; readonly root?: unknown }
-    | null
-    | undefined;
-  readonly file?: string | null | undefined;
-  readonly defaultName?: string | null | undefined;
-  readonly origin?: Origin | null | undefined;
-  readonly bootId?: string | null | undefined;
-  readonly environment?: Readonly<Record<string, string>> | null | undefined;
-  readonly spec?: JobSpec | null | undefined;
-}
-
-export const submissionSchema: z.ZodType<JobSubmission> = z
-  .strictObject({
-    compose: z
-      .string()
-      .nullish()
-      .describe("The text of a Compose file, which must not need other files"),
-    document: z
-      .strictObject({
-        files: z.array(z.string().min(1).max(4_096)).max(10_000),
-        root: z.unknown(),
-      })
-      .nullish()
-      .describe("What `orch run` made of the Compose files; its form can change"),
-    file: z.string().min(1).max(4_096).nullish().describe("The name of the file, used in messages"),
-    defaultName: z
-      .string()
-      .max(256)
-      .nullish()
-      .describe("The job's name if neither the URL nor the file has one"),
-    origin: originSchema
-      .nullish()
-      .describe(
-        "Where the job comes from; defaultName then only updates a job from the same place",
-      ),
-    bootId: z
-      .string()
-      .max(255)
-      .nullish()
-      .describe("The boot id of the client's machine; new relative paths need that of the node"),
-    environment: z
-      .record(z.string(), z.string())
-      .nullish()
-      .describe("Values for the variables in the file; COMPOSE_PROFILES chooses the profiles"),
-    spec: specInputSchema
-      .refine(
-        ({ services }) => services.every(({ schedule }) => !schedule || !timingProblem(schedule)),
-        "must have valid cron expressions and time zones",
-      )
-      .nullish()
-      .describe("The job as data, instead of a Compose file"),
-  })
-  .refine(
-    ({ compose, document, spec }) =>
-      [compose, document, spec].filter((part) => part !== undefined && part !== null).length === 1,
-    "expected either compose, document or spec",
-  );
+/** The contract cannot check schedules, because that needs a calendar. */
+const timingSchema = z.object({
+  spec: z
+    .custom<JobSpec>()
+    .refine(
+      ({ services }) => services.every(({ schedule }) => !schedule || !timingProblem(schedule)),
+      "must have valid cron expressions and time zones",
+    ),
+});
 
 interface SubmittedJob {
   readonly spec: JobSpec;
@@ -104,6 +52,8 @@ export function submissionOf(
   const { spec, file } = submission ?? {};
   const origin = submission?.origin ?? null;
   if (spec !== undefined && spec !== null) {
+    const { error } = timingSchema.safeParse({ spec });
+    if (error !== undefined) throw new OrchError(inputFault("body", error));
     const named = { ...spec, name: name ?? spec.name };
     return { spec: named, origin, isNameGuessed: false, contents: [], warnings: [] };
   }

@@ -11,7 +11,7 @@ import { swarmServiceName } from "../../../state/swarm/names.ts";
 import type { UserCommand } from "../../core/request.ts";
 import type { Resolution } from "../../api/backend.ts";
 import type { ClusterReply } from "../../api/call.ts";
-import { checkPorts } from "../../api/routes/overlay.ts";
+import { checkPorts } from "../../api/submit/network-checks.ts";
 import { proxyWarnings } from "../../api/submit/proxy-warnings.ts";
 import { serviceEntries, type ServiceEntry, servicesIn } from "../catalog.ts";
 import {

@@ -1,0 +1,60 @@
+import { z } from "zod";
+import { CLUSTER_ROUTES, clusterSchema } from "../../../contract/cluster.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { momentMs } from "../../../lib/moment.ts";
+import { handlersOf, json, reads, writes } from "../call.ts";
+import { idOf } from "./nodes.ts";
+import { backupStream, eventStream } from "./streams.ts";
+
+const fromSchema = z.object({ from: z.string() });
+
+/**
+ * The API waits for the first line of a backup this much longer than the backend does. So the
+ * backend times out first, and its error says more precisely why there is no backup.
+ */
+const BEGIN_GRACE_MS = 1_000;
+
+export const CLUSTER_HANDLERS = handlersOf(CLUSTER_ROUTES, {
+  getCluster: reads(() => ({ kind: "cluster" })),
+  watchEvents: ({ query, lastEventId }, { backend }) => {
+    const local = backend.local();
+    const headers = { "orch-index": String(local.appliedIndex), "orch-date": local.date };
+    if (lastEventId !== null) {
+      // The client may not have received all events of this log entry, so the entry is read
+      // again.
+      const before = Math.max(0, lastEventId.index - 1);
+      return eventStream((signal) => backend.events(before, signal), lastEventId, null, headers);
+    }
+    const from = query.since ?? { kind: "after", index: 0 };
+    const sinceMs = from.kind === "since" ? momentMs(from.moment, Date.parse(local.date)) : null;
+    const after = from.kind === "after" ? from.index : 0;
+    return eventStream((signal) => backend.events(after, signal), null, sinceMs, headers);
+  },
+  transferManager: async ({ cluster, body }) => {
+    const node = body?.node ?? null;
+    const { from } = fromSchema.parse((await cluster.transfer(node)).body);
+    // The cluster answers this read only when it has a manager, so an answer means that the
+    // transfer is over.
+    const done = await cluster.read({ kind: "cluster" });
+    const manager = clusterSchema.parse(done.body).manager ?? from;
+    const changed = manager !== from;
+    if (!changed && (node === null || (await idOf(cluster, node)) !== from)) {
+      const message = "No other voter took over: the same node is the manager again";
+      const hint = "Check with `orch node ls` which voters are ready, and name one of them.";
+      throw new OrchError(fault("conflict", message, hint, { manager }));
+    }
+    return json({ from, manager, changed }, done.headers);
+  },
+  finalizeUpgrade: async ({ cluster }) => {
+    const { body, headers } = await cluster.finalize();
+    return json(body, headers);
+  },
+  releaseHold: writes(() => ({ kind: "hold-release" })),
+  backupCluster: ({ cluster, body }, { backend }) => {
+    const waitMs = cluster.left();
+    const secrets = body?.secrets ?? null;
+    const lines = (signal: AbortSignal): AsyncIterable<string> =>
+      backend.backup(secrets, waitMs, signal);
+    return backupStream(lines, waitMs + BEGIN_GRACE_MS);
+  },
+});

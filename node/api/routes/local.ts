@@ -1,0 +1,28 @@
+import { LOCAL_ROUTES } from "../../../contract/local.ts";
+import { handlersOf, json } from "../call.ts";
+
+export const LOCAL_HANDLERS = handlersOf(LOCAL_ROUTES, {
+  getHealth: (_call, { backend }) => {
+    const { id, clusterId, addresses } = backend.local();
+    return json({ status: "ok", id, cluster: clusterId, addresses });
+  },
+  getReadiness: (_call, { backend }) => {
+    const local = backend.local();
+    return json(local, {}, local.ready ? 200 : 503);
+  },
+  getRaft: (_call, { backend }) => json(backend.local()),
+  getMetrics: (_call, { metrics }) => ({
+    kind: "whole",
+    status: 200,
+    contentType: "text/plain; version=0.0.4; charset=utf-8",
+    text: metrics(),
+    headers: {},
+  }),
+  getOpenapi: (_call, { document }) => ({
+    kind: "whole",
+    status: 200,
+    contentType: "application/json; charset=utf-8",
+    text: document,
+    headers: {},
+  }),
+});
