@@ -54,7 +54,7 @@ export async function checkEngineDisk(
 ): Promise<Finding[]> {
   if (engine?.kind !== "there") return [];
   const { connect } = await import("../../runtime/docker/client.ts");
-  const { DockerStorage } = await import("../../runtime/docker/images/storage.ts");
+  const { DockerStorage } = await import("../../runtime/docker/images/cleanup.ts");
   const storage = new DockerStorage(connect(engine.address), { folder: settings.dataDir });
   const folders = await storage.folders();
   const findings = await Promise.all(folders.map((each) => checkRoom("engine", each, settings)));

@@ -24,7 +24,7 @@ import { connect } from "./client.ts";
 import { askEngines } from "./presence.ts";
 import { DockerDriver } from "./driver.ts";
 import { followVolumes } from "./volumes.ts";
-import { DockerStorage } from "./images/storage.ts";
+import { DockerStorage } from "./images/cleanup.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
 import type { Owner } from "../owner.ts";
 

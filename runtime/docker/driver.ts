@@ -48,7 +48,7 @@ import {
   volumesFrom,
 } from "./spec.ts";
 import { Images } from "./images/images.ts";
-import { DockerStorage } from "./images/storage.ts";
+import { DockerStorage } from "./images/cleanup.ts";
 import { measure } from "./usage.ts";
 import { requireSoleWriter, withImageVolumes } from "./volumes.ts";
 import { bareStatus } from "./last-statuses.ts";

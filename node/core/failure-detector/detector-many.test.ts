@@ -6,7 +6,7 @@ import { OBSERVERS_ENOUGH, SESSION_BEAT_MS, SESSION_SILENT_MS, TICK_MS } from ".
 import { connectList } from "../membership/connection-plan.ts";
 import type { Member, NodeMessage } from "../message.ts";
 import { MemberList } from "../membership/member-list.ts";
-import { neighboursOf } from "./rings.ts";
+import { neighboursOf } from "../membership/rings.ts";
 import { isDetectorMessage, FailureDetector } from "./detector.ts";
 
 const START = 1_000_000;

@@ -4,7 +4,7 @@ import type { NodeId } from "../../../state/ids.ts";
 import { INDIRECT_PROBE_MS, PROBE_SILENT_MS, RINGS, TICK_MS } from "../timing.ts";
 import type { Member, NodeMessage } from "../message.ts";
 import { MemberList } from "../membership/member-list.ts";
-import { neighboursOf } from "./rings.ts";
+import { neighboursOf } from "../membership/rings.ts";
 import { isDetectorMessage, FailureDetector } from "./detector.ts";
 
 const [A, B, C, D, E] = [idOf("a"), idOf("b"), idOf("c"), idOf("d"), idOf("e")];

@@ -5,7 +5,7 @@ import type { NodeMessage } from "../message.ts";
 import { RESTART_GRACE_MS, START_GRACE_MS } from "../timing.ts";
 import { Alerts, type Suspicion } from "./alerts.ts";
 import { Observer, type ObserverMessage } from "./observer.ts";
-import { type Neighbours, neighboursOf, Rings } from "./rings.ts";
+import { type Neighbours, neighboursOf, Rings } from "../membership/rings.ts";
 
 export type DetectorMessage =
   | ObserverMessage

@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { EMPTY_MEMBERSHIP } from "../../../consensus/membership.ts";
 import { idOf, TestCluster } from "../../../test/fixtures/cluster.ts";
-import { neighboursOf } from "../failure-detector/rings.ts";
+import { neighboursOf } from "./rings.ts";
 import type { Member } from "../message.ts";
 import { FULL_MESH_NODES, RINGS } from "../timing.ts";
 import { connectList, membersOf } from "./connection-plan.ts";

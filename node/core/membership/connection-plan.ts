@@ -1,7 +1,7 @@
 import { isVoter, type Membership, logHolderIds } from "../../../consensus/membership.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import { neighboursOf } from "../failure-detector/rings.ts";
+import { neighboursOf } from "./rings.ts";
 import type { Member } from "../message.ts";
 import { FULL_MESH_NODES } from "../timing.ts";
 

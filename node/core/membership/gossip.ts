@@ -1,7 +1,7 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { Usage } from "../../../runtime/engine.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import { shareOf } from "../failure-detector/rings.ts";
+import { shareOf } from "./rings.ts";
 import type { Digest, Member } from "../message.ts";
 import { DIGEST_LATE_MS, GOSSIP_MAX_MS, GOSSIP_MIN_MS, GOSSIP_PER_SECOND } from "../timing.ts";
 

@@ -11,7 +11,7 @@ import type { ImagePin } from "../../../state/services/image.ts";
 import { specOf } from "../../../test/compliance/engine.ts";
 import { connect } from "../client.ts";
 import { Images } from "./images.ts";
-import { containerdFolders, DockerStorage } from "./storage.ts";
+import { containerdFolders, DockerStorage } from "./cleanup.ts";
 
 /* An engine of a few lines, which has `known` and answers each pull with `refusal`. */
 

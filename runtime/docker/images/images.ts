@@ -15,7 +15,7 @@ import { credentialsFor } from "./credentials.ts";
 import { LocalImages } from "./local.ts";
 import { type PullFailure, type PullOutcome, Pulls } from "./pull.ts";
 import { isDenied, pullHint } from "./pull-hint.ts";
-import type { DockerStorage } from "./storage.ts";
+import type { DockerStorage } from "./cleanup.ts";
 
 const remoteSchema = z.object({ Descriptor: z.object({ digest: imageDigestSchema }) });
 

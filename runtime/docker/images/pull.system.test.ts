@@ -8,7 +8,7 @@ import { taskId } from "../../../state/ids.ts";
 import { specOf } from "../../../test/compliance/engine.ts";
 import { connect } from "../client.ts";
 import { Pulls } from "./pull.ts";
-import { DockerStorage } from "./storage.ts";
+import { DockerStorage } from "./cleanup.ts";
 
 const SPEC = specOf({ image: "app:1", commands: { forever: [] } }, taskId("1-0"));
 const CONTEXT = { login: async () => null, isWanted: () => true, progress: () => {} };

@@ -6,7 +6,7 @@ import type { ContainerSpec, PullContext } from "../../engine.ts";
 import { CALL_MS, statusOf, textOf, withTimeout } from "../client.ts";
 import { type Credentials, credentialsFor } from "./credentials.ts";
 import { isDenied, outageOf, pullHint } from "./pull-hint.ts";
-import type { DockerStorage } from "./storage.ts";
+import type { DockerStorage } from "./cleanup.ts";
 import { PullProgress } from "./pull-progress.ts";
 import { platformOf } from "../spec.ts";
 
