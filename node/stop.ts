@@ -2,7 +2,9 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { fault, faultOf, OrchError } from "../lib/errors.ts";
-import { LOCK_FILE, lockDataDir, requireNode } from "./storage/data-dir.ts";
+import { requireNode } from "./storage/data-dir.ts";
+import { LOCK_FILE } from "./storage/layout.ts";
+import { lockDataDir } from "./storage/lock.ts";
 
 /** How long a node may take to end. A manager first transfers its leadership. */
 const END_MS = 30_000;

@@ -5,8 +5,8 @@ import type { DriverName, Resources } from "../state/spec.ts";
 import type { TaskId } from "../state/ids.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 import type { containerSchema } from "../state/schemas/task.ts";
-import type { OtherContainer } from "./owner.ts";
 import type { ImagePin, LocalImage, Login } from "../state/services/image.ts";
+import type { Origin, OwnerId } from "./owner.ts";
 
 /**
  * This file defines the interface between a worker and the engine that runs its tasks. Each task
@@ -136,6 +136,14 @@ export interface ContainerStatus {
  * `starting`: no check has passed yet, but too few have failed to call the container unhealthy.
  */
 export type Health = "starting" | "healthy" | "unhealthy";
+
+/** A container of another node, on an engine that this node uses too. */
+export interface OtherContainer {
+  readonly status: ContainerStatus;
+  readonly stopGraceMs: number;
+  readonly owner: OwnerId;
+  readonly origin: Origin;
+}
 
 export type ListOutcome =
   | {

@@ -12,10 +12,11 @@ import type {
   ListOutcome,
   LogLine,
   LogOptions,
+  OtherContainer,
   StepOutcome,
   TaskUsage,
 } from "./engine.ts";
-import type { OtherContainer, Owner } from "./owner.ts";
+import type { Owner } from "./owner.ts";
 import { MemoryDriver } from "./memory/driver.ts";
 import { memoryMachine } from "./memory/engine.ts";
 import { PROCESS_LOG_BOUND, ProcessDriver } from "./process/driver.ts";

@@ -1,5 +1,3 @@
-import type { ContainerStatus } from "./engine.ts";
-
 /**
  * The node that created a container. Drivers store this with every container, because a node that
  * loses its data folder also loses its id, while its containers go on.
@@ -16,22 +14,10 @@ export interface Owner {
 
 export type OwnerId = Pick<Owner, "clusterId" | "nodeId" | "raftId">;
 
-/** A container of another node, on an engine that this node uses too. */
-export interface OtherContainer {
-  readonly status: ContainerStatus;
-  readonly stopGraceMs: number;
-  readonly owner: OwnerId;
-  /**
-   * Whether the container's owner used this node's current data folder, or at least ran on the same
-   * host.
-   */
-  readonly origin: "folder" | "host" | "elsewhere";
-}
+/** Whether an owner used this node's current data folder, or at least ran on the same host. */
+export type Origin = "folder" | "host" | "elsewhere";
 
-export function originOf(
-  { host, folder }: Pick<Owner, "host" | "folder">,
-  self: Owner,
-): OtherContainer["origin"] {
+export function originOf({ host, folder }: Pick<Owner, "host" | "folder">, self: Owner): Origin {
   if (host !== self.host) return "elsewhere";
   return folder === self.folder ? "folder" : "host";
 }

@@ -1,6 +1,11 @@
 import type { Fault } from "../../lib/errors.ts";
-import type { ContainerStatus, EngineStep, StepOutcome, Usage } from "../../runtime/engine.ts";
-import type { OtherContainer } from "../../runtime/owner.ts";
+import type {
+  ContainerStatus,
+  EngineStep,
+  OtherContainer,
+  StepOutcome,
+  Usage,
+} from "../../runtime/engine.ts";
 import type { SnapshotId, SnapshotMeta } from "../../consensus/snapshot.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";

@@ -1,4 +1,4 @@
-import type { OtherContainer } from "../../runtime/owner.ts";
+import type { OtherContainer } from "../../runtime/engine.ts";
 import { nodeId, type TaskId } from "../../state/ids.ts";
 import type { MemberSync } from "./membership/member-sync.ts";
 import type { Identity } from "./ports/disk.ts";

@@ -17,7 +17,7 @@ import { formatToken, parseToken } from "../network/libp2p/token.ts";
 import { newRange } from "../overlay/new-range.ts";
 import type { SealingKey } from "../secrets/sealing-key.ts";
 import type { NodeSettings } from "../settings/settings.ts";
-import { noNode } from "../storage/data-dir.ts";
+import { noNode } from "../storage/errors.ts";
 
 /**
  * Whether the node creates a cluster, joins one, or continues in the cluster that it belongs to.

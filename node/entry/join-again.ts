@@ -1,5 +1,6 @@
 import { resolve } from "node:path";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
+import { lockDataDir } from "../storage/lock.ts";
 import { savedAddresses } from "./address-keeper.ts";
 import { type Identity, type JoinAddress, NO_WRITE } from "../core/ports/disk.ts";
 import type { LocalView } from "../../contract/local.ts";
@@ -14,7 +15,7 @@ import { parseToken } from "../network/libp2p/token.ts";
 import { joinAfresh } from "./rejoin.ts";
 import type { NodeSettings } from "../settings/settings.ts";
 import { stopNode } from "../stop.ts";
-import { lockDataDir, openDataDir } from "../storage/data-dir.ts";
+import { openDataDir } from "../storage/data-dir.ts";
 import { lastIdentity, openDisk } from "../storage/disk.ts";
 
 /** What a repeated `orch node join` does before it starts the node of its data folder. */

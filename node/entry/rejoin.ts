@@ -15,8 +15,10 @@ import { clearCopyNote, copyNoteOf } from "../recovery/old-copy.ts";
 import { clearRemoved, wasRemoved } from "../recovery/removed.ts";
 import type { NodeSettings } from "../settings/settings.ts";
 import { untilFree } from "../stop.ts";
-import { KEY_FILE, lockDataDir, openDataDir, renewLog, requireNode } from "../storage/data-dir.ts";
+import { openDataDir, renewLog, requireNode } from "../storage/data-dir.ts";
 import { lastIdentity, openDisk } from "../storage/disk.ts";
+import { KEY_FILE } from "../storage/layout.ts";
+import { lockDataDir } from "../storage/lock.ts";
 
 /** Holds the new key of a copied machine until the machine has joined with that key. */
 const NEW_KEY_FILE = "identity.new";

@@ -8,8 +8,9 @@ import { bootstrap } from "../core/bootstrap.ts";
 import { EMPTY_DISK } from "../core/ports/disk.ts";
 import { newClusterId, newSecret } from "../network/cluster-id.ts";
 import { loadIdentityKey, nodeIdOf } from "../network/libp2p/identity.ts";
-import { KEY_FILE, openDataDir } from "../storage/data-dir.ts";
+import { openDataDir } from "../storage/data-dir.ts";
 import { openDisk } from "../storage/disk.ts";
+import { KEY_FILE } from "../storage/layout.ts";
 
 let folder = "";
 

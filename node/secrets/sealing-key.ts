@@ -3,9 +3,9 @@ import { readFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { SEALING_KEY_FILE } from "../storage/data-dir.ts";
 import { syncFolder, writeSecret } from "../storage/files.ts";
 import { KEY_BYTES } from "../../runtime/local/sealing.ts";
+import { SEALING_KEY_FILE } from "../storage/layout.ts";
 
 /**
  * The key with which the cluster's secrets are sealed. Every log holder has it in a file of its

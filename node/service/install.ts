@@ -12,7 +12,7 @@ import { parseToken } from "../network/libp2p/token.ts";
 import { wasRemoved } from "../recovery/removed.ts";
 import { type NodeSettings, readSettings } from "../settings/settings.ts";
 import { runningPid, stopNode } from "../stop.ts";
-import { lockDataDir } from "../storage/data-dir.ts";
+import { lockDataDir } from "../storage/lock.ts";
 import { offerOrder, type Order, refuseSecondOffer } from "./handover.ts";
 import {
   currentUnit,

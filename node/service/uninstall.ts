@@ -9,8 +9,9 @@ import { askNode } from "../machine/readiness.ts";
 import { wasRemoved } from "../recovery/removed.ts";
 import type { NodeSettings } from "../settings/settings.ts";
 import { stopProcess } from "../stop.ts";
-import { KEY_FILE, LOCK_FILE, LOG_ID_FILE, lockDataDir } from "../storage/data-dir.ts";
 import { lastIdentity } from "../storage/disk.ts";
+import { KEY_FILE, LOCK_FILE, LOG_ID_FILE } from "../storage/layout.ts";
+import { lockDataDir } from "../storage/lock.ts";
 import {
   findTasks,
   type Footprint,

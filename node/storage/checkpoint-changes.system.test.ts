@@ -7,7 +7,7 @@ import { type TaskId, taskId } from "../../state/ids.ts";
 import { openAt } from "../../test/fixtures/disk-folders.ts";
 import { assignment } from "../../test/fixtures/worker-bench.ts";
 import { NO_WRITE } from "../core/ports/disk.ts";
-import { LOG_FOLDER } from "./data-dir.ts";
+import { LOG_FOLDER } from "./layout.ts";
 
 const scratch = mkdtempSync(join(tmpdir(), "orch-changes-"));
 afterAll(() => rmSync(scratch, { recursive: true, force: true }));

@@ -14,65 +14,25 @@ import {
   writeSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { DatabaseSync } from "node:sqlite";
-import { DATA_FORMAT, STARTING_DATA_FORMAT } from "../../lib/data-format.ts";
-import { fault, messageOf, OrchError } from "../../lib/errors.ts";
-import type { ErrorCode } from "../../lib/errors.ts";
-import { FORMAT_FILE, formatText, writeFormat } from "./format-file.ts";
+import { STARTING_DATA_FORMAT } from "../../lib/data-format.ts";
+import { OrchError } from "../../lib/errors.ts";
+import { damaged, noNode, refusal, trying, unwritable } from "./errors.ts";
+import { syncFolderNow } from "./files.ts";
+import { FORMAT_FILE, formatText, readFormat, writeFormat } from "./format-file.ts";
+import {
+  type DataDir,
+  KEY_FILE,
+  LOCK_FILE,
+  LOG_FOLDER,
+  LOG_ID_FILE,
+  SEALING_KEY_FILE,
+  SNAPSHOT_FOLDER,
+} from "./layout.ts";
+import { lockDataDir } from "./lock.ts";
 import { FIRST_RECORD } from "./log.ts";
-import { createSegments, segmentNumbers } from "./segments.ts";
+import { segmentNumbers } from "./read-segments.ts";
+import { createSegments } from "./segments.ts";
 
-/**
- * The data folder. Only one process may use it, and it is refused if a part of it is missing or
- * damaged.
- *
- *     lock          locked by the running process; empty
- *     format.json   {"format": 2, "createdBy": "orch 0.1.0"}
- *     identity.key  the node's private key (written by network/libp2p/identity.ts)
- *     sealing.key   the key of the cluster's secrets, if the node holds the log (node/secrets/)
- *     log.id        the random id of the log
- *     log/          the segments of the log, each with the same id (segments.ts)
- *     snapshots/    one file for each snapshot; the log names the one it continues (snapshots.ts)
- *     old-log-T/    logs that could no longer be used; nothing reads them
- *     migration/    the converted log, while a folder of format 1 is being migrated
- *     format-1/     the files that the migration has replaced; nothing reads them
- *
- * In a new folder the log is first called `log-new`. Then log.id and format.json are written. The
- * last step renames the log to `log`. So a folder with a format.json once had all parts, and a part
- * that is missing now was deleted. Such a folder is refused, because a node that has lost its log
- * must not vote as if it had never voted before. If a folder has no format.json, its creation was
- * interrupted or the file was deleted. The creation is repeated only if the folder has none of the
- * files that a node writes after the creation. Otherwise the folder is refused.
- *
- * The lock is a POSIX record lock, for three reasons. The kernel frees it however the process ends.
- * It also works between containers that share the folder, which an abstract socket does not. And
- * taking it is one atomic step. If the lock were a file with a process id, two processes could take
- * it over from a dead process at the same time. Node.js has no function for such a lock, but its
- * SQLite has one: BEGIN IMMEDIATE takes the lock, and nothing is ever written to that database. The
- * lock is also lost if the process closes any other descriptor of the file, so no other code may
- * open `lock`.
- */
-export interface DataDir {
-  readonly path: string;
-  /** The random id of the log, in hex. Each segment contains this id. */
-  readonly logId: string;
-  /** Gives the folder at least this format, durably. Rejects with OrchError data-unwritable. */
-  raiseFormat(format: number): Promise<void>;
-  /** Unlocks the folder. May be called more than once. */
-  release(): void;
-}
-
-/** The file with the node's private key. Like all names here, it is relative to the data folder. */
-export const KEY_FILE = "identity.key";
-/** The file with the key that opens the secrets in the log. */
-export const SEALING_KEY_FILE = "sealing.key";
-/** The folder with the segments of the log. */
-export const LOG_FOLDER = "log";
-/** The folder with the snapshots. */
-export const SNAPSHOT_FOLDER = "snapshots";
-
-export const LOCK_FILE = "lock";
-export const LOG_ID_FILE = "log.id";
 const NEW_LOG_FOLDER = "log-new";
 const DRAFT_FOLDER = "migration";
 const FORMAT_1_FOLDER = "format-1";
@@ -91,15 +51,8 @@ const NOTHING_YET: ReadonlySet<string> = new Set([
   NEW_LOG_FOLDER,
   "lost+found",
 ]);
-const USE_NEWER = "Use the newer orch that last ran here. An older one cannot read its data.";
 const FOREIGN =
   "Check --data-dir. If this was the folder of a node, keep it, and join with an empty folder as --data-dir.";
-
-/**
- * The locks that this process holds. Without a reference in this set, the garbage collector would
- * close their databases, which frees the locks.
- */
-const held = new Set<DatabaseSync>();
 
 /**
  * Opens the data folder for this process, and creates it (mode 0700) if it does not exist.
@@ -120,7 +73,7 @@ export async function openDataDir(
     makeFolder(path);
     probe(path);
   });
-  const lock = takeLock(path);
+  const release = lockDataDir(path);
   try {
     const names = trying(path, "cannot read the folder", () => readdirSync(path));
     if (!names.includes(FORMAT_FILE)) create(path, names, version);
@@ -133,17 +86,10 @@ export async function openDataDir(
       );
     }
     // An earlier process may have ended before its change of the format was durable.
-    trying(path, "cannot sync it", () => syncFolder(path));
-    const folder = unlocked(path, version);
-    held.add(lock);
-    return {
-      ...folder,
-      release: () => {
-        if (held.delete(lock)) lock.close();
-      },
-    };
+    trying(path, "cannot sync it", () => syncFolderNow(path));
+    return { ...unlocked(path, version), release };
   } catch (error) {
-    lock.close();
+    release();
     throw error;
   }
 }
@@ -169,7 +115,7 @@ async function beginMigration(
     rmSync(aside, { recursive: true, force: true });
     mkdirSync(aside, { mode: 0o700 });
     writeDurably(aside, FORMAT_FILE, readFileSync(join(path, FORMAT_FILE), "utf8"));
-    syncFolder(path);
+    syncFolderNow(path);
     renameSync(join(draft, FORMAT_FILE), join(path, FORMAT_FILE));
     for (const line of changes) log?.(line);
   } catch (error) {
@@ -194,27 +140,15 @@ function unlocked(path: string, version: string): DataDir {
 function finishMigration(path: string): void {
   const draft = join(path, DRAFT_FOLDER);
   const aside = join(path, FORMAT_1_FOLDER);
-  syncFolder(path);
+  syncFolderNow(path);
   for (const name of [LOG_FOLDER, SNAPSHOT_FOLDER, LOG_ID_FILE]) {
     if (!existsSync(join(draft, name))) continue;
     if (existsSync(join(path, name))) renameSync(join(path, name), join(aside, name));
-    syncFolder(aside);
+    syncFolderNow(aside);
     renameSync(join(draft, name), join(path, name));
-    syncFolder(path);
+    syncFolderNow(path);
   }
   rmSync(draft, { recursive: true });
-}
-
-/**
- * Locks the folder of a node that can no longer run, whatever is missing or damaged in it. Returns
- * a function that unlocks it. Throws OrchError data-in-use or data-unwritable.
- */
-export function lockDataDir(path: string): () => void {
-  const lock = takeLock(path);
-  held.add(lock);
-  return () => {
-    if (held.delete(lock)) lock.close();
-  };
 }
 
 /**
@@ -231,8 +165,8 @@ export function renewLog(path: string, version: string): string {
     for (const name of [LOG_FOLDER, SNAPSHOT_FOLDER, LOG_ID_FILE, SEALING_KEY_FILE]) {
       if (existsSync(join(path, name))) renameSync(join(path, name), join(aside, name));
     }
-    syncFolder(aside);
-    syncFolder(path);
+    syncFolderNow(aside);
+    syncFolderNow(path);
     create(path, [], version);
     checkWhole(path);
     return aside;
@@ -249,42 +183,11 @@ export function requireNode(dir: string): void {
   if (!existsSync(join(path, FORMAT_FILE))) throw noNode(path);
 }
 
-/** The error for a data folder that has no node. */
-export function noNode(path: string): OrchError {
-  const hint =
-    "Check --data-dir. If this machine has no node yet, create a cluster with `orch node init`, or join one with `orch node join ADDRESS`.";
-  return new OrchError(fault("not-initialized", `${path} holds no node yet`, hint, { dir: path }));
-}
-
-/**
- * The error for a data folder that exists but cannot be used. `what` says why, and follows the
- * folder's path in the message.
- */
-export function damaged(path: string, what: string, cause?: unknown): OrchError {
-  const hint = `Run \`orch node rejoin --data-dir ${path}\`. It keeps the damaged log in a subfolder, and the node gets its data from the others.`;
-  return refusal("data-damaged", path, what, hint, cause);
-}
-
-/** The error for a folder with a part that a newer orch wrote. `what` names that part. */
-export function newer(path: string, what: string, cause: unknown): OrchError {
-  return refusal("data-newer", path, what, USE_NEWER, cause);
-}
-
-/**
- * The error for a disk that refuses an operation. `what` names the operation, for example "cannot
- * read the log".
- */
-export function unwritable(path: string, what: string, cause: unknown): OrchError {
-  const hint =
-    "Check that the disk is healthy, mounted read-write and not full, and that orch may write there. Then start the node again.";
-  return refusal("data-unwritable", path, `${what}: ${messageOf(cause)}`, hint, cause);
-}
-
 function makeFolder(path: string): void {
   mkdirSync(dirname(path), { recursive: true });
   try {
     mkdirSync(path, { mode: 0o700 });
-    syncFolder(dirname(path));
+    syncFolderNow(dirname(path));
   } catch (error) {
     if (codeOf(error) !== "EEXIST") throw error;
   }
@@ -304,79 +207,6 @@ function probe(path: string): void {
   } finally {
     rmSync(file, { force: true });
   }
-}
-
-function takeLock(path: string): DatabaseSync {
-  const file = join(path, LOCK_FILE);
-  let lock: DatabaseSync | null = null;
-  try {
-    lock = new DatabaseSync(file);
-    // The journal stays in memory, because only the lock of this database is needed.
-    lock.exec("PRAGMA journal_mode = MEMORY; BEGIN IMMEDIATE");
-    return lock;
-  } catch (error) {
-    lock?.close();
-    if (!(error instanceof Error) || !error.message.includes("locked"))
-      throw unwritable(path, "cannot take its lock", error);
-    const pid = holderOf(file);
-    const who = pid === null ? "another process" : `process ${pid}`;
-    throw new OrchError(
-      fault(
-        "data-in-use",
-        `The data folder ${path} is in use by ${who}`,
-        "Stop that node, or give this node a data folder of its own with --data-dir.",
-        { dir: path, pid },
-      ),
-      error,
-    );
-  }
-}
-
-/** The id of the process that has locked the file; null if it cannot be found. */
-function holderOf(file: string): number | null {
-  try {
-    const inode = statSync(file).ino;
-    for (const line of readFileSync("/proc/locks", "utf8").split("\n")) {
-      const [, kind, , , pid, place] = line.split(/\s+/u);
-      if (kind === "POSIX" && place?.endsWith(`:${inode}`) === true && Number(pid) > 0)
-        return Number(pid);
-    }
-  } catch {
-    // Ignore the error. Some kernels have no /proc/locks, and the pid only makes the message
-    // clearer.
-  }
-  return null;
-}
-
-function readFormat(path: string): number {
-  const text = trying(path, `cannot read ${FORMAT_FILE}`, () =>
-    readFileSync(join(path, FORMAT_FILE), "utf8"),
-  );
-  let format: unknown = null;
-  let createdBy: unknown = null;
-  try {
-    const content: unknown = JSON.parse(text);
-    if (typeof content === "object" && content !== null) {
-      format = "format" in content ? content.format : null;
-      createdBy = "createdBy" in content ? content.createdBy : null;
-    }
-  } catch (error) {
-    throw damaged(path, `${FORMAT_FILE} is not JSON`, error);
-  }
-  if (typeof format !== "number" || !Number.isInteger(format) || format < 1) {
-    throw damaged(path, `${FORMAT_FILE} does not contain the number of a format`);
-  }
-  if (format > DATA_FORMAT) {
-    throw new OrchError(
-      fault(
-        "data-newer",
-        `The data folder ${path} has format ${format}, made by ${String(createdBy)}, but this orch reads only formats up to ${DATA_FORMAT}`,
-        USE_NEWER,
-        { dir: path, format, supported: DATA_FORMAT },
-      ),
-    );
-  }
-  return format;
 }
 
 function refuseForeign(path: string): void {
@@ -402,7 +232,7 @@ function create(path: string, names: readonly string[], version: string): void {
     rmSync(log, { recursive: true, force: true });
     mkdirSync(log, { mode: 0o700 });
     createSegments(log, logId, FIRST_RECORD);
-    syncFolder(log);
+    syncFolderNow(log);
     writeDurably(path, LOG_ID_FILE, `${logId}\n`);
     writeDurably(path, FORMAT_FILE, formatText(STARTING_DATA_FORMAT, version));
   } catch (error) {
@@ -420,7 +250,7 @@ function checkWhole(path: string): string {
   if (!existsSync(log) && existsSync(made)) {
     trying(path, "cannot create the log", () => {
       renameSync(made, log);
-      syncFolder(path);
+      syncFolderNow(path);
     });
   }
   if (!existsSync(log))
@@ -447,7 +277,7 @@ function writeDurably(folder: string, name: string, text: string): void {
   const temporary = join(folder, `${name}${TEMPORARY}`);
   writeSynced(temporary, Buffer.from(text));
   renameSync(temporary, join(folder, name));
-  syncFolder(folder);
+  syncFolderNow(folder);
 }
 
 function writeSynced(file: string, bytes: Uint8Array): void {
@@ -458,35 +288,6 @@ function writeSynced(file: string, bytes: Uint8Array): void {
   } finally {
     closeSync(fd);
   }
-}
-
-function syncFolder(path: string): void {
-  const fd = openSync(path, "r");
-  try {
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
-  }
-}
-
-/** Runs `work`, and turns an error of the system into OrchError data-unwritable. */
-function trying<T>(path: string, what: string, work: () => T): T {
-  try {
-    return work();
-  } catch (error) {
-    if (error instanceof OrchError) throw error;
-    throw unwritable(path, what, error);
-  }
-}
-
-function refusal(
-  code: ErrorCode,
-  path: string,
-  what: string,
-  hint: string,
-  cause: unknown,
-): OrchError {
-  return new OrchError(fault(code, `Data folder ${path}: ${what}`, hint, { dir: path }), cause);
 }
 
 function codeOf(error: unknown): unknown {

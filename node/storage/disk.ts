@@ -12,9 +12,9 @@ import type {
   SnapshotDownload,
   SnapshotSum,
 } from "../core/ports/disk.ts";
-import type { DataDir } from "./data-dir.ts";
-import { damaged, KEY_FILE, LOG_FOLDER, LOG_ID_FILE, newer, unwritable } from "./data-dir.ts";
+import { damaged, newer, unwritable } from "./errors.ts";
 import { FailStop } from "./fail-stop.ts";
+import { type DataDir, KEY_FILE, LOG_FOLDER, LOG_ID_FILE } from "./layout.ts";
 import {
   beginningOf,
   carriedAfter,
@@ -27,10 +27,10 @@ import {
   compactionProblem,
 } from "./log.ts";
 import type { CarriedParts, LogState } from "./log.ts";
+import { readSegments, type Tail } from "./read-segments.ts";
 import { Damage, encodeRecord, NewerFormat } from "./records.ts";
 import type { Marker } from "./records.ts";
-import { readSegments, Segments } from "./segments.ts";
-import type { Tail } from "./segments.ts";
+import { Segments } from "./segments.ts";
 import { SnapshotFolder } from "./snapshots.ts";
 
 /**

@@ -6,22 +6,24 @@ import {
   closeSync,
   readdirSync,
   write,
+  fstatSync,
+  rmSync,
+  writeSync,
 } from "node:fs";
-import { fstatSync, readSync, rmSync, writeSync } from "node:fs";
 import { open, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { syncFolder } from "./files.ts";
+import { syncFolder, syncFolderNow } from "./files.ts";
 import {
   FRAME_HEAD_BYTES,
   frameBytes,
   placeOf,
   putSegmentHead,
-  scanSegment,
   sealFrame,
   SECTOR_BYTES,
   type SegmentFormat,
 } from "./frames.ts";
-import { Damage, decodeRecord, encodeRecord } from "./records.ts";
+import { nameOf, type Tail } from "./read-segments.ts";
+import { encodeRecord } from "./records.ts";
 import type { DiskRecord, EncodedRecord } from "./records.ts";
 
 /**
@@ -52,43 +54,12 @@ import type { DiskRecord, EncodedRecord } from "./records.ts";
  *     8171  write(1, "-- write 2 resolved")
  */
 
-/** The end of the log, where new records are added after the log was read. */
-export interface Tail {
-  /** The numbers of all segments, in ascending order. */
-  readonly numbers: readonly number[];
-  /** The number of the last segment with records. The next four fields describe this segment. */
-  readonly number: number;
-  /** The position in the file where the next record begins. */
-  readonly at: number;
-  /** The length of the file. */
-  readonly bytes: number;
-  readonly chain: number;
-  readonly isClosed: boolean;
-  /** The length of the blank segment that follows this one; null if there is none. */
-  readonly blankBytes: number | null;
-  /**
-   * Where an unfinished write has left bytes. They must be replaced by zeros, from the byte `from`
-   * to the end of the segment. Null if there are none.
-   */
-  readonly torn: { readonly number: number; readonly from: number } | null;
-}
-
-const ENDING = ".wal";
-const NAME = /^(\d{16})\.wal$/u;
 const TEMPORARY = ".tmp";
 const FIRST_BYTES = 64 * 1024;
 const MAX_BYTES = 8 * 1024 * 1024;
 const CHUNK = Buffer.alloc(256 * 1024);
 /** Records up to this size are encoded in a buffer that is kept and reused. */
 const SCRATCH_BYTES = 1024 * 1024;
-
-/** The numbers of the segments in a folder, ascending. Throws the system's error. */
-export function segmentNumbers(folder: string): number[] {
-  return readdirSync(folder)
-    .flatMap((name) => NAME.exec(name)?.[1] ?? [])
-    .map(Number)
-    .toSorted((a, b) => a - b);
-}
 
 /**
  * Creates the first segment of a log, with its first record, and syncs it. The caller must sync the
@@ -108,58 +79,6 @@ export function createSegments(folder: string, logId: string, record: DiskRecord
   } finally {
     closeSync(fd);
   }
-}
-
-/**
- * Reads all segments, oldest first, and passes each record to `visit`. Changes nothing. Throws
- * Damage, or the system's error if a file cannot be opened or synced.
- */
-export function readSegments(
-  folder: string,
-  logId: string,
-  visit: (record: DiskRecord, segment: number) => void,
-): Tail {
-  const numbers = segmentNumbers(folder);
-  let tail: Tail | null = null;
-  for (const [at, number] of numbers.entries()) {
-    const expected = (numbers[0] ?? 0) + at;
-    if (number !== expected) throw new Damage(`segment ${expected} is missing`);
-    const bytes = readFile(join(folder, nameOf(number)));
-    const scan = scanSegment(bytes, logId, number, tail?.chain ?? null);
-    if (scan.state === "blank") {
-      tail = withBlank(tail, number, bytes.length, scan.isTorn);
-      continue;
-    }
-    if (tail !== null && !tail.isClosed)
-      throw new Damage(`segment ${tail.number} ends before segment ${number} begins`);
-    if (tail?.blankBytes !== undefined && tail.blankBytes !== null)
-      throw new Damage(`segment ${tail.number + 1} is blank, but segment ${number} is not`);
-    for (const payload of scan.payloads) visit(decodeRecord(payload), number);
-    tail = {
-      numbers,
-      number,
-      at: scan.end,
-      bytes: bytes.length,
-      chain: scan.chain,
-      isClosed: scan.state === "closed",
-      blankBytes: null,
-      torn: scan.isTorn ? { number, from: scan.end } : null,
-    };
-  }
-  if (tail === null) throw new Damage("it has no segment");
-  if (tail.isClosed && tail.blankBytes === null)
-    throw new Damage(`segment ${tail.number + 1} is missing`);
-  return tail;
-}
-
-function withBlank(tail: Tail | null, number: number, bytes: number, isTorn: boolean): Tail {
-  if (tail === null) throw new Damage(`segment ${number}, the oldest, is blank`);
-  if (tail.blankBytes !== null)
-    throw new Damage(`segments ${tail.number + 1} and ${number} are both blank`);
-  if (!isTorn) return { ...tail, blankBytes: bytes };
-  if (!tail.isClosed)
-    throw new Damage(`segment ${number} was begun before segment ${tail.number} was closed`);
-  return { ...tail, blankBytes: bytes, torn: { number, from: 0 } };
 }
 
 /** Adds records to the log after it was read. Only one append may run at a time. */
@@ -199,7 +118,7 @@ export class Segments {
     for (const name of readdirSync(folder))
       if (name.endsWith(TEMPORARY)) rmSync(join(folder, name));
     // An earlier process may have been killed before the name of a new file reached the disk.
-    syncNow(folder);
+    syncFolderNow(folder);
     this.#number = tail.number;
     this.#at = tail.at;
     this.#bytes = tail.bytes;
@@ -372,10 +291,6 @@ function doubled(bytes: number): number {
   return Math.min(MAX_BYTES, 2 * bytes);
 }
 
-function nameOf(number: number): string {
-  return `${String(number).padStart(16, "0")}${ENDING}`;
-}
-
 function writing(fd: number, bytes: Buffer, at: number): Promise<void> {
   return new Promise((resolve, reject) => {
     write(fd, bytes, 0, bytes.length, at, (error, written) => {
@@ -393,36 +308,6 @@ function closing(fd: number): Promise<void> {
   });
 }
 
-/**
- * Reads a whole file. Syncs it first, because a killed process may have left data in the cache that
- * never reached the disk.
- */
-function readFile(path: string): Buffer {
-  const fd = openSync(path, "r+");
-  try {
-    fsyncSync(fd);
-    const bytes = Buffer.allocUnsafeSlow(fstatSync(fd).size);
-    for (let at = 0; at < bytes.length;) {
-      const count = readBytes(fd, bytes, at, path);
-      if (count === 0) throw new Damage(`${path} ends at byte ${at}`);
-      at += count;
-    }
-    return bytes;
-  } finally {
-    closeSync(fd);
-  }
-}
-
-function readBytes(fd: number, bytes: Buffer, at: number, path: string): number {
-  try {
-    return readSync(fd, bytes, at, bytes.length - at, at);
-  } catch (error) {
-    throw new Damage(`the disk cannot read ${path} at byte ${at}: ${String(error)}`, {
-      cause: error,
-    });
-  }
-}
-
 /** Fills the rest of a file with zeros, and syncs it. */
 function clear(path: string, from: number): void {
   const fd = openSync(path, "r+");
@@ -438,13 +323,4 @@ function clear(path: string, from: number): void {
 
 function writeFully(fd: number, bytes: Uint8Array, from: number): void {
   for (let at = 0; at < bytes.length;) at += writeSync(fd, bytes, at, bytes.length - at, from + at);
-}
-
-function syncNow(folder: string): void {
-  const fd = openSync(folder, "r");
-  try {
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
-  }
 }

@@ -4,13 +4,13 @@ import type { Fault } from "../../lib/errors.ts";
 import { fault } from "../../lib/errors.ts";
 import { type TaskId, taskId } from "../../state/ids.ts";
 import type { HealthCheck } from "../../state/spec.ts";
-import type { ContainerSpec, ContainerStatus } from "../engine.ts";
+import type { ContainerSpec, ContainerStatus, OtherContainer } from "../engine.ts";
 import { lostChainsHint } from "./lost-chains.ts";
 import { checkOutput } from "../health-check.ts";
 import { exitMessage } from "../exit-message.ts";
 import { mountFields } from "./mounts.ts";
 import { logConfig, withOptions } from "./options.ts";
-import { type OtherContainer, originOf, type Owner } from "../owner.ts";
+import { originOf, type Owner } from "../owner.ts";
 import { swarmLabels } from "../../state/tasks/swarm-identity.ts";
 
 type EngineCheck = NonNullable<ContainerCreateOptions["Healthcheck"]> & {

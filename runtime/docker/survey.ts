@@ -1,8 +1,8 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import { type TaskId, taskId } from "../../state/ids.ts";
-import type { ContainerStatus } from "../engine.ts";
-import type { OtherContainer, Owner } from "../owner.ts";
+import type { ContainerStatus, OtherContainer } from "../engine.ts";
+import type { Owner } from "../owner.ts";
 import { textOf, withTimeout } from "./client.ts";
 import type { Interruptions } from "./interruptions.ts";
 import { asStarted, doubtsOf, type Inspection, LastStatuses, SURVEY_MS } from "./last-statuses.ts";

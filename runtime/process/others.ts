@@ -2,7 +2,8 @@ import { readdir, readFile, readlink } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { type TaskId, taskId } from "../../state/ids.ts";
-import type { OtherContainer, OwnerId } from "../owner.ts";
+import type { OtherContainer } from "../engine.ts";
+import type { OwnerId } from "../owner.ts";
 import { releaseLimits } from "./cgroup.ts";
 import { type GroupLeader, isAlive, leaderOf, readShim, signalGroup } from "./shim.ts";
 

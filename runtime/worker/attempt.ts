@@ -3,7 +3,7 @@ import { isTerminal, RESTARTED, type TaskReport } from "../../state/tasks/task.t
 import type { ContainerStatus } from "../engine.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { healthOf, withHealth } from "./health.ts";
-import { restartDecision } from "./restart.ts";
+import { type EndedAttempt, restartDecision } from "./restart.ts";
 import type { WorkerTask } from "./task.ts";
 import { updateReport, endBackOff, backOff } from "./task.ts";
 
@@ -65,17 +65,6 @@ const LEASE_EXPIRED =
 const RESTARTS_LATER = "it restarts when the node is connected again";
 
 const INTERRUPTED = "interrupted: its engine or its machine has stopped it";
-
-export interface EndedAttempt {
-  readonly exitCode: number | null;
-  /** Why the attempt ended, in words. */
-  readonly reason: string;
-  readonly ranMs: number;
-  readonly isUnobserved: boolean;
-  readonly isInterrupted?: boolean;
-  readonly isRefused: boolean;
-  readonly finishedAtMs: Millis;
-}
 
 /**
  * Called when an attempt has ended. The restart policy decides what comes next, unless the task is

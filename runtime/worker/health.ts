@@ -1,7 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { TaskReport } from "../../state/tasks/task.ts";
 import type { ContainerStatus } from "../engine.ts";
-import type { EndedAttempt } from "./attempt.ts";
+import type { EndedAttempt } from "./restart.ts";
 import type { WorkerTask } from "./task.ts";
 
 /**

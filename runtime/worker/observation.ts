@@ -1,7 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { ContainerStatus } from "../engine.ts";
-import type { EndedAttempt } from "./attempt.ts";
 import { endAttempt, addExitCode, recordStart } from "./attempt.ts";
+import type { EndedAttempt } from "./restart.ts";
 import { type Run, updateReport, type WorkerTask } from "./task.ts";
 import { isTerminal } from "../../state/tasks/task.ts";
 

@@ -1,3 +1,4 @@
+import type { Millis } from "../../lib/millis.ts";
 import type { RestartPolicy } from "../../state/spec.ts";
 
 /** What the restart policy needs to know about the end of an attempt. */
@@ -22,6 +23,12 @@ export interface AttemptEnd {
    * task never fails for good because of it.
    */
   readonly isRefused: boolean;
+}
+
+export interface EndedAttempt extends Omit<AttemptEnd, "restarts"> {
+  /** Why the attempt ended, in words. */
+  readonly reason: string;
+  readonly finishedAtMs: Millis;
 }
 
 export type RestartDecision =

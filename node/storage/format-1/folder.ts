@@ -2,9 +2,9 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { snapshotChunks } from "../../../state/snapshot/snapshot.ts";
 import type { DiskImage } from "../../core/ports/disk.ts";
-import type { DataDir } from "../data-dir.ts";
 import { openDisk } from "../disk.ts";
 import { writeSecret } from "../files.ts";
+import type { DataDir } from "../layout.ts";
 import { convertLog } from "./convert.ts";
 
 /**
