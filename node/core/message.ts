@@ -1,12 +1,12 @@
 import type { Message } from "../../consensus/message.ts";
 import type { DiskPosition } from "../../consensus/wire.ts";
 import type { Usage } from "../../runtime/engine.ts";
+import type { AssignmentChange } from "../../runtime/worker/assignment.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import type { OverlayUpdate } from "../../state/overlay/rows.ts";
 import type { TaskReport } from "../../state/tasks/task.ts";
 import type { Request, Response } from "./request.ts";
-import type { SectionChanges } from "./sections.ts";
 
 /** A member as every node knows it: how to reach it, and its role in Raft. */
 export interface Member {
@@ -170,14 +170,16 @@ export interface MemberDelta {
 }
 
 /**
- * What the manager tells a worker, in named sections: those of `sections.ts`, and `members`. A
- * worker applies updates in order and without gaps. Only a full update may follow a gap.
+ * What the manager tells a worker, in the sections `tasks`, `overlay` and `members`. A worker
+ * applies updates in order and without gaps. Only a full update may follow a gap.
  */
-export interface AssignmentUpdate extends SectionChanges {
+export interface AssignmentUpdate {
   readonly kind: "session-update";
   readonly session: number;
   readonly seq: number;
   readonly full: boolean;
+  /** In a full update, all assignments. Otherwise their changes, or absent if there are none. */
+  readonly tasks?: AssignmentChange | undefined;
   readonly overlay?: OverlayUpdate | undefined;
   /** The log index that the manager has applied. */
   readonly index: number;

@@ -28,7 +28,6 @@ import { RecentEvents } from "./recent-events.ts";
 import { Requests } from "./requests.ts";
 import type { Request } from "./request.ts";
 import { MemberList } from "./membership/member-list.ts";
-import { applySections } from "./sections.ts";
 import { SessionClient } from "./session-client.ts";
 import { StateAuditor } from "./state-audit.ts";
 import { LIST_PATIENCE_MS } from "./timing.ts";
@@ -399,9 +398,10 @@ export class Node {
         this.#memberSync.onUpdate(update, this.#now);
         this.#inherit();
         this.#effects.push(...this.#session.overlayEffects(update));
-        for (const output of applySections(this.#worker, update, this.#now)) {
-          this.#workerOutputs.perform(output);
-        }
+        const { full, tasks } = update;
+        this.#worker.featureLevel = update.featureLevel;
+        if (tasks !== undefined)
+          this.#workerOutputs.perform(this.#worker.assign({ full, ...tasks }, this.#now));
         return;
       }
       case "session-refused":

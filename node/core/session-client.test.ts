@@ -158,10 +158,9 @@ describe("finding the manager", () => {
     const worker = new Worker();
     const asked: string[] = [];
     for (let i = 0; i < 4 * 5; i++) {
-      worker.tick();
+      worker.tick(SESSION_OPEN_MS / 5);
       asked.push(...worker.said());
     }
-    expect(SESSION_OPEN_MS).toBe(500);
     expect(asked).toEqual(["b", "c", "a", "b"].map((to) => `session-open ${to}`));
   });
 

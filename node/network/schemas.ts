@@ -1,8 +1,9 @@
 import { z } from "zod";
-import { taskReportSchema } from "../../state/schemas/task.ts";
+import { changeSchema } from "../../state/schemas/data.ts";
+import { assignmentSchema, taskReportSchema } from "../../state/schemas/task.ts";
 import { jobPutSchema, userCommandSchema } from "../../state/schemas/command.ts";
 import { faultSchema } from "../../state/schemas/fault.ts";
-import { countSchema, nodeIdSchema, raftIdSchema } from "../../state/schemas/ids.ts";
+import { countSchema, nodeIdSchema, raftIdSchema, taskIdSchema } from "../../state/schemas/ids.ts";
 import { since } from "../../state/schemas/levels.ts";
 import {
   addressesSchema,
@@ -15,7 +16,6 @@ import { serviceSchema } from "../../state/schemas/service.ts";
 import type { Usage } from "../../runtime/engine.ts";
 import type { Digest, ForwardOutcome, Member, NodeMessage } from "../core/message.ts";
 import { overlayUpdateSchema } from "../../state/schemas/overlay.ts";
-import { SECTION_SCHEMAS } from "../core/sections.ts";
 import type { Query, Request, Response } from "../core/request.ts";
 import { jobSpecSchema } from "../../state/schemas/job.ts";
 
@@ -165,7 +165,7 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
       session,
       seq: count,
       full: z.boolean(),
-      ...SECTION_SCHEMAS,
+      tasks: changeSchema(assignmentSchema, taskIdSchema).optional(),
       overlay: overlayUpdateSchema.optional(),
       index: count,
       featureLevel: count,

@@ -333,8 +333,8 @@ describe("a field", () => {
   it("that is missing, however deep, makes the message invalid", () => {
     fc.assert(
       fc.property(withPath, ([message, path]) => {
-        // Skip `tasks`, because a session update may leave out its sections (see
-        // node/core/sections.ts). A job may leave out `contents`.
+        // Skip `tasks`, because a session update may leave it out. A job may
+        // leave out `contents`.
         fc.pre(path.join() !== "tasks" && path.at(-1) !== "contents");
         // The fields of a later feature level are optional.
         fc.pre(

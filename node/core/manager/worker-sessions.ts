@@ -7,8 +7,7 @@ import { isLive, isUp, type Task, type TaskReport } from "../../../state/tasks/t
 import type { Evidence } from "../failure-detector/down-deadline.ts";
 import type { AssignmentUpdate } from "../message.ts";
 import { type Drained, OverlayFeed } from "../overlay/feed.ts";
-import { nothingSent, sectionsFor, type SentSections } from "../sections.ts";
-import type { Source } from "../sent-tasks.ts";
+import { SentTasks, type Source } from "../sent-tasks.ts";
 import { MEMBERS_PER_TURN, SESSION_BEAT_MS } from "../timing.ts";
 import { type CurrentMembers, MemberSection, type SentMembers } from "./member-section.ts";
 
@@ -38,7 +37,8 @@ interface WorkerSession {
   ackedSeq: number;
   /** The number of the newest batch of reports. */
   batch: number;
-  sent: SentSections;
+  /** The assignments that were sent since the last full update began. */
+  sent: SentTasks;
   /** Whether rows for this node may have changed since the last update. */
   dirty: boolean;
   readonly members: SentMembers;
@@ -112,7 +112,7 @@ export class SessionTable {
       awaitedSinceMs: now,
       ackedSeq: 0,
       batch: repeated?.batch ?? 0,
-      sent: nothingSent(),
+      sent: new SentTasks(),
       dirty: true,
       members: { revision: -1, baseRevision: opening.membersRevision, sentAtMs: 0 },
       running: repeated?.running ?? new Map(),
@@ -374,18 +374,17 @@ export class SessionTable {
     const newRows = !isUnderWay && this.overlay.isDue(record.id);
     if (!session.dirty && !newMembers && !newLiveness && !newRows) return null;
     if (full) this.overlay.forget(record.id);
-    if (full) session.sent = nothingSent();
+    if (full) session.sent = new SentTasks();
     const seq = Math.max(session.seq + 1, session.firstSeq);
     const overlay = this.overlay.take(record.id, state, seq, session.dirty);
     // New tasks come with the last page if they can, because they need its rows to start.
     const isHeld = overlay?.hasMore === true && !full && !newLiveness;
-    const hasSections = (session.dirty || full) && !isHeld;
-    const sections = hasSections
-      ? sectionsFor(session.sent, record, this.#source(state), full)
-      : null;
-    if (hasSections) session.dirty = false;
+    const isTasksDue = (session.dirty || full) && !isHeld;
+    const change = isTasksDue ? session.sent.take(record, this.#source(state)) : null;
+    const tasks = change ?? (full ? { upsert: [], remove: [] } : null);
+    if (isTasksDue) session.dirty = false;
     const hasNews = newMembers || newLiveness || session.featureLevel < state.featureLevel;
-    if (sections === null && overlay === null && !hasNews) return null;
+    if (tasks === null && overlay === null && !hasNews) return null;
     session.featureLevel = state.featureLevel;
     session.seq = seq;
     session.sentAtMs = now;
@@ -393,14 +392,14 @@ export class SessionTable {
     if (newLiveness) {
       session.livenessUpdate = { livenessIndex: record.livenessIndex, seq: session.seq };
     }
-    const removed = [...session.strays, ...(sections?.tasks?.remove ?? [])];
+    const removed = [...session.strays, ...(tasks?.remove ?? [])];
     for (const task of full ? session.running.keys() : removed) {
-      if (!session.sent.tasks.has(task)) session.running.delete(task);
+      if (!session.sent.has(task)) session.running.delete(task);
     }
     session.strays.clear();
     // A removed node may have left containers on the worker's machine. The worker must learn of the
     // removal and end them before it starts a task that may use their data.
-    const startsTasks = sections?.tasks?.upsert.some(({ desired }) => desired === "running");
+    const startsTasks = tasks?.upsert.some(({ desired }) => desired === "running");
     const hasMembers =
       full || newMembers || (startsTasks === true && this.#members.isBehind(session.members));
     return {
@@ -411,7 +410,7 @@ export class SessionTable {
       index,
       featureLevel: state.featureLevel,
       joinSecret: state.joinSecret,
-      ...sections,
+      ...(tasks === null ? {} : { tasks }),
       ...(overlay === null ? {} : { overlay }),
       members: hasMembers ? this.#members.changeFor(session.members, full, now) : null,
     };
