@@ -24,7 +24,8 @@ import {
   unitOf,
 } from "./service/systemd.ts";
 import { exitUnderUnit, ROOT_DATA_DIR } from "./service/unit.ts";
-import { type NodeSettings, readSettings, SETTINGS } from "./settings/settings.ts";
+import { SETTINGS } from "./settings/flags.ts";
+import { type NodeSettings, readSettings } from "./settings/settings.ts";
 import type { StartMode } from "./entry/enter.ts";
 import type { PreparedNode } from "./start.ts";
 

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { SETTINGS } from "../node/settings/settings.ts";
+import { SETTINGS } from "../node/settings/flags.ts";
 
 const doc = readFileSync(new URL("../docs/reference/cli.md", import.meta.url), "utf8").replaceAll(
   / +\|/g,

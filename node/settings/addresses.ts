@@ -1,19 +1,13 @@
-import { existsSync } from "node:fs";
 import { isIP } from "node:net";
 import { messageOf } from "../../lib/errors.ts";
 import { isLoopbackHost } from "../../lib/loopback.ts";
 import { isMultiaddr } from "../network/libp2p/address.ts";
-import { usage } from "./error.ts";
+import { usage } from "./flags.ts";
 
 /** Reads `--listen`, `--advertise` and `--api`. A wrong value throws OrchError usage. */
 
 /** Labels with dots between them. The last one is no number, or it would be a wrong IP address. */
 const HOST_NAME = /^(?:[\p{L}\d_-]+\.)*(?!\d+\.?$)[\p{L}\d_-]+\.?$/u;
-
-/** A kernel without IPv6 cannot listen on `::`. */
-export function defaultListen(): string {
-  return existsSync("/proc/net/if_inet6") ? "0.0.0.0:7400,[::]:7400" : "0.0.0.0:7400";
-}
 
 /** The multiaddr of an address that was given as host:port or as a multiaddr. */
 export function multiaddrOf(flag: "listen" | "advertise", word: string): string {

@@ -1,7 +1,8 @@
-import { fault, OrchError } from "../../lib/errors.ts";
+import type { OrchError } from "../../lib/errors.ts";
 import { type Device, GPU, kindOf } from "../../state/services/devices.ts";
 import { problemOf } from "../../state/schemas/data.ts";
 import { deviceSchema, MAX_DEVICES } from "../../state/schemas/device.ts";
+import { usage } from "./flags.ts";
 
 const SEARCHES = ["auto", "exclusive", "uncounted", "none"] as const;
 
@@ -10,23 +11,6 @@ export interface DeviceSettings {
   readonly gpus: (typeof SEARCHES)[number];
   readonly declared: readonly Device[];
 }
-
-export const DEVICE_SETTINGS = [
-  {
-    flag: "gpus",
-    value: "WHICH",
-    many: false,
-    help: "auto, exclusive (find them, and never give one away twice), uncounted, none, or a number and a model such as 4:A100 (default: auto)",
-    fallback: (): string => "auto",
-  },
-  {
-    flag: "generic-resource",
-    value: "KIND=N|ID",
-    many: true,
-    help: "something that tasks can reserve: a number (licence=5) or one device (fpga=card0) (default: none)",
-    fallback: (): string => "",
-  },
-] as const;
 
 const HINTS = {
   gpus: "Use auto, exclusive, uncounted, none, a number, or a number and a model such as 4:A100.",
@@ -41,9 +25,9 @@ export function readDeviceSettings(gpus: string, resources: readonly string[]): 
   for (const device of resources.flatMap(genericResource)) {
     const clashes = ({ kind, id }: Device): boolean =>
       kind === device.kind && (id === device.id || id === null || device.id === null);
-    if (declared.some(clashes)) throw usage("generic-resource", `${device.kind} is given twice`);
+    if (declared.some(clashes)) throw wrong("generic-resource", `${device.kind} is given twice`);
     if (declared.push(device) > MAX_DEVICES)
-      throw usage("generic-resource", `a node can have at most ${MAX_DEVICES} devices`);
+      throw wrong("generic-resource", `a node can have at most ${MAX_DEVICES} devices`);
   }
   return {
     gpus: declared.some(({ kind }) => kind === GPU) ? "none" : (search ?? "none"),
@@ -54,7 +38,7 @@ export function readDeviceSettings(gpus: string, resources: readonly string[]): 
 function numberedGpus(flag: Flag, word: string): readonly Device[] {
   const [, count, model = null] = /^(\d+)(?::(.+))?$/.exec(word) ?? [];
   if (count === undefined || Number(count) > MAX_DEVICES)
-    throw usage(flag, `"${word}" is not a number of GPUs up to ${MAX_DEVICES}`);
+    throw wrong(flag, `"${word}" is not a number of GPUs up to ${MAX_DEVICES}`);
   return Array.from({ length: Number(count) }, (_, index) =>
     checked(flag, word, { kind: GPU, id: String(index), units: 1, model }),
   );
@@ -63,7 +47,7 @@ function numberedGpus(flag: Flag, word: string): readonly Device[] {
 function genericResource(word: string): readonly Device[] {
   const flag = "generic-resource";
   const [, name, value = ""] = /^([^=]+)=(.+)$/.exec(word) ?? [];
-  if (name === undefined) throw usage(flag, `"${word}" is not kind=value`);
+  if (name === undefined) throw wrong(flag, `"${word}" is not kind=value`);
   const kind = kindOf(name);
   const isNumber = /^-?[\d.]+$/.test(value);
   if (kind === GPU && isNumber) return numberedGpus(flag, value);
@@ -73,10 +57,10 @@ function genericResource(word: string): readonly Device[] {
 
 function checked(flag: Flag, word: string, device: Device): Device {
   const problem = problemOf(deviceSchema, device);
-  if (problem !== null) throw usage(flag, `"${word}" is not valid: ${problem}`);
+  if (problem !== null) throw wrong(flag, `"${word}" is not valid: ${problem}`);
   return device;
 }
 
-function usage(flag: Flag, message: string): OrchError {
-  return new OrchError(fault("usage", `--${flag}: ${message}`, HINTS[flag], { flag }));
+function wrong(flag: Flag, message: string): OrchError {
+  return usage(flag, message, HINTS[flag]);
 }

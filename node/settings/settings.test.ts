@@ -1,8 +1,8 @@
 import { availableParallelism, homedir, hostname, totalmem } from "node:os";
 import { describe, expect, it } from "vitest";
 import { faultOf } from "../../lib/errors.ts";
-import { defaultListen } from "./addresses.ts";
-import { type NodeSettings, readSettings, SETTINGS } from "./settings.ts";
+import { defaultListen, SETTINGS } from "./flags.ts";
+import { type NodeSettings, readSettings } from "./settings.ts";
 
 function read(flags: Readonly<Record<string, readonly string[]>>, env = {}): NodeSettings {
   // Set a name, because the default is the host name, which may be invalid as a name for a node.

@@ -1,19 +1,16 @@
 import { existsSync, readFileSync } from "node:fs";
-import { availableParallelism, homedir, hostname, totalmem } from "node:os";
+import { availableParallelism, totalmem } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { parseDurationMs } from "../../lib/duration.ts";
+import { plain, plainJson } from "../../lib/plain.ts";
 import type { DriverName } from "../../state/spec.ts";
-import { DEVICE_SETTINGS, type DeviceSettings, readDeviceSettings } from "./devices.ts";
-import { DOCKER_SETTINGS, type DockerSettings, readDockerSettings } from "./docker.ts";
-import { apiAddress, defaultListen, multiaddrOf, usableAdvertise, withPort } from "./addresses.ts";
-import { usage } from "./error.ts";
+import { type DeviceSettings, readDeviceSettings } from "./devices.ts";
+import { apiAddress, multiaddrOf, usableAdvertise, withPort } from "./addresses.ts";
 import { messageOf } from "../../lib/errors.ts";
 import { withNewSettings } from "../../lib/old-names.ts";
-import { allowed } from "../storage/format-1/settings.ts";
-import { MASS_FAILURE_PERCENT, REPLACE_AFTER_MS } from "../core/timing.ts";
-import { DEFAULT_DATACENTER } from "../../state/nodes/node-record.ts";
-import { isLine, LABEL_KEY, NODE_NAME } from "../../state/names.ts";
+import { isLine, LABEL_KEY, MAX_LINE, NODE_NAME } from "../../state/names.ts";
+import { DATA_DIR, type Flag, isRoot, type Setting, SETTINGS, usage } from "./flags.ts";
 
 /**
  * The settings of a node. Flags win over `ORCH_*` variables, variables win over `orch.yaml`, and
@@ -64,6 +61,13 @@ export interface NodeSettings {
   readonly corrections: readonly string[];
 }
 
+export interface DockerSettings {
+  /** The well-known path of the socket. Null if the node must not create it. */
+  readonly link: string | null;
+  /** The name or number of a group that may use the socket. */
+  readonly group: string | null;
+}
+
 const REPLACE_AFTER_LEAST_MS = 5_000;
 
 /** The values of each flag, by the flag's name. */
@@ -81,179 +85,6 @@ export const SETTINGS_FILE = "settings.json";
  */
 const OF_THIS_RUN: readonly string[] = ["data-dir", "ephemeral"];
 
-/** One setting. Its flag also names the variable `ORCH_<FLAG>` and the key in orch.yaml. */
-interface Setting {
-  readonly flag: string;
-  /** The name of the value in the help; null if the flag is a switch. */
-  readonly value: string | null;
-  readonly many: boolean;
-  readonly help: string;
-  readonly fallback: () => string;
-}
-
-const isRoot = (): boolean => process.getuid?.() === 0;
-
-const DATA_DIR = {
-  flag: "data-dir",
-  value: "DIR",
-  many: false,
-  help: "folder for the node's data (default: /var/lib/orch as root, else ~/.local/share/orch)",
-  fallback: () => (isRoot() ? "/var/lib/orch" : join(homedir(), ".local/share/orch")),
-} as const satisfies Setting;
-
-export const SETTINGS = [
-  {
-    flag: "name",
-    value: "NAME",
-    many: false,
-    help: "name of the node (default: the machine's host name)",
-    fallback: hostname,
-  },
-  {
-    flag: "listen",
-    value: "HOST:PORT",
-    many: true,
-    help: "address where other nodes reach this one: host:port or a multiaddr (default: 0.0.0.0:7400 and [::]:7400)",
-    fallback: defaultListen,
-  },
-  {
-    flag: "advertise",
-    value: "HOST[:PORT]",
-    many: true,
-    help: "another address where nodes can reach this one, such as that of a router; the default port is that of --listen (default: none)",
-    fallback: () => "",
-  },
-  {
-    flag: "no-discovery",
-    value: null,
-    many: false,
-    help: "do not look for other nodes on the local network (mDNS), and do not be found there",
-    fallback: () => "false",
-  },
-  {
-    flag: "api",
-    value: "HOST:PORT",
-    many: false,
-    help: "address of the HTTP API; loopback only, because it has no TLS (default: 127.0.0.1:7401)",
-    fallback: () => "127.0.0.1:7401",
-  },
-  ...DOCKER_SETTINGS,
-  DATA_DIR,
-  {
-    flag: "datacenter",
-    value: "NAME",
-    many: false,
-    help: "where the machine is (default: dc1)",
-    fallback: () => DEFAULT_DATACENTER,
-  },
-  {
-    flag: "label",
-    value: "K=V",
-    many: true,
-    help: "a label for placement constraints (default: none)",
-    fallback: () => "",
-  },
-  {
-    flag: "driver",
-    value: "docker|process",
-    many: false,
-    help: "use only this runtime (default: Docker if an engine is found, and plain processes)",
-    fallback: () => "",
-  },
-  {
-    flag: "publish",
-    value: "ADDRESS",
-    many: false,
-    help: "address on which the published ports of tasks listen (default: 0.0.0.0)",
-    fallback: () => "0.0.0.0",
-  },
-  {
-    flag: "port-range",
-    value: "FIRST-LAST",
-    many: false,
-    // The range ends below the kernel's ephemeral ports (from 32768 on), because outgoing
-    // connections use those.
-    help: "host ports for tasks that do not name one (default: 20000-32000)",
-    fallback: () => "20000-32000",
-  },
-  {
-    flag: "no-overlay",
-    value: null,
-    many: false,
-    help: "do not take part in the network between containers on different nodes",
-    fallback: () => "false",
-  },
-  {
-    flag: "overlay-range",
-    value: "SUBNET",
-    many: false,
-    help: "only for init: the addresses of all containers and services (default: a free range such as 10.192.0.0/11)",
-    fallback: () => "",
-  },
-  {
-    flag: "no-vote",
-    value: null,
-    many: false,
-    help: "never vote in the election of a manager",
-    fallback: () => "false",
-  },
-  {
-    flag: "no-worker",
-    value: null,
-    many: false,
-    help: "run no tasks on this node",
-    fallback: () => "false",
-  },
-  {
-    flag: "replace-after",
-    value: "TIME",
-    many: false,
-    help: "replace a voter by a standby when it has been away for this long, e.g. 30s or 2m (default: 30s)",
-    fallback: () => `${REPLACE_AFTER_MS / 1000}s`,
-  },
-  {
-    flag: "mass-failure-percent",
-    value: "PERCENT",
-    many: false,
-    // If more than half of the nodes are lost at once, the network or the power has probably
-    // failed. The remaining nodes could not run all the lost tasks anyway.
-    help: "if a larger percentage of the nodes is lost at once, do not replace their tasks for 5 min; 100 turns this off (default: 50)",
-    fallback: () => String(MASS_FAILURE_PERCENT),
-  },
-  {
-    flag: "reserve-cpus",
-    value: "CPUS",
-    many: false,
-    // Without this reserve, tasks that use all CPUs could keep this node from taking part in an
-    // election.
-    help: "CPUs to keep free for the operating system and orch (default: 0.2)",
-    fallback: () => "0.2",
-  },
-  {
-    flag: "reserve-memory",
-    value: "SIZE",
-    many: false,
-    help: "memory to keep free for the operating system and orch, e.g. 512m (default: 256m)",
-    fallback: () => "256m",
-  },
-  ...DEVICE_SETTINGS,
-  {
-    flag: "min-free-disk",
-    value: "SIZE",
-    many: false,
-    help: "take no new tasks with less free disk space; 0: no limit (default: auto, which is 2g or a tenth of a small disk)",
-    fallback: () => "auto",
-  },
-  {
-    flag: "ephemeral",
-    value: null,
-    many: false,
-    help: "stop all tasks and delete the data folder when the node ends (for demos and tests)",
-    fallback: () => "false",
-  },
-] as const satisfies readonly Setting[];
-
-type Flag = (typeof SETTINGS)[number]["flag"];
 type Raw = ReadonlyMap<string, readonly string[]>;
 
 /**
@@ -336,7 +167,7 @@ function settingsOf(raw: Raw): Omit<NodeSettings, "explicit" | "corrections"> {
     advertise: all("advertise").map((word) => multiaddrOf("advertise", withPort(word, listen))),
     discovery: !isOn("no-discovery", one("no-discovery")),
     api: apiAddress(one("api")),
-    dockerApi: readDockerSettings(one, isRoot()),
+    dockerApi: dockerSettings(one),
     dataDir: one("data-dir"),
     datacenter: one("datacenter"),
     labels: Object.fromEntries(all("label").map(label)),
@@ -473,4 +304,25 @@ function memory(word: string): number {
     );
   }
   return mib;
+}
+
+/** `one` returns the value of a flag, which is empty if the flag was not given. */
+function dockerSettings(one: (flag: Flag) => string): DockerSettings {
+  const usual = isRoot() && one("ephemeral") !== "true" ? "/run/orch/docker.sock" : "none";
+  const link = one("docker-link") || usual;
+  const group = one("docker-group") || "none";
+  return { link: link === "none" ? null : link, group: group === "none" ? null : group };
+}
+
+/** The first release stored any label and any text. Adds what it changes to `corrections`. */
+function allowed(flag: string, stored: string, corrections: string[]): readonly string[] {
+  const word = plain(stored).slice(0, MAX_LINE);
+  const what = `the stored setting --${flag} ${plainJson(stored)}`;
+  if (flag === "label" && !LABEL_KEY.test(stored.split("=")[0] ?? "")) {
+    corrections.push(`Dropped ${what}, because a label can no longer have this name`);
+    return [];
+  }
+  if (word !== stored)
+    corrections.push(`Changed ${what} to "${word}", because it must be one short line`);
+  return [word];
 }

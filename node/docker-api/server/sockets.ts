@@ -4,8 +4,8 @@ import { createServer, type Socket } from "node:net";
 import { dirname, resolve } from "node:path";
 import { promisify } from "node:util";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
-import type { DockerSettings } from "../../settings/docker.ts";
 import { answers, bindSocket, type SocketAccess } from "../../api/socket.ts";
+import type { DockerSettings } from "../../settings/settings.ts";
 import type { DockerServer, ServerParts } from "./server.ts";
 
 /** The limit for each socket. A log collector keeps one connection for each container. */
