@@ -1,66 +1,25 @@
-import { existsSync, fstatSync } from "node:fs";
-import { flushCompileCache } from "node:module";
+import { existsSync } from "node:fs";
 import { isatty } from "node:tty";
 import { Command, CommanderError, Option } from "commander";
-import { ERRORS, type Fault, fault, faultOf, OrchError } from "../lib/errors.ts";
+import { type Fault, fault, faultOf, OrchError } from "../lib/errors.ts";
 import { OLD_SETTINGS } from "../lib/old-names.ts";
-import { plain, plainJson, plainLines } from "../lib/plain.ts";
+import { plain } from "../lib/plain.ts";
 import { refuseWrongWords } from "../lib/strict-help.ts";
 import { suggest } from "../lib/suggest.ts";
-import { asDoctor, tellProblems } from "./doctor/program.ts";
+import { asDoctor } from "./doctor/program.ts";
 import { type Entrance, isRestart } from "./entry/entrance.ts";
-import { startDetached, tellStarter } from "./machine/detach.ts";
-import { nameNotice, newNameNotice } from "./machine/given-name.ts";
 import { askToken } from "../runtime/local/prompt.ts";
 import { orchVersion } from "./machine/version.ts";
-import { isIgnorableNetworkError } from "./network/libp2p/ignorable-errors.ts";
-import type { TakenOrder } from "./service/handover.ts";
-import {
-  hasSystemd,
-  isService,
-  isUnderAnyUnit,
-  isUnderOwnUnit,
-  systemctl,
-  unitOf,
-} from "./service/systemd.ts";
-import { exitUnderUnit, ROOT_DATA_DIR } from "./service/unit.ts";
+import { die, runNode, type StartFlags } from "./run.ts";
+import { systemctl, unitOf } from "./service/systemd.ts";
 import { SETTINGS } from "./settings/flags.ts";
 import { type NodeSettings, readSettings } from "./settings/settings.ts";
-import type { StartMode } from "./entry/enter.ts";
-import type { PreparedNode } from "./start.ts";
 
 /**
- * The program that runs a node (`node/main.ts init|join|start|rejoin`) or recovers a data folder
- * (`recover`). The `orch` command replaces its own process with this program. The pid stays the
- * same, so that the signals of a supervisor reach the node.
+ * The command line of the program that runs a node (`node/main.ts init|join|start|rejoin`) or
+ * recovers a data folder (`recover`). The `orch` command replaces its own process with this
+ * program. The pid stays the same, so that the signals of a supervisor reach the node.
  */
-
-/** Set if this is the unit's process, and a command with `--service` waits for it. */
-let order: TakenOrder | null = null;
-
-function log(line: string): void {
-  order?.report({ kind: "log", line });
-  process.stderr.write(`${new Date().toISOString()} ${plain(line)}\n`);
-}
-
-function say(line: string): void {
-  process.stderr.write(`${plain(line)}\n`);
-}
-
-function showFault({ code, message, hint, details }: Fault): void {
-  process.stderr.write(`Error: ${plainLines(message)}\n`);
-  if (hint !== "") process.stderr.write(`Hint: ${plain(hint)}\n`);
-  if (code === "bug" && typeof details["stack"] === "string")
-    process.stderr.write(`${details["stack"]}\n`);
-}
-
-function die(reason: Fault): never {
-  if (process.argv[2] === "doctor" && process.argv.includes("--json"))
-    process.stderr.write(`${plainJson(reason, 2)}\n`);
-  else showFault(reason);
-  order?.report({ kind: "failed", fault: reason });
-  process.exit(isUnderOwnUnit() ? exitUnderUnit(reason.code) : ERRORS[reason.code].exit);
-}
 
 type Flags = Readonly<Record<string, readonly string[]>>;
 
@@ -135,146 +94,8 @@ async function refuseUnfitService(command: Command): Promise<void> {
   await refuseUnfit(settingsOf(command, false));
 }
 
-interface StartFlags {
-  readonly detach?: true;
-  readonly service?: boolean;
-}
-
-/** Runs the node under systemd, in the background or in this process. */
-async function run(asked: Entrance, command: Command): Promise<void> {
-  const { detach, service } = command.opts<StartFlags>();
-  if (isUnderOwnUnit() && asked.kind === "start") {
-    order = await (await import("./service/handover.ts")).takeOrder();
-    if (order !== null)
-      return runHere(
-        order.entrance,
-        readSettings(order.flags, process.env, null, isRestart(order.entrance)),
-      );
-  }
-  const settings = settingsOf(command, isRestart(asked));
-  const tell = async (show: (line: string) => void): Promise<void> => {
-    await tellName(asked, settings, "name" in given(command), show);
-    const isNew = asked.kind === "init" || asked.kind === "join";
-    if (isNew && !settings.ephemeral) await tellProblems(settings.dataDir, show);
-  };
-  if (isRestart(asked)) {
-    // Check this first, because everything below creates files, even in a wrong folder.
-    const { requireNode } = await import("./storage/data-dir.ts");
-    requireNode(settings.dataDir);
-  }
-  const mayChoose =
-    service === undefined && !settings.ephemeral && !isUnderAnyUnit() && !process.connected;
-  // A node that is a service stays one, whichever command a hint has told the person to run.
-  if (service === true || (mayChoose && isRestart(asked) && (await isService(settings.dataDir)))) {
-    const { refuseUnfit, startService } = await import("./service/install.ts");
-    if (service !== true) await refuseUnfit(settings);
-    await startService(settings, asked, service === true);
-    return tell(say);
-  }
-  // Scripts that run nodes in folders of their own, such as `orch dev`, need no hint.
-  if (mayChoose && hasSystemd() && (isatty(2) || settings.dataDir === ROOT_DATA_DIR))
-    process.stderr.write(
-      "Hint: To start this node at every boot, run `orch node start --service` as root.\n",
-    );
-  if (detach !== true) return runHere(asked, settings, () => tell(log));
-  process.exitCode = await startDetached(
-    settings.dataDir,
-    process.argv.slice(2).filter((word) => word !== "--detach"),
-  );
-  if (process.exitCode === 0) await tell(say);
-}
-
-/** Says if the name of a node that has just joined, or was given --name, needs an explanation. */
-async function tellName(
-  { kind }: Entrance,
-  { dataDir, name }: NodeSettings,
-  isNamed: boolean,
-  show: (line: string) => void,
-): Promise<void> {
-  const hasJoined = kind === "join" || kind === "rejoin";
-  if (!hasJoined && (kind === "init" || !isNamed)) return;
-  const notice = await (hasJoined ? nameNotice : newNameNotice)(dataDir, name);
-  if (notice !== null) show(notice);
-}
-
-async function runHere(
-  asked: Entrance,
-  settings: NodeSettings,
-  onManaged?: () => Promise<void>,
-): Promise<void> {
-  // The node starts other processes, which must not inherit the token.
-  delete process.env["ORCH_JOIN_TOKEN"];
-  // The operator's shell may point Docker's tools at this node, which is not an engine.
-  if (process.env["DOCKER_HOST"] === `unix://${settings.dockerApi.link}`)
-    delete process.env["DOCKER_HOST"];
-  process.on("uncaughtException", (error) => {
-    if (isIgnorableNetworkError(error)) log(`Ignored: ${error.message}`);
-    else die(faultOf(error));
-  });
-  process.on("unhandledRejection", (error) => {
-    if (error instanceof Error && isIgnorableNetworkError(error)) log(`Ignored: ${error.message}`);
-    else die(faultOf(error));
-  });
-  const leaving = Promise.withResolvers<void>();
-  // Import this lazily, because the import takes most of a node's startup time. This way a wrong
-  // flag is reported at once, and with --detach only the background process does the import.
-  const { prepareNode } = await import("./start.ts");
-  let mode: StartMode = { kind: "start" };
-  if (asked.kind === "rejoin") {
-    const { rejoin } = await import("./entry/rejoin.ts");
-    const aside = await rejoin(settings, asked, log);
-    log(
-      `This machine is a fresh member. Its old log is in ${aside}, and nothing needs it any more`,
-    );
-  } else if (asked.kind === "join-again") {
-    await (await import("./entry/join-again.ts")).joinAgain(settings, asked, log);
-  } else mode = asked;
-  const node = await prepareNode(settings, mode, { log, fatal: die, left: leaving.resolve });
-  // React to signals before the node starts, because other processes may ask the node to end as
-  // soon as they hear from it.
-  untilAsked(node, settings.ephemeral, leaving.promise);
-  const lines = await node.start();
-  // The lines of a new cluster contain its join token, which does not belong in the journal.
-  if (order !== null) order.report({ kind: "serving", lines });
-  else for (const line of lines) process.stdout.write(`${plain(line)}\n`);
-  const isAwaited = order !== null || process.send !== undefined;
-  tellStarter();
-  // Node.js would write the cache only at a clean exit, which a machine that loses power never has.
-  flushCompileCache();
-  // A command that waits for this node tells the name itself.
-  if (!isAwaited) void node.untilManaged().then(onManaged);
-}
-
-/** How long a node that has left still answers requests, so that clients learn that it has left. */
-const FAREWELL_MS = 2_000;
-
-/**
- * Shuts the node down on a signal, and when it has left its cluster. SIGUSR2 means that it will be
- * started again. An ephemeral node also shuts down when the process that started it has ended.
- */
-function untilAsked(node: PreparedNode, ephemeral: boolean, left: Promise<void>): void {
-  let ending = false;
-  const end = (why: string): void => {
-    if (ending) return;
-    ending = true;
-    log(`Stopping: ${why}`);
-    node.stop(why === "SIGUSR2").then(
-      () => process.exit(0),
-      (error: unknown) => die(faultOf(error)),
-    );
-  };
-  for (const signal of ["SIGTERM", "SIGINT", "SIGHUP", "SIGUSR2"] as const)
-    process.on(signal, () => end(signal));
-  void left.then(() => {
-    log("This node has left its cluster. `orch node rejoin` brings it back");
-    setTimeout(() => end("the node has left its cluster"), FAREWELL_MS);
-  });
-  if (!ephemeral) return;
-  const stdin = fstatSync(0);
-  if (!stdin.isFIFO() && !stdin.isSocket()) return;
-  process.stdin.on("end", () => end("the process that started it has ended"));
-  process.stdin.on("error", () => end("the process that started it has ended"));
-  process.stdin.resume();
+function run(asked: Entrance, command: Command): Promise<void> {
+  return runNode(asked, command.opts<StartFlags>(), () => settingsOf(command, isRestart(asked)));
 }
 
 /**
