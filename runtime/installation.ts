@@ -113,3 +113,8 @@ export function sourceDigest(root: string): string {
     hash.update(`\0${path}\0`).update(readFileSync(`${root}/${path}`));
   return hash.digest("hex").slice(0, 7);
 }
+
+/** The version that a node reports: the release and the build, such as `0.2.0+abc1234`. */
+export function orchVersion(): string {
+  return `${releaseNumber()}+${buildId()}`;
+}

@@ -17,6 +17,7 @@ import { type DataDir, KEY_FILE } from "../../node/storage/layout.ts";
 import { epochMs } from "../../runtime/clock.ts";
 import { newClusterId, newSecret } from "../../node/network/cluster-id.ts";
 import { NodeLoop } from "../../node/event-loop.ts";
+import { orchVersion } from "../../runtime/installation.ts";
 import { WatchdogClient } from "../../runtime/lease-watchdog/client.ts";
 import { Engines } from "../../runtime/engines.ts";
 import { loadIdentityKey, nodeIdOf } from "../../node/network/libp2p/identity.ts";
@@ -32,7 +33,6 @@ import {
   EMPTY_DISK,
   NO_WRITE,
 } from "../../node/core/ports/disk.ts";
-import { orchVersion } from "../../node/machine/version.ts";
 import { SealingKey } from "../../node/secrets/sealing-key.ts";
 import { Overlay } from "../../node/overlay/overlay.ts";
 import { Vault } from "../../node/secrets/vault.ts";

@@ -1,10 +1,9 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { Prng } from "../../lib/prng.ts";
-import { Worker } from "../../runtime/worker/worker.ts";
+import { Worker, type WorkerOutput } from "../../runtime/worker/worker.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { StateEvent } from "../../state/outcome.ts";
-import { fromEngine } from "./engine-input.ts";
 import { Leftovers } from "./leftovers.ts";
 import { LostTasks } from "../../scheduler/lost-tasks.ts";
 import type { Effect, NodeInput } from "./effect.ts";
@@ -38,6 +37,11 @@ import { isDetectorMessage, FailureDetector } from "./failure-detector/detector.
 import type { NodeSetup } from "./node-setup.ts";
 import type { DiskImage } from "./ports/disk.ts";
 import { WorkerOutputs } from "./worker-outputs.ts";
+
+type EngineInput = Extract<
+  NodeInput,
+  { kind: "engine-listed" | "container" | "pulling" | "step-done" }
+>;
 
 /**
  * A whole node as a pure state machine: inputs go in, effects come out. It has no clock, randomness
@@ -248,8 +252,7 @@ export class Node {
       case "container":
       case "pulling":
       case "step-done":
-        this.#workerOutputs.perform(fromEngine(input, this.#worker, this.#leftovers, this.#now));
-        return;
+        return this.#workerOutputs.perform(this.#fromEngine(input));
       case "snapshot-saved":
         this.#replica.saved(input.meta, this.#clock.at(this.#now));
         return;
@@ -287,6 +290,19 @@ export class Node {
         return this.#session.overlayApplied(input.revision);
       case "resume":
         return;
+    }
+  }
+
+  #fromEngine(input: EngineInput): WorkerOutput {
+    switch (input.kind) {
+      case "engine-listed":
+        return this.#worker.listed(input.statuses, this.#now, this.#leftovers.listed(input.others));
+      case "container":
+        return this.#worker.observed(input.status, this.#now);
+      case "pulling":
+        return this.#worker.pulling(input.task, input.text, this.#now);
+      case "step-done":
+        return this.#worker.stepDone(input.task, input.step, input.outcome, this.#now);
     }
   }
 

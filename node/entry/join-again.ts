@@ -1,12 +1,12 @@
 import { resolve } from "node:path";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
+import { orchVersion } from "../../runtime/installation.ts";
 import { lockDataDir } from "../storage/lock.ts";
 import { savedAddresses } from "./address-keeper.ts";
 import { type Identity, type JoinAddress, NO_WRITE } from "../core/ports/disk.ts";
 import type { LocalView } from "../../contract/local.ts";
 import { restartDetached } from "../machine/detach.ts";
 import { askNode } from "../machine/readiness.ts";
-import { orchVersion } from "../machine/version.ts";
 import { AddressBook } from "../network/address-book.ts";
 import { probeAddress, whyNotMember } from "../network/address-probe.ts";
 import { hostPortOf, peerAddresses } from "../network/join-target.ts";

@@ -6,7 +6,7 @@ import { MAX_ADDRESSES } from "../../state/schemas/node.ts";
 import { deviceFacts, searchGpus } from "./devices.ts";
 import type { Resources } from "../../state/spec.ts";
 import type { NodeSettings } from "../settings/settings.ts";
-import { figureOf } from "./figure.ts";
+import { figureOf } from "./usage.ts";
 
 /** Collects the facts about this machine that its node sends to the cluster. */
 

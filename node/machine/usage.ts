@@ -2,7 +2,7 @@ import { existsSync, readFileSync, statfsSync } from "node:fs";
 import { availableParallelism, cpus, freemem, loadavg, totalmem } from "node:os";
 import { performance } from "node:perf_hooks";
 import type { Usage } from "../../runtime/engine.ts";
-import { figureOf } from "./figure.ts";
+import { MAX_FIGURE } from "../../state/schemas/node.ts";
 
 /** Measures how much of this machine is in use, with the figures of its kernel. */
 
@@ -128,4 +128,12 @@ export function trafficBetween(
     txBytes += Math.max(0, after.txBytes - old.txBytes);
   }
   return { rxBytes, txBytes };
+}
+
+/**
+ * Rounds a measured value, and limits it to the range that other nodes accept. A value can be
+ * negative if a kernel's counter ran backwards, and some file systems report an unlimited size.
+ */
+export function figureOf(value: number): number {
+  return value > 0 ? Math.min(Math.round(value), MAX_FIGURE) : 0;
 }

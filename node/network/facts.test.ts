@@ -6,7 +6,7 @@ import { nodeFactsSchema } from "../../state/schemas/node.ts";
 import { idOf, nodeFacts, USAGE } from "../../test/fixtures/cluster.ts";
 import { anyText, hostileText } from "../../test/fixtures/messages.ts";
 import type { NodeMessage } from "../core/message.ts";
-import { figureOf } from "../machine/figure.ts";
+import { figureOf } from "../machine/usage.ts";
 import { readSettings } from "../settings/settings.ts";
 import { admit, encodeHello, type Joiner } from "./admission.ts";
 import { usageSchema } from "./schemas.ts";

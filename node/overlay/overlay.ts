@@ -34,7 +34,7 @@ import { loadRows, saveRows } from "./saved-rows.ts";
 import { kernelNames, type Site, tagOf } from "./site.ts";
 import { openDevice } from "./tunnel/device.ts";
 import { loadTunnelKey } from "./tunnel/keys.ts";
-import type { PeerStatus } from "./tunnel/status.ts";
+import type { PeerStatus } from "./tunnel/tunnel.ts";
 
 /** How often the kernel is checked for damage, or a node without the overlay tries again. */
 const CHECK_MS = 4_000;

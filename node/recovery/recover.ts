@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { plainLines } from "../../lib/plain.ts";
+import { orchVersion } from "../../runtime/installation.ts";
 import { ClusterState, decodeEnvelope } from "../../state/cluster.ts";
 import { nodeId } from "../../state/ids.ts";
 import { isoTime } from "../../lib/time.ts";
@@ -18,7 +19,6 @@ import { formatToken } from "../network/libp2p/token.ts";
 import { readState } from "../storage/snapshot-transfer.ts";
 import type { Disk, DiskImage, Identity } from "../core/ports/disk.ts";
 import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
-import { orchVersion } from "../machine/version.ts";
 import { SealingKey } from "../secrets/sealing-key.ts";
 import { clearRemoved } from "./removed.ts";
 

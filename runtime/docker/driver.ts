@@ -21,7 +21,6 @@ import type {
 } from "../engine.ts";
 import type { EngineAddress } from "./address.ts";
 import { channelFault, openChannel } from "./channels.ts";
-import { requireMachine } from "./check.ts";
 import { withTimeout, CALL_MS, connect, statusOf, textOf, unavailable } from "./client.ts";
 import { dockerLogs, type LogSource, outputOf } from "./logs.ts";
 import { EngineSettings } from "./engine-settings.ts";
@@ -34,7 +33,7 @@ import { withContainerIds } from "./references.ts";
 import { Networks } from "./networks.ts";
 import { isNameTaken, PodmanChecks, requirePaths } from "./podman.ts";
 import { requireKeys, requirePlatform } from "./podman-keys.ts";
-import { createFolders, createLabelled, isOlder, requireNeeds } from "./needs.ts";
+import { createFolders, createLabelled, isOlder, requireMachine, requireNeeds } from "./needs.ts";
 import type { Owner } from "../owner.ts";
 import {
   createOptions,

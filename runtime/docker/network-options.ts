@@ -2,7 +2,6 @@ import type { ContainerCreateOptions, EndpointSettings, NetworkCreateOptions } f
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { NetworkSpec } from "../../state/spec.ts";
 import type { Attachment, ContainerSpec } from "../engine.ts";
-import { lostChainsHint } from "./lost-chains.ts";
 
 /** Translates networks into the fields of the Engine API. */
 
@@ -149,4 +148,13 @@ export function networkRefused(name: string, text: string, spec: ContainerSpec):
     : (lostChainsHint(text) ??
       "Correct the network at the top of the file, then run the job again.");
   return fault("engine-refused", message, hint, { task });
+}
+
+/** Returns the hint for an engine's error that comes from missing firewall chains, or else null. */
+export function lostChainsHint(text: string): string | null {
+  return /Unable to enable .*rule|No chain\/target\/match|Chain 'DOCKER.*does not exist/iu.test(
+    text,
+  )
+    ? "Another program has probably removed the engine's firewall chains. Restart the engine on that node, such as with `systemctl restart docker`."
+    : null;
 }

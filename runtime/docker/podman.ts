@@ -1,4 +1,3 @@
-import { stat } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import type { ContainerCreateOptions } from "dockerode";
@@ -6,6 +5,7 @@ import { z } from "zod";
 import { OrchError } from "../../lib/errors.ts";
 import type { ContainerSpec, EngineStorage } from "../engine.ts";
 import { CALL_MS, isPodman, statusOf, textOf, withTimeout } from "./client.ts";
+import { isMissing } from "./needs.ts";
 import { refusal } from "./spec.ts";
 
 const USUAL_CHECK_MS = 30_000;
@@ -125,14 +125,6 @@ export async function requirePaths(
     const text = `bind source path does not exist: ${volume.source}`;
     throw new OrchError(refusal(`Cannot create the container of ${spec.slot}`, text, spec.task));
   }
-}
-
-/** A path that this user may not look at does not count as missing. */
-function isMissing(path: string): Promise<boolean> {
-  return stat(path).then(
-    () => false,
-    (error: unknown) => error instanceof Error && "code" in error && error.code === "ENOENT",
-  );
 }
 
 /** Whether another container has the name. Podman says this with status 500 instead of 409. */

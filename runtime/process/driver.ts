@@ -2,7 +2,7 @@ import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { ChannelInput, ChannelOutput } from "../../lib/channel.ts";
-import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { fault, type Fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { DriverName } from "../../state/spec.ts";
 import type {
@@ -37,7 +37,6 @@ import type { GroupLeader } from "./shim.ts";
 import { isAlive, signalGroup, startShim } from "./shim.ts";
 import { listeningPorts } from "../listening-ports.ts";
 import { usageOfGroups } from "./usage.ts";
-import { notCreated, notStarted, stepFault, stillRunning } from "./faults.ts";
 import { copyFiles, removeCopies } from "./user.ts";
 
 /**
@@ -454,4 +453,38 @@ function tryWriteHealth(folder: string, run: number, health: Health): void {
   } catch {
     // The health itself is still reported.
   }
+}
+
+function notCreated(task: TaskId): Fault {
+  return fault(
+    "engine-refused",
+    `The folder of task ${task} on this node was removed or is damaged`,
+    "",
+    { task },
+  );
+}
+
+function stillRunning(task: TaskId, waitedMs: number): Fault {
+  return fault(
+    "engine-unavailable",
+    `The processes of task ${task} are still running ${waitedMs / 1000} s after they were killed`,
+    "Check the disks and network file systems that they use: one of them may not answer.",
+  );
+}
+
+function notStarted(folder: string): Fault {
+  return fault(
+    "engine-unavailable",
+    `Cannot start a process: ${folder} is not writable, or the process cannot join its control group`,
+    "Check whether the disk is full or read-only.",
+  );
+}
+
+function stepFault(step: EngineStep, error: unknown): Fault {
+  if (error instanceof OrchError) return error.fault;
+  return fault(
+    "engine-unavailable",
+    `The process driver cannot ${step.kind} the task: ${messageOf(error)}`,
+    "Check the disk with the node's data folder.",
+  );
 }

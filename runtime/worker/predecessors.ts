@@ -1,5 +1,6 @@
 import { isTerminal } from "../../state/tasks/task.ts";
-import { writeSameData } from "./data.ts";
+import { writtenData } from "../../state/tasks/volume.ts";
+import type { ContainerSpec } from "../engine.ts";
 import { useSameDevice } from "./devices.ts";
 import { goalOf, nextStep, type WorkerTask } from "./task.ts";
 
@@ -37,4 +38,10 @@ function mustEndFirst(ending: WorkerTask, next: WorkerTask): boolean {
   // The manager counts its port and memory as free. But if the engine cannot end the container, it
   // must not keep all other jobs from starting on this node.
   return ending.retries === 0 || old.job === wanted.job || useSameDevice(old, wanted);
+}
+
+/** Whether two containers of one node write to the same volume or path, unless it is `shared`. */
+function writeSameData(a: ContainerSpec, b: ContainerSpec): boolean {
+  const written = writtenData(a);
+  return written.length > 0 && writtenData(b).some((name) => written.includes(name));
 }

@@ -1,8 +1,9 @@
-import { assert } from "../../lib/assert.ts";
+import { assert, present } from "../../lib/assert.ts";
 import type { Fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { isTerminal } from "../../state/tasks/task.ts";
-import type { StepOutcome } from "../engine.ts";
+import { engineVolumeName } from "../../state/tasks/volume.ts";
+import type { ContainerSpec, EngineStep, StepOutcome } from "../engine.ts";
 import { endAttempt, endUnassigned, hasRun, isFailingAfter, recordStart } from "./attempt.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { rememberEnd } from "./observation.ts";
@@ -90,8 +91,8 @@ function wantsContainer(goal: Goal): boolean {
   return goal === "run" || goal === "prepare";
 }
 
-/** Called when a step is given to the engine. */
-export function beginStep(task: WorkerTask, kind: StepKind, now: Millis): void {
+/** Notes that a step is in flight, and returns it for the engine. */
+export function beginStep(task: WorkerTask, kind: StepKind, now: Millis): EngineStep {
   assert(task.step === null, `task ${task.id} has a step in flight`);
   const goal = goalOf(task);
   task.step = kind;
@@ -107,6 +108,14 @@ export function beginStep(task: WorkerTask, kind: StepKind, now: Millis): void {
   if (wantsContainer(goal) && kind === "create") advance(task, "preparing");
   if (goal === "run" && kind === "start") advance(task, "starting");
   if (goal === "stop") advance(task, "stopping");
+  if (kind === "create") {
+    const { container } = present(task.assignment, "only an assigned task is created");
+    return { kind, spec: hasRun(task) ? requiringData(container) : container };
+  }
+  const of = task.isLeftover ? { task: task.id, isLeftover: true as const } : { task: task.id };
+  if (kind === "stop") return { kind, ...of, graceMs: task.graceMs };
+  if (kind === "start" && task.assignment?.startsOnce) return { kind, ...of, isOnce: true };
+  return { kind, ...of };
 }
 
 /** Called when the engine has answered the step in flight. */
@@ -237,4 +246,15 @@ function attemptRefused(task: WorkerTask, reason: Fault, now: Millis): void {
 /** Appends the fault's hint to the message, because a report has no field for hints. */
 function withHint(message: string, { hint }: Fault): string {
   return hint === "" ? message : `${message}. ${hint}`;
+}
+
+/**
+ * Returns the container of a task that has run before, changed so that its data must already exist.
+ * The manager requires this only for the data of earlier tasks.
+ */
+function requiringData(container: ContainerSpec): ContainerSpec {
+  const usedVolumes = container.volumes.flatMap((volume) =>
+    volume.kind === "named" && !volume.shared ? engineVolumeName(container.job, volume) : [],
+  );
+  return { ...container, usedVolumes, newMounts: [] };
 }

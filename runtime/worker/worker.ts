@@ -5,13 +5,11 @@ import { IndexedMap } from "../../state/collections/indexed-map.ts";
 import type { TaskReport } from "../../state/tasks/task.ts";
 import { isTerminal } from "../../state/tasks/task.ts";
 import type { ContainerStatus, EngineStep, OtherContainer, StepOutcome } from "../engine.ts";
-import { hasRun } from "./attempt.ts";
-import { requiringData } from "./data.ts";
 import { StartPlaces } from "./start-places.ts";
 import { type LeaseGuard, WorkerLease } from "./lease.ts";
 import { beginProbe, endProbe, holdsStop, probeAtMs } from "./probes.ts";
 import { type Assignment, withChange, type WorkerCheckpoint } from "./checkpoint.ts";
-import type { StepKind, WorkerTask } from "./task.ts";
+import type { WorkerTask } from "./task.ts";
 import { onListedAsCreated, onNotListed, onStatus } from "./observation.ts";
 import { applyAssignment, markForRemoval, completeStop, beginStep, endStep } from "./steps.ts";
 import { endBackOff, goalOf, newTask, nextStep } from "./task.ts";
@@ -385,7 +383,7 @@ export class Worker {
       } else if (kind === "create") {
         creates.push(task);
       } else {
-        steps.push(this.#begin(task, kind, now));
+        steps.push(beginStep(task, kind, now));
       }
     }
     const left = active.filter(({ id }) => this.#tasks.has(id));
@@ -393,11 +391,11 @@ export class Worker {
     const predecessors = starts.length + creates.length > 0 ? left.filter(isPredecessor) : [];
     for (const task of starts) {
       if (mustWait(task, "start", predecessors)) continue;
-      if (places.take(task.job, "start")) steps.push(this.#begin(task, "start", now));
+      if (places.take(task.job, "start")) steps.push(beginStep(task, "start", now));
     }
     for (const task of imagesFirst(creates)) {
       if (mustWait(task, "create", predecessors)) continue;
-      if (places.take(task.job, "create")) steps.push(this.#begin(task, "create", now));
+      if (places.take(task.job, "create")) steps.push(beginStep(task, "create", now));
     }
     const lease = this.#lease.changed(left);
     const reports = this.#changedReports(left);
@@ -417,18 +415,6 @@ export class Worker {
     this.#tasks.delete(task.id);
     this.#active.delete(task.id);
     if (task.leased) this.#unsaved.add(task.id);
-  }
-
-  #begin(task: WorkerTask, kind: StepKind, now: Millis): EngineStep {
-    beginStep(task, kind, now);
-    if (kind === "create") {
-      const { container } = present(task.assignment, "only an assigned task is created");
-      return { kind, spec: hasRun(task) ? requiringData(container) : container };
-    }
-    const of = task.isLeftover ? { task: task.id, isLeftover: true as const } : { task: task.id };
-    if (kind === "stop") return { kind, ...of, graceMs: task.graceMs };
-    if (kind === "start" && task.assignment?.startsOnce) return { kind, ...of, isOnce: true };
-    return { kind, ...of };
   }
 
   #changedReports(tasks: readonly WorkerTask[]): TaskReport[] {

@@ -1,9 +1,10 @@
 import { expect, test } from "vitest";
 import { present } from "../../../lib/assert.ts";
 import { bareStatus } from "../../../runtime/docker/last-statuses.ts";
-import { jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { jobPut, serviceSpec, taskReport, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { NodeWorld } from "../../../test/fixtures/node-world.ts";
 import { TICK_MS } from "../timing.ts";
+import { isChange } from "./dispatcher.ts";
 
 test.each([300, 1_000, 2_500, 4_000])(
   "reports that found the log full for %i ms are committed as soon as it has room",
@@ -55,4 +56,25 @@ test("reports that wait for room in the log are not passed by later ones", () =>
   world.pass(2 * TICK_MS);
 
   expect(tasks().map(({ exitCode }) => exitCode)).toEqual([1, 1]);
+});
+
+test("every field of a report that the state stores counts as a change, except times", () => {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  cluster.put("shop", serviceSpec("web"));
+  cluster.pass();
+  cluster.report(cluster.task("shop", "web", 1), "preparing");
+  const task = cluster.task("shop", "web", 1);
+  const same = taskReport(task.id, "preparing");
+  expect(isChange(same, task)).toBe(false);
+  for (const change of [
+    { state: "starting" },
+    { healthy: false },
+    { attempts: 2 },
+    { isFailing: true },
+    { exitCode: 1 },
+    { message: "no answer; trying again" },
+  ] as const) {
+    expect([change, isChange({ ...same, ...change }, task)]).toEqual([change, true]);
+  }
 });

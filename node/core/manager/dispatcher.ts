@@ -1,5 +1,6 @@
 import type { Millis } from "../../../lib/millis.ts";
 import { type NodeId, slotName, type TaskId } from "../../../state/ids.ts";
+import type { Task, TaskReport } from "../../../state/tasks/task.ts";
 import type { NodeMessage } from "../message.ts";
 import type { AppliedEntry } from "../replica.ts";
 import { DRAIN_MS, STALL_MS, TICK_MS } from "../timing.ts";
@@ -9,7 +10,6 @@ import type { CurrentMembers } from "./member-section.ts";
 import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals } from "./proposals.ts";
 import type { Reads } from "./reads.ts";
-import { isChange } from "./reports.ts";
 import type { Upgrades } from "./upgrades.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 
@@ -259,4 +259,22 @@ export class Dispatcher implements ManagerPart {
   #tellRemoved(node: NodeId, session: number): void {
     this.#context.send(node, { kind: "session-removed", session, left: this.#left.has(node) });
   }
+}
+
+/**
+ * Whether a report differs from the task's record. Times don't count, because they change only with
+ * other fields, and each message converts them to the cluster clock anew.
+ */
+export function isChange(report: TaskReport, task: Task): boolean {
+  return (
+    report.state !== task.state ||
+    report.healthy !== task.healthy ||
+    report.pause !== task.pause ||
+    report.attempts !== task.attempts ||
+    report.isFailing !== task.isFailing ||
+    report.exitCode !== task.exitCode ||
+    (report.containerId ?? task.containerId) !== task.containerId ||
+    (report.listens !== undefined && String(report.listens) !== String(task.listens)) ||
+    report.message !== task.message
+  );
 }

@@ -3,9 +3,11 @@ import { present } from "../../../lib/assert.ts";
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import { refuseRemoval } from "../../../state/apply/nodes.ts";
-import type { Command } from "../../../state/command.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import type { Command, CommandOf } from "../../../state/command.ts";
 import { tooEarlyFault } from "../../../state/feature-level.ts";
 import type { NodeId } from "../../../state/ids.ts";
+import { findPredecessor } from "../../../state/nodes/reinstall.ts";
 import type { Outcome } from "../../../state/outcome.ts";
 import { commandSchema } from "../../../state/schemas/command.ts";
 import { newerPart } from "../../../state/schemas/levels.ts";
@@ -20,7 +22,6 @@ import type { ManagerContext, ManagerPart } from "./part.ts";
 import type { Proposals, RequestKey } from "./proposals.ts";
 import { queryContextOf } from "./query-context.ts";
 import type { Reads } from "./reads.ts";
-import { admissionFor } from "./reinstalls.ts";
 import type { Upgrades } from "./upgrades.ts";
 import type { SessionTable } from "./worker-sessions.ts";
 
@@ -223,3 +224,25 @@ const OVERLOADED = fault(
   "Too many writes are waiting for a quorum to confirm them",
   "Wait and try again. If this persists, `orch cluster status` shows which voters are away.",
 );
+
+type Admit = CommandOf<"node-admit">;
+
+/**
+ * Returns the admission to propose, which names the node that a reinstalled machine replaces.
+ * Returns null while it is open whether that node still runs. The join must then be asked again.
+ */
+function admissionFor(
+  { replaces: _claimed, ...plain }: Admit,
+  state: ClusterState,
+  liveness: Pick<NodeLiveness, "settle">,
+  now: Millis,
+): Admit | null {
+  if (state.featureLevel < 2 || state.nodes.has(plain.node)) return plain;
+  // A member that has just started may not know the feature level, and then marks no guesses.
+  if (plain.guessed === undefined) return plain;
+  const predecessor = findPredecessor(state.nodes, plain.facts, plain.guessed);
+  if (predecessor === undefined) return plain;
+  const verdict = liveness.settle(predecessor, now);
+  if (verdict === "open") return null;
+  return verdict === "down" ? { ...plain, replaces: predecessor.id } : plain;
+}

@@ -1,4 +1,4 @@
-import type { Stream } from "@libp2p/interface";
+import type { Connection, Stream } from "@libp2p/interface";
 import { Uint8ArrayList } from "uint8arraylist";
 import { allocate } from "../../../lib/byte-pool.ts";
 import { rareWindowUpdates } from "./coalesced-noise.ts";
@@ -215,5 +215,17 @@ async function drained(stream: Stream): Promise<void> {
     });
     // Wait until the stream has sent its own queue, which it does in a microtask after `drain`.
     await Promise.resolve();
+  }
+}
+
+/**
+ * Ends a connection at once, for the given reason. Never throws. libp2p's own `abort` throws if the
+ * other end has just closed the connection. Without a catch, that error would end this process.
+ */
+export function hangUp(connection: Connection, reason: string | Error): void {
+  try {
+    connection.abort(typeof reason === "string" ? new StreamLostError(reason) : reason);
+  } catch {
+    // The connection is already closed.
   }
 }

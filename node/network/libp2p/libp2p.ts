@@ -15,7 +15,7 @@ import type { Verifier } from "./connection-proof.ts";
 import { ConnectionProtector } from "./connection-protector.ts";
 import { Connections } from "./connections.ts";
 import { newCounters, type Counters } from "./counters.ts";
-import { hangUp } from "./hang-up.ts";
+import { hangUp } from "./frame-stream.ts";
 import { Gossip, isGossip } from "./gossip.ts";
 import { DialBack } from "./dial-back.ts";
 import { Discovery } from "./discovery.ts";

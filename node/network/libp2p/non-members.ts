@@ -13,8 +13,7 @@ import type { ClusterSecrets } from "../../core/ports/network.ts";
 import type { Verifier } from "./connection-proof.ts";
 import type { ConnectionProtector } from "./connection-protector.ts";
 import type { Counters } from "./counters.ts";
-import { StreamLostError } from "./frame-stream.ts";
-import { hangUp } from "./hang-up.ts";
+import { hangUp, StreamLostError } from "./frame-stream.ts";
 import type { Limits } from "./network-limits.ts";
 
 /** libp2p does not export this type. */

@@ -2,8 +2,7 @@ import type { Connection, Stream } from "@libp2p/interface";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Counters } from "./counters.ts";
 import { decodeJson, encodeJson } from "./fault-wire.ts";
-import { BadFrameError, FrameStream } from "./frame-stream.ts";
-import { hangUp } from "./hang-up.ts";
+import { BadFrameError, FrameStream, hangUp } from "./frame-stream.ts";
 import type { Limits } from "./network-limits.ts";
 import { RPC_FRAME } from "./protocols.ts";
 

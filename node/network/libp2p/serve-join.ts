@@ -5,8 +5,7 @@ import type { Proven } from "./connection-proof.ts";
 import type { Counters } from "./counters.ts";
 import { encodeFault } from "./fault-wire.ts";
 import { FrameInbox } from "./frame-inbox.ts";
-import { BadFrameError, FrameStream, StreamLostError } from "./frame-stream.ts";
-import { hangUp } from "./hang-up.ts";
+import { BadFrameError, FrameStream, hangUp, StreamLostError } from "./frame-stream.ts";
 import type { Limits } from "./network-limits.ts";
 import { JOIN_FRAME } from "./protocols.ts";
 
