@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { USAGE } from "../../test/fixtures/cluster.ts";
+import { jobPut, serviceSpec, USAGE } from "../../test/fixtures/cluster.ts";
 import { type Machine, NodeWorld } from "../../test/fixtures/node-world.ts";
 import type { Query } from "./request.ts";
 import { GOSSIP_MIN_MS, INDIRECT_PROBE_MS, PROBE_SILENT_MS } from "./timing.ts";
@@ -128,4 +128,26 @@ it("a node without the log ends with the reason if it is too old for its cluster
   expect(b.others.filter(({ kind }) => kind === "stop")).toMatchObject([
     { fault: { code: "too-old", details: { level: 2 } } },
   ]);
+});
+
+it("a worker keeps its tasks when an update has none, and ends them when an update says so", () => {
+  const { world, a, b } = withMember();
+  const web = (replicas: number) =>
+    jobPut("web", serviceSpec("front", { image: null, command: ["serve"], replicas }));
+  a.write(web(2), "k1");
+  world.until("a task", () => b.node.worker.assignments.length === 1);
+  world.pass(1000);
+  const before = world.sent.length;
+  world.join("c", a);
+  world.pass(5000);
+  const updates = world.sent
+    .slice(before)
+    .flatMap(({ to, message }) =>
+      to === b.id && message.kind === "session-update" ? message : [],
+    );
+  expect(updates.length).toBeGreaterThan(0);
+  expect(updates.filter((update) => "tasks" in update)).toEqual([]);
+  expect(b.node.worker.live()).toBe(1);
+  a.write(web(0), "k2");
+  world.until("no task", () => b.node.worker.live() === 0);
 });

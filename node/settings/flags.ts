@@ -213,6 +213,6 @@ export function usage(flag: string, message: string, hint: string): OrchError {
 }
 
 /** A kernel without IPv6 cannot listen on `::`. */
-function defaultListen(): string {
+export function defaultListen(): string {
   return existsSync("/proc/net/if_inet6") ? "0.0.0.0:7400,[::]:7400" : "0.0.0.0:7400";
 }

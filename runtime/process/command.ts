@@ -4,6 +4,7 @@ import { constants } from "node:os";
 import type { Readable, Writable } from "node:stream";
 import type { TerminalSize } from "../../lib/channel.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { killGroup } from "./shim.ts";
 
 /**
  * Runs commands beside a task, with or without a terminal. The program `script` provides the
@@ -121,13 +122,4 @@ function withTerminal(argv: readonly string[], { columns, rows }: TerminalSize):
 /** The exit code of a process that has ended, as a shell shows it. */
 export function exitCodeOf({ exitCode, signalCode }: ChildProcess): number {
   return exitCode ?? 128 + (signalCode === null ? 0 : constants.signals[signalCode]);
-}
-
-function killGroup(pid: number, signal: NodeJS.Signals): void {
-  if (!(pid > 1)) return;
-  try {
-    process.kill(-pid, signal);
-  } catch {
-    // It has just ended.
-  }
 }

@@ -158,8 +158,8 @@ export function signalGroup(leader: GroupLeader, signal: NodeJS.Signals): void {
   killGroup(leader.pid, signal);
 }
 
-function killGroup(pid: number, signal: NodeJS.Signals): void {
-  if (pid <= 1) return;
+export function killGroup(pid: number, signal: NodeJS.Signals): void {
+  if (!(pid > 1)) return;
   try {
     process.kill(-pid, signal);
   } catch {

@@ -135,7 +135,7 @@ export class SessionTable {
   reported(node: NodeId, reports: readonly TaskReport[]): void {
     const { running, strays, sent } = this.#sessions.get(node) ?? {};
     for (const { task, state, pause, healthy } of reports) {
-      if (sent?.tasks.has(task) === false) strays?.add(task);
+      if (sent?.has(task) === false) strays?.add(task);
       if (state === "running" && (pause === null || pause === "unseen"))
         running?.set(task, { healthy, pause });
       else running?.delete(task);
