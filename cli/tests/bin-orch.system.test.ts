@@ -35,7 +35,7 @@ describe("bin/orch", () => {
       join(checkout, "node/main.ts"),
       "process.stdout.write(JSON.stringify([process.pid, ...process.argv.slice(2)]));",
     );
-    await symlink("../../bin/orch", join(checkout, "links/one"));
+    await symlink("../bin/orch", join(checkout, "links/one"));
     await symlink(join(checkout, "links/one"), join(folder, "two"));
     const child = spawn(join(folder, "two"), ["node", "start", "--name", "a b", "--help", "--"]);
     const { stdout, stderr } = await finished(child);
