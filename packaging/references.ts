@@ -1,0 +1,229 @@
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Command, Option } from "commander";
+import { z } from "zod";
+import { buildProgram } from "../cli/program/program.ts";
+import { assert } from "../lib/assert.ts";
+import { ERRORS } from "../lib/errors.ts";
+import { openapiDocument } from "../node/api/http/openapi.ts";
+import { ROUTES } from "../node/api/routes/all.ts";
+import { SETTINGS } from "../node/settings/settings.ts";
+
+/*
+ * `npm run docs` writes the parts of the reference pages that follow from the code. Such a part
+ * stands between `<!-- generated: NAME -->` and `<!-- end -->`. The output is in the form that
+ * oxfmt gives it.
+ */
+
+/** The generated parts of each page. */
+const PAGES: Readonly<Record<string, Readonly<Record<string, () => string[]>>>> = {
+  "docs/reference/cli.md": { flags: globalFlags, commands, settings },
+  "docs/reference/api.md": { routes, shapes, reasons },
+  "docs/reference/errors.md": { codes: errorCodes },
+};
+
+const ROOT = join(import.meta.dirname, "..");
+
+/** Returns the pages that differ from what the code says, each with its correct text. */
+export function outdatedPages(): Map<string, string> {
+  const outdated = new Map<string, string>();
+  for (const [page, parts] of Object.entries(PAGES)) {
+    const present = readFileSync(join(ROOT, page), "utf8");
+    let text = present;
+    for (const [name, lines] of Object.entries(parts)) {
+      const mark = `<!-- generated: ${name} -->`;
+      const start = text.indexOf(mark);
+      const end = text.indexOf("<!-- end -->", start);
+      assert(start !== -1 && end !== -1, `${page} has the part "${name}"`);
+      text = [text.slice(0, start) + mark, "", ...lines(), "", text.slice(end)].join("\n");
+    }
+    if (text !== present) outdated.set(page, text);
+  }
+  return outdated;
+}
+
+// Markdown
+
+function code(text: string): string {
+  return `\`${text}\``;
+}
+
+/** Escapes the characters that Markdown would interpret, except in backticks. */
+function prose(text: string): string {
+  return text.replaceAll(/`[^`]*`|[*<]/g, (found) => (found.length > 1 ? found : `\\${found}`));
+}
+
+function table(head: readonly string[], body: readonly (readonly string[])[]): string[] {
+  const rows = body.map((row) => row.map((cell) => cell.replaceAll("|", String.raw`\|`)));
+  const widths = head.map((_, i) => Math.max(...[head, ...rows].map((row) => row[i]?.length ?? 0)));
+  return [head, widths.map((width) => "-".repeat(width)), ...rows].map(
+    (row) => `| ${row.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join(" | ")} |`,
+  );
+}
+
+// The command line
+
+function flagLine({ flags, description, defaultValue }: Option): string {
+  const usual = typeof defaultValue === "string" ? ` (default: ${defaultValue})` : "";
+  return `- ${code(flags)}: ${prose(description)}${usual}`;
+}
+
+function globalFlags(): string[] {
+  return buildProgram().options.map(flagLine);
+}
+
+/** The commands below `parent` that are not groups, each with the words that call it. */
+function leavesOf(parent: Command, words: string): [words: string, command: Command][] {
+  return parent.commands.flatMap((command): [string, Command][] => {
+    const own = `${words} ${command.name()}`;
+    return command.commands.length > 0 ? leavesOf(command, own) : [[own, command]];
+  });
+}
+
+function commands(): string[] {
+  const firstWith = new Map<string, string>();
+  const explained = new Set<string>();
+  return leavesOf(buildProgram(), "orch").flatMap(([words, command]) => {
+    const names = command.registeredArguments.map((argument) => {
+      const name = argument.name().toUpperCase() + (argument.variadic ? "…" : "");
+      return argument.required ? name : `[${name}]`;
+    });
+    const head = `- ${code([words, ...names].join(" "))}:`;
+    const original = firstWith.get(command.description());
+    if (original !== undefined) return [`${head} the same as ${code(original)}`];
+    firstWith.set(command.description(), words);
+
+    const options = command.options.filter(({ hidden }) => !hidden);
+    const known = options.filter((option) => explained.has(flagLine(option)));
+    const lines = options.filter((option) => !known.includes(option)).map(flagLine);
+    for (const line of lines) explained.add(line);
+    if (known.length > 0)
+      lines.push(`- as above: ${known.map(({ long, flags }) => code(long ?? flags)).join(", ")}`);
+    return [`${head} ${prose(command.description())}`, ...lines.map((line) => `  ${line}`)];
+  });
+}
+
+function settings(): string[] {
+  return SETTINGS.map(({ flag, value, help }) => {
+    return `- ${code(value === null ? `--${flag}` : `--${flag} ${value}`)}: ${prose(help)}`;
+  });
+}
+
+// The API
+
+/** The parts of a JSON schema that the page shows. */
+const Shape = z.object({
+  $ref: z.string().optional(),
+  const: z.unknown().optional(),
+  description: z.string().optional(),
+  deprecated: z.boolean().optional(),
+  get items() {
+    return Shape.optional();
+  },
+  get properties() {
+    return z.record(z.string(), Shape).optional();
+  },
+  get anyOf() {
+    return z.array(Shape).optional();
+  },
+  get oneOf() {
+    return z.array(Shape).optional();
+  },
+});
+type Shape = z.infer<typeof Shape>;
+
+const Body = z.object({ content: z.record(z.string(), z.object({ schema: Shape })) });
+const Operation = z.object({
+  summary: z.string(),
+  parameters: z.array(z.object({ name: z.string(), in: z.string() })),
+  requestBody: Body.optional(),
+  responses: z.record(z.string(), Body),
+});
+const Document = z.object({
+  paths: z.record(z.string(), z.record(z.string(), Operation)),
+  components: z.object({ schemas: z.record(z.string(), Shape) }),
+});
+
+function apiDocument(): z.infer<typeof Document> {
+  return Document.parse(openapiDocument(ROUTES, ""));
+}
+
+/** The names of the fields in all alternatives of a shape, without those that are deprecated. */
+function fieldsOf({ properties = {}, anyOf = [], oneOf = [] }: Shape): string[] {
+  const own = Object.keys(properties).filter((name) => properties[name]?.deprecated !== true);
+  return [...new Set([...own, ...[...anyOf, ...oneOf].flatMap(fieldsOf)])];
+}
+
+function nameOf({ $ref, items }: Shape): string | undefined {
+  return items === undefined ? $ref?.split("/").at(-1) : `${nameOf(items)}[]`;
+}
+
+/** The parameters that nearly every route takes. The page explains them once. */
+const COMMON_PARAMETERS = new Set(["timeout", "consistency"]);
+
+function routeLine(method: string, path: string, route: z.infer<typeof Operation>): string {
+  const query = route.parameters
+    .filter((parameter) => parameter.in === "query" && !COMMON_PARAMETERS.has(parameter.name))
+    .map(({ name }) => `${name}=`)
+    .join("&");
+  const words = [method.toUpperCase(), query === "" ? path : `${path}?${query}`];
+  for (const [type, { schema }] of Object.entries(route.requestBody?.content ?? {})) {
+    if (type !== "application/json") words.push("BYTES");
+    else if (fieldsOf(schema).length > 0) words.push(`{${fieldsOf(schema).join(", ")}}`);
+  }
+  const [answer] = Object.values(route.responses["200"]?.content ?? {});
+  const shape = "101" in route.responses ? "channel" : nameOf(answer?.schema ?? {});
+  const result = shape === undefined || shape === "Write" ? "" : ` (${shape})`;
+  return `- ${code(words.join(" "))}${result}: ${prose(route.summary)}`;
+}
+
+function routes(): string[] {
+  const lines = Object.entries(apiDocument().paths).flatMap(([path, methods]) =>
+    Object.entries(methods).map(([method, route]) => ({
+      resource: path.startsWith("/v1/") ? path.split("/")[2] : "",
+      line: routeLine(method, path, route),
+    })),
+  );
+  const groups = Map.groupBy(lines, ({ resource }) => resource);
+  return [...groups.values()].flat().map(({ line }) => line);
+}
+
+function shapes(): string[] {
+  return Object.entries(apiDocument().components.schemas)
+    .filter(([name, shape]) => name !== "Reason" && fieldsOf(shape).length > 0)
+    .map(([name, shape]) => {
+      const alternatives = (shape.anyOf ?? []).flatMap((part) => nameOf(part) ?? []);
+      return `- ${name}: ${[...alternatives, code(fieldsOf(shape).join(", "))].join(", or ")}`;
+    });
+}
+
+function reasons(): string[] {
+  const alternatives = apiDocument().components.schemas["Reason"]?.oneOf;
+  assert(alternatives !== undefined, "a reason has alternatives");
+  return alternatives.map((reason) => {
+    const fields = fieldsOf(reason).filter((name) => name !== "code");
+    const name = String(reason.properties?.["code"]?.const);
+    const head = fields.length === 0 ? name : `${name} {${fields.join(", ")}}`;
+    return `- ${code(head)}. ${prose(reason.description ?? "")}`;
+  });
+}
+
+// Errors
+
+function errorCodes(): string[] {
+  const sorted = Object.entries(ERRORS).toSorted(([, a], [, b]) => a.status - b.status);
+  const groups = Map.groupBy(sorted, ([, { status, exit, retryable }]) =>
+    [status, exit, retryable ? "yes" : "no"].join(" "),
+  );
+  const rows = [...groups].map(([facts, errors]) =>
+    facts.split(" ").concat(errors.map(([name]) => `[${code(name)}](#${name})`).join(", ")),
+  );
+  return table(["HTTP", "exit", "repeat", "codes"], rows);
+}
+
+if (import.meta.main) {
+  for (const [page, text] of outdatedPages()) {
+    writeFileSync(join(ROOT, page), text);
+    process.stdout.write(`Wrote ${page}\n`);
+  }
+}
