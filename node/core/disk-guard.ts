@@ -34,7 +34,7 @@ export function isDiskMessage(message: NodeMessage): message is DiskMessage {
  * others were.
  *
  * A node takes part in Raft only after the others have told it what they remember of its disk. If
- * its own disk does not remember that, the node ends. Decision 0036 has the reasons, and the cases
+ * its own disk does not remember that, the node ends. Decision 0016 has the reasons, and the cases
  * that nobody can notice.
  */
 export class DiskGuard {

@@ -446,7 +446,7 @@ export class Replica {
       return { index, term, outcome: null, events: [], forgottenOn: [] };
     }
     const envelope = decodeEnvelope(entry.data);
-    // A patch makes a snapshot due: see decision 0061.
+    // A patch makes a snapshot due: see decision 0060.
     if (envelope.patch) this.#policy.applied(SNAPSHOT_BYTES);
     const applied = this.#state.apply(index, envelope);
     this.raft.applied(entry);

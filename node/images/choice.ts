@@ -7,7 +7,7 @@ import {
 } from "../../state/services/image.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 
-/* Decides which image the tag of one service stands for. See decision 0043 and 0070. */
+/* Decides which image the tag of one service stands for. See decision 0043. */
 
 export type RegistryAnswer =
   | { readonly kind: "digest"; readonly digest: string }

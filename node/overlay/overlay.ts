@@ -72,7 +72,7 @@ type Standing =
 
 /**
  * This node's part of the overlay: it finds out whether the node can carry it, and brings the rows
- * that the manager sends into the kernel. See decision 0047.
+ * that the manager sends into the kernel. See decision 0042.
  */
 export class Overlay {
   readonly directory: Directory = new Directory();

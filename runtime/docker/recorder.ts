@@ -15,7 +15,7 @@ import { join } from "node:path";
 /**
  * Docker forgets its events when it stops, and a container that it has stopped looks like one that
  * has finished. So a shell copies the events into a file, also while the node does not run. It
- * ends with the engine. See decision 0064.
+ * ends with the engine. See decision 0032.
  */
 const RECORDER = `
 printf 'GET %s HTTP/1.0\\r\\n\\r\\n' "$2" >&0

@@ -5,7 +5,7 @@ import { goalOf, updateReport, type WorkerTask } from "./task.ts";
 
 /*
  * A probe asks the engine on which ports a task listens. It changes nothing, so it runs beside the
- * task's steps. Only the tasks of a rollout or a move are probed (decision 0075).
+ * task's steps. Only the tasks of a rollout or a move are probed (decision 0051).
  */
 
 const PROBE_EVERY_MS = 1_000;

@@ -12,7 +12,7 @@ import type { NodeDraft } from "./node-draft.ts";
 import { pathGroups } from "./path-groups.ts";
 import { isLive } from "../../state/tasks/task.ts";
 
-/** Knows near which files the tasks of one service should run. See decision 0073. */
+/** Knows near which files the tasks of one service should run. See decision 0031. */
 export interface PathHome {
   /**
    * Returns the nodes among `possible` that have most of what the slot's task needs. Null if none

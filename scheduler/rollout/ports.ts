@@ -1,7 +1,7 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { Task } from "../../state/tasks/task.ts";
 
-/* Without a health check, a task on trial waits for the ports of the old task (decision 0075). */
+/* Without a health check, a task on trial waits for the ports of the old task (decision 0051). */
 
 /** The longest wait for a port that is not declared. A new version may have dropped it. */
 export const PORT_WAIT_MS = 120_000;

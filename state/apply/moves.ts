@@ -5,7 +5,7 @@ import type { Change, Tables } from "../tables/tables.ts";
 import { isLive, type Task } from "../tasks/task.ts";
 import { stopTask } from "./jobs.ts";
 
-/* Keeps track of moves whose replacement cannot run. See decision 0069. */
+/* Keeps track of moves whose replacement cannot run. See decision 0052. */
 
 type MoveFailed = Extract<PlanAction, { kind: "move-failed" }>;
 

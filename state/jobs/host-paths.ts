@@ -5,7 +5,7 @@ import { isGlobal } from "../services/slots.ts";
 import type { ServiceSpec, VolumeSpec } from "../spec.ts";
 import { hostPath } from "../tasks/volume.ts";
 
-/* The paths of a machine that services mount, and where they were found. See decision 0073. */
+/* The paths of a machine that services mount, and where they were found. See decision 0031. */
 
 export interface FoundPath extends DataOf<typeof foundPathSchema> {}
 

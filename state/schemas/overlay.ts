@@ -7,7 +7,7 @@ import { since } from "./levels.ts";
 import { portNumberSchema, protocolSchema } from "./service.ts";
 
 /*
- * The rows from which a node builds its part of the overlay (decision 0047). Addresses, ports and
+ * The rows from which a node builds its part of the overlay (decision 0042). Addresses, ports and
  * keys end up in commands that run as root, so their form is checked strictly. Names never do.
  */
 

@@ -7,7 +7,7 @@ import { ServiceNumbers, SharedParts } from "../collections/shared-parts.ts";
 /**
  * A log entry that says what the next state is, in the rows of a snapshot. A migration writes it in
  * the place of an entry that today's rules cannot apply. Nothing else can propose one. See
- * decision 0061.
+ * decision 0060.
  */
 export interface Patch {
   readonly orchPatch: 1;

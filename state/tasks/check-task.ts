@@ -6,7 +6,7 @@ import { newMounts, type VolumeRecord } from "./volume.ts";
 /*
  * Before a task is stopped for its replacement, a check makes sure that the replacement's node has
  * the image, the paths and the devices. A check is a successor that never gets a container. It is
- * `complete` or `rejected` in the end. See decision 0069.
+ * `complete` or `rejected` in the end. See decision 0052.
  */
 
 /**

@@ -109,7 +109,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     replace: "if (end.exitCode !== null) backOff(task, next.delayMs, now);",
   },
   {
-    rule: "decision 0064",
+    rule: "decision 0032",
     name: "a task that its engine has stopped is complete",
     file: "runtime/worker/restart.ts",
     find: "end.exitCode === 0 && end.isInterrupted !== true;",

@@ -394,14 +394,14 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replace: "return startsOnce(spec) && node !== null && released === -1;",
   },
   {
-    rule: "decision 0069",
+    rule: "decision 0052",
     name: "a drain succeeds before the replacements run",
     file: "node/core/views/moves.ts",
     find: "if (!node.leaving && !isGentlyDrained(node)) return [];",
     replace: "if (!node.leaving) return [];",
   },
   {
-    rule: "decision 0069",
+    rule: "decision 0052",
     name: "a task stops before the node of its replacement was checked",
     file: "scheduler/rollout/steps.ts",
     find: "if (!needsCheck || node === null",

@@ -17,7 +17,7 @@ const BROKEN_MS = 14_000;
 
 type Rows = Extract<Effect, { kind: "overlay" }>;
 
-/** The overlay of one machine: a slow kernel, and the checks of decision 0047. */
+/** The overlay of one machine: a slow kernel, and the checks of decision 0042. */
 export class SimOverlay {
   /** It outlives the node's process. */
   readonly #kernel: Directory = new Directory();

@@ -9,7 +9,7 @@ import type { JobSpec } from "../../../state/spec.ts";
 import type { PathLook } from "../backend.ts";
 import type { Cluster } from "../call.ts";
 
-/* Asks the nodes for the absolute paths of a job that is submitted. See decision 0073. */
+/* Asks the nodes for the absolute paths of a job that is submitted. See decision 0031. */
 
 const searchSchema = z.object({
   nodes: z.array(z.object({ id: nodeIdSchema, name: z.string(), liveness: z.string() })),

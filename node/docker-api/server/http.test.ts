@@ -119,7 +119,7 @@ test.each([
   await reading;
 });
 
-test("the reason for decision 0058 holds: Node.js offers no hijack without an Upgrade header", async () => {
+test("the reason for decision 0056 holds: Node.js offers no hijack without an Upgrade header", async () => {
   const events: string[] = [];
   const server = createServer({ shouldUpgradeCallback: () => true });
   for (const name of ["upgrade", "request", "clientError"])

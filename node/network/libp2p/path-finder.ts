@@ -70,7 +70,7 @@ interface Search {
 
 /**
  * Finds the addresses that no member list has yet, and the best one for each member (decision
- * 0065). All of it comes from libp2p's identify, in which each end of a connection tells the other
+ * 0025). All of it comes from libp2p's identify, in which each end of a connection tells the other
  * at which address it sees it.
  */
 export class PathFinder {

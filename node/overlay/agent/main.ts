@@ -23,7 +23,7 @@ import { PublishedPorts } from "./published-ports.ts";
 import { bindUdp, hasCode } from "./sockets.ts";
 
 /*
- * The program of the agent: the name server and the holder of the published ports (decision 0047).
+ * The program of the agent: the name server and the holder of the published ports (decision 0042).
  * It outlives its node, and then goes on with the rows that it has.
  */
 

@@ -5,7 +5,7 @@ import { CLUSTER_MASK, clusterMark, vxlanPort } from "./marks.ts";
 
 /*
  * The rules of nftables. They never change, and are as many for one service as for 5,000. All that
- * changes is in the elements of their sets (elements.ts). See decision 0049.
+ * changes is in the elements of their sets (elements.ts). See decision 0042.
  */
 
 /** A node shares out the connections to a service over at most this many tasks. */

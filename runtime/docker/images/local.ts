@@ -47,7 +47,7 @@ const ARCHITECTURES: ReadonlyMap<string, string> = new Map([
 ]);
 const OWN_ARCHITECTURE = process.arch === "ppc64" ? "ppc64le" : process.arch;
 
-/** Finds the images that an engine has. Throws the client's errors. See decision 0070. */
+/** Finds the images that an engine has. Throws the client's errors. See decision 0043. */
 export class LocalImages {
   readonly #client: Docker;
   /** The content of each image by its id, as of the last search. It never changes. */
