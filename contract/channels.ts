@@ -3,7 +3,7 @@ import { named } from "./common.ts";
 import { taskParams } from "./input.ts";
 import { read, type RouteDefinition } from "./route.ts";
 
-/** The schemas of what a client can ask for when it opens a channel to a task. */
+/** The routes that open a channel to a task, and what a client can ask for in the first message. */
 
 const length = z.int().min(1).max(65_535);
 const path = z.string().min(1).max(4_096);

@@ -13,7 +13,7 @@ import type { Disk } from "./core/ports/disk.ts";
 import type { Network } from "./core/ports/network.ts";
 import type { Request, Response } from "./core/request.ts";
 import { leftFault } from "./core/shutdown.ts";
-import { eventView } from "./core/views/query.ts";
+import { eventView } from "./core/views/cluster.ts";
 import type { EventView } from "../contract/cluster.ts";
 import type { LocalView } from "../contract/local.ts";
 import type { TaskStatsView, TaskView } from "../contract/tasks.ts";

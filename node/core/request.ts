@@ -96,7 +96,7 @@ export type Query =
 
 export type Response =
   /**
-   * `body`: the view of the request (see views/types.ts). `index`: the log index that it reflects.
+   * `body`: the view of the request (see contract/). `index`: the log index that it reflects.
    */
   | {
       readonly kind: "ok";

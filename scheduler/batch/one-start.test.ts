@@ -3,7 +3,7 @@ import { assert, present } from "../../lib/assert.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import { taskSchema, type TaskView } from "../../contract/tasks.ts";
 import { jobView } from "../../node/core/views/job.ts";
-import { taskView } from "../../node/core/views/query.ts";
+import { taskView } from "../../node/core/views/task.ts";
 import { whyView } from "../../node/core/views/why.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/tasks/task.ts";

@@ -3,7 +3,7 @@ import { assess } from "../../cli/wait/job-progress.ts";
 import { present } from "../../lib/assert.ts";
 import { endpointRow } from "../../node/core/overlay/state-rows.ts";
 import { jobView } from "../../node/core/views/job.ts";
-import { taskView } from "../../node/core/views/query.ts";
+import { taskView } from "../../node/core/views/task.ts";
 import { serviceSpec } from "../../test/fixtures/cluster.ts";
 import { VOLUME } from "../../test/fixtures/maintenance.ts";
 import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";

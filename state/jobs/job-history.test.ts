@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { jobSpecView } from "../../node/core/views/job-spec.ts";
+import { jobSpecView } from "../../node/core/views/job.ts";
 import { jobPut, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { dataOf } from "../apply/pins.ts";
 import { MAX_CONFIGS_BYTES } from "../services/config.ts";

@@ -2,7 +2,7 @@ import { drainVerdict } from "../../cli/wait/drain-verdict.ts";
 import { assess } from "../../cli/wait/job-progress.ts";
 import { jobView } from "../../node/core/views/job.ts";
 import { drainView } from "../../node/core/views/maintenance.ts";
-import { taskView } from "../../node/core/views/query.ts";
+import { taskView } from "../../node/core/views/task.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Command } from "../../state/command.ts";
 import type { Job } from "../../state/jobs/job.ts";

@@ -2,7 +2,7 @@ import { connect } from "node:net";
 import type { Dispatcher } from "undici";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { ApiServer } from "../../../test/fixtures/api-server.ts";
-import { eventView } from "../../core/views/query.ts";
+import { eventView } from "../../core/views/cluster.ts";
 import { eventSchema } from "../../../contract/cluster.ts";
 import { faultSchema } from "../../../contract/common.ts";
 import { logLineSchema, taskSchema } from "../../../contract/tasks.ts";

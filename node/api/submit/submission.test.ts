@@ -182,3 +182,14 @@ test("a spec in the form of the first release is completed", () => {
   expect(submissionSchema.safeParse(sent({ ...old, unknown: 1 })).success).toBe(false);
   expect(submissionSchema.safeParse(sent(old, old)).success).toBe(false);
 });
+
+test("a spec with a wrong cron expression is refused", () => {
+  const compose = `${COMPOSE}    x-orch: { type: batch, schedule: "0 3 * * *" }\n`;
+  const sent = JSON.stringify({ spec: submissionOf(null, { compose }).spec });
+  const submit = (text: string): unknown =>
+    submissionOf(null, submissionSchema.parse(JSON.parse(text)));
+  expect(() => submit(sent)).not.toThrow();
+  expect(() => submit(sent.replace("0 3 *", "0 33 *"))).toThrow(
+    "The body is not valid: spec: must have valid cron expressions and time zones",
+  );
+});

@@ -1,6 +1,6 @@
 import type { Millis } from "../../../lib/millis.ts";
 import { logView } from "../views/log.ts";
-import type { QueryContext } from "../views/query.ts";
+import type { QueryContext } from "../views/answer.ts";
 import type { ManagerContext } from "./part.ts";
 import type { Upgrades } from "./upgrades.ts";
 import type { SessionTable } from "./worker-sessions.ts";

@@ -1,8 +1,10 @@
+import type { ClusterView, EventView, MassFailureHoldView } from "../../../contract/cluster.ts";
 import { countHeld, massFailureHold } from "../../../scheduler/mass-failure.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { dateOf } from "./date.ts";
-import type { QueryContext, ViewContext } from "./query.ts";
-import type { ClusterView, MassFailureHoldView } from "../../../contract/cluster.ts";
+import type { StateEvent } from "../../../state/outcome.ts";
+import type { QueryContext, ViewContext } from "./answer.ts";
+import { type ClusterDate, dateOf } from "./date.ts";
+import { messageText } from "./reason.ts";
 
 export function clusterView(state: ClusterState, context: QueryContext): ClusterView {
   const nodes = [...state.nodes.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
@@ -41,4 +43,9 @@ function massFailureHoldView(
     since: dateOf(hold.sinceMs, state),
     until: dateOf(hold.untilMs, state),
   };
+}
+
+export function eventView(event: StateEvent, source: ClusterDate): EventView {
+  const { timeMs, message, swarm: _forDocker, isSwarmOnly: _flag, ...rest } = event;
+  return { ...rest, time: dateOf(timeMs, source), message: messageText(message, source) };
 }

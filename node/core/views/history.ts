@@ -4,7 +4,7 @@ import { findVersion, type JobVersion, rollbackTarget } from "../../../state/job
 import type { HistoryQuery } from "../request.ts";
 import { dateOf } from "./date.ts";
 import type { VersionView } from "../../../contract/history.ts";
-import type { QueryResult } from "./query.ts";
+import type { QueryResult } from "./answer.ts";
 
 /** Answers a query about the versions of a job that exists. */
 export function answerHistory(state: ClusterState, query: HistoryQuery): QueryResult {

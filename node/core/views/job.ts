@@ -1,25 +1,26 @@
+import type { JobSpecView, JobView, ServiceView } from "../../../contract/jobs.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import { listInWords } from "../../../lib/words.ts";
 import { mayStillRun } from "../../../scheduler/replacement-delay.ts";
+import { firstSlots, type SlotSet, wantedSlots } from "../../../scheduler/slots.ts";
 import { firstWait, waitReason } from "../../../scheduler/start-order.ts";
+import { presentData } from "../../../state/apply/pins.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { isUnknown } from "../../../state/tasks/engine.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
-import type { ServiceSpec } from "../../../state/spec.ts";
-import { hasFailedRun, withKind, workOf } from "./schedule.ts";
+import { configKey } from "../../../state/services/config.ts";
 import { isBatch } from "../../../state/services/slots.ts";
-import { firstSlots, type SlotSet, wantedSlots } from "../../../scheduler/slots.ts";
-import type { Task } from "../../../state/tasks/task.ts";
-import { isTerminal, RESTARTED } from "../../../state/tasks/task.ts";
+import type { ServiceSpec } from "../../../state/spec.ts";
+import { isUnknown } from "../../../state/tasks/engine.ts";
+import { isTerminal, RESTARTED, type Task } from "../../../state/tasks/task.ts";
 import { dateOf } from "./date.ts";
 import { endedText, hasEndedService } from "./ended.ts";
 import { lossRules } from "./maintenance.ts";
 import { outcomeText, shownState } from "./one-start.ts";
 import { messageText } from "./reason.ts";
-import { taskMessage } from "./task-message.ts";
-import type { JobView, ServiceView } from "../../../contract/jobs.ts";
 import { rolloutField } from "./rollout.ts";
+import { hasFailedRun, withKind, workOf } from "./schedule.ts";
+import { taskMessage } from "./task-message.ts";
 
 /** The state of a service's slots. Each slot counts once, by its newest task. */
 interface Tally {
@@ -281,4 +282,28 @@ function messageOf(tally: Tally, desired: number, stopped: boolean): string {
   const idle = desired - tally.running - tally.complete;
   if (idle > 0) return `${idle} of ${desired} not running; ${tally.trouble}`;
   return `${missing - tally.complete} of ${desired} not healthy; ${tally.trouble}`;
+}
+
+/**
+ * The limit on config content in one view. It keeps the exported Compose file small enough to be
+ * read.
+ */
+const MAX_CONTENT_CHARACTERS = 100_000;
+
+/** Returns a job with everything that was submitted, except the contents of secrets. */
+export function jobSpecView(state: ClusterState, job: Job, timeMs?: Millis): JobSpecView {
+  const { spec, stopped } = job;
+  const own = spec.services
+    .flatMap(({ files }) => files)
+    .filter(({ kind, external }) => kind === "config" && !external);
+  const configs: { name: string; data: string }[] = [];
+  let left = MAX_CONTENT_CHARACTERS;
+  for (const name of new Set(own.map((file) => file.name))) {
+    const config = state.configs.get(configKey(job.name, name));
+    const data = config === undefined ? null : presentData(spec, "config", config);
+    if (data === null || data.length > left) continue;
+    left -= data.length;
+    configs.push({ name, data });
+  }
+  return { ...jobView(state, job, timeMs), stopped, spec, configs };
 }

@@ -33,7 +33,7 @@ import type {
   NodeOverlayView,
   ServiceAddressView,
 } from "../../../contract/overlay.ts";
-import type { QueryResult } from "./query.ts";
+import type { QueryResult } from "./answer.ts";
 
 /** A service with its job. `key` is `<job>.<service>`. */
 export interface JobService {

@@ -22,7 +22,7 @@ import {
   type JobService,
   servicesOf,
 } from "./overlay.ts";
-import type { QueryResult } from "./query.ts";
+import type { QueryResult } from "./answer.ts";
 
 type PathQuery = Extract<Query, { kind: "path" }>;
 

@@ -9,7 +9,7 @@ import { isOutdated } from "../../../state/jobs/rollout.ts";
 import { isLive, isSuccessor, type Task } from "../../../state/tasks/task.ts";
 import type { PlanStepView } from "../../../contract/history.ts";
 import { pathWarnings } from "./host-paths.ts";
-import type { QueryResult, ViewContext } from "./query.ts";
+import type { QueryResult, ViewContext } from "./answer.ts";
 import { messageText } from "./reason.ts";
 
 const MAX_STEPS = 1_000;

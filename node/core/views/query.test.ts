@@ -10,8 +10,9 @@ import {
   TestCluster,
 } from "../../../test/fixtures/cluster.ts";
 import { jobView } from "./job.ts";
-import type { QueryContext } from "./query.ts";
-import { answerQuery, eventView } from "./query.ts";
+import type { QueryContext } from "./answer.ts";
+import { answerQuery } from "./query.ts";
+import { eventView } from "./cluster.ts";
 import type { JobView, ServiceView } from "../../../contract/jobs.ts";
 import type { TaskView } from "../../../contract/tasks.ts";
 

@@ -5,7 +5,7 @@ import { isTerminal } from "../../../state/tasks/task.ts";
 import { serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { explainsEmptySlot } from "./empty-slot.ts";
 import { jobView } from "./job.ts";
-import { taskView } from "./query.ts";
+import { taskView } from "./task.ts";
 
 function placed(): TestCluster {
   const cluster = new TestCluster();

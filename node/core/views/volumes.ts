@@ -4,7 +4,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { dataOfTask, nameOfVolume } from "../../../state/tables/indexes.ts";
 import { lacksVolume, usesData, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { dateOf } from "./date.ts";
-import type { QueryResult } from "./query.ts";
+import type { QueryResult } from "./answer.ts";
 import type { VolumeView } from "../../../contract/volumes.ts";
 
 /**

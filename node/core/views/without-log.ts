@@ -4,7 +4,8 @@ import type { FailureDetector } from "../failure-detector/detector.ts";
 import type { Digests } from "../membership/gossip.ts";
 import type { MemberList } from "../membership/member-list.ts";
 import type { Member } from "../message.ts";
-import { type QueryResult, suspicionView, roundedRtt, unknownNode, usageView } from "./query.ts";
+import { type QueryResult, unknownNode } from "./answer.ts";
+import { suspicionView, roundedRtt, usageView } from "./node.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
 
 /**

@@ -4,7 +4,7 @@ import type { StateEvent } from "../../../state/outcome.ts";
 import { serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { RecentEvents } from "../../core/recent-events.ts";
 import { EVENTS_KEPT } from "../../core/timing.ts";
-import { eventView } from "../../core/views/query.ts";
+import { eventView } from "../../core/views/cluster.ts";
 import { eventFeed, type FedEvent } from "../../streams/events.ts";
 import { eventLines } from "./endpoints.ts";
 
