@@ -24,7 +24,7 @@ const TXT_IN = Buffer.from([0, 16, 0, 1]);
 
 /**
  * A packet with two records. A chain of pointers leads from the second record's name to the first
- * record's name. The intermediate pointers are in the first record's data.
+ * record's name. The intermediate pointers are in the first record's data, which is not text.
  */
 function chained(pointers: number): Buffer {
   const first = Buffer.concat([name(LABEL, SERVICE, "_udp", "local"), END]);
@@ -35,7 +35,8 @@ function chained(pointers: number): Buffer {
   const data = chain.subarray(0, -2);
   const fixed = Buffer.concat([TXT_IN, Buffer.from([0, 0, 0, 120])]);
   const length = Buffer.from([data.length >> 8, data.length & 0xff]);
-  return packet(0x84_00, 0, 2, first, fixed, length, data, chain.subarray(-2), fixed, END, END);
+  const opaque = Buffer.from([0, 10, 0, 1, 0, 0, 0, 120]);
+  return packet(0x84_00, 0, 2, first, opaque, length, data, chain.subarray(-2), fixed, END, END);
 }
 
 describe("a packet", () => {
@@ -72,6 +73,22 @@ describe("a packet", () => {
         name("hi"),
       ),
     );
+  });
+
+  it("is written and read as by the release 42d1f2c", () => {
+    const asked = Buffer.from(
+      "AAAAAAACAAAAAAAAIDAxMjM0NTY3ODlhYmNkZWYwMTIzNDU2Nzg5YWJjZGVmEF9vcmNoLTAxMjM0NTY3ODkEX3VkcAVsb2NhbAAAEAABAWIQX29yY2gtMDEyMzQ1Njc4OQRfdWRwBWxvY2FsAAAQAAE=",
+      "base64",
+    );
+    const said = Buffer.from(
+      "AACEAAAAAAEAAAAAIDAxMjM0NTY3ODlhYmNkZWYwMTIzNDU2Nzg5YWJjZGVmEF9vcmNoLTAxMjM0NTY3ODkEX3VkcAVsb2NhbAAAEIABAAAAeAAdA3Q9MRhhPS9pcDQvMTAuMC4wLjEvdGNwLzc0MDA=",
+      "base64",
+    );
+    const texts = ["t=1", "a=/ip4/10.0.0.1/tcp/7400"];
+    expect(encodeQuestions(SERVICE, [LABEL, "b"])).toEqual(asked);
+    expect(encodeAnswer(SERVICE, LABEL, texts)).toEqual(said);
+    expect(decodePacket(SERVICE, asked)?.questions).toEqual([LABEL, "b"]);
+    expect(decodePacket(SERVICE, said)?.answers).toEqual([{ label: LABEL, texts }]);
   });
 
   it("may have capital letters, and names that point back", () => {
@@ -119,7 +136,7 @@ describe("a malformed packet", () => {
 
   it("may have only a few pointers in a name, so that a name is read quickly", () => {
     const read = [10, 11, 4_000].map((pointers) => decodePacket(SERVICE, chained(pointers)));
-    expect(read.map((one) => one?.answers.length)).toEqual([2, 1, 1]);
+    expect(read.map((one) => one?.answers.length ?? 0)).toEqual([1, 0, 0]);
   });
 
   it("is read only up to a limit", () => {
