@@ -1,11 +1,7 @@
-import type {
-  ConnectionEncrypter,
-  MessageStream,
-  SecuredConnection,
-  Stream,
-} from "@libp2p/interface";
+import type { ConnectionEncrypter, MessageStream } from "@libp2p/interface";
 import type { noise } from "@libp2p/noise";
 import type { Uint8ArrayList } from "uint8arraylist";
+import { assert } from "../../../lib/assert.ts";
 
 /** The size of the length prefix of each noise message. */
 const LENGTH_BYTES = 2;
@@ -48,9 +44,11 @@ interface Decoding {
  * which throws an error. That is slow, so this function reports an empty message instead, for
  * which noise waits until the length is complete.
  */
-function cheapEnd(secured: SecuredConnection): SecuredConnection {
+export function cheapEnd<Secured extends { readonly connection: object }>(
+  secured: Secured,
+): Secured {
   const { connection } = secured;
-  if (!isDecoding(connection)) return secured;
+  assert(isDecoding(connection), "@libp2p/noise has the decoder that orch patches");
   const { decoder } = connection;
   const decode = decoder.lengthDecoder;
   decoder.lengthDecoder = (data) => (data.byteLength < LENGTH_BYTES ? 0 : decode(data));
@@ -78,10 +76,10 @@ interface Windowed {
 /**
  * Makes a yamux stream send a window update only when half of the window is used. Otherwise yamux
  * sends one each time that data arrives, which costs a message, a system call and a wake-up of the
- * sender. Streams of other kinds are left as they are.
+ * sender.
  */
-export function rareWindowUpdates(stream: Stream): void {
-  if (!isWindowed(stream)) return;
+export function rareWindowUpdates(stream: object): void {
+  assert(isWindowed(stream), "@libp2p/yamux has the window that orch patches");
   const tell = stream.sendWindowUpdate.bind(stream);
   // The first update must always be sent, because it also opens the stream.
   let told = false;
