@@ -103,7 +103,7 @@ describe("commands", () => {
     const indented = text.replaceAll(/^```(?:sh|bash)\n[^]*?^```/gm, (block) =>
       block.replaceAll(/^/gm, "    "),
     );
-    return [...indented.matchAll(/(?:^ {4}|`|\$ )(?:sudo )?orch((?: [a-z][a-z-]*)+)/gm)]
+    return [...indented.matchAll(/(?:^ {4}|`|(?:\$|\w#) )(?:sudo )?orch((?: [a-z][a-z-]*)+)/gm)]
       .map(([, shown = ""]) => shown.trim())
       .filter((shown) => !exists(program, shown.split(" ")));
   }

@@ -41,6 +41,7 @@ const RARE = {
   prometheus: "prometheus",
   "/usr/lib/python3/dist-packages/docker/client.py": "python3-docker",
   nginx: "nginx-light",
+  "redis-server": "redis-server",
   pg_ctlcluster: "postgresql",
   wrk: "wrk",
   iperf3: "iperf3",
