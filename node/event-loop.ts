@@ -6,7 +6,6 @@ import { Prng } from "../lib/prng.ts";
 import type { ContainerSpec, EngineStep, PullContext, Usage } from "../runtime/engine.ts";
 import type { FileStore } from "../runtime/file-store.ts";
 import type { ClusterState } from "../state/cluster.ts";
-import type { NodeId } from "../state/ids.ts";
 import { epochMs, machineDateMs } from "../runtime/clock.ts";
 import { Histogram } from "../lib/histogram.ts";
 import type { Engines } from "../runtime/engines.ts";
@@ -16,12 +15,13 @@ import { TICK_MS } from "./core/timing.ts";
 import type { Effect, NodeInput } from "./core/effect.ts";
 import { leftFault } from "./core/shutdown.ts";
 import { knownMembersFor } from "./core/membership/member-sync.ts";
+import { admit } from "./network/admission.ts";
 import { secretsOf } from "./network/cluster-id.ts";
 import type { Request, Response } from "./core/request.ts";
-import { EngineSteps } from "./engine/steps.ts";
+import { EngineSteps, type EngineStepsParts } from "./engine/steps.ts";
 import { ContainerLists } from "./engine/container-lists.ts";
 import { decodeDigest, encodeDigest } from "./network/gossip-codec.ts";
-import type { Network } from "./core/ports/network.ts";
+import type { Network, NetworkHandlers } from "./core/ports/network.ts";
 import { Node } from "./core/node.ts";
 import type { NodeSetup } from "./core/node-setup.ts";
 import { fetchSnapshot } from "./storage/snapshot-transfer.ts";
@@ -31,7 +31,7 @@ import { sendWithinLevel } from "./network/level-gate.ts";
 import { Messenger } from "./network/messenger.ts";
 import type { Overlay } from "./overlay/overlay.ts";
 import type { Vault } from "./secrets/vault.ts";
-import type { SocketRelay } from "./docker-api/relay/relay.ts";
+import type { Inbox, LocalNode } from "./local-node.ts";
 
 /** How often the usage is measured. The core decides when to report it. */
 const USAGE_MS = 1_000;
@@ -57,7 +57,7 @@ export interface LoopParts {
   readonly vault: Pick<Vault, "login" | "mayFollow">;
   readonly watchdog: WatchdogClient;
   readonly overlay: Overlay;
-  readonly relay: SocketRelay;
+  readonly relay: EngineStepsParts["relay"];
   readonly measure: () => Usage;
   /** Called once, if the process cannot continue. The fault says why. */
   readonly fatal: (reason: Fault) => void;
@@ -70,9 +70,8 @@ export interface LoopParts {
  * Performs the core's effects with the real disk, network and engines, and passes the results back
  * to the core. Inputs that arrive in one turn of the event loop are passed to the core together.
  */
-export class NodeLoop {
+export class NodeLoop implements LocalNode, Inbox {
   readonly node: Node;
-  readonly overlay: Overlay;
   readonly #parts: LoopParts;
   readonly #steps: EngineSteps;
   readonly #messenger: Messenger;
@@ -117,7 +116,6 @@ export class NodeLoop {
     const seed = Math.floor(Math.random() * Number.MAX_SAFE_INTEGER);
     const { config: setup, image, state } = parts;
     this.node = new Node(setup, image, state, new Prng(seed), epochMs());
-    this.overlay = parts.overlay;
     this.#messenger = new Messenger({
       send: (to, frame) => this.#network?.send(to, frame),
       featureLevel: () => this.node.featureLevel,
@@ -171,45 +169,47 @@ export class NodeLoop {
     }
   }
 
-  frame(from: NodeId, frame: Uint8Array): void {
-    const message = this.#messenger.read(from, frame);
-    if (message === null) this.counts.messagesRejected += 1;
-    else if (message.kind !== "raft" || this.#parts.vault.mayFollow(from, message))
-      this.deliver({ kind: "message", from, message });
-  }
-
-  /**
-   * Call this when a peer has connected. The peer may have files that tasks are waiting for.
-   * Listing the containers again makes these tasks retry at once.
-   */
-  peerUp(peer: NodeId): void {
-    this.deliver({ kind: "peer-up", peer });
-    if (this.#steps.lacksFiles) this.#lists.now();
-  }
-
-  gossip(from: NodeId, payload: Uint8Array): void {
-    const digest = decodeDigest(payload);
-    if (digest === null) this.counts.messagesRejected += 1;
-    else this.deliver({ kind: "gossip", from, digest });
-  }
-
-  /**
-   * The member list of this node, for a member that has lost the cluster. Null if `asker` must not
-   * get the list.
-   */
-  knownMembersFor(asker: NodeId): Uint8Array | null {
-    const knownMembers = knownMembersFor(
-      this.#parts.config.identity.node,
-      asker,
-      this.node.memberList,
-    );
-    return knownMembers === null ? null : encodeKnownMembers(knownMembers);
-  }
-
-  onKnownMembers(by: NodeId, list: Uint8Array): void {
-    const knownMembers = decodeKnownMembers(list);
-    if (knownMembers === null) this.counts.messagesRejected += 1;
-    else this.deliver({ kind: "known-members", by, knownMembers });
+  /** What the network tells the core, and what it asks the core. */
+  handlers(): Omit<NetworkHandlers, "onBulk" | "onChannel"> {
+    const { node: self, memberSecret } = this.#parts.config.identity;
+    return {
+      onFrame: (from, frame) => {
+        const message = this.#messenger.read(from, frame);
+        if (message === null) this.counts.messagesRejected += 1;
+        else if (message.kind !== "raft" || this.#parts.vault.mayFollow(from, message))
+          this.deliver({ kind: "message", from, message });
+      },
+      onPeerUp: (peer) => {
+        this.deliver({ kind: "peer-up", peer });
+        // The peer may have files that tasks wait for. A new list makes these tasks retry at once.
+        if (this.#steps.lacksFiles) this.#lists.now();
+      },
+      onPeerLost: (peer) => this.deliver({ kind: "peer-lost", peer }),
+      onCopy: (by, address) => this.deliver({ kind: "copy", by, address }),
+      onDialable: (peer, dialable) => this.deliver({ kind: "dialable", peer, dialable }),
+      onGossip: (from, payload) => {
+        const digest = decodeDigest(payload);
+        if (digest === null) this.counts.messagesRejected += 1;
+        else this.deliver({ kind: "gossip", from, digest });
+      },
+      onJoin: (joiner, hello, joinSecret, source) =>
+        admit(
+          { joiner, hello, joinSecret, memberSecret, source },
+          this.node,
+          (request, timeoutMs) => this.request(request, timeoutMs),
+        ),
+      onMemberQuery: (asker) => {
+        const knownMembers = knownMembersFor(self, asker, this.node.memberList);
+        return knownMembers === null ? null : encodeKnownMembers(knownMembers);
+      },
+      onKnownMembers: (by, list) => {
+        const knownMembers = decodeKnownMembers(list);
+        if (knownMembers === null) this.counts.messagesRejected += 1;
+        else this.deliver({ kind: "known-members", by, knownMembers });
+      },
+      isRemoved: (raftId) => this.node.replica.hasLost(raftId),
+      onRemoved: (by) => this.deliver({ kind: "removed", by }),
+    };
   }
 
   request(request: Request, timeoutMs: number): Promise<Response> {
@@ -228,15 +228,11 @@ export class NodeLoop {
     });
   }
 
-  /**
-   * Calls `watcher` with all events that this node applies. Returns a function that unsubscribes.
-   */
   watch(watcher: (events: readonly StateEvent[]) => void): () => void {
     this.#watchers.add(watcher);
     return () => this.#watchers.delete(watcher);
   }
 
-  /** Whether this node has left its cluster. It then applies no further events. */
   get hasLeft(): boolean {
     return this.#hasLeft;
   }
@@ -338,7 +334,7 @@ export class NodeLoop {
         for (const watcher of this.#watchers) watcher(effect.events);
         return;
       case "overlay":
-        this.overlay.update(effect);
+        this.#parts.overlay.update(effect);
         return;
       case "gossip":
         this.#network?.gossip(encodeDigest(effect.digest));
@@ -383,10 +379,6 @@ export class NodeLoop {
     );
   }
 
-  /**
-   * Sends a message. A message that is too long for a frame is logged and dropped. If it was the
-   * answer to a request, the other node gets a refusal instead.
-   */
   #persist(effect: Extract<Effect, { kind: "persist" }>): void {
     const begunMs = performance.now();
     this.#parts.disk.write(effect.data, this.node.featureLevel).then(

@@ -3,11 +3,12 @@ import { fault, OrchError } from "../lib/errors.ts";
 import { memoryBackend, MemoryNode } from "../test/fixtures/api-server.ts";
 import { type Machine, NodeWorld } from "../test/fixtures/node-world.ts";
 import { taskView } from "../test/fixtures/views.ts";
-import type { ClusterBackend } from "./features.ts";
+import { SealingKey } from "./secrets/sealing-key.ts";
+import { Vault } from "./secrets/vault.ts";
 
 interface Cast {
   readonly node: MemoryNode;
-  readonly backend: ClusterBackend;
+  readonly backend: ReturnType<typeof memoryBackend>;
   readonly manager: Machine;
   readonly worker: Machine;
 }
@@ -17,7 +18,9 @@ function cast(): Cast {
   const { world, a: manager } = NodeWorld.founded();
   const worker = world.join("b", manager, { mayVote: false });
   const node = new MemoryNode(world, manager);
-  return { node, backend: memoryBackend(node, manager), manager, worker };
+  const backend = memoryBackend(node, manager);
+  new Vault(new SealingKey("/nonexistent"), () => {}).begin(backend.peers, node.node);
+  return { node, backend, manager, worker };
 }
 
 async function remove({ node, worker }: Cast): Promise<void> {
@@ -27,7 +30,7 @@ async function remove({ node, worker }: Cast): Promise<void> {
 
 function ask({ backend, worker }: Cast, request: object): AsyncGenerator<Uint8Array> {
   const payload = Buffer.from(JSON.stringify(request));
-  return backend.serve(worker.id, payload, new AbortController().signal);
+  return backend.peers.serve(worker.id, payload, new AbortController().signal);
 }
 
 async function* noInput(): AsyncGenerator<Uint8Array> {}
@@ -69,7 +72,7 @@ describe("a node that is no longer a member", () => {
     const payload = Buffer.from(JSON.stringify({ task: "1-0", node, request }));
     const { signal } = new AbortController();
     const open = (): Promise<unknown> => {
-      const messages = all.backend.serveChannel(all.worker.id, payload, noInput(), signal);
+      const messages = all.backend.peers.serveChannel(all.worker.id, payload, noInput(), signal);
       return messages[Symbol.asyncIterator]().next();
     };
     // A member is not forbidden, and fails later: the simulated task refuses, or the task's node is
@@ -102,7 +105,9 @@ it.each(["rejected", "stopped"] as const)(
       const task = taskView({ node, state, startedAt: null, message: "There is no program nginy" });
       const output = backend.logs(task, OPTIONS, new AbortController().signal);
       const message = "Task c-1 never started, so it has no output: There is no program nginy";
-      await expect(output.next()).rejects.toMatchObject({ fault: { code: "not-found", message } });
+      await expect(output[Symbol.asyncIterator]().next()).rejects.toMatchObject({
+        fault: { code: "not-found", message },
+      });
     }
   },
 );
@@ -121,5 +126,5 @@ it("a client is told that its node cannot read further events from the manager",
   const failure = new OrchError(fault("overloaded", "Too many transfers run at once", ""));
   const backend = memoryBackend(new MemoryNode(world, worker), worker, failure);
   const events = backend.events(0, new AbortController().signal);
-  await expect(events.next()).rejects.toBe(failure);
+  await expect(events[Symbol.asyncIterator]().next()).rejects.toBe(failure);
 });

@@ -6,8 +6,9 @@ import { arch, platform } from "node:os";
 import { join } from "node:path";
 import { performance, type EventLoopUtilization } from "node:perf_hooks";
 import { OrchError } from "../../lib/errors.ts";
-import { admit, encodeHello, identityFrom } from "../../node/network/admission.ts";
-import { ClusterBackend } from "../../node/features.ts";
+import { encodeHello, identityFrom } from "../../node/network/admission.ts";
+import { Peers } from "../../node/peers/peers.ts";
+import { serveSnapshots } from "../../node/streams/snapshots.ts";
 import { bootstrap } from "../../node/core/bootstrap.ts";
 import { LOG_BOUNDS } from "../../node/core/timing.ts";
 import type { Request, Response } from "../../node/core/request.ts";
@@ -204,9 +205,6 @@ async function run(
     left: () => process.exit(0),
     log: say,
   });
-  // The network needs the backend, and the backend needs the network. So the first request creates
-  // the backend.
-  let backend: ClusterBackend | null = null;
   const network = await createNetwork({
     key,
     listen: [...facts.addresses],
@@ -214,31 +212,15 @@ async function run(
     log: say,
     discover: null,
     events: {
-      onFrame: (from, frame) => made.frame(from, frame),
-      onPeerUp: (peer) => made.peerUp(peer),
-      onPeerLost: (peer) => made.deliver({ kind: "peer-lost", peer }),
-      onCopy: (by, address) => made.deliver({ kind: "copy", by, address }),
+      ...made.handlers(),
       onDialable: () => {},
-      onGossip: (from, payload) => made.gossip(from, payload),
-      onBulk: (from, request, signal) => {
-        backend ??= new ClusterBackend(made, network, engines, disk, vault);
-        return backend.serve(from, request, signal);
-      },
-      onChannel: () => {
-        throw new Error("This node runs no tasks");
-      },
-      onJoin: (joiner, hello, joinSecret) =>
-        admit(
-          { joiner, hello, joinSecret, memberSecret: identity.memberSecret },
-          made.node,
-          (request, timeoutMs) => made.request(request, timeoutMs),
-        ),
-      onMemberQuery: (asker) => made.knownMembersFor(asker),
-      onKnownMembers: (by, list) => made.onKnownMembers(by, list),
-      isRemoved: (raftId) => made.node.replica.hasLost(raftId),
-      onRemoved: (by) => made.deliver({ kind: "removed", by }),
+      onBulk: (...call) => peers.serve(...call),
+      onChannel: (...call) => peers.serveChannel(...call),
     },
   });
+  const peers: Peers = new Peers(made, network);
+  serveSnapshots(peers, disk);
+  peers.complete();
   made.start(network);
   return made;
 }

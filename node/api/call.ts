@@ -13,6 +13,7 @@ import { withOldFields } from "../../lib/old-names.ts";
 import { boundMessage } from "../../state/schemas/data.ts";
 import type { Query, UserCommand } from "../core/request.ts";
 import type { Backend } from "./backend.ts";
+import { within } from "../waits.ts";
 
 /**
  * Joins the routes of contract/ with their handlers. A handler receives parsed input and returns
@@ -301,19 +302,6 @@ export function clusterOf(backend: Backend, timeoutMs: number, stale: boolean): 
         "`orch cluster status` shows which node is the manager.",
       ),
   };
-}
-
-/** Returns the value of the promise, or null if it takes longer than `limitMs`. */
-export async function within<T>(promise: Promise<T>, limitMs: number): Promise<T | null> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<null>((resolve) => {
-    timer = setTimeout(() => resolve(null), limitMs);
-  });
-  try {
-    return await Promise.race([promise, late]);
-  } finally {
-    clearTimeout(timer);
-  }
 }
 
 /** Builds an answer with a JSON body. */

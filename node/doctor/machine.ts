@@ -1,7 +1,7 @@
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { faultOf, messageOf } from "../../lib/errors.ts";
-import { within } from "../api/call.ts";
+import { within } from "../waits.ts";
 import type { CheckName, Finding } from "../../contract/doctor.ts";
 import { findListeners } from "../overlay/inspection/listeners.ts";
 import { ownAddresses } from "../machine/machine.ts";

@@ -1,36 +1,58 @@
 import { z } from "zod";
 import { OrchError } from "../../lib/errors.ts";
 import { nodeId } from "../../state/ids.ts";
-import { within } from "../api/call.ts";
+import { since } from "../../state/schemas/levels.ts";
+import { nodeSchema } from "../../contract/nodes.ts";
 import type { DoctorView } from "../../contract/doctor.ts";
-import { nodeSchema, type NodeView } from "../../contract/nodes.ts";
-import type { NodeLoop } from "../event-loop.ts";
-import type { AskForCheckup, Doctor } from "../overlay/inspection/inspector.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { LocalNode } from "../local-node.ts";
+import type { Overlay } from "../overlay/overlay.ts";
 import { machineRoutes, type Route } from "../overlay/range.ts";
 import { tagOf } from "../overlay/site.ts";
+import type { Peers } from "../peers/peers.ts";
 import type { NodeSettings } from "../settings/settings.ts";
-import type { Checkup, Path } from "./checkup.ts";
+import { within } from "../waits.ts";
+import { type Checkup, checkupSchema, type Path } from "./checkup.ts";
 import { doctorView, problem, type Subject } from "./finding.ts";
 import { CHECK_MS, checkMachine } from "./machine.ts";
 import { tryTcp } from "./paths.ts";
 import { judgeCluster } from "./verdict.ts";
-import { visitAll } from "./visits.ts";
+import { type AskForCheckup, visitAll } from "./visits.ts";
 
 /** An election takes less time than this. */
 const MANAGER_MS = 3_000;
 const STATUS_MS = 1_000;
 
-/** The part of `orch doctor` that runs inside a node. */
-export class NodeDoctor implements Doctor {
-  readonly #settings: NodeSettings;
-  readonly #local: Pick<NodeLoop, "node" | "request" | "overlay">;
+export const CHECKUP = {
+  schema: since(2, z.object({ kind: z.literal("checkup"), peers: z.array(z.string()).max(16) })),
+  answer: checkupSchema,
+  callers: "members",
+} as const;
 
-  constructor(settings: NodeSettings, local: Pick<NodeLoop, "node" | "request" | "overlay">) {
+type Local = Pick<LocalNode, "node" | "request">;
+
+/** The part of `orch doctor` that runs inside a node. */
+export class NodeDoctor {
+  readonly #settings: NodeSettings;
+  readonly #local: Local;
+  readonly #overlay: Overlay;
+  readonly #ask: AskForCheckup;
+
+  constructor(peers: Peers, local: Local, overlay: Overlay, settings: NodeSettings) {
     this.#settings = settings;
     this.#local = local;
+    this.#overlay = overlay;
+    const ask = peers.question(CHECKUP, (asked) => this.#answer(asked.peers));
+    this.#ask = (node, others, old, signal) =>
+      ask.one(node, { kind: "checkup", peers: others }, signal, old);
   }
 
-  async checkQuickly(): Promise<DoctorView> {
+  /** What `orch doctor` reports. */
+  check(isQuick: boolean, leftMs: number): Promise<DoctorView> {
+    return isQuick ? this.#checkQuickly() : this.#checkCluster(leftMs);
+  }
+
+  async #checkQuickly(): Promise<DoctorView> {
     const { name } = this.#local.node.local();
     // A node that has just made a cluster is alone, but others are about to join.
     const { findings } = await checkMachine(
@@ -44,10 +66,10 @@ export class NodeDoctor implements Doctor {
     );
   }
 
-  async checkCluster(ask: AskForCheckup, leftMs: number): Promise<DoctorView> {
+  async #checkCluster(leftMs: number): Promise<DoctorView> {
     const endMs = performance.now() + leftMs;
     const { id, name } = this.#local.node.local();
-    const read = (stale: boolean): ReturnType<NodeLoop["request"]> =>
+    const read = (stale: boolean): ReturnType<LocalNode["request"]> =>
       this.#local.request(
         { kind: "read", query: { kind: "nodes" }, stale },
         Math.min(MANAGER_MS, Math.ceil(leftMs / 4)),
@@ -57,7 +79,7 @@ export class NodeDoctor implements Doctor {
     if (response.kind === "refused") throw new OrchError(response.fault);
     const nodes: readonly NodeView[] = z.array(nodeSchema).parse(response.body);
     const members = nodes.filter(({ status }) => status !== "left");
-    const visits = await visitAll(members, id, ask, endMs - performance.now());
+    const visits = await visitAll(members, id, this.#ask, endMs - performance.now());
     const hint =
       "Most of the voters must run and reach each other. `orch cluster status` names them.";
     const alone =
@@ -70,7 +92,8 @@ export class NodeDoctor implements Doctor {
     return doctorView("cluster", checked, [...alone, ...judgeCluster(visits)]);
   }
 
-  async answer(peers: readonly string[]): Promise<Checkup> {
+  /** Checks this machine, and the paths to the nodes with these ids. */
+  async #answer(peers: readonly string[]): Promise<Checkup> {
     const startedMs = Date.now();
     const routes = machineRoutes();
     const tried = peers.map((peer) =>
@@ -83,7 +106,7 @@ export class NodeDoctor implements Doctor {
       this.#subject().then((subject) => checkMachine(subject, "full")),
       ...tried,
     ]);
-    const { facts } = this.#local.overlay;
+    const { facts } = this.#overlay;
     const tunnelPort = facts.kind === "on" ? facts.port : null;
     return {
       ...report,
@@ -95,7 +118,8 @@ export class NodeDoctor implements Doctor {
   }
 
   async #subject(): Promise<Subject> {
-    const { node, overlay } = this.#local;
+    const { node } = this.#local;
+    const overlay = this.#overlay;
     const { range } = overlay.directory;
     const unknown = {
       facts: overlay.facts,
@@ -123,7 +147,8 @@ export class NodeDoctor implements Doctor {
   }
 
   async #tryTunnel(peer: string): Promise<Path["tunnel"]> {
-    const { node, overlay } = this.#local;
+    const { node } = this.#local;
+    const overlay = this.#overlay;
     const id = nodeId(peer);
     const { facts, directory } = overlay;
     const row = directory.peers.get(id);

@@ -1,7 +1,6 @@
 import { faultOf } from "../../lib/errors.ts";
 import type { NodeView } from "../../contract/nodes.ts";
-import type { AskForCheckup } from "../overlay/inspection/inspector.ts";
-import { type Checkup, checkupSchema } from "./checkup.ts";
+import type { Checkup } from "./checkup.ts";
 
 /* Asks all nodes of a cluster for their checkups, within a limited time. */
 
@@ -11,6 +10,14 @@ const PEERS = 8;
 const PARALLEL_NODES = 64;
 /** Longer than the checks of a node may take. */
 const NODE_MS = 12_000;
+
+/** Asks a node for its checkup. No `old` node passes the question on. */
+export type AskForCheckup = (
+  node: NodeView,
+  peers: string[],
+  old: ReadonlySet<string>,
+  signal: AbortSignal,
+) => Promise<Checkup>;
 
 export type Outcome =
   /** The two times are dates of the asking machine. */
@@ -49,7 +56,7 @@ export async function visitAll(
     const peers = peersOf(at, nodes.length).flatMap((other) => nodes[other]?.id ?? []);
     const [signal, sentMs] = [AbortSignal.timeout(limitMs), Date.now()];
     try {
-      const checkup = checkupSchema.parse(await ask(node, peers, old, signal));
+      const checkup = await ask(node, peers, old, signal);
       return { kind: "answered", checkup, sentMs, receivedMs: Date.now() };
     } catch (error) {
       const { code, message } = faultOf(error);

@@ -1,10 +1,10 @@
 import { statfs } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Engines } from "../../runtime/engines.ts";
-import type { NodeLoop } from "../event-loop.ts";
+import { describePressure, type DiskPressure } from "../../state/nodes/node-record.ts";
+import type { Inbox } from "../local-node.ts";
 import { type DiskFigures, diskPressure } from "../machine/disk-pressure.ts";
 import type { NodeSettings } from "../settings/settings.ts";
-import { describePressure, type DiskPressure } from "../../state/nodes/node-record.ts";
 
 /** How often the disks are measured. */
 const MEASURE_MS = 5_000;
@@ -13,7 +13,7 @@ const ASK_MS = 60_000;
 
 interface Parts {
   readonly engines: Pick<Engines, "storage">;
-  readonly loop: Pick<NodeLoop, "deliver">;
+  readonly loop: Inbox;
   readonly log: (line: string) => void;
 }
 

@@ -10,15 +10,16 @@ import {
 import type { Owner } from "../../runtime/owner.ts";
 import type { WatchdogClient } from "../../runtime/lease-watchdog/client.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
-import type { NodeLoop } from "../event-loop.ts";
+import type { Inbox } from "../local-node.ts";
 import type { Overlay } from "../overlay/overlay.ts";
+import type { ContainerLists } from "./container-lists.ts";
 import { reportVolumes, volumeFacts } from "./volumes.ts";
 
 interface Parts {
   readonly found: EngineChoice;
   readonly engines: Pick<Engines, "has" | "add" | "problemOf">;
   readonly watchdog: Pick<WatchdogClient, "useDocker">;
-  readonly loop: Pick<NodeLoop, "deliver" | "untilListed">;
+  readonly loop: Inbox & Pick<ContainerLists, "untilListed">;
   readonly overlay: Pick<Overlay, "useEngine">;
   readonly owner: Owner;
   readonly log: (line: string) => void;

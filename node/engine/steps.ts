@@ -5,14 +5,17 @@ import type { FileStore } from "../../runtime/file-store.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { WatchdogClient } from "../../runtime/lease-watchdog/client.ts";
 import type { Overlay } from "../overlay/overlay.ts";
-import type { SocketRelay } from "../docker-api/relay/relay.ts";
 
 export interface EngineStepsParts {
   readonly engines: Engines;
   readonly files: Pick<FileStore, "provide" | "sweep">;
   readonly watchdog: WatchdogClient;
   readonly overlay: Pick<Overlay, "concerns" | "prepare" | "started">;
-  readonly relay: Pick<SocketRelay, "prepare" | "mounted">;
+  /** Gives a container the socket of the Docker API. */
+  readonly relay: {
+    prepare(task: TaskId): Promise<void>;
+    mounted(container: ContainerSpec): ContainerSpec;
+  };
   /** The containers of all tasks that are assigned to the node now. */
   readonly containers: () => readonly ContainerSpec[];
 }

@@ -1,7 +1,7 @@
 import type { EnginePresence } from "../../runtime/docker/presence.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { MAX_NODE_VOLUMES } from "../../state/schemas/node.ts";
-import type { NodeLoop } from "../event-loop.ts";
+import type { Inbox } from "../local-node.ts";
 
 /**
  * Returns the volumes that a starting node reports. They must be in its first facts, because a job
@@ -22,7 +22,7 @@ export async function volumeFacts(
  */
 export function reportVolumes(
   docker: EnginePresence,
-  loop: Pick<NodeLoop, "deliver">,
+  loop: Inbox,
   log: (line: string) => void,
 ): () => void {
   const stop = new AbortController();

@@ -12,13 +12,22 @@ import {
 } from "../../state/services/image.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { imageDigestSchema } from "../../state/schemas/image.ts";
+import { imageSchema } from "../../state/schemas/image.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
-import type { DigestLookup, Registries, Remark, Resolution } from "../api/backend.ts";
 import type { Node } from "../core/node.ts";
 import type { Network } from "../core/ports/network.ts";
+import { type LocalNode, readJob } from "../local-node.ts";
+import type { Peers } from "../peers/peers.ts";
 import type { Vault } from "../secrets/vault.ts";
 import { type Choice, chooseImage } from "./choice.ts";
-import { type ImageQuestion, mayHave, type Surveyed, whereRemark } from "./survey.ts";
+import {
+  imageSurvey,
+  mayHave,
+  type Remark,
+  type Survey,
+  type Surveyed,
+  whereRemark,
+} from "./survey.ts";
 
 /** How long a request waits for engines and registries. Docker Hub often needs two seconds. */
 const LIMIT_MS = 5_000;
@@ -46,6 +55,22 @@ const answerSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("no-engine") }),
 ]);
 type Answer = z.infer<typeof answerSchema>;
+const DIGEST = {
+  schema: z.object({ kind: z.literal("image-digest"), image: imageSchema }),
+  answer: answerSchema,
+  callers: "members",
+  relayed: null,
+} as const;
+
+/** Returns the digest of an image in its registry, or null. Never throws. */
+export type DigestLookup = (image: string) => Promise<string | null>;
+
+export interface Resolution {
+  readonly images: readonly ResolvedImage[];
+  readonly failures: readonly Readonly<Record<"service" | "image" | "reason" | "hint", string>>[];
+  readonly remarks?: readonly Remark[];
+}
+
 type Ask = (image: string, signal: AbortSignal) => Promise<Answer>;
 type Tagged = ServiceSpec & { readonly image: string };
 type KnownJob = Pick<Job, "spec" | "refreshed">;
@@ -64,21 +89,33 @@ export interface ResolverParts {
   };
   /** Reads a job as the cluster has it now. Undefined if there is none, or nobody answers. */
   readonly job: (name: string, timeoutMs: number) => Promise<KnownJob | undefined>;
-  /** Asks the nodes that may run the service. Never throws. */
-  readonly survey: (
-    service: ServiceSpec,
-    question: ImageQuestion,
-    limitMs: number,
-  ) => Promise<readonly Surveyed[]>;
+  readonly survey: Survey;
   readonly network: Pick<Network, "isConnected">;
   readonly engines: Partial<Pick<Engines, "images">>;
   readonly vault: Pick<Vault, "login">;
   /** Yields what `askRegistry` returns on another node. */
-  readonly ask: (peer: NodeId, image: string, signal: AbortSignal) => AsyncIterable<unknown>;
+  readonly ask: (peer: NodeId, image: string, signal: AbortSignal) => AsyncIterable<Answer>;
 }
 
-/** Resolves a job's image tags before the job is submitted. See decision 0043. */
-export class ImageResolver implements Registries {
+export function imageResolver(
+  peers: Peers,
+  parts: Pick<ResolverParts, "network" | "engines" | "vault"> & { readonly local: LocalNode },
+): ImageResolver {
+  const read = peers.stream(DIGEST, async ({ image }) => [await resolver.askRegistry(image)]);
+  const resolver: ImageResolver = new ImageResolver({
+    ...parts,
+    job: (name, timeoutMs) => readJob(parts.local, name, timeoutMs),
+    survey: imageSurvey(peers, parts.local, parts.engines),
+    ask: (peer, image, signal) => read(peer, { kind: "image-digest", image }, signal),
+  });
+  return resolver;
+}
+
+/**
+ * Resolves a job's image tags before the job is submitted. See decision 0043. `leftMs` is the time
+ * that is left for the whole request.
+ */
+export class ImageResolver {
   readonly #parts: ResolverParts;
   /** Until when a series of requests does not ask each registry. */
   readonly #silent = new Map<string, number>();
@@ -89,10 +126,16 @@ export class ImageResolver implements Registries {
     this.#parts = parts;
   }
 
+  /** Never throws. */
   resolve(job: JobSpec, leftMs: number): Promise<Resolution> {
     return this.#resolve(job, leftMs, (image, signal) => this.#askAnywhere(image, signal));
   }
 
+  /**
+   * The same for one of many requests in a row, such as those of `docker stack deploy`. It does not
+   * wait again for a registry that has just been slow to fail. `first` is asked before the
+   * cluster's own logins are tried.
+   */
   resolveInSeries(job: JobSpec, leftMs: number, first?: DigestLookup): Promise<Resolution> {
     return this.#resolve(job, leftMs, async (image, signal) => {
       const { host } = parseImage(image);
@@ -261,6 +304,7 @@ export class ImageResolver implements Registries {
     }
   }
 
+  /** See `ImageSource.checkLogin`. */
   async checkLogin(host: string, login: Login, leftMs: number): Promise<string | null> {
     const { images } = this.#parts.engines;
     if (images === undefined) return "this node has no Docker engine";
@@ -295,7 +339,7 @@ function whenAborted<T>(signal: AbortSignal, value: T): Promise<T> {
   });
 }
 
-async function answerIn(values: AsyncIterable<unknown>): Promise<Answer | null> {
-  for await (const value of values) return answerSchema.parse(value);
+async function answerIn(values: AsyncIterable<Answer>): Promise<Answer | null> {
+  for await (const value of values) return value;
   return null;
 }

@@ -1,25 +1,36 @@
 import { z } from "zod";
 import { someInWords } from "../../lib/words.ts";
 import type { ImageSource } from "../../runtime/engine.ts";
-import type { NodeId } from "../../state/ids.ts";
-import { imagePinSchema, imageSchema, localImageSchema } from "../../state/schemas/image.ts";
-import type { Remark } from "../api/backend.ts";
+import type { Engines } from "../../runtime/engines.ts";
+import { type NodeId, nodeId } from "../../state/ids.ts";
+import { imagePinSchema, localImageSchema } from "../../state/schemas/image.ts";
+import { since } from "../../state/schemas/levels.ts";
+import { imageSchema } from "../../state/schemas/image.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import type { LocalNode } from "../local-node.ts";
+import type { Peers } from "../peers/peers.ts";
+import { namedNodesSchema } from "../peers/request.ts";
 import type { Copies } from "./choice.ts";
 
 /* Finds out which nodes have an image that no registry has. */
 
-export const imageQuestionSchema = z.object({
-  kind: z.literal("image"),
-  image: imageSchema,
-  platform: z.string().nullable(),
-  pin: imagePinSchema.nullable(),
-});
-export type ImageQuestion = z.infer<typeof imageQuestionSchema>;
+export const IMAGE = {
+  schema: since(
+    2,
+    z.object({
+      kind: z.literal("image"),
+      image: imageSchema,
+      platform: z.string().nullable(),
+      pin: imagePinSchema.nullable(),
+    }),
+  ),
+  answer: z.object({ tagged: localImageSchema.nullable(), pinned: localImageSchema.nullable() }),
+  callers: "members",
+} as const;
+type ImageQuestion = z.infer<typeof IMAGE.schema>;
 
-export const copiesSchema = z.object({
-  tagged: localImageSchema.nullable(),
-  pinned: localImageSchema.nullable(),
-});
+/** A warning about the image of a service. */
+export type Remark = Readonly<Record<"service" | "message" | "hint", string>>;
 
 /** A node that may run the service. `copies` is missing if it did not answer. */
 export interface Surveyed {
@@ -28,8 +39,31 @@ export interface Surveyed {
   readonly copies: Copies | undefined;
 }
 
-/** Answers the question of another node. Throws if the engine does not answer. */
-export async function copiesOn(
+/** Asks the nodes that may run a service about its image. Returns none if they are not known. */
+export type Survey = (
+  service: ServiceSpec,
+  question: ImageQuestion,
+  limitMs: number,
+) => Promise<readonly Surveyed[]>;
+
+export function imageSurvey(
+  peers: Peers,
+  local: Pick<LocalNode, "request">,
+  engines: Partial<Pick<Engines, "images">>,
+): Survey {
+  const ask = peers.question(IMAGE, (question) => copiesOn(engines.images, question));
+  return async (service, question, limitMs) => {
+    const query = { kind: "eligible-nodes", service } as const;
+    const response = await local.request({ kind: "read", query, stale: false }, limitMs);
+    if (response.kind === "refused") return [];
+    const nodes = namedNodesSchema.parse(response.body);
+    const answers = await ask.all(nodes, question, limitMs);
+    return nodes.map(({ id, name }) => ({ id: nodeId(id), name, copies: answers.get(id) }));
+  };
+}
+
+/** Throws if the engine does not answer. */
+async function copiesOn(
   images: ImageSource | undefined,
   { image, platform, pin }: ImageQuestion,
 ): Promise<Copies> {

@@ -1,6 +1,50 @@
 import { opendir, stat, statfs } from "node:fs/promises";
 import { dirname } from "node:path";
-import type { PathLook } from "../api/backend.ts";
+import { z } from "zod";
+import { MAX_FOUND_PATHS } from "../../state/schemas/job.ts";
+import { since } from "../../state/schemas/levels.ts";
+import { pathSchema } from "../../state/schemas/mount.ts";
+import type { Peers } from "../peers/peers.ts";
+import type { NamedNode } from "../peers/request.ts";
+
+/** How long a submission waits for all nodes together. */
+const SURVEY_MS = 5_000;
+
+/** What a node sees at a path of its machine. */
+const lookSchema = z.object({
+  kind: z.enum(["content", "empty", "missing", "unknown"]),
+  /** Is equal on nodes that see the very same file or folder. */
+  identity: z.string(),
+  isOnNetwork: z.boolean(),
+});
+export type PathLook = Readonly<z.infer<typeof lookSchema>>;
+
+export const PATHS = {
+  schema: since(
+    2,
+    z.object({ kind: z.literal("paths"), paths: z.array(pathSchema).max(MAX_FOUND_PATHS) }),
+  ),
+  answer: z.array(lookSchema),
+  callers: "members",
+} as const;
+
+/** Returns a look for each path, by the id of each node that answers in time. Never throws. */
+export type LookAtPaths = (
+  nodes: readonly NamedNode[],
+  paths: readonly string[],
+  leftMs: number,
+) => Promise<ReadonlyMap<string, readonly PathLook[]>>;
+
+export function pathLooks(peers: Peers): LookAtPaths {
+  const looks = new PathLooks();
+  const ask = peers.question(PATHS, ({ paths }) => looks.at(paths));
+  return (nodes, paths, leftMs) =>
+    ask.all(
+      nodes,
+      { kind: "paths", paths: [...paths] },
+      Math.min(SURVEY_MS, Math.ceil(leftMs / 4)),
+    );
+}
 
 /** The types of NFS, SMB, CIFS, SMB2, Ceph, GFS2, OCFS2, Lustre, 9P and FUSE, as in GlusterFS. */
 const NETWORK_TYPES: ReadonlySet<number> = new Set([

@@ -10,7 +10,7 @@ import {
   traefikConfiguration,
 } from "../../state/overlay/traefik/configuration.ts";
 import { proxiedSchema } from "../../contract/overlay.ts";
-import type { NodeLoop } from "../event-loop.ts";
+import type { LocalNode } from "../local-node.ts";
 import { PROVIDER_PORT } from "./site.ts";
 import type { LocalOverlay } from "./inspection/local-overlay.ts";
 
@@ -21,9 +21,8 @@ const IDLE_MS = 5_000;
 const CONNECTIONS_PER_FOLLOW = 4;
 const MAX_OPEN = 8;
 
-type Local = Pick<NodeLoop, "request"> & {
-  readonly overlay: Pick<LocalOverlay, "site" | "directory" | "silent">;
-};
+type Local = Pick<LocalNode, "request">;
+type Rows = Pick<LocalOverlay, "site" | "directory" | "silent">;
 
 interface Client {
   open: number;
@@ -40,6 +39,7 @@ interface Client {
  */
 export class TraefikProvider {
   readonly #local: Local;
+  readonly #overlay: Rows;
   readonly #log: (line: string) => void;
   readonly #clients: Map<TaskId, Client> = new Map();
   readonly #timer: NodeJS.Timeout;
@@ -47,8 +47,9 @@ export class TraefikProvider {
   #host: string | null = null;
   #error = "";
 
-  constructor(local: Local, log: (line: string) => void) {
+  constructor(local: Local, overlay: Rows, log: (line: string) => void) {
     this.#local = local;
+    this.#overlay = overlay;
     this.#log = log;
     this.#timer = setInterval(() => this.#follow(), FOLLOW_MS).unref();
     this.#follow();
@@ -61,7 +62,7 @@ export class TraefikProvider {
 
   /** Listens on the node's present address, and forgets tasks that have ended. */
   #follow(): void {
-    const { site, directory } = this.#local.overlay;
+    const { site, directory } = this.#overlay;
     for (const [task, client] of this.#clients) {
       client.recent = 0;
       if (!directory.endpoints.has(task)) this.#clients.delete(task);
@@ -99,7 +100,7 @@ export class TraefikProvider {
   }
 
   #callerOf({ remoteAddress }: Socket): { row: EndpointRow; client: Client } | undefined {
-    const { site, directory } = this.#local.overlay;
+    const { site, directory } = this.#overlay;
     const row =
       site === null
         ? undefined
@@ -143,7 +144,7 @@ export class TraefikProvider {
       );
     const { row, client } = caller;
     const labelled = await this.#read(row.task, client);
-    const { directory, silent } = this.#local.overlay;
+    const { directory, silent } = this.#overlay;
     const services = labelled.map((service) => {
       const reachable = directory
         .endpointsOf(service.key)

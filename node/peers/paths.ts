@@ -3,7 +3,7 @@ import { type NodeId, nodeId } from "../../state/ids.ts";
 import { nodeSchema } from "../../contract/nodes.ts";
 import type { Network } from "../core/ports/network.ts";
 import type { Request } from "../core/request.ts";
-import type { NodeLoop } from "../event-loop.ts";
+import type { LocalNode } from "../local-node.ts";
 
 /**
  * The timeout for asking the manager whether a node is down. After a timeout, that node is dialed
@@ -13,16 +13,13 @@ const GONE_READ_MS = 2_000;
 /** If a relay fails with one of these errors, another relay may succeed. */
 const RELAY_FAULTS: ReadonlySet<string> = new Set(["unreachable", "overloaded"]);
 
-/**
- * Finds a route to the node that runs a task, and decides which nodes may send requests to this
- * node.
- */
+/** Finds a route to another node. */
 export class PeerPaths {
-  readonly #local: Pick<NodeLoop, "node" | "request">;
+  readonly #local: Pick<LocalNode, "node" | "request">;
   readonly #network: Pick<Network, "self" | "isConnected">;
 
   constructor(
-    local: Pick<NodeLoop, "node" | "request">,
+    local: Pick<LocalNode, "node" | "request">,
     network: Pick<Network, "self" | "isConnected">,
   ) {
     this.#local = local;
@@ -72,13 +69,6 @@ export class PeerPaths {
     const message = `Node ${this.#network.self} has no connection to node ${to}`;
     const hint = "Check with `orch node ls` whether the node is up.";
     throw new OrchError(fault("unreachable", message, hint, { node: to }));
-  }
-
-  /** Throws OrchError `forbidden` if a node is not a member of the cluster. */
-  requireMember(node: NodeId): void {
-    if (this.#local.node.authority.allows(node, { kind: "stream-request" })) return;
-    const message = `Node ${node} may not read this, because it is not a member of the cluster`;
-    throw new OrchError(fault("forbidden", message, "", { node }));
   }
 
   /** Throws not-found if the node was removed, and unreachable if the manager declared it down. */

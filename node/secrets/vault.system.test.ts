@@ -3,14 +3,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
+import { MemoryNode } from "../../test/fixtures/api-server.ts";
 import { jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { NodeWorld } from "../../test/fixtures/node-world.ts";
+import { peersOf } from "../../test/fixtures/peers.ts";
+import type { Peers } from "../peers/peers.ts";
 import { SealingKey } from "./sealing-key.ts";
-import { Vault, VaultRequest } from "./vault.ts";
-
-function bulk(): never {
-  throw new Error("The manager asks nobody");
-}
+import { Vault } from "./vault.ts";
 
 test("a node without the log gets a login only while it has a task from that registry", async () => {
   const folder = mkdtempSync(join(tmpdir(), "orch-vault-"));
@@ -27,7 +26,7 @@ test("a node without the log gets a login only while it has a task from that reg
     "at most seven nodes hold the log",
   );
   const vault = new Vault(key, () => undefined);
-  vault.begin({ node: a.node, network: { self: a.id, bulk } });
+  vault.begin(peersOf(a.id, new MemoryNode(world, a)), a.node);
   for (const name of [
     "registry:r.io",
     "registry:other.io",
@@ -72,23 +71,22 @@ test("two nodes that both take themselves for the manager end with the same firs
   const { world, a } = NodeWorld.founded();
   const b = world.join("b", a);
   world.pass(30_000);
-  const sides = [a, b].map(({ id, node }) => {
+  const sides = [a, b].map((machine) => {
+    const { id, node } = machine;
     const folder = mkdtempSync(join(tmpdir(), "orch-vault-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const key = new SealingKey(folder);
-    return { id, node, key, vault: new Vault(key, () => undefined) };
-  });
-  for (const { id, node, vault } of sides) {
-    vi.spyOn(node.replica, "isManager", "get").mockReturnValue(true);
-    const other = present(
-      sides.find((each) => each.id !== id),
-      "there are two",
+    const peers: Peers = peersOf(id, new MemoryNode(world, machine), (to, request, signal) =>
+      present(
+        sides.find((each) => each.id === to),
+        "there are two",
+      ).peers.serve(id, request, signal),
     );
-    async function* ask(_: unknown, bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-      const request = VaultRequest.parse(JSON.parse(Buffer.from(bytes).toString()));
-      yield await Promise.resolve(other.vault.answer(id, request));
-    }
-    vault.begin({ node, network: { self: id, bulk: ask } });
+    return { id, node, key, peers, vault: new Vault(key, () => undefined) };
+  });
+  for (const { node, peers, vault } of sides) {
+    vi.spyOn(node.replica, "isManager", "get").mockReturnValue(true);
+    vault.begin(peers, node);
   }
   for (const { vault } of sides) onTestFinished(vault.awaitFirstKey());
   await vi.waitFor(() => expect(sides.map(({ key }) => key.bytes)).not.toContain(null), 10_000);

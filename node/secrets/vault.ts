@@ -1,3 +1,4 @@
+import { buffer } from "node:stream/consumers";
 import { z } from "zod";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { configKey } from "../../state/services/config.ts";
@@ -9,7 +10,8 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal } from "../../state/tasks/task.ts";
 import type { NodeMessage } from "../core/message.ts";
 import type { Node } from "../core/node.ts";
-import type { Network } from "../core/ports/network.ts";
+import type { Peers } from "../peers/peers.ts";
+import type { Read } from "../peers/request.ts";
 import { open, seal } from "../../runtime/local/sealing.ts";
 import type { SealingKey } from "./sealing-key.ts";
 import { type Login, parseImage, registryHost } from "../../state/services/image.ts";
@@ -36,9 +38,13 @@ export const VaultRequest = z.discriminatedUnion("kind", [
 ]);
 export type VaultRequest = z.infer<typeof VaultRequest>;
 
-export interface VaultSurroundings {
+/** `Vault.answer` has further rules for each kind. */
+const VAULT = { schema: VaultRequest, callers: "members" } as const;
+
+interface VaultSurroundings {
   readonly node: Pick<Node, "authority" | "holdsLog" | "manager" | "memberList" | "replica">;
-  readonly network: Pick<Network, "self" | "bulk">;
+  readonly self: NodeId;
+  readonly read: Read<VaultRequest, Uint8Array>;
 }
 
 /**
@@ -60,8 +66,9 @@ export class Vault {
   }
 
   /** Must be called before the node hears from others. */
-  begin(around: VaultSurroundings): void {
-    this.#around = around;
+  begin(peers: Peers, node: VaultSurroundings["node"]): void {
+    const read = peers.bytes(VAULT, (request, { from }) => [this.answer(from, request)]);
+    this.#around = { node, self: peers.self, read };
   }
 
   /**
@@ -162,12 +169,12 @@ export class Vault {
    * `host` may have the path of a repository.
    */
   async login(host: string): Promise<Login | null> {
-    const { node, network } = this.#surroundings;
+    const { node, self } = this.#surroundings;
     const { manager } = node;
     const request = { kind: "login", host } as const;
     let bytes: Uint8Array;
     if (!node.holdsLog) bytes = await this.#ask(request);
-    else if (manager === null || manager === network.self) bytes = this.#readLogin(host);
+    else if (manager === null || manager === self) bytes = this.#readLogin(host);
     // A login that was just stored may still be missing from this node's copy of the state.
     else bytes = await this.#askOne(manager, request).catch(() => this.#readLogin(host));
     return bytes.length === 0 ? null : loginSchema.parse(JSON.parse(Buffer.from(bytes).toString()));
@@ -227,7 +234,7 @@ export class Vault {
       case "content": {
         const content = this.#uses(from, request) ? this.#read(request.job, request.file) : null;
         if (content !== null) return content;
-        const message = `Node ${from} has no task with this ${request.file.kind}, as far as node ${this.#surroundings.network.self} knows`;
+        const message = `Node ${from} has no task with this ${request.file.kind}, as far as node ${this.#surroundings.self} knows`;
         throw new OrchError(fault("not-found", message, ""));
       }
     }
@@ -262,12 +269,12 @@ export class Vault {
 
   /** Asks the manager first, because it knows all assignments, and then the other log holders. */
   async #ask(request: VaultRequest): Promise<Uint8Array> {
-    const { node, network } = this.#surroundings;
+    const { node, self } = this.#surroundings;
     const { manager } = node;
     const holders = [manager, ...node.memberList.others("holders")];
     let last: unknown = noHolder();
     for (const holder of new Set(holders)) {
-      if (holder === null || holder === network.self) continue;
+      if (holder === null || holder === self) continue;
       try {
         return await this.#askOne(holder, request);
       } catch (error) {
@@ -278,12 +285,7 @@ export class Vault {
   }
 
   async #askOne(to: NodeId, request: VaultRequest): Promise<Uint8Array> {
-    const { network } = this.#surroundings;
-    const bytes = new TextEncoder().encode(JSON.stringify(request));
-    const chunks: Uint8Array[] = [];
-    for await (const chunk of network.bulk(to, bytes, AbortSignal.timeout(ASK_MS)))
-      chunks.push(chunk);
-    return Buffer.concat(chunks);
+    return buffer(this.#surroundings.read(to, request, AbortSignal.timeout(ASK_MS)));
   }
 
   get #surroundings(): VaultSurroundings {

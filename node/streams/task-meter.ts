@@ -4,7 +4,8 @@ import type { TaskUsage } from "../../runtime/engine.ts";
 import type { Engines } from "../../runtime/engines.ts";
 import { nodeId, taskId } from "../../state/ids.ts";
 import type { TaskStatsView, TaskView } from "../../contract/tasks.ts";
-import type { PeerPaths } from "../peers/paths.ts";
+import type { Peers } from "../peers/peers.ts";
+import type { Read } from "../peers/request.ts";
 
 /** The timeout for a node to measure its tasks, and the extra time per task. */
 const MEASURE_MS = 5_000;
@@ -24,26 +25,23 @@ const usageSchema = z.object({
   processes: figure,
 }) satisfies z.ZodType<TaskUsage>;
 
-/** Sends a request for measurements to a peer: see `PeerPaths.read`. */
-type Ask = (
-  peer: string,
-  tasks: readonly string[],
-  onward: string | null,
-  signal: AbortSignal,
-) => AsyncIterable<unknown>;
+const MEASURE = {
+  schema: z.object({ kind: z.literal("measure"), tasks: z.array(z.string()) }),
+  answer: usageSchema,
+  callers: "members",
+  relayed: () => "The task",
+} as const;
 
 /** Measures tasks on any nodes. Each node is asked once, however many tasks it has. */
 export class TaskMeter {
   readonly #self: string;
-  readonly #paths: PeerPaths;
   readonly #engines: Pick<Engines, "measure">;
-  readonly #ask: Ask;
+  readonly #read: Read<z.infer<typeof MEASURE.schema>, TaskUsage>;
 
-  constructor(self: string, paths: PeerPaths, engines: Pick<Engines, "measure">, ask: Ask) {
-    this.#self = self;
-    this.#paths = paths;
+  constructor(peers: Peers, engines: Pick<Engines, "measure">) {
+    this.#self = peers.self;
     this.#engines = engines;
-    this.#ask = ask;
+    this.#read = peers.stream(MEASURE, ({ tasks }) => this.#own(tasks));
   }
 
   /** Returns a row for each task. A row without figures says why. Never rejects. */
@@ -66,7 +64,7 @@ export class TaskMeter {
     const ids = tasks.map(({ id }) => id);
     if (node === null) return tasks.map((task) => row(task, undefined, "has no node yet"));
     try {
-      const usages = node === this.#self ? await this.own(ids) : await this.#remote(node, ids);
+      const usages = node === this.#self ? await this.#own(ids) : await this.#remote(node, ids);
       const byTask = new Map<string, TaskUsage>(usages.map((usage) => [usage.task, usage]));
       return tasks.map((task) => row(task, byTask.get(task.id), "is not running now"));
     } catch (error) {
@@ -75,22 +73,17 @@ export class TaskMeter {
   }
 
   /** Measures tasks of this node. */
-  own(tasks: readonly string[]): Promise<readonly TaskUsage[]> {
+  #own(tasks: readonly string[]): Promise<readonly TaskUsage[]> {
     return this.#engines.measure(tasks.map(taskId));
   }
 
-  async #remote(node: string, tasks: readonly string[]): Promise<readonly TaskUsage[]> {
+  async #remote(node: string, tasks: string[]): Promise<readonly TaskUsage[]> {
     const limitMs = MEASURE_MS + tasks.length * TASK_MS;
     const signal = AbortSignal.timeout(limitMs);
     const usages: TaskUsage[] = [];
     try {
-      const rows = this.#paths.read(
-        nodeId(node),
-        "The task",
-        (peer, onward) => this.#ask(peer, tasks, onward, signal),
-        signal,
-      );
-      for await (const usage of rows) usages.push(usageSchema.parse(usage));
+      for await (const usage of this.#read(nodeId(node), { kind: "measure", tasks }, signal))
+        usages.push(usage);
       return usages;
     } catch (error) {
       if (!signal.aborted) throw error;

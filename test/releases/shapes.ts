@@ -28,9 +28,17 @@ const SHARED: Readonly<Record<string, readonly string[]>> = {
   "state/schemas/task.ts": ["taskSchema", "serviceSlotsSchema", "portCursorSchema"],
   "state/schemas/volume.ts": ["volumeRecordSchema"],
   "node/network/schemas.ts": ["messageSchema", "digestSchema"],
-  "node/overlay/inspection/inspector.ts": ["questionSchema"],
   "node/secrets/vault.ts": ["VaultRequest"],
   "node/storage/snapshot-transfer.ts": ["SnapshotRequest"],
+};
+
+/** The questions between nodes (node/peers/request.ts), by the file that exports them. */
+const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
+  "node/doctor/node-doctor.ts": ["CHECKUP"],
+  "node/images/survey.ts": ["IMAGE"],
+  "node/machine/path-looks.ts": ["PATHS"],
+  "node/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
+  "node/streams/task-ports.ts": ["PROBE"],
 };
 
 /** The lines of a build, without the parts that it declares to need more than `level`. */
@@ -39,7 +47,12 @@ export async function sharedLines(buildFolder: string, level: number): Promise<r
     const module = await import(join(buildFolder, file));
     return names.flatMap((name) => schemaLines(name, module[name], level));
   });
-  return (await Promise.all(files)).flat();
+  const questions = Object.entries(QUESTIONS).map(async ([file, names]) => {
+    const module = await import(join(buildFolder, file));
+    return names.map((name): z.ZodType => module[name].schema);
+  });
+  const question = z.union((await Promise.all(questions)).flat());
+  return [...(await Promise.all(files)).flat(), ...schemaLines("questionSchema", question, level)];
 }
 
 export async function recordShapes(buildFolder: string, outFolder: string): Promise<void> {

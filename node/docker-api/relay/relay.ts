@@ -12,14 +12,14 @@ import type { Engines } from "../../../runtime/engines.ts";
 import type { TaskId } from "../../../state/ids.ts";
 import { withSocketAt } from "../../../state/services/docker-socket.ts";
 import { answers } from "../../api/socket.ts";
-import type { NodeLoop } from "../../event-loop.ts";
+import type { LocalNode } from "../../local-node.ts";
 import { FOLDER, SOCKET, TASKS } from "./paths.ts";
 
 const CHECK_MS = 2_000;
 const REQUEST_MS = 10_000;
 
 interface Followed {
-  readonly loop: Pick<NodeLoop, "node" | "request">;
+  readonly loop: Pick<LocalNode, "node" | "request">;
   readonly engines: Pick<Engines, "measure">;
   readonly log: (line: string) => void;
 }

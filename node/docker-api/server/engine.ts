@@ -8,7 +8,7 @@ import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
 import { LineDecoder } from "../../../lib/line-buffer.ts";
 import { type EngineAddress, LOOP_HEADER } from "../../../runtime/docker/address.ts";
-import { within } from "../../api/call.ts";
+import { within } from "../../waits.ts";
 import type { EngineAnswer, EngineVersion } from "../endpoint.ts";
 import { answerFraming, HttpConnection, statusOf } from "./http.ts";
 import { engineTarget, OLDEST_MINOR } from "../versions.ts";

@@ -7,6 +7,14 @@ import { LIMITS } from "../../network/libp2p/network-limits.ts";
 import { dockerError } from "../../../compose/swarm/errors.ts";
 import { mapInSlices } from "./pace.ts";
 
+/** `asked` is checked by the server, which is loaded on first use. */
+export const DOCKER = {
+  schema: z.object({ kind: z.literal("docker"), asked: z.unknown() }),
+  answer: z.unknown(),
+  callers: "members",
+  relayed: null,
+} as const;
+
 /** What the Docker API of one node asks that of another. */
 export const peerRequestSchema = z.discriminatedUnion("kind", [
   z.object({
@@ -35,7 +43,8 @@ export async function askPeer(
   asked: PeerRequest,
   signal: AbortSignal,
 ): Promise<unknown[]> {
-  const bytes = Buffer.from(JSON.stringify({ kind: "docker", asked }));
+  const request: z.infer<typeof DOCKER.schema> = { kind: "docker", asked };
+  const bytes = Buffer.from(JSON.stringify(request));
   if (bytes.length > LIMITS.bulkRequestBytes)
     throw dockerError(413, `the request is larger than ${LIMITS.bulkRequestBytes} bytes`);
   const decoder = new LineDecoder();

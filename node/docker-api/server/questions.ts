@@ -1,7 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { ERRORS, fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { Network } from "../../core/ports/network.ts";
-import type { NodeLoop } from "../../event-loop.ts";
+import type { LocalNode } from "../../local-node.ts";
 import type { DockerRequest, Question } from "../endpoint.ts";
 import { ENDPOINTS } from "../endpoints.ts";
 import { mapInSlices } from "./pace.ts";
@@ -23,7 +23,7 @@ const QUESTIONS = new Map(
 );
 
 type Asked = Extract<PeerRequest, { kind: "question" }>;
-type Local = Pick<NodeLoop, "node" | "request">;
+type Local = Pick<LocalNode, "node" | "request">;
 
 /** Throws OrchError if no endpoint lists a question with this name. */
 export function questionNamed(name: string): Question<unknown> {

@@ -3,9 +3,9 @@ import { parseJson } from "../../../lib/json.ts";
 import { credentialsFor } from "../../../runtime/docker/images/credentials.ts";
 import { parseImage } from "../../../state/services/image.ts";
 import type { Network } from "../../core/ports/network.ts";
-import type { NodeLoop } from "../../event-loop.ts";
+import type { LocalNode } from "../../local-node.ts";
 import type { Vault } from "../../secrets/vault.ts";
-import { within } from "../../api/call.ts";
+import { within } from "../../waits.ts";
 import type { EngineAnswer } from "../endpoint.ts";
 import { engineGet, noEngine, type OwnEngine } from "./engine.ts";
 import { askPeer } from "./peers.ts";
@@ -22,7 +22,7 @@ const MAX_PEERS = 10;
 const answerSchema = z.object({ status: z.int().min(200).max(599), body: z.unknown() });
 
 export interface LookupParts {
-  readonly loop: Pick<NodeLoop, "node">;
+  readonly loop: Pick<LocalNode, "node">;
   readonly network: Pick<Network, "bulk" | "isConnected">;
   readonly vault: Pick<Vault, "login">;
 }

@@ -2,9 +2,10 @@ import { STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
 import { faultOf, messageOf, OrchError } from "../../../lib/errors.ts";
 import { type EngineAddress, LOOP_HEADER } from "../../../runtime/docker/address.ts";
-import type { NodeLoop } from "../../event-loop.ts";
+import type { LocalNode } from "../../local-node.ts";
 import type { Backend } from "../../api/backend.ts";
-import { type Cluster, clusterOf, within } from "../../api/call.ts";
+import { type Cluster, clusterOf } from "../../api/call.ts";
+import { within } from "../../waits.ts";
 import { parseClientJson } from "../client-json.ts";
 import { runningContainers } from "../containers/running.ts";
 import type { DockerCall, DockerRequest } from "../endpoint.ts";
@@ -34,7 +35,7 @@ const PING_LINES = [
 ];
 
 export interface ServerParts extends LookupParts {
-  readonly loop: Pick<NodeLoop, "node" | "request">;
+  readonly loop: Pick<LocalNode, "node" | "request">;
   readonly backend: Backend;
   /** Returns where the node's engine may listen. */
   readonly engineAddresses: () => readonly EngineAddress[];

@@ -1,6 +1,6 @@
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { LogLine } from "../../../runtime/engine.ts";
-import type { TaskLogOptions } from "../../api/backend.ts";
+import type { TaskLogOptions } from "../../streams/task-logs.ts";
 
 /*
  * Reads the output of one task. A node may open only 128 streams to a peer, and all its streams may

@@ -4,7 +4,7 @@ import type { ServiceSpec } from "../../../state/spec.ts";
 import { serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
 import { dockerRequest } from "../../../test/fixtures/docker-api.ts";
 import { LIMITS } from "../../network/libp2p/network-limits.ts";
-import type { TaskLogOptions } from "../../api/backend.ts";
+import type { TaskLogOptions } from "../../streams/task-logs.ts";
 import { LogOutlet } from "./log-outlet.ts";
 import { LogReader, pause, StreamBudget } from "./log-reader.ts";
 

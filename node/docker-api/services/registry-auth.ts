@@ -4,7 +4,7 @@ import type { CommandOf } from "../../../state/command.ts";
 import { type Login, parseImage, TOKEN_USER } from "../../../state/services/image.ts";
 import { LOGIN_PREFIX } from "../../../state/names.ts";
 import { imageDigestSchema, loginSchema } from "../../../state/schemas/image.ts";
-import type { DigestLookup } from "../../api/backend.ts";
+import type { DigestLookup } from "../../images/resolver.ts";
 import type { DockerCall } from "../endpoint.ts";
 import { unsupported } from "../../../compose/swarm/errors.ts";
 

@@ -9,7 +9,7 @@ import {
 } from "../../../test/fixtures/docker-api.ts";
 import { OVERLAY_ON } from "../../../test/fixtures/overlay-facts.ts";
 import { RollingCluster } from "../../../test/fixtures/rolling-cluster.ts";
-import type { Resolution } from "../../api/backend.ts";
+import type { Resolution } from "../../images/resolver.ts";
 import { loginIn } from "./registry-auth.ts";
 
 type Json = DockerAnswer["body"];

@@ -9,7 +9,7 @@ import type { ServiceSpec } from "../../../state/spec.ts";
 import { swarmServiceId } from "../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../state/swarm/names.ts";
 import type { UserCommand } from "../../core/request.ts";
-import type { Resolution } from "../../api/backend.ts";
+import type { Resolution } from "../../images/resolver.ts";
 import type { ClusterReply } from "../../api/call.ts";
 import { checkPorts } from "../../api/submit/network-checks.ts";
 import { proxyWarnings } from "../../api/submit/proxy-warnings.ts";

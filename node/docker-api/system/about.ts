@@ -1,7 +1,7 @@
 import { availableParallelism, hostname, machine, release, totalmem } from "node:os";
 import { z } from "zod";
 import { swarmNodeId } from "../../../state/swarm/ids.ts";
-import { within } from "../../api/call.ts";
+import { within } from "../../waits.ts";
 import { type DockerCall, type Endpoint, ok, type Reply } from "../endpoint.ts";
 import { addressOf } from "../objects/node-shape.ts";
 import { offeredMinor, OLDEST_MINOR } from "../versions.ts";

@@ -84,7 +84,7 @@ test("without a manager, a proxy keeps its routes and still avoids a dead machin
     hasManager
       ? { ...position, ...listProxied(cluster.state, proxy.task) }
       : { kind: "refused", fault: fault("no-manager", "No manager", "") };
-  const provider = new TraefikProvider({ request, overlay: { site, directory, silent } }, () => {});
+  const provider = new TraefikProvider({ request }, { site, directory, silent }, () => {});
   onTestFinished(() => provider.close());
   const ask = (localAddress = proxy.address): Promise<string> =>
     new Promise((resolve, reject) => {

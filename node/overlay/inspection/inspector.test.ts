@@ -3,10 +3,10 @@ import { MemoryNode } from "../../../test/fixtures/api-server.ts";
 import { idOf, jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { NodeWorld } from "../../../test/fixtures/node-world.ts";
 import { overlayShop, tcpPort } from "../../../test/fixtures/overlay-shop.ts";
-import { taskView } from "../../../test/fixtures/views.ts";
+import { answerOf, peersOf, silence } from "../../../test/fixtures/peers.ts";
 import type { PortSpec } from "../../../state/spec.ts";
 import { newPorts } from "../../core/views/overlay.ts";
-import { NodeInspector } from "./inspector.ts";
+import { LISTENERS, overlayInspector } from "./inspector.ts";
 import { parseListeners } from "./listeners.ts";
 
 const SOCKETS = `udp UNCONN 0 0 127.0.0.53%lo:53 0.0.0.0:* users:(("systemd-resolve",pid=7,fd=13))
@@ -30,22 +30,16 @@ function submit(port: PortSpec): Promise<readonly string[]> {
   const body = newPorts(overlayShop().state, spec);
   const { world, a } = NodeWorld.founded();
   const { overlay } = new MemoryNode(world, a);
-  return new NodeInspector({
-    self: idOf("c"),
-    local: { overlay, request: async () => ({ kind: "ok", index: 1, manager: null, body }) },
-    paths: {
-      async *read(node, _what, open) {
-        yield* open(node, null);
-      },
-    },
-    job: async () => undefined,
-    async *send(peer, _onward, question) {
-      if (peer === idOf("a")) await new Promise(() => {});
-      yield parseListeners(SOCKETS, null).filter(
-        (each) => question.kind === "listeners" && question.ports.includes(each.port),
-      );
-    },
-  }).requireFreePorts(spec, () => true, 40);
+  const local = {
+    node: a.node,
+    request: async () => ({ kind: "ok", index: 1, manager: null, body }) as const,
+  };
+  const peers = peersOf(idOf("c"), local, (peer, request) => {
+    const { ports } = LISTENERS.schema.parse(JSON.parse(Buffer.from(request).toString()).question);
+    const found = parseListeners(SOCKETS, null).filter((each) => ports.includes(each.port));
+    return peer === idOf("a") ? silence() : answerOf(found);
+  });
+  return overlayInspector(peers, local, overlay).requireFreePorts(spec, () => true, 40);
 }
 
 test("a conflict names the port, the program and the node", async () => {
@@ -69,31 +63,4 @@ test.each([
 ])("the process %i after this one is called %s", (offset, name) => {
   const line = `tcp LISTEN 0 511 *:7400 *:* users:(("MainThread",pid=${process.pid + offset},fd=4))`;
   expect(parseListeners(line, null)[0]?.program).toContain(name);
-});
-
-test("each task's ports come from its own node, and a silent node gives null", async () => {
-  const { world, a } = NodeWorld.founded();
-  const inspector = new NodeInspector({
-    self: idOf("c"),
-    local: new MemoryNode(world, a),
-    engines: { perform: (_step, done) => done({ kind: "done", ports: [20_000] }) },
-    paths: {
-      async *read(node, _what, open) {
-        yield* open(node, null);
-      },
-    },
-    job: async () => undefined,
-    async *send(peer) {
-      if (peer === idOf("a")) await new Promise(() => {});
-      yield [null, [20_000], null];
-    },
-  });
-  const tasks = [
-    taskView({ node: idOf("a") }),
-    taskView({ node: idOf("b"), image: "nginx" }),
-    taskView({ node: idOf("c") }),
-  ];
-  const views = await inspector.listenersOf(tasks, 400);
-  // The last task is a process, whose port on the machine stands for the one in its file.
-  expect(views.map(({ ports }) => ports)).toEqual([null, [20_000], [8_080]]);
 });

@@ -1,0 +1,212 @@
+import { randomInt } from "node:crypto";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import type { Fault } from "../lib/errors.ts";
+import { ClusterState } from "../state/cluster.ts";
+import { epochMs } from "../runtime/clock.ts";
+import { WatchdogClient } from "../runtime/lease-watchdog/client.ts";
+import { type EngineChoice, type Engines, findEngines, runtimeFolder } from "../runtime/engines.ts";
+import { FileStore } from "../runtime/file-store.ts";
+import type { Owner } from "../runtime/owner.ts";
+import type { Newcomer } from "./network/join-cluster.ts";
+import { newSecret } from "./network/cluster-id.ts";
+import type { NodeSettings } from "./settings/settings.ts";
+import type { NodeSetup } from "./core/node-setup.ts";
+import { LOG_BOUNDS } from "./core/timing.ts";
+import { damaged } from "./storage/errors.ts";
+import { type DataDir, KEY_FILE } from "./storage/layout.ts";
+import { openDataDir } from "./storage/data-dir.ts";
+import { openDisk } from "./storage/disk.ts";
+import { nextDate } from "../compose/job/calendar.ts";
+import { engineFacts } from "./engine/docker.ts";
+import { NodeLoop } from "./event-loop.ts";
+import { enter, refuseWrongMode, type StartMode } from "./entry/enter.ts";
+import { loadIdentityKey, nodeIdOf } from "./network/libp2p/identity.ts";
+import { recordingCopy, refuseCopy } from "./recovery/old-copy.ts";
+import { recordingRemoval, refuseRemoved } from "./recovery/removed.ts";
+import { nodeFacts } from "./machine/machine.ts";
+import { refuseTakenPorts } from "./machine/ports.ts";
+import { readState } from "./storage/snapshot-transfer.ts";
+import type { Disk, Identity } from "./core/ports/disk.ts";
+import { usageMeter } from "./machine/usage.ts";
+import { orchVersion } from "../runtime/installation.ts";
+import { Overlay } from "./overlay/overlay.ts";
+import { SealingKey } from "./secrets/sealing-key.ts";
+import { Vault } from "./secrets/vault.ts";
+import { SocketRelay } from "./docker-api/relay/relay.ts";
+
+export interface RunOptions {
+  readonly log: (line: string) => void;
+  /** Called at most once, if the node cannot continue. */
+  readonly fatal: (reason: Fault) => void;
+  /**
+   * Called when the node has left its cluster on request. The caller must then stop the node. Until
+   * it is stopped, its API says that it has left.
+   */
+  readonly left: () => void;
+}
+
+/** The steps that close everything that was opened. They run in reverse order. */
+export class Closers {
+  readonly #steps: (() => void | Promise<void>)[] = [];
+  add(step: () => void | Promise<void>): void {
+    this.#steps.unshift(step);
+  }
+  async run(): Promise<void> {
+    for (const step of this.#steps.splice(0)) await step();
+  }
+}
+
+/** The parts of a node that exist before it listens. */
+export interface Parts {
+  readonly dataDir: DataDir;
+  readonly disk: Disk;
+  readonly found: EngineChoice;
+  readonly engines: Engines;
+  readonly files: FileStore;
+  readonly vault: Vault;
+  readonly watchdog: WatchdogClient;
+  readonly overlay: Overlay;
+  readonly relay: SocketRelay;
+  readonly loop: NodeLoop;
+  readonly identity: Identity;
+  readonly owner: Owner;
+  readonly key: Newcomer["key"];
+  readonly greeting: readonly string[];
+  readonly log: RunOptions["log"];
+}
+
+/** Opens the data folder, enters the cluster, and builds the parts that need no network. */
+export async function prepare(
+  settings: NodeSettings,
+  mode: StartMode,
+  options: RunOptions,
+  closers: Closers,
+): Promise<Parts> {
+  const { log } = options;
+  const version = orchVersion();
+  const { dataDir, opened, key } = await openFolder(settings, mode, options, closers);
+  const self = nodeIdOf(key);
+  await refuseTakenPorts(settings);
+  const before = opened.image.worker?.assignments ?? [];
+  const hasImages = before.some(({ container }) => container.image !== null);
+  const found = await findEngines(settings.driver, dataDir.path, hasImages);
+  log(found.summary);
+  const overlay = new Overlay({ node: self, dataDir: dataDir.path, settings, log });
+  await overlay.open(found.docker);
+  // A machine that could not enter a cluster keeps nothing of the overlay.
+  let isMember = mode.kind === "start";
+  closers.add(() => (isMember ? overlay.close() : overlay.remove()));
+  const machine = nodeFacts(settings, await engineFacts(found, settings.worker), version);
+  const facts = { ...machine, overlay: overlay.facts };
+  const sealingKey = new SealingKey(dataDir.path);
+  const newcomer = { key, facts };
+  const { image, greeting } = await enter(mode, settings, opened, newcomer, sealingKey);
+  isMember = true;
+  const { identity } = image;
+  if (identity === null) throw new Error("a node that entered a cluster has an identity");
+  const state =
+    image.snapshot === null ? new ClusterState() : await readState(opened.disk, image.snapshot);
+  const owner = ownerOf(identity, dataDir);
+  const engines = found.open(owner);
+  closers.add(() => engines.close());
+  const watchdog = watchdogOf(dataDir, found, owner, log);
+  const vault = new Vault(sealingKey, log);
+  const files = new FileStore(runtimeFolder(dataDir.path), (job, file) => vault.content(job, file));
+  const relay = new SocketRelay(dataDir.path);
+  const parts = { disk: opened.disk, engines, files, vault, watchdog, overlay, relay, log };
+  const loop = new NodeLoop({
+    ...parts,
+    config: setupOf(settings, { identity, facts, leaseUntilMs: watchdog.leaseUntilMs() }),
+    image,
+    state,
+    measure: usageMeter(dataDir.path),
+    ...endHandlers(dataDir, identity, overlay, options),
+  });
+  closers.add(() => loop.stop());
+  return {
+    ...parts,
+    dataDir,
+    found,
+    loop,
+    identity,
+    owner,
+    key,
+    greeting: [`orch ${version}: node ${settings.name} (${self})`, ...greeting],
+  };
+}
+
+/** Throws OrchError if the node must not start from this folder. */
+async function openFolder(
+  settings: NodeSettings,
+  mode: StartMode,
+  options: RunOptions,
+  closers: Closers,
+): Promise<Pick<Parts, "dataDir" | "key"> & { opened: Awaited<ReturnType<typeof openDisk>> }> {
+  const dataDir = await openDataDir(settings.dataDir, orchVersion(), options.log);
+  closers.add(() => dataDir.release());
+  const opened = await openDisk(dataDir);
+  closers.add(() => opened.disk.close());
+  refuseRemoved(dataDir.path, opened.image.identity);
+  refuseCopy(dataDir.path);
+  refuseWrongMode(mode, opened.image.identity, settings.dataDir);
+  const key = await identityKey(dataDir, opened.image.identity);
+  return { dataDir, opened, key };
+}
+
+function endHandlers(
+  { path }: DataDir,
+  identity: Identity,
+  overlay: Overlay,
+  { fatal, left }: RunOptions,
+): Pick<RunOptions, "fatal" | "left"> {
+  const cleanly = (reason: Fault): void => {
+    if (reason.code === "removed") void overlay.remove().then(() => fatal(reason));
+    else fatal(reason);
+  };
+  return recordingRemoval(path, identity, { fatal: recordingCopy(path, cleanly), left });
+}
+
+function setupOf(
+  { replaceAfterMs, massFailurePercent }: NodeSettings,
+  known: Pick<NodeSetup, "identity" | "facts" | "leaseUntilMs">,
+): NodeSetup {
+  return {
+    ...known,
+    start: randomInt(2 ** 48 - 1),
+    orchVersion: known.facts.orchVersion,
+    logBounds: LOG_BOUNDS,
+    replaceAfterMs,
+    massFailurePercent,
+    calendar: nextDate,
+    newJoinSecret: newSecret,
+  };
+}
+
+/** The owner, which the drivers store with every container of this node. */
+function ownerOf({ clusterId, node, raftId }: Identity, { path }: DataDir): Owner {
+  return { clusterId, nodeId: node, raftId, host: hostname(), folder: path };
+}
+
+function watchdogOf(
+  { path }: DataDir,
+  { address }: EngineChoice,
+  owner: Owner,
+  log: RunOptions["log"],
+): WatchdogClient {
+  const docker = address === null ? null : { address, ...owner };
+  return new WatchdogClient({ folder: runtimeFolder(path), docker, now: epochMs, log });
+}
+
+/**
+ * Reads the node's key, or creates one in a new folder. Call this after `openDisk`, which refuses
+ * the folder of a member whose key is missing. Otherwise such a member would get a new key.
+ */
+async function identityKey(dataDir: DataDir, identity: Identity | null): Promise<Newcomer["key"]> {
+  const path = join(dataDir.path, KEY_FILE);
+  const key = await loadIdentityKey(path);
+  if (identity !== null && nodeIdOf(key) !== identity.node) {
+    throw damaged(dataDir.path, `${KEY_FILE} is not the key of the node that wrote the log`);
+  }
+  return key;
+}
