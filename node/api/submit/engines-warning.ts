@@ -61,7 +61,7 @@ export async function enginesWarning(
   return messages.map((message) => problemAt("", message, hint));
 }
 
-export async function isInOverlay(job: string, cluster: Pick<Cluster, "read">): Promise<boolean> {
+async function isInOverlay(job: string, cluster: Pick<Cluster, "read">): Promise<boolean> {
   const { spec } = jobSchema.parse((await cluster.read({ kind: "job-spec", job })).body);
   return spec.services.some(({ overlay }) => overlay !== undefined);
 }

@@ -15,7 +15,6 @@ import { labelWarning, proxiedService } from "../../../state/overlay/traefik/con
 import { jobSpecSchema } from "../../../state/schemas/job.ts";
 import type { JobSpec, NetworkSpec } from "../../../state/spec.ts";
 import type { Cluster } from "../call.ts";
-import { isInOverlay } from "./engines-warning.ts";
 
 /** Tries the paths of all callers. Returns the steps of one that fails, or else of the first. */
 export async function checkPaths(

@@ -7,7 +7,7 @@ const SOCKET = "volumes: ['/var/run/docker.sock:/tmp/docker.sock:ro']";
 const MANAGER = "deploy: {placement: {constraints: [node.role == manager]}}";
 const TRAEFIK = `image: 'traefik:v3', ${SOCKET}`;
 const NO_SWARM = /asks for the services of a Swarm.*orch\.docker-api: swarm/;
-const ONE_NODE = /only the containers of its own node.*docs\/network\.md/;
+const ONE_NODE = /only the containers of its own node.*docs\/guides\/network\.md/;
 
 async function warningsOf(edge: string, engines: number): Promise<readonly string[]> {
   const compose = `services: {edge: {${edge}}, sock: {image: a/docker-socket-proxy, ${SOCKET}}}`;

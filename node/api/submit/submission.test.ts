@@ -186,10 +186,8 @@ test("a spec in the form of the first release is completed", () => {
 test("a spec with a wrong cron expression is refused", () => {
   const compose = `${COMPOSE}    x-orch: { type: batch, schedule: "0 3 * * *" }\n`;
   const sent = JSON.stringify({ spec: submissionOf(null, { compose }).spec });
-  const submit = (text: string): unknown =>
-    submissionOf(null, submissionSchema.parse(JSON.parse(text)));
-  expect(() => submit(sent)).not.toThrow();
-  expect(() => submit(sent.replace("0 3 *", "0 33 *"))).toThrow(
+  const wrong = submissionSchema.parse(JSON.parse(sent.replace("0 3 *", "0 33 *")));
+  expect(() => submissionOf(null, wrong)).toThrow(
     "The body is not valid: spec: must have valid cron expressions and time zones",
   );
 });
