@@ -11,7 +11,6 @@ import { type NamedNode, namedNodesSchema } from "../../peers/request.ts";
 import { findListeners } from "./listeners.ts";
 import type { LocalOverlay } from "./local-overlay.ts";
 import { tryPath } from "./trial.ts";
-import { pathSchema } from "../../../state/schemas/mount.ts";
 
 /** How long a submission waits for all nodes together. */
 const SURVEY_MS = 5_000;
