@@ -177,19 +177,19 @@ function routeLine(method: string, path: string, route: z.infer<typeof Operation
   return `- ${code(words.join(" "))}${result}: ${prose(route.summary)}`;
 }
 
+/** Sorts by key, so that the page does not depend on the order in the code. */
+function sortedEntries<T>(record: Readonly<Record<string, T>>): [string, T][] {
+  return Object.entries(record).toSorted(([a], [b]) => (a < b ? -1 : 1));
+}
+
 function routes(): string[] {
-  const lines = Object.entries(apiDocument().paths).flatMap(([path, methods]) =>
-    Object.entries(methods).map(([method, route]) => ({
-      resource: path.startsWith("/v1/") ? path.split("/")[2] : "",
-      line: routeLine(method, path, route),
-    })),
+  return sortedEntries(apiDocument().paths).flatMap(([path, methods]) =>
+    Object.entries(methods).map(([method, route]) => routeLine(method, path, route)),
   );
-  const groups = Map.groupBy(lines, ({ resource }) => resource);
-  return [...groups.values()].flat().map(({ line }) => line);
 }
 
 function shapes(): string[] {
-  return Object.entries(apiDocument().components.schemas)
+  return sortedEntries(apiDocument().components.schemas)
     .filter(([name, shape]) => name !== "Reason" && fieldsOf(shape).length > 0)
     .map(([name, shape]) => {
       const alternatives = (shape.anyOf ?? []).flatMap((part) => nameOf(part) ?? []);
