@@ -40,7 +40,7 @@ import { SnapshotFolder } from "./snapshots.ts";
  * - frames.ts: the bytes of a record, and how a torn record differs from a damaged one
  * - records.ts: the content of a record
  * - log.ts: the state of the log after all its records
- * - segments.ts: the files of the log
+ * - segments.ts, read-segments.ts: the files of the log
  * - snapshots.ts and snapshot-file.ts: the snapshots, which are files beside the log. First the
  *   file of a new snapshot becomes durable, then one record names it and compacts the log, and then
  *   older files are removed. So the snapshot that the log names always exists.
