@@ -1,5 +1,6 @@
 import { z } from "zod";
-import { configLabelsSchema, MAX_CONFIG_BYTES } from "../state/schemas/cluster.ts";
+import { configLabelsSchema } from "../state/schemas/cluster.ts";
+import { MAX_CONFIG_BYTES } from "../state/config-content.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 import { restoredVersionSchema } from "../state/schemas/job.ts";
 import { configNameSchema } from "../state/schemas/service.ts";

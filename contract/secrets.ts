@@ -2,7 +2,7 @@ import { z } from "zod";
 import { configLabelsSchema } from "../state/schemas/cluster.ts";
 import { restoredVersionSchema } from "../state/schemas/job.ts";
 import { configNameSchema, storedNameSchema } from "../state/schemas/service.ts";
-import { MAX_SECRET_BYTES } from "../state/services/config.ts";
+import { MAX_SECRET_BYTES } from "../state/config-content.ts";
 import { configSchema } from "./configs.ts";
 import { backupKeySchema, NAME_SCHEMA } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";

@@ -1,5 +1,6 @@
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
+import { PROGRAMS } from "../runtime/installation.ts";
 import { BREACHES } from "./fixtures/breaches.ts";
 import { offences } from "./fixtures/offences.ts";
 import { codeOf, isIn, PRODUCT, read } from "./fixtures/sources.ts";
@@ -148,6 +149,29 @@ test("no files or folders import each other", () => {
       .map(({ target }): Edge => [file, target]),
   );
   expect(cycles(imports)).toEqual([]);
+});
+
+/** The files and packages that a file loads at once. */
+function loadedBy(file: string, found = new Set<string>()): ReadonlySet<string> {
+  if (found.has(file)) return found;
+  found.add(file);
+  const code = file.endsWith(".ts") ? codeOf(read(file), "with strings") : "";
+  for (const { target, typeOnly } of importsOf(file, code.replaceAll(/\bimport\s*\(/g, "(")))
+    if (!typeOnly) loadedBy(target, found);
+  return found;
+}
+
+test("the agent, the relay and the everyday commands do not load zod, which is slow and large", () => {
+  const needsSchemas = /\/(backup|job-export|restore)\.ts$/;
+  const light = [
+    PROGRAMS.cli,
+    PROGRAMS.agent,
+    PROGRAMS.relay,
+    "cli/program/program.ts",
+    ...PRODUCT.filter((file) => file.startsWith("cli/commands/") && !needsSchemas.test(file)),
+  ];
+  expect(light.filter((file) => loadedBy(file).has("zod"))).toEqual([]);
+  expect(loadedBy(PROGRAMS.node)).toContain("zod");
 });
 
 test("violations of the rules are found", () => {

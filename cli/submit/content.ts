@@ -1,6 +1,6 @@
 import { createReadStream } from "node:fs";
 import { messageOf, OrchError } from "../../lib/errors.ts";
-import { type ConfigKind, configTooLarge, maxBytesOf } from "../../state/services/config.ts";
+import { type ConfigKind, configTooLarge, maxBytesOf } from "../../state/config-content.ts";
 import { codeOf, usageError } from "../errors.ts";
 
 /**

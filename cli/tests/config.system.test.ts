@@ -15,7 +15,7 @@ import {
   TestApi,
 } from "../../test/fixtures/api.ts";
 import { configView } from "../../test/fixtures/views.ts";
-import { MAX_CONFIG_BYTES } from "../../state/schemas/cluster.ts";
+import { MAX_CONFIG_BYTES } from "../../state/config-content.ts";
 
 // Runs `orch config` as a child process against a real server.
 

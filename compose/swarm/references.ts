@@ -1,4 +1,4 @@
-import type { ConfigKind } from "../../state/services/config.ts";
+import type { ConfigKind } from "../../state/config-content.ts";
 import type { NetworkSpec, ServiceSpec } from "../../state/spec.ts";
 import { swarmNetworkId } from "../../state/swarm/ids.ts";
 import { swarmConfigName } from "../../state/swarm/names.ts";

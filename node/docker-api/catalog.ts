@@ -1,6 +1,7 @@
 import { presentData } from "../../state/apply/pins.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import { type Config, configKey, type ConfigKind } from "../../state/services/config.ts";
+import { type Config, configKey } from "../../state/services/config.ts";
+import type { ConfigKind } from "../../state/config-content.ts";
 import type { IndexOf, Rows } from "../../state/collections/indexed-map.ts";
 import { networksOfJob } from "../../state/tables/indexes.ts";
 import type { Job } from "../../state/jobs/job.ts";

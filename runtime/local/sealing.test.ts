@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { contentBytes } from "../../state/services/config.ts";
+import { contentBytes } from "../../state/config-content.ts";
 import { KEY_BYTES, open, seal } from "./sealing.ts";
 
 const keys = fc.uint8Array({ minLength: KEY_BYTES, maxLength: KEY_BYTES });

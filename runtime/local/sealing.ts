@@ -1,8 +1,7 @@
 import { createCipheriv, createDecipheriv, createHmac, timingSafeEqual } from "node:crypto";
 import { assert } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { configBytes } from "../../state/services/config.ts";
-import { SEAL_BYTES } from "../../state/schemas/cluster.ts";
+import { configBytes, SEAL_BYTES } from "../../state/config-content.ts";
 
 /*
  * A sealed secret, in base64url without padding:

@@ -4,7 +4,7 @@ import type { NodeId } from "../ids.ts";
 import type { Job } from "../jobs/job.ts";
 import type { NodeFacts, NodeRecord } from "../nodes/node-record.ts";
 import { serviceBlock, subnetAt, subnetCount, taskBlock } from "../overlay/addresses.ts";
-import { addressesOf, type FormerAddress } from "../overlay/former-addresses.ts";
+import { addressesOf, type FormerAddress } from "../overlay/address-records.ts";
 import { needsAddress } from "../overlay/membership.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Tables } from "../tables/tables.ts";

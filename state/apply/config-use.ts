@@ -1,4 +1,5 @@
-import { type Config, configBytes, configKey, type ConfigKind } from "../services/config.ts";
+import { type Config, configKey } from "../services/config.ts";
+import { configBytes, type ConfigKind } from "../config-content.ts";
 import { filesOfJob, filesOfTask, fileTerm, keyOfTerm } from "../jobs/file-users.ts";
 import { filesOfHistory } from "../jobs/job-history.ts";
 import { filesOfPrevious } from "../jobs/service-record.ts";

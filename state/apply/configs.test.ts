@@ -1,8 +1,12 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { TestCluster } from "../../test/fixtures/cluster.ts";
-import { configBytes, MAX_CONFIGS, MAX_CONFIGS_BYTES } from "../services/config.ts";
-import { MAX_CONFIG_BYTES } from "../schemas/cluster.ts";
+import {
+  configBytes,
+  MAX_CONFIGS,
+  MAX_CONFIGS_BYTES,
+  MAX_CONFIG_BYTES,
+} from "../config-content.ts";
 
 function code(outcome: ReturnType<TestCluster["apply"]>): string {
   return outcome.kind === "refused"

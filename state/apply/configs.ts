@@ -1,16 +1,15 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
+import { type Config, configKey } from "../services/config.ts";
 import {
   checkConfig,
-  type Config,
   configBytes,
-  configKey,
   type ConfigKind,
   MAX_CONFIGS,
   MAX_CONFIGS_BYTES,
   titleOf,
-} from "../services/config.ts";
+} from "../config-content.ts";
 import { CHANGED, type Outcome, refused } from "../outcome.ts";
 import { swarmServiceName } from "../swarm/names.ts";
 import type { Change, Tables } from "../tables/tables.ts";

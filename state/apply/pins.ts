@@ -1,5 +1,6 @@
 import { type Fault, fault } from "../../lib/errors.ts";
-import { checkConfig, type Config, configKey, type ConfigKind } from "../services/config.ts";
+import { type Config, configKey } from "../services/config.ts";
+import { checkConfig, type ConfigKind } from "../config-content.ts";
 import type { JobContent, JobSpec, ServiceFile, ServiceSpec } from "../spec.ts";
 import type { Tables } from "../tables/tables.ts";
 

@@ -1,6 +1,6 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
-import { checkConfig } from "../services/config.ts";
+import { checkConfig } from "../config-content.ts";
 import { withoutMissing } from "../jobs/dependencies.ts";
 import { same } from "../equal.ts";
 import { type Job, retryVersion } from "../jobs/job.ts";

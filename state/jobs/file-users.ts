@@ -1,4 +1,5 @@
-import { configKey, type ConfigKind } from "../services/config.ts";
+import { configKey } from "../services/config.ts";
+import type { ConfigKind } from "../config-content.ts";
 import type { Job } from "./job.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";

@@ -2,12 +2,11 @@ import { expect, test } from "vitest";
 import { jobSpecView } from "../../node/core/views/job.ts";
 import { jobPut, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { dataOf } from "../apply/pins.ts";
-import { MAX_CONFIGS_BYTES } from "../services/config.ts";
+import { MAX_CONFIGS_BYTES, MAX_CONFIG_BYTES } from "../config-content.ts";
 import { MAX_HISTORY_BYTES, MAX_VERSIONS } from "./job-history.ts";
 import type { Outcome } from "../outcome.ts";
 import { SnapshotDecoder, snapshotChunks } from "../snapshot/snapshot.ts";
 import type { ServiceFile, ServiceSpec } from "../spec.ts";
-import { MAX_CONFIG_BYTES } from "../schemas/cluster.ts";
 
 const web = (tag: number, changes: Partial<ServiceSpec> = {}): ServiceSpec =>
   serviceSpec("web", { image: `web:${tag}`, replicas: 2, ...changes });

@@ -1,7 +1,4 @@
 import { type Block, blockOf, blockText, ipv4Text } from "../../lib/ip-range.ts";
-import type { DataOf } from "../schemas/data.ts";
-import { addressCursorSchema } from "../schemas/overlay.ts";
-import { plainRows, type TableDescriptor } from "../collections/table.ts";
 
 /*
  * How the range of a cluster is divided. The first 32nd has the service addresses. The rest is cut
@@ -51,12 +48,3 @@ export function nodeAddress(subnet: string): string {
 export function taskBlock(subnet: string): Block {
   return { first: blockOf(subnet).first + 3, size: TASKS_PER_SUBNET };
 }
-
-export type AddressCursor = DataOf<typeof addressCursorSchema>;
-
-export const ADDRESS_CURSORS: TableDescriptor<string, AddressCursor> = {
-  name: "addressCursors",
-  keyOf: ({ pool }) => pool,
-  format: plainRows<AddressCursor>(addressCursorSchema),
-  hashedText: JSON.stringify,
-};

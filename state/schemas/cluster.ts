@@ -1,21 +1,13 @@
 import { z } from "zod";
+import { BASE64URL, MAX_CONFIG_BYTES, SEAL_BYTES } from "../config-content.ts";
 import { faultSchema } from "./fault.ts";
 import { countSchema } from "./ids.ts";
 import { keySchema, textSchema } from "./options.ts";
 import { rangeSchema } from "./overlay.ts";
 import { storedNameSchema, nameSchema } from "./service.ts";
 
-/**
- * The maximum size of a config's content. It is small enough that a log entry with a config always
- * fits into a message of Raft. Docker Swarm has the same limit.
- */
-export const MAX_CONFIG_BYTES: number = 1000 * 1024;
-/** How much longer a sealed content is than its secret. See runtime/local/sealing.ts. */
-export const SEAL_BYTES = 37;
 /** The maximum length of a content in base64url. */
 const MAX_CONFIG_CHARACTERS = Math.ceil(((MAX_CONFIG_BYTES + SEAL_BYTES) * 4) / 3);
-
-export const BASE64URL: RegExp = /^[A-Za-z0-9_-]*$/;
 
 /**
  * The values of the replicated state that are not rows of a table. All are 0 or empty until the

@@ -1,8 +1,5 @@
-import { type Fault, fault } from "../../lib/errors.ts";
-import { CONFIG_NAME, CONFIG_NAME_RULE, isLoginName } from "../names.ts";
-import { BASE64URL, configSchema, MAX_CONFIG_BYTES, SEAL_BYTES } from "../schemas/cluster.ts";
+import { configSchema } from "../schemas/cluster.ts";
 import type { DataOf } from "../schemas/data.ts";
-import type { ServiceFile } from "../spec.ts";
 import { plainRows, type TableDescriptor } from "../collections/table.ts";
 
 /**
@@ -14,9 +11,6 @@ import { plainRows, type TableDescriptor } from "../collections/table.ts";
  * configs start above that version.
  */
 export interface Config extends DataOf<typeof configSchema> {}
-
-/** A secret is a config whose content is sealed. See decision 0039. */
-export type ConfigKind = ServiceFile["kind"];
 
 /**
  * The key of a config or secret in its table. `job`: the job that it belongs to, or null. The keys
@@ -49,57 +43,3 @@ export const CONFIGS: TableDescriptor<string, Config> = {
 
 /** Their data is sealed, so nobody can read it without the sealing key. */
 export const SECRETS: TableDescriptor<string, Config> = { ...CONFIGS, name: "secrets" };
-
-/** The maximum size of a secret's content, as in Docker Swarm. */
-export const MAX_SECRET_BYTES: number = 500 * 1024;
-/**
- * The maximum size of the content of all configs and secrets together. It is limited because every
- * log holder keeps them in memory, and every snapshot contains them.
- */
-export const MAX_CONFIGS_BYTES: number = 64 * 1024 * 1024;
-export const MAX_CONFIGS = 10_000;
-
-/** Returns how many bytes a base64url text decodes to. */
-export function configBytes(data: string): number {
-  return Math.floor((data.length * 3) / 4);
-}
-
-/** Returns the size of the content that a user has set. */
-export function contentBytes(kind: ConfigKind, data: string): number {
-  return configBytes(data) - (kind === "secret" ? SEAL_BYTES : 0);
-}
-
-/** Returns why the name or the content is not valid for any config, or null if both are valid. */
-export function checkConfig(kind: ConfigKind, name: string, data: string): Fault | null {
-  const details = { [kind]: name.slice(0, 100) };
-  if (!CONFIG_NAME.test(name) && !(kind === "secret" && isLoginName(name))) {
-    const message = `${titleOf(kind)} "${name.slice(0, 100)}": the name ${CONFIG_NAME_RULE}`;
-    return fault("invalid", message, "Choose another name.", details);
-  }
-  const bytes = contentBytes(kind, data);
-  if (bytes > maxBytesOf(kind)) return configTooLarge(kind, name);
-  if (data.length % 4 === 1 || !BASE64URL.test(data)) {
-    const message = `${titleOf(kind)} "${name}": the content must be base64url without padding`;
-    return fault("invalid", message, "", details);
-  }
-  return null;
-}
-
-export function maxBytesOf(kind: ConfigKind): number {
-  return kind === "config" ? MAX_CONFIG_BYTES : MAX_SECRET_BYTES;
-}
-
-/** The fault for content that is larger than `maxBytesOf` the kind. */
-export function configTooLarge(kind: ConfigKind, name: string): Fault {
-  return fault(
-    "too-large",
-    `${titleOf(kind)} "${name}": the content is larger than ${maxBytesOf(kind)} bytes`,
-    "Put large files into a volume or an image.",
-    { [kind]: name, limitBytes: maxBytesOf(kind) },
-  );
-}
-
-/** The kind as the first word of a message. */
-export function titleOf(kind: ConfigKind): string {
-  return kind === "config" ? "Config" : "Secret";
-}

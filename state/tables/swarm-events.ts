@@ -1,4 +1,5 @@
-import type { Config, ConfigKind } from "../services/config.ts";
+import type { Config } from "../services/config.ts";
+import type { ConfigKind } from "../config-content.ts";
 import type { Job } from "../jobs/job.ts";
 import { isLoginName } from "../names.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";

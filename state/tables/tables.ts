@@ -1,14 +1,8 @@
 import { ChangeLog } from "../../lib/change-log.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { RollingHash } from "../../lib/rolling-hash.ts";
-import {
-  type Config,
-  configBytes,
-  configKey,
-  type ConfigKind,
-  CONFIGS,
-  SECRETS,
-} from "../services/config.ts";
+import { type Config, configKey, CONFIGS, SECRETS } from "../services/config.ts";
+import { configBytes, type ConfigKind } from "../config-content.ts";
 import { failedVersions } from "./failed-versions.ts";
 import { type Index, type NodeId, slotName } from "../ids.ts";
 import { type Job, JOBS } from "../jobs/job.ts";
@@ -16,12 +10,14 @@ import { HISTORIES, JobHistory } from "../jobs/job-history.ts";
 import { SERVICE_RECORDS } from "../jobs/service-record.ts";
 import { type NodeRecord, NODES, RETIRED_RAFT_IDS } from "../nodes/node-record.ts";
 import { CACHED_OUTCOMES, type CachedOutcome, type StateEvent } from "../outcome.ts";
-import { ADDRESS_CURSORS, type AddressCursor, USUAL_RANGE } from "../overlay/addresses.ts";
+import { USUAL_RANGE } from "../overlay/addresses.ts";
 import {
+  ADDRESS_CURSORS,
+  type AddressCursor,
   followAddresses,
   FORMER_ADDRESSES,
   type FormerAddress,
-} from "../overlay/former-addresses.ts";
+} from "../overlay/address-records.ts";
 import type { TaskMessage } from "../tasks/reason.ts";
 import type { clusterRecordSchema } from "../schemas/cluster.ts";
 import type { DataOf } from "../schemas/data.ts";

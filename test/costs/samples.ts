@@ -2,7 +2,7 @@ import { present } from "../../lib/assert.ts";
 import { configEntries, nodeEntries, serviceEntries } from "../../node/docker-api/catalog.ts";
 import { seal } from "../../runtime/local/sealing.ts";
 import type { ClusterState } from "../../state/cluster.ts";
-import type { ConfigKind } from "../../state/services/config.ts";
+import type { ConfigKind } from "../../state/config-content.ts";
 import { editIndex } from "../../state/tasks/maintenance.ts";
 import { swarmNetworkId, swarmTaskId } from "../../state/swarm/ids.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";

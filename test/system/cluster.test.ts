@@ -10,7 +10,7 @@ import type { JobView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { patient, RealCluster, sleepers } from "../fixtures/real-cluster.ts";
-import { MAX_CONFIG_BYTES } from "../../state/schemas/cluster.ts";
+import { MAX_CONFIG_BYTES } from "../../state/config-content.ts";
 
 let cluster: RealCluster;
 const folder = mkdtempSync(join(tmpdir(), "orch-t-"));

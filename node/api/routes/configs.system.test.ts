@@ -4,7 +4,7 @@ import { type ErrorCode, ERRORS, type Fault } from "../../../lib/errors.ts";
 import { ApiServer } from "../../../test/fixtures/api-server.ts";
 import { faultSchema } from "../../../contract/common.ts";
 import { configContentSchema } from "../../../contract/configs.ts";
-import { MAX_CONFIG_BYTES } from "../../../state/schemas/cluster.ts";
+import { MAX_CONFIG_BYTES } from "../../../state/config-content.ts";
 
 // Tests the routes of configs over the real HTTP server.
 

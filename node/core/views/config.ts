@@ -2,7 +2,8 @@ import type { ConfigContentView, ConfigView } from "../../../contract/configs.ts
 import { fault } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
-import { type Config, type ConfigKind, contentBytes } from "../../../state/services/config.ts";
+import type { Config } from "../../../state/services/config.ts";
+import { type ConfigKind, contentBytes } from "../../../state/config-content.ts";
 import { inOrder, ok, type QueryResult } from "./answer.ts";
 import { type ClusterDate, dateOf } from "./date.ts";
 

@@ -1,17 +1,27 @@
 import type { DataOf } from "../schemas/data.ts";
-import { formerAddressSchema } from "../schemas/overlay.ts";
+import { addressCursorSchema, formerAddressSchema } from "../schemas/overlay.ts";
 import type { JobSpec } from "../spec.ts";
 import { plainRows, type Table, type TableDescriptor } from "../collections/table.ts";
 
-/*
- * The addresses of removed services, the oldest first. A service that returns gets its address
- * back, because programs such as nginx look a name up only once.
- */
+/* What the cluster remembers about the addresses that it has given out. */
+
+export type AddressCursor = DataOf<typeof addressCursorSchema>;
+
+export const ADDRESS_CURSORS: TableDescriptor<string, AddressCursor> = {
+  name: "addressCursors",
+  keyOf: ({ pool }) => pool,
+  format: plainRows<AddressCursor>(addressCursorSchema),
+  hashedText: JSON.stringify,
+};
 
 export const MAX_FORMER_ADDRESSES = 2_000;
 
 export interface FormerAddress extends DataOf<typeof formerAddressSchema> {}
 
+/**
+ * The addresses of removed services, the oldest first. A service that returns gets its address
+ * back, because programs such as nginx look a name up only once.
+ */
 export const FORMER_ADDRESSES: TableDescriptor<string, FormerAddress> = {
   name: "formerAddresses",
   keyOf: ({ service }) => service,

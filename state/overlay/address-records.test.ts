@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
 import { SnapshotDecoder, snapshotChunks } from "../snapshot/snapshot.ts";
-import { addressesOf, MAX_FORMER_ADDRESSES } from "./former-addresses.ts";
+import { addressesOf, MAX_FORMER_ADDRESSES } from "./address-records.ts";
 
 const [WEB, DB] = [serviceSpec("web"), serviceSpec("db")];
 
