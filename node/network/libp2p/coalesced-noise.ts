@@ -48,7 +48,7 @@ export function cheapEnd<Secured extends { readonly connection: object }>(
   secured: Secured,
 ): Secured {
   const { connection } = secured;
-  assert(isDecoding(connection), "@libp2p/noise has the decoder that orch patches");
+  assertLoudly(isDecoding(connection), "@libp2p/noise has the decoder that orch patches");
   const { decoder } = connection;
   const decode = decoder.lengthDecoder;
   decoder.lengthDecoder = (data) => (data.byteLength < LENGTH_BYTES ? 0 : decode(data));
@@ -79,7 +79,7 @@ interface Windowed {
  * sender.
  */
 export function rareWindowUpdates(stream: object): void {
-  assert(isWindowed(stream), "@libp2p/yamux has the window that orch patches");
+  assertLoudly(isWindowed(stream), "@libp2p/yamux has the window that orch patches");
   const tell = stream.sendWindowUpdate.bind(stream);
   // The first update must always be sent, because it also opens the stream.
   let told = false;
@@ -99,4 +99,13 @@ function isWindowed(stream: object): stream is Windowed {
     "sendWindowUpdate" in stream &&
     typeof stream.sendWindowUpdate === "function"
   );
+}
+
+/**
+ * Also ends the process, with an uncaught error. libp2p catches the error that a connection throws,
+ * so a patch that does not apply would look like a peer that does not answer.
+ */
+function assertLoudly(applies: boolean, why: string): asserts applies {
+  if (!applies) setImmediate(() => assert(false, why));
+  assert(applies, why);
 }
