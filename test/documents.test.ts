@@ -88,15 +88,15 @@ test("files and tests that do not exist are found", () => {
   expect(missingFiles(wrong.map((name) => `\`${name}\``).join(", "))).toHaveLength(wrong.length);
 });
 
+/** The words after a command without subcommands are its arguments, and are not checked. */
+function exists(group: Command, [name, ...rest]: readonly string[]): boolean {
+  if (name === undefined || group.commands.length === 0) return true;
+  const command = group.commands.find((one) => [one.name(), ...one.aliases()].includes(name));
+  return command !== undefined && exists(command, rest);
+}
+
 describe("commands", () => {
   const program = buildProgram();
-
-  /** The words after a command without subcommands are its arguments, and are not checked. */
-  function exists(group: Command, [name, ...rest]: readonly string[]): boolean {
-    if (name === undefined || group.commands.length === 0) return true;
-    const command = group.commands.find((one) => [one.name(), ...one.aliases()].includes(name));
-    return command !== undefined && exists(command, rest);
-  }
 
   /** Looks in backticks, in indented blocks, in blocks of shell code and after a prompt. */
   function unknownCommands(text: string): string[] {

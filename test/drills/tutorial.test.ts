@@ -96,9 +96,11 @@ test("the tutorial works as it is written", { timeout: 600_000 }, async () => {
     const machine = machines.at(Number(prompt ?? plug));
     const check = async (): Promise<void> => {
       const { code, output } = await type(machine, standIn(command), token);
-      const what = `${machine.name}# ${command}\n${output}`;
-      expect(code, what).toBe(exitCodeOf(command, shown));
-      expect(masked(output), what).toMatch(patternOf(shown));
+      expect({ command, code, output: masked(output) }).toEqual({
+        command,
+        code: exitCodeOf(command, shown),
+        output: expect.stringMatching(patternOf(shown)),
+      });
       if (command === "orch node token") token = output.trim();
     };
     if (power === "off") await machine.powerOff();

@@ -13,8 +13,8 @@ interface PartReader<Part> {
 
 // The library exports these readers, but its types leave them out.
 declare module "dns-packet" {
-  const name: PartReader<string>;
-  const txt: PartReader<Buffer[]>;
+  export const name: PartReader<string>;
+  export const txt: PartReader<Buffer[]>;
 }
 
 export const MDNS_PORT = 5353;
