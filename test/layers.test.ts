@@ -123,7 +123,7 @@ function betweenSiblings([from, to]: Edge): Edge {
   return [a.slice(0, depth).join("/"), b.slice(0, depth).join("/")];
 }
 
-/** Returns some cycles, if there are any. A cycle of files is also one of the entries above them. */
+/** Returns some cycles, if there are any. A cycle of files is also one of their folders. */
 function cycles(imports: readonly Edge[]): string[] {
   const edges = Map.groupBy(imports.map(betweenSiblings), ([from]) => from);
   const found = new Set<string>();
