@@ -40,8 +40,8 @@
  * calls `restore`.
  *
  * Read next: message.ts and ready.ts for the data, raft-state.ts for the fields, then step.ts,
- * election.ts and replication.ts. node/core/replica.ts is the caller, and docs/internals/raft.md lists all
- * rules with their tests.
+ * election.ts and replication.ts. node/core/replica.ts is the caller, and docs/internals/raft.md
+ * lists all rules with their tests.
  */
 
 import { assert } from "../lib/assert.ts";

@@ -1,7 +1,7 @@
 /**
  * All error codes of orch. `status` is the HTTP status in the API, and `exit` is the exit code of
- * the CLI. `retryable` says whether the same call may succeed later. docs/reference/errors.md explains each
- * code.
+ * the CLI. `retryable` says whether the same call may succeed later. docs/reference/errors.md
+ * explains each code.
  */
 export const ERRORS = {
   // What the user sent cannot be accepted.

@@ -1,6 +1,6 @@
 /**
- * The limits on the text of a Compose file, and the default values. docs/reference/compose.md shows them to
- * users. The limits on what a job may ask for are in state/schemas/.
+ * The limits on the text of a Compose file, and the default values. docs/reference/compose.md shows
+ * them to users. The limits on what a job may ask for are in state/schemas/.
  */
 
 /**

@@ -233,7 +233,9 @@ function portList<Item extends z.ZodType>(item: Item): z.ZodUnion<readonly z.Zod
   });
 }
 
-/** `update_config` or `rollback_config`. state/jobs/rollout.ts has the defaults of absent fields. */
+/**
+ * `update_config` or `rollback_config`. state/jobs/rollout.ts has the defaults of absent fields.
+ */
 const rolloutConfigSchema = z.strictObject({
   /** How many slots are replaced at the same time. 0 means all. */
   parallelism: countSchema.max(100_000).optional(),

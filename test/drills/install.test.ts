@@ -8,7 +8,9 @@ import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import { server } from "../fixtures/machine-image.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 
-/* Installs orch in each way of docs/start/install.md, and runs it on a machine that has no Node.js. */
+/*
+ * Installs orch in each way of docs/start/install.md, and runs it on a machine that has no Node.js.
+ */
 
 const CHECKOUT = join(import.meta.dirname, "../..");
 const ARCHITECTURE = process.arch === "x64" ? "amd64" : process.arch;

@@ -35,8 +35,8 @@ interface Seen {
 }
 
 /**
- * Checks the invariants after every step. They must hold during all faults. docs/internals/invariants.md
- * lists them.
+ * Checks the invariants after every step. They must hold during all faults.
+ * docs/internals/invariants.md lists them.
  */
 export class Checkers {
   readonly #hosts: ReadonlyMap<NodeId, SimHost>;

@@ -1,6 +1,9 @@
 /** A bug that is planted in the product's code to test the simulator. */
 export interface Mutant {
-  /** The number of the rule in docs/internals/raft.md that the bug breaks, or the decision that it breaks. */
+  /**
+   * The number of the rule in docs/internals/raft.md that the bug breaks, or the decision that it
+   * breaks.
+   */
   readonly rule: number | `decision 00${number}`;
   readonly name: string;
   readonly file: string;

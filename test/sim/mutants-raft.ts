@@ -1,7 +1,8 @@
 import type { Mutant } from "./mutant.ts";
 
 /**
- * Planted bugs in elections and in the log. Each breaks one of the rules 1 to 18 of docs/internals/raft.md.
+ * Planted bugs in elections and in the log. Each breaks one of the rules 1 to 18 of
+ * docs/internals/raft.md.
  */
 export const RAFT_MUTANTS: readonly Mutant[] = [
   {
