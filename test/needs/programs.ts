@@ -5,7 +5,7 @@ import { attempt } from "../fixtures/switch.ts";
 
 /** The programs that tests need, each with its Debian package. Only this file installs any. */
 
-/** `npm test` installs these before it starts. They include those of the drills in .ci/run. */
+/** `npm test` installs these before it starts. The drills in .ci/run need few others. */
 const USUAL = {
   git: "git",
   "dpkg-deb": "dpkg",
