@@ -63,7 +63,8 @@ export function overlayInspector(
     status: (node, leftMs) => status.one(node, { kind: "status" }, AbortSignal.timeout(leftMs)),
     tryPath: (trial, leftMs) => {
       const node = { id: trial.node, name: trial.nodeName };
-      return trials.one(node, { kind: "trial", trial }, AbortSignal.timeout(leftMs));
+      const sent = { ...trial, targets: [...trial.targets] };
+      return trials.one(node, { kind: "trial", trial: sent }, AbortSignal.timeout(leftMs));
     },
     requireFreePorts: portCheck(peers, local, overlay),
   };
