@@ -1,7 +1,7 @@
 import { fstatSync } from "node:fs";
 import { flushCompileCache } from "node:module";
 import { isatty } from "node:tty";
-import { ERRORS, type Fault, fault, faultOf } from "../lib/errors.ts";
+import { ERRORS, type Fault, faultOf } from "../lib/errors.ts";
 import { plain, plainJson, plainLines } from "../lib/plain.ts";
 import { tellProblems } from "./doctor/program.ts";
 import type { StartMode } from "./entry/enter.ts";

@@ -132,9 +132,8 @@ it("a node without the log ends with the reason if it is too old for its cluster
 
 it("a worker keeps its tasks when an update has none, and ends them when an update says so", () => {
   const { world, a, b } = withMember();
-  const web = (replicas: number) =>
-    jobPut("web", serviceSpec("front", { image: null, command: ["serve"], replicas }));
-  a.write(web(2), "k1");
+  const front = serviceSpec("front", { image: null, command: ["serve"] });
+  a.write(jobPut("web", { ...front, replicas: 2 }), "k1");
   world.until("a task", () => b.node.worker.assignments.length === 1);
   world.pass(1000);
   const before = world.sent.length;
@@ -148,6 +147,6 @@ it("a worker keeps its tasks when an update has none, and ends them when an upda
   expect(updates.length).toBeGreaterThan(0);
   expect(updates.filter((update) => "tasks" in update)).toEqual([]);
   expect(b.node.worker.live()).toBe(1);
-  a.write(web(0), "k2");
+  a.write(jobPut("web", { ...front, replicas: 0 }), "k2");
   world.until("no task", () => b.node.worker.live() === 0);
 });

@@ -1,4 +1,3 @@
-import { join } from "node:path";
 import { type ErrorCode, fault, messageOf, OrchError } from "../../lib/errors.ts";
 
 export const USE_NEWER =
