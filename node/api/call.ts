@@ -88,7 +88,7 @@ export interface RouteContext {
   readonly backend: Backend;
   /** The OpenAPI document. */
   readonly document: string;
-  readonly metrics: () => string;
+  readonly metrics: () => Promise<string>;
 }
 
 /** A request whose parts have all been checked and parsed. */

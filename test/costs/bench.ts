@@ -109,7 +109,7 @@ export class Bench {
   async #sendOwn(route: Route, { id, name, query = {}, body }: Sample): Promise<void> {
     const keys = Object.keys(route.params.shape);
     const params = Object.fromEntries(keys.map((key, i) => [key, [id, name][i]]));
-    const context = { backend: this.#backend, document: "", metrics: () => "" };
+    const context = { backend: this.#backend, document: "", metrics: () => Promise.resolve("") };
     await route.run({ params, query, headers: {}, body }, context);
   }
 

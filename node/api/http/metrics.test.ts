@@ -15,13 +15,13 @@ test("names are converted to snake case", () => {
 
 const local = NodeWorld.founded().a.node.local();
 
-test("the text has the figures of the node, of the API and of the process", () => {
+test("the text has the figures of the node, of the API and of the process", async () => {
   const diskWrite = new Histogram();
   for (const ms of [0.4, 3, 9_000]) diskWrite.add(ms);
   const api = { ...NONE, requests: 5, tooLarge: 1 };
   const counters = { "raft.messagesSent": 12, inputs: 7 };
   const histograms = { diskWrite: diskWrite.view() };
-  const text = metricsText(local, counters, api, histograms, processSamples());
+  const text = await metricsText(local, counters, api, histograms, processSamples());
   expect(text).toContain(`\norch_raft_term ${local.term}\n`);
   expect(text).toContain("\norch_raft_leader 1\n");
   expect(text).toContain("\norch_raft_messages_sent_total 12\n");
@@ -36,13 +36,13 @@ test("the text has the figures of the node, of the API and of the process", () =
   for (const line of text.trimEnd().split("\n")) expect(line).toMatch(LINE);
 });
 
-test("no name makes the text invalid or repeats a metric", () => {
-  fc.assert(
-    fc.property(
+test("no name makes the text invalid or repeats a metric", async () => {
+  await fc.assert(
+    fc.asyncProperty(
       fc.dictionary(fc.string({ minLength: 1 }), fc.double()),
       fc.string(),
-      (counters, name) => {
-        const text = metricsText({ ...local, name }, counters, NONE, {}, []);
+      async (counters, name) => {
+        const text = await metricsText({ ...local, name }, counters, NONE, {}, []);
         const lines = text.trimEnd().split("\n");
         for (const line of lines) expect(line).toMatch(LINE);
         const names = lines.filter((line) => line.startsWith("# TYPE"));

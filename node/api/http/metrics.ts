@@ -17,69 +17,77 @@ export interface ApiCounters {
   unauthorized: number;
 }
 
-interface Sample {
+/** A metric in the form of prom-client's `getMetricsAsJSON`. */
+interface Metric {
   readonly name: string;
-  readonly type: "counter" | "gauge";
+  readonly type: "counter" | "gauge" | "histogram";
   readonly help: string;
-  readonly value: number;
-  readonly labels?: Readonly<Record<string, string>>;
+  readonly values: readonly {
+    readonly value: number;
+    readonly labels?: Readonly<Record<string, string | number>>;
+    readonly metricName?: string;
+  }[];
 }
 
 /** The metrics of a node in the text format of Prometheus, version 0.0.4. */
-export function metricsText(
+export async function metricsText(
   local: LocalView,
   counters: Readonly<Record<string, number>>,
   api: ApiCounters,
   histograms: Readonly<Record<string, HistogramView>>,
-  ofProcess: readonly Sample[],
-): string {
-  const samples: Sample[] = [
+  ofProcess: readonly Metric[],
+): Promise<string> {
+  const labels = { version: local.version, node: local.id, node_name: local.name };
+  const all: Metric[] = [
     {
-      name: "orch_build_info",
-      type: "gauge",
-      help: "Always 1; the labels name the version and the node.",
-      value: 1,
-      labels: { version: local.version, node: local.id, node_name: local.name },
+      ...gauge("build_info", "Always 1; the labels name the version and the node.", 1),
+      values: [{ value: 1, labels }],
     },
-    ...raftSamples(local),
+    ...raftMetrics(local),
     ...Object.entries(api).map(([name, value]) => counter(`orch_api_${snakeCase(name)}`, value)),
     ...Object.entries(counters).map(([name, value]) => counter(`orch_${snakeCase(name)}`, value)),
     ...ofProcess,
+    ...Object.entries(histograms).map(([name, view]) =>
+      histogram(`orch_${snakeCase(name)}_seconds`, view),
+    ),
   ];
-  const seen = new Set<string>();
-  const lines: string[] = [];
-  for (const sample of samples.flatMap(withOldName)) {
-    // Two counters can get the same metric name, because `snakeCase` replaces characters.
-    // Prometheus accepts each metric only once.
-    if (seen.has(sample.name) || !Number.isFinite(sample.value)) continue;
-    seen.add(sample.name);
-    lines.push(`# HELP ${sample.name} ${sample.help}`, `# TYPE ${sample.name} ${sample.type}`);
-    lines.push(`${sample.name}${labelsText(sample.labels ?? {})} ${sample.value}`);
-  }
-  for (const [name, view] of Object.entries(histograms)) {
-    lines.push(...histogramLines(`orch_${snakeCase(name)}_seconds`, view));
-  }
-  return `${lines.join("\n")}\n`;
+  // Two counters can get the same name, because `snakeCase` replaces characters. The first is kept.
+  const metrics = all
+    .flatMap(withOldName)
+    .filter(({ values }) => values.every(({ value }) => Number.isFinite(value)))
+    .map(({ values, ...metric }) => ({
+      ...metric,
+      aggregator: "first",
+      values: values.map((one) => ({ labels: {}, ...one })),
+    }));
+  // A node whose metrics nobody reads never loads the library.
+  const { AggregatorRegistry } = await import("prom-client");
+  const text = await AggregatorRegistry.aggregate([metrics]).metrics();
+  return text.replaceAll("\n\n", "\n");
 }
 
-function withOldName(sample: Sample): readonly Sample[] {
-  const name = OLD_METRICS[sample.name];
-  if (name === undefined) return [sample];
-  return [sample, { ...sample, name, help: `The old name of ${sample.name}.` }];
+function withOldName(metric: Metric): readonly Metric[] {
+  const name = OLD_METRICS[metric.name];
+  if (name === undefined) return [metric];
+  return [metric, { ...metric, name, help: `The old name of ${metric.name}.` }];
 }
 
-function histogramLines(name: string, { buckets, count, sumMs }: HistogramView): string[] {
-  return [
-    `# HELP ${name} Duration in seconds.`,
-    `# TYPE ${name} histogram`,
-    ...buckets.map((bucket) => `${name}_bucket{le="${bucket.atMostMs / 1_000}"} ${bucket.count}`),
-    `${name}_bucket{le="+Inf"} ${count}`,
-    `${name}_sum ${sumMs / 1_000}`,
-    `${name}_count ${count}`,
+function histogram(name: string, { buckets, count, sumMs }: HistogramView): Metric {
+  const metricName = `${name}_bucket`;
+  const values = [
+    ...buckets.map((one) => ({
+      metricName,
+      labels: { le: one.atMostMs / 1_000 },
+      value: one.count,
+    })),
+    { metricName, labels: { le: "+Inf" }, value: count },
+    { metricName: `${name}_sum`, value: sumMs / 1_000 },
+    { metricName: `${name}_count`, value: count },
   ];
+  return { name, type: "histogram", help: "Duration in seconds.", values };
 }
 
-function raftSamples(local: LocalView): Sample[] {
+function raftMetrics(local: LocalView): Metric[] {
   return [
     gauge("ready", "1 if the node has applied all committed entries.", Number(local.ready)),
     gauge("raft_leader", "1 on the manager, 0 on other nodes.", Number(local.role === "leader")),
@@ -105,13 +113,18 @@ function raftSamples(local: LocalView): Sample[] {
   ];
 }
 
-function gauge(name: string, help: string, value: number): Sample {
-  return { name: `orch_${name}`, type: "gauge", help, value };
+function gauge(name: string, help: string, value: number): Metric {
+  return { name: `orch_${name}`, type: "gauge", help, values: [{ value }] };
 }
 
-function counter(name: string, value: number): Sample {
+function counter(name: string, value: number): Metric {
   const total = name.endsWith("_total") ? name : `${name}_total`;
-  return { name: total, type: "counter", help: "Count since the node started.", value };
+  return {
+    name: total,
+    type: "counter",
+    help: "Count since the node started.",
+    values: [{ value }],
+  };
 }
 
 /** Turns a counter's name into a metric's name: "raft.messagesSent" becomes raft_messages_sent. */
@@ -122,35 +135,27 @@ export function snakeCase(name: string): string {
     .toLowerCase();
 }
 
-function labelsText(labels: Readonly<Record<string, string>>): string {
-  const pairs = Object.entries(labels).map(([name, value]) => {
-    const escaped = value.replaceAll("\\", "\\\\").replaceAll("\n", "\\n").replaceAll('"', '\\"');
-    return `${name}="${escaped}"`;
-  });
-  return pairs.length === 0 ? "" : `{${pairs.join(",")}}`;
-}
-
 /** Metrics of the process, with the names that Prometheus client libraries use. */
-export function processSamples(): Sample[] {
+export function processSamples(): Metric[] {
   const cpu = process.cpuUsage();
   return [
     {
       name: "process_resident_memory_bytes",
       type: "gauge",
       help: "Resident memory in bytes.",
-      value: process.memoryUsage.rss(),
+      values: [{ value: process.memoryUsage.rss() }],
     },
     {
       name: "process_cpu_seconds_total",
       type: "counter",
       help: "CPU time in seconds.",
-      value: (cpu.user + cpu.system) / 1e6,
+      values: [{ value: (cpu.user + cpu.system) / 1e6 }],
     },
     {
       name: "process_uptime_seconds",
       type: "gauge",
       help: "Seconds since the process started.",
-      value: process.uptime(),
+      values: [{ value: process.uptime() }],
     },
   ];
 }

@@ -11,11 +11,11 @@ export const LOCAL_HANDLERS = handlersOf(LOCAL_ROUTES, {
     return json(local, {}, local.ready ? 200 : 503);
   },
   getRaft: (_call, { backend }) => json(backend.local()),
-  getMetrics: (_call, { metrics }) => ({
+  getMetrics: async (_call, { metrics }) => ({
     kind: "whole",
     status: 200,
     contentType: "text/plain; version=0.0.4; charset=utf-8",
-    text: metrics(),
+    text: await metrics(),
     headers: {},
   }),
   getOpenapi: (_call, { document }) => ({
