@@ -114,9 +114,7 @@ export const trialSchema = z.object({
   name: text,
   address: z.ipv4().nullable().describe("Null if the name leads directly to tasks"),
   port: z.int().min(1).max(65_535).nullable(),
-  targets: z
-    .array(z.object({ slot: text, address: z.ipv4(), node: text, nodeName: text }))
-    .readonly(),
+  targets: z.array(z.object({ slot: text, address: z.ipv4(), node: text, nodeName: text })),
 });
 export interface Trial extends DataOf<typeof trialSchema> {}
 

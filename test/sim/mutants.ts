@@ -25,7 +25,17 @@ const MUTANTS: readonly Mutant[] = [
   ...LEASE_MUTANTS,
   ...OVERLAY_MUTANTS,
 ];
-const FOLDERS = ["lib", "consensus", "state", "scheduler", "contract", "runtime", "node", "cli", "test"];
+const FOLDERS = [
+  "lib",
+  "consensus",
+  "state",
+  "scheduler",
+  "contract",
+  "runtime",
+  "node",
+  "cli",
+  "test",
+];
 const PAGE = "docs/internals/mutants.md";
 /** The distance between the first seeds of two searches, so that no seed is tried twice. */
 const START_DISTANCE = 100_000;
