@@ -4,6 +4,10 @@ import type { Command } from "commander";
 import { describe, expect, test } from "vitest";
 import { buildProgram } from "../cli/program/program.ts";
 import { offences } from "./fixtures/offences.ts";
+import { LEASE_MUTANTS } from "./sim/mutants-lease.ts";
+import { NODE_MUTANTS } from "./sim/mutants-node.ts";
+import { OVERLAY_MUTANTS } from "./sim/mutants-overlay.ts";
+import { RAFT_MUTANTS } from "./sim/mutants-raft.ts";
 
 /** Checks the facts in the documents that a program can check. */
 
@@ -198,6 +202,13 @@ describe("docs/internals/raft.md", () => {
     });
     expect(silent).toEqual([]);
   });
+});
+
+test("docs/internals/mutants.md lists all planted bugs", () => {
+  const rows = [...read("docs/internals/mutants.md").matchAll(/^\| ([\w ]+?) +\| (.+?) +\|/gm)];
+  const listed = rows.slice(1).map(([, rule, name]) => `${rule}: ${name}`);
+  const planted = [...RAFT_MUTANTS, ...NODE_MUTANTS, ...LEASE_MUTANTS, ...OVERLAY_MUTANTS];
+  expect(new Set(listed)).toEqual(new Set(planted.map(({ rule, name }) => `${rule}: ${name}`)));
 });
 
 test("docs/internals/raft.md and docs/internals/invariants.md name all checks of the simulator, and no others", () => {

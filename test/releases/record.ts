@@ -18,7 +18,7 @@ const RANDOM_HISTORIES = 12;
 const [, , commit = ""] = process.argv;
 if (!/^[0-9a-f]{7}$/.test(commit)) {
   process.stderr.write(
-    "Name the release by 7 digits of its commit: npm run release:record -- 42d1f2c\n",
+    "Name the release by 7 digits of its commit: npm run release:record -- COMMIT\n",
   );
   process.exit(2);
 }

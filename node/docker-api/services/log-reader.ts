@@ -1,4 +1,5 @@
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { pause } from "../../waits.ts";
 import type { LogLine } from "../../../runtime/engine.ts";
 import type { TaskLogOptions } from "../../streams/task-logs.ts";
 
@@ -167,17 +168,4 @@ function timeOf(promise: Promise<void>, limitMs: number): Promise<number> {
   const timer = setTimeout(waited.resolve, limitMs, limitMs);
   void promise.then(() => waited.resolve(performance.now() - beginMs));
   return waited.promise.finally(() => clearTimeout(timer));
-}
-
-/** Waits for `delayMs`, or until `signal` aborts. */
-export function pause(delayMs: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener("abort", end);
-      resolve();
-    };
-    const timer = setTimeout(end, signal.aborted ? 0 : delayMs);
-    signal.addEventListener("abort", end);
-  });
 }

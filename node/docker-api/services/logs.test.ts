@@ -6,7 +6,8 @@ import { dockerRequest } from "../../../test/fixtures/docker-api.ts";
 import { LIMITS } from "../../network/libp2p/network-limits.ts";
 import type { TaskLogOptions } from "../../streams/task-logs.ts";
 import { LogOutlet } from "./log-outlet.ts";
-import { LogReader, pause, StreamBudget } from "./log-reader.ts";
+import { LogReader, StreamBudget } from "./log-reader.ts";
+import { pause } from "../../waits.ts";
 
 const PATIENT = { timeout: 20_000, interval: 5 };
 

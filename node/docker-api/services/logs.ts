@@ -11,7 +11,8 @@ import type { DockerCall, DockerRequest, Endpoint, Question } from "../endpoint.
 import { dockerError, errorAnswer } from "../../../compose/swarm/errors.ts";
 import { isSet } from "../select.ts";
 import { LogOutlet } from "./log-outlet.ts";
-import { LogReader, pause, POLL_MS, StreamBudget } from "./log-reader.ts";
+import { LogReader, POLL_MS, StreamBudget } from "./log-reader.ts";
+import { pause } from "../../waits.ts";
 import { type Scene, sceneOf } from "./scene.ts";
 import { pickTask, type TaskEntry, tasksOf } from "./task-entries.ts";
 
