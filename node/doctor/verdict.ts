@@ -94,7 +94,7 @@ function fromRecord({ engineLostAt, overlay }: NodeView): Finding[] {
 
 function whySilent({ name, status }: NodeView, reason: string, inbound: readonly Tried[]): Finding {
   const start = status === "down" ? "The node is down" : "The node does not answer";
-  const gone = `If the machine is gone for good, run \`orch node rm ${name}\` on another node.`;
+  const gone = `Run this on ${name} itself. If the machine is gone for good, run \`orch node rm ${name}\` on another node.`;
   const [first] = inbound;
   if (first === undefined || inbound.some(({ failure }) => failure === null))
     return problem("node", reason === "" ? start : `${start} (${reason})`, LOOK_THERE, gone);
