@@ -106,9 +106,16 @@ test("later replicas get the first digest, until the policy follows the moved ta
 
 test("a local image never reaches the registry, and a new build is an update", async () => {
   const repo = `${registry.host}/built`;
+  await engine.importBusybox("base:1");
   const build = async (): Promise<void> => {
-    await engine.importBusybox("built:1");
-    await connect(engine.address).getImage("built:1").tag({ repo });
+    const Env = [`BUILD=${crypto.randomUUID()}`];
+    const step = await connect(engine.address).createContainer({
+      Image: "base:1",
+      Cmd: ["true"],
+      Env,
+    });
+    await step.commit({ repo });
+    await step.remove();
   };
   const service = { image: repo, command: "sleep 600", stop_signal: "SIGKILL" };
   await build();
