@@ -39,9 +39,9 @@ const JOB = "mass";
 export function loseMost(world: SimWorld, prng: Prng, manager: SimHost): void {
   const fallen = besideQuorum(world, prng, manager);
   if (fallen.length < 3 || fallen.length * 100 <= world.hosts.size * MASS_FAILURE_PERCENT) return;
-  write(manager, "mass-put", jobPut(2 * world.hosts.size));
+  write(world, manager, "mass-put", jobPut(2 * world.hosts.size));
   const isRunning = (state: ClusterState): boolean =>
-    fallen.every(({ id }) => state.allocated(id).tasks > 0);
+    fallen.every(({ id }) => state.tasksOfJob(JOB).some(({ node }) => node === id));
   if (!waitFor(world, manager, PLACED_MS, isRunning)) return;
   for (const host of fallen) world.crash(host, "mass loss", 2 * HOLD_MAX_MS);
   const isHeld = (state: ClusterState): boolean => {
@@ -58,7 +58,7 @@ export function loseMost(world: SimWorld, prng: Prng, manager: SimHost): void {
   const releases = prng.chance(500);
   watch(world, manager, releases ? WATCH_MS : HOLD_MAX_MS);
   if (!leads(manager)) return;
-  if (releases) write(manager, "mass-release", { kind: "hold-release" });
+  if (releases) write(world, manager, "mass-release", { kind: "hold-release" });
   if (waitFor(world, manager, PLACED_MS, (state) => heldIn(state).length === 0)) return;
   if (leads(manager))
     throw new Violation("mass-failure hold", `the hold has ended, but tasks are still held back`);
@@ -103,8 +103,16 @@ function besideQuorum(world: SimWorld, prng: Prng, manager: SimHost): readonly S
   return others.filter((host) => !needed.has(host));
 }
 
-function write(host: SimHost, key: string, command: UserCommand): void {
-  host.request({ kind: "write", key, command }, PLACED_MS, () => {});
+/** Tries again like a client, because a manager with a small log refuses writes as overloaded. */
+function write(world: SimWorld, manager: SimHost, key: string, command: UserCommand): void {
+  const isTaken = (): boolean => {
+    let isRefused = false;
+    manager.request({ kind: "write", key, command }, PLACED_MS, ({ kind }) => {
+      isRefused = kind === "refused";
+    });
+    return !isRefused;
+  };
+  if (!isTaken()) waitFor(world, manager, PLACED_MS, isTaken);
 }
 
 function jobPut(replicas: number): UserCommand {
