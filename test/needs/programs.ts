@@ -29,6 +29,9 @@ const FOR_NAMESPACES = {
   wg: "wireguard-tools",
   "wireguard-go": "wireguard-go",
   conntrack: "conntrack",
+  ssh: "openssh-client",
+  "/usr/sbin/sshd": "openssh-server",
+  sudo: "sudo",
 } as const;
 
 /** The first drill or benchmark that needs one of these installs it. */

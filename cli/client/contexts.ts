@@ -1,0 +1,112 @@
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { homedir } from "node:os";
+import { dirname, isAbsolute, join } from "node:path";
+import { messageOf } from "../../lib/errors.ts";
+import { isRecord } from "../boundary.ts";
+import { codeOf, usageError } from "../errors.ts";
+
+/** A cluster that this user has given a name. */
+export interface Context {
+  readonly name: string;
+  /** Addresses as after `--host`, in the order in which they are tried. */
+  readonly hosts: readonly string[];
+}
+
+export interface Contexts {
+  /** The name that `orch context use` chose; null for this machine's node. */
+  readonly current: string | null;
+  readonly contexts: readonly Context[];
+}
+
+/** This name stands for this machine's node, so no context can have it. */
+export const LOCAL = "local";
+
+export function contextsFile(): string {
+  const base = process.env["XDG_CONFIG_HOME"] ?? "";
+  return join(isAbsolute(base) ? base : join(homedir(), ".config"), "orch", "contexts.json");
+}
+
+/**
+ * Reads the user's contexts. Throws OrchError `usage` if the file is damaged, because a command
+ * must not go to another cluster instead.
+ */
+export function readContexts(): Contexts {
+  const path = contextsFile();
+  try {
+    const value: unknown = JSON.parse(readFileSync(path, "utf8"));
+    if (isContexts(value)) return value;
+    throw new Error("it has the wrong form");
+  } catch (error) {
+    // A user may have a home folder that is not theirs, as after `su` or `setpriv`.
+    if (["ENOENT", "ENOTDIR", "EACCES"].includes(codeOf(error) ?? ""))
+      return { current: null, contexts: [] };
+    const message = `Cannot read the contexts in ${path}: ${messageOf(error)}`;
+    throw usageError(message, "Correct the file, or remove it.", error);
+  }
+}
+
+/**
+ * Reads the contexts, changes them and replaces the file in one step, so that no reader sees half
+ * of it. Returns the new contexts. Throws OrchError `usage`.
+ */
+export function changeContexts(change: (contexts: Contexts) => Contexts): Contexts {
+  const changed = change(readContexts());
+  const path = contextsFile();
+  const draft = `${path}.${process.pid}`;
+  try {
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    try {
+      writeFileSync(draft, `${JSON.stringify(changed, null, 2)}\n`, { mode: 0o600, flush: true });
+      renameSync(draft, path);
+    } finally {
+      rmSync(draft, { force: true });
+    }
+  } catch (error) {
+    const message = `Cannot write the contexts to ${path}: ${messageOf(error)}`;
+    throw usageError(message, "Set XDG_CONFIG_HOME to a folder that you may write to.", error);
+  }
+  return changed;
+}
+
+/**
+ * Adds hosts to a context, which is created if necessary. Hosts that it has keep their place.
+ * Throws OrchError `usage` if the name is not valid.
+ */
+export function withHosts(all: Contexts, name: string, hosts: readonly string[]): Contexts {
+  checkContextName(name);
+  const known = all.contexts.find((each) => each.name === name);
+  return putContext(all, {
+    ...known,
+    name,
+    hosts: [...new Set([...(known?.hosts ?? []), ...hosts])],
+  });
+}
+
+/** Adds a context, or replaces the one of the same name. */
+export function putContext(all: Contexts, context: Context): Contexts {
+  const contexts = [...all.contexts.filter(({ name }) => name !== context.name), context];
+  return { ...all, contexts: contexts.toSorted((a, b) => a.name.localeCompare(b.name, "en")) };
+}
+
+/** Throws OrchError `usage` unless a new context may have this name. */
+export function checkContextName(name: string): void {
+  if (/^\w[\w.-]{0,62}$/.test(name) && name !== LOCAL) return;
+  throw usageError(
+    `Invalid name of a context: "${name}"`,
+    `Use up to 63 letters, digits, dots, dashes and underscores. "${LOCAL}" stands for this machine.`,
+  );
+}
+
+function isContexts(value: unknown): value is Contexts {
+  if (!isRecord(value)) return false;
+  const { current, contexts } = value;
+  const hasCurrent = current === null || typeof current === "string";
+  return hasCurrent && Array.isArray(contexts) && contexts.every(isContext);
+}
+
+function isContext(value: unknown): value is Context {
+  if (!isRecord(value)) return false;
+  const { name, hosts } = value;
+  const hasHosts = Array.isArray(hosts) && hosts.every((host) => typeof host === "string");
+  return typeof name === "string" && hasHosts && hosts.length > 0;
+}
