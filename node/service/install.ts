@@ -5,6 +5,7 @@ import { type ErrorCode, type Fault, fault, OrchError } from "../../lib/errors.t
 import { plain } from "../../lib/plain.ts";
 import { engineAddresses } from "../../runtime/docker/address.ts";
 import { launcherFile } from "../../runtime/installation.ts";
+import { CURRENT_LAUNCHER } from "../../runtime/layout.ts";
 import { answers } from "../api/socket.ts";
 import type { Entrance } from "../entry/entrance.ts";
 import { notReady, untilReady } from "../machine/readiness.ts";
@@ -149,7 +150,8 @@ function isStored(flags: Order["flags"]): boolean {
 }
 
 function wantedFiles(settings: NodeSettings, dataDir: string): Files {
-  const launcher = launcherFile();
+  // The link leads to another version after an upgrade.
+  const launcher = isSamePath(CURRENT_LAUNCHER, launcherFile()) ? CURRENT_LAUNCHER : launcherFile();
   const packaged = pathsOf(textOf(PACKAGED_UNIT) ?? "");
   const fits =
     packaged !== null &&
