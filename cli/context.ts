@@ -6,6 +6,7 @@ import { usageError } from "./errors.ts";
 /** The flags that every command takes. */
 export interface GlobalFlags {
   readonly host?: string;
+  readonly context?: string;
   readonly json?: boolean;
   readonly quiet?: boolean;
   readonly timeout?: string;
@@ -33,28 +34,31 @@ export async function withContext(
   body: (context: CommandContext) => Promise<void>,
   flags: GlobalFlags = flagsOf(command),
 ): Promise<void> {
-  const [{ Client }, { chooseEndpoints }, { findEndpointSources }, { note }] = await Promise.all([
-    import("./client/client.ts"),
-    import("./client/endpoint.ts"),
-    import("./client/endpoint-sources.ts"),
-    import("./output/output.ts"),
-  ]);
+  const { clientFor } = await import("./client/connect.ts");
   const timeoutMs = flags.timeout === undefined ? null : parseTimeoutMs(flags.timeout);
   const json = flags.json ?? false;
   const quiet = flags.quiet ?? false;
-  const client = new Client({
-    endpoints: chooseEndpoints(findEndpointSources(flags.host)),
-    timeoutMs: timeoutMs ?? DEFAULT_TIMEOUT_MS,
-    onConnected: ({ devPid }) => {
-      if (devPid !== null && !json && !quiet)
-        note(`Using the cluster of \`orch dev\` (pid ${devPid})`);
-    },
-  });
+  const client = clientFor(flags, timeoutMs ?? DEFAULT_TIMEOUT_MS);
   try {
     await body({ client, json, quiet, timeoutMs });
   } finally {
     await client.close();
   }
+}
+
+/**
+ * Replaces this process with the node's program, which gets `words`. Throws OrchError `usage` if
+ * the user means another machine. `name` is the command as the user knows it.
+ */
+export async function handToNode(
+  command: Command,
+  name: string,
+  words: readonly string[],
+): Promise<never> {
+  const { requireThisMachine } = await import("./this-machine.ts");
+  const { becomeNode } = await import("./become-node.ts");
+  requireThisMachine(name, words, flagsOf(command));
+  return becomeNode(words);
 }
 
 /** The value of --timeout, or its default. Throws OrchError `usage`. */

@@ -17,7 +17,8 @@ import { type Client, pathOf } from "./client.ts";
 import { drained } from "../streams.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { ownSocket } from "./own-socket.ts";
-import { parseFault } from "./faults.ts";
+import { asSocket } from "./tunnels.ts";
+import { parseFault, reasonOf } from "./faults.ts";
 
 /** The kind of channel to a task. It is the last part of the route. */
 type ChannelKind = "exec" | "attach" | "copy-from" | "copy-to" | "connect";
@@ -41,7 +42,10 @@ export class Channel {
     options: object,
   ): Promise<Channel> {
     const endpoint = client.endpoint;
-    const socket = await openWebSocket(endpoint, pathOf("tasks", task, `/${kind}`));
+    const tunnelled = await client.dial(endpoint).catch((error: unknown) => {
+      throw error instanceof OrchError ? error : lost(endpoint.host, reasonOf(error));
+    });
+    const socket = await openWebSocket(endpoint, pathOf("tasks", task, `/${kind}`), tunnelled);
     const stream = createWebSocketStream(socket, { readableObjectMode: true });
     // The reader of the outputs also receives this error.
     stream.on("error", () => undefined);
@@ -119,13 +123,18 @@ async function* outputsOf(
   throw lost(host, why);
 }
 
-async function openWebSocket(endpoint: Endpoint, path: string): Promise<WebSocket> {
+async function openWebSocket(
+  endpoint: Endpoint,
+  path: string,
+  tunnelled: Duplex | null,
+): Promise<WebSocket> {
   const { origin, host, token, socketPath } = endpoint;
   const socket = new WebSocket(`${origin.replace(/^http/u, "ws")}${path}`, {
     perMessageDeflate: false,
     handshakeTimeout: HANDSHAKE_MS,
     headers: token === null ? {} : { authorization: `Bearer ${token}` },
     ...(socketPath === null ? {} : { createConnection: () => connect(ownSocket(socketPath)) }),
+    ...(tunnelled === null ? {} : { createConnection: () => asSocket(tunnelled) }),
   });
   const opened = Promise.withResolvers<void>();
   socket.once("open", opened.resolve);

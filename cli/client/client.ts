@@ -1,4 +1,5 @@
 import { randomUUID } from "node:crypto";
+import type { Duplex } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Dispatcher } from "undici";
 import { type Fault, OrchError } from "../../lib/errors.ts";
@@ -7,6 +8,7 @@ import { codeOf } from "../errors.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { splitLines } from "../streams.ts";
 import { ownSocketConnector } from "./own-socket.ts";
+import { type Logins, streamConnector, Tunnels } from "./tunnels.ts";
 import { newPool, type RequestPool } from "./undici.ts";
 import {
   parseFault,
@@ -26,7 +28,7 @@ export interface ClientOptions {
   /** How long a call is retried if no manager answers or connections break. */
   readonly timeoutMs: number;
   /** Called once, with the first endpoint that answers. */
-  readonly onConnected: (endpoint: Endpoint) => void;
+  readonly onConnected: (endpoint: Endpoint, logins: Logins) => void;
 }
 
 interface Call {
@@ -76,6 +78,8 @@ const BODY_TIMEOUT_MS = 10_000;
  * the client gives up.
  */
 const NODE_MARGIN_MS = 500;
+/** If the connection breaks in the middle of an answer, the call is sent up to this often. */
+const MAX_BROKEN_ANSWERS = 3;
 /** Nodes refuse calls with a longer timeout. */
 const MAX_NODE_MS = 600_000;
 /** The wait between two rounds over all endpoints. It doubles after each round, up to `last`. */
@@ -90,6 +94,7 @@ const ROUND_WAIT_MS = { first: 100, last: 1_000 } as const;
 export class Client {
   readonly #options: ClientOptions;
   readonly #pools = new Map<Endpoint, RequestPool>();
+  readonly #tunnels: Tunnels;
   /** The endpoint that answered last comes first. */
   #endpoints: readonly Endpoint[];
   #connected = false;
@@ -129,6 +134,12 @@ export class Client {
   constructor(options: ClientOptions) {
     this.#options = options;
     this.#endpoints = options.endpoints;
+    this.#tunnels = new Tunnels({ timeoutMs: options.timeoutMs, hasOthers: this.hasOthers });
+  }
+
+  /** A new connection through the ssh that the calls use. Null for other kinds of endpoints. */
+  async dial({ ssh }: Endpoint): Promise<Duplex | null> {
+    return ssh === undefined ? null : this.#tunnels.dial(ssh);
   }
 
   /** Sends a read and returns the body of the answer. */
@@ -236,11 +247,18 @@ export class Client {
   /** Closes all connections. */
   async close(): Promise<void> {
     await Promise.all([...this.#pools.values()].map((pool) => pool.destroy()));
+    this.#tunnels.close();
   }
 
   async #read(call: Call): Promise<string> {
-    const response = await this.#send(call);
-    return response.body.text();
+    for (let broken = 1; ; broken++) {
+      const response = await this.#send(call);
+      try {
+        return await response.body.text();
+      } catch (error) {
+        if (broken >= MAX_BROKEN_ANSWERS) throw lostFault(this.#endpoints[0], reasonOf(error));
+      }
+    }
   }
 
   /**
@@ -283,7 +301,7 @@ export class Client {
         seen ||= attempt.kind !== "unreachable";
         if (performance.now() >= deadlineMs) break;
       }
-      if (!seen) throw nobodyFault(failures);
+      if (!seen) throw nobodyFault(failures, this.#tunnels.faults);
       if (left !== null && !mayAnswer)
         throw mayBeDone ? uncertainFault(timeoutMs, failures) : new OrchError(left);
       const leftMs = deadlineMs - performance.now();
@@ -328,7 +346,7 @@ export class Client {
       };
     } catch (error) {
       const code = codeOf(error);
-      const unreachable = code !== null && CONNECT_ERRORS.has(code);
+      const unreachable = this.#tunnels.threw(error) || CONNECT_ERRORS.has(code ?? "");
       return { kind: unreachable ? "unreachable" : "lost", reason: reasonOf(error) };
     }
   }
@@ -337,16 +355,18 @@ export class Client {
     this.#endpoints = [endpoint, ...this.#endpoints.filter((other) => other !== endpoint)];
     if (this.#connected) return;
     this.#connected = true;
-    this.#options.onConnected(endpoint);
+    this.#options.onConnected(endpoint, this.#tunnels);
   }
 
   #pool(endpoint: Endpoint): RequestPool {
     const known = this.#pools.get(endpoint);
     if (known !== undefined) return known;
-    const connect =
-      endpoint.socketPath === null
+    const { socketPath, ssh } = endpoint;
+    const direct =
+      socketPath === null
         ? { timeout: CONNECT_TIMEOUT_MS }
-        : ownSocketConnector(endpoint.socketPath, CONNECT_TIMEOUT_MS);
+        : ownSocketConnector(socketPath, CONNECT_TIMEOUT_MS);
+    const connect = ssh === undefined ? direct : streamConnector(() => this.#tunnels.dial(ssh));
     const pool = newPool(endpoint.origin, { connect });
     this.#pools.set(endpoint, pool);
     return pool;

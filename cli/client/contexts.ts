@@ -10,6 +10,8 @@ export interface Context {
   readonly name: string;
   /** Addresses as after `--host`, in the order in which they are tried. */
   readonly hosts: readonly string[];
+  /** The cluster's id. If it is known, an ssh host of another cluster is not used. */
+  readonly cluster?: string;
 }
 
 export interface Contexts {
@@ -86,6 +88,15 @@ export function withHosts(all: Contexts, name: string, hosts: readonly string[])
 export function putContext(all: Contexts, context: Context): Contexts {
   const contexts = [...all.contexts.filter(({ name }) => name !== context.name), context];
   return { ...all, contexts: contexts.toSorted((a, b) => a.name.localeCompare(b.name, "en")) };
+}
+
+/** Throws OrchError `usage` if there is no such context. */
+export function contextNamed({ contexts }: Contexts, name: string): Context {
+  const found = contexts.find((each) => each.name === name);
+  if (found !== undefined) return found;
+  const names = [LOCAL, ...contexts.map((each) => each.name)].join(", ");
+  const hint = `Choose one of these: ${names}. \`orch context add\` adds another.`;
+  throw usageError(`There is no context "${name}"`, hint);
 }
 
 /** Throws OrchError `usage` unless a new context may have this name. */

@@ -1,23 +1,42 @@
-import { lstatSync, readFileSync, statSync } from "node:fs";
+import { existsSync, lstatSync, readFileSync, statSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { isRecord } from "../boundary.ts";
 import { codeOf } from "../errors.ts";
+import { type Choice, chooseCluster } from "./choice.ts";
+import { readContexts } from "./contexts.ts";
 import type { DevPointer, EndpointSources } from "./endpoint.ts";
 
-/**
- * Finds nodes in the flags, the environment, the default data folders and a running `orch dev`.
- */
-export function findEndpointSources(host: string | undefined): EndpointSources {
-  const environment = process.env;
-  return {
-    hosts: host ?? nonEmpty(environment["ORCH_HOST"]),
-    token: nonEmpty(environment["ORCH_TOKEN"]),
-    sockets: dataFolders()
-      .map((folder) => join(folder, "orch.sock"))
-      .filter(isSocket),
-    dev: readDevPointer(),
-  };
+/** Which cluster the flags, the environment and the contexts choose. Throws OrchError `usage`. */
+export function findChoice(flags: { readonly host?: string; readonly context?: string }): Choice {
+  const folder = nonEmpty(process.env["ORCH_DATA_DIR"]);
+  return chooseCluster({
+    hostFlag: flags.host ?? null,
+    contextFlag: flags.context ?? null,
+    hostVariable: nonEmpty(process.env["ORCH_HOST"]),
+    contextVariable: nonEmpty(process.env["ORCH_CONTEXT"]),
+    hasDataFolder: folder !== null && existsSync(folder),
+    hasDev: readDevPointer() !== null,
+    contexts: readContexts,
+  });
+}
+
+/** Finds the nodes of a choice. This machine's are in the default data folders, or in `orch dev`. */
+export function findEndpointSources(choice: Choice): EndpointSources {
+  const none = { hosts: null, token: nonEmpty(process.env["ORCH_TOKEN"]), sockets: [], dev: null };
+  if (choice.kind === "hosts") return { ...none, hosts: choice.hosts };
+  if (choice.kind === "context") {
+    const { name, hosts, cluster } = choice.context;
+    const context = cluster === undefined ? null : { name, cluster };
+    return { ...none, hosts: hosts.join(","), context };
+  }
+  const sockets = choice.kind === "dev" ? [] : defaultSockets().filter(isSocket);
+  return { ...none, sockets, dev: readDevPointer() };
+}
+
+/** Where this machine's node may have its socket. */
+export function defaultSockets(): string[] {
+  return dataFolders().map((folder) => join(folder, "orch.sock"));
 }
 
 /**

@@ -1,11 +1,13 @@
 import type { OrchError } from "../../lib/errors.ts";
 import { usageError } from "../errors.ts";
+import { parseSshTarget, sshUrl } from "../ssh/target.ts";
+import type { SshEndpoint } from "../ssh/tunnel.ts";
 
 /** An address of a node's API. */
 export interface Endpoint {
   /** The address as the user writes it after `--host`. */
   readonly host: string;
-  /** The path of the unix socket; null if the address is on TCP. */
+  /** The path of the unix socket; null if the address is on TCP or behind ssh. */
   readonly socketPath: string | null;
   /**
    * The address as `http://address:port`. For a unix socket, this is only used in the Host header.
@@ -15,6 +17,8 @@ export interface Endpoint {
   readonly token: string | null;
   /** The pid of the `orch dev` that runs the node; null for other nodes. */
   readonly devPid: number | null;
+  /** Only an `ssh` address has this. */
+  readonly ssh?: SshEndpoint;
 }
 
 /** How to reach the nodes of a running `orch dev`. */
@@ -25,8 +29,9 @@ export interface DevPointer {
 
 /** Where addresses of nodes can come from. Earlier sources take precedence. */
 export interface EndpointSources {
-  /** The value of `--host` or ORCH_HOST: one or more addresses, separated by commas. */
+  /** The addresses of `--host`, ORCH_HOST or a context, separated by commas. */
   readonly hosts: string | null;
+  readonly context?: SshEndpoint["context"];
   /**
    * The value of ORCH_TOKEN. It includes the token of `--token`, because hide-token.ts moves that
    * token into ORCH_TOKEN. It is sent only to the addresses in `hosts`.
@@ -48,7 +53,7 @@ export function chooseEndpoints(sources: EndpointSources): readonly Endpoint[] {
   if (hosts !== null) {
     const named = hosts.split(",").flatMap((host) => host.trim() || []);
     if (named.length === 0) throw badHost(hosts);
-    return named.map((host) => parseHost(host, token));
+    return named.map((host) => parseHost(host, token, sources.context));
   }
   const found = sockets.map((path) => parseHost(`unix://${path}`, null));
   for (const host of dev?.hosts ?? []) {
@@ -57,8 +62,21 @@ export function chooseEndpoints(sources: EndpointSources): readonly Endpoint[] {
   return found;
 }
 
-/** Parses `unix:///path` or `http://address[:port]`. The default port is 7401. */
-export function parseHost(text: string, token: string | null): Endpoint {
+/**
+ * Parses `ssh://[user@]host[:port][/path]`, `unix:///path` or `http://address[:port]`. The default
+ * port of the last is 7401.
+ */
+export function parseHost(
+  text: string,
+  token: string | null,
+  context: SshEndpoint["context"] = null,
+): Endpoint {
+  if (text.startsWith("ssh://")) {
+    const target = parseSshTarget(text);
+    const ssh = { target, context };
+    const origin = "http://localhost";
+    return { host: sshUrl(target), socketPath: null, origin, token: null, devPid: null, ssh };
+  }
   if (text.startsWith("unix:")) {
     const path = text.slice("unix:".length).replace(/^\/\/+/, "/");
     if (!/^\/./.test(path)) throw badHost(text);
@@ -80,6 +98,6 @@ export function parseHost(text: string, token: string | null): Endpoint {
 function badHost(text: string): OrchError {
   return usageError(
     `Invalid address "${text}"`,
-    "Use an address such as unix:///var/lib/orch/orch.sock or http://127.0.0.1:7401.",
+    "Use an address such as ssh://root@node, unix:///var/lib/orch/orch.sock or http://127.0.0.1:7401.",
   );
 }

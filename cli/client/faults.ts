@@ -43,14 +43,28 @@ export function parseFault(status: number, body: string, endpoint: Pick<Endpoint
   );
 }
 
-export function nobodyFault(failures: Readonly<Record<string, string>>): OrchError {
+/** `logins`: why ssh has failed, for each address of that kind. */
+export function nobodyFault(
+  failures: Readonly<Record<string, string>>,
+  logins: readonly Fault[] = [],
+): OrchError {
+  // A dead machine is the least telling reason.
+  const telling = logins.find(({ code }) => code !== "unreachable") ?? logins[0];
+  if (telling !== undefined) {
+    const lines = Object.entries(failures).map(([host, reason]) =>
+      logins.some(({ message }) => message === reason) ? reason : `${host}: ${reason}`,
+    );
+    if (lines.length <= 1) return new OrchError(telling);
+    const message = ["No node can be reached:", ...lines].join("\n  ");
+    return new OrchError({ ...telling, message, details: { failures } });
+  }
   const tried = Object.entries(failures).map(([host, reason]) => `${host} (${reason})`);
   const where = tried.join(", ") || "there is no node on this machine that you may use";
   return new OrchError(
     fault(
       "unreachable",
       `No node can be reached: ${where}`,
-      "Start this machine's node with `orch node start`. If it has none, run `orch node init`, or `orch dev` for a test. To use a node that runs elsewhere, name it with --host.",
+      "Start this machine's node with `orch node start`. If it has none, run `orch node init`, or `orch dev` for a test. To use a node that runs elsewhere, name it with `--host ssh://user@node`.",
       { failures },
     ),
   );

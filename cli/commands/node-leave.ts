@@ -8,6 +8,7 @@ import type { VolumeView } from "../../contract/volumes.ts";
 import { ChangeWatch } from "../wait/change-watch.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
+import { usageError } from "../errors.ts";
 import { noteLeftBehind } from "../output/left-behind.ts";
 import { note, print, printJson } from "../output/output.ts";
 import { startSpinner } from "../output/spinner.ts";
@@ -42,6 +43,10 @@ export async function nodeLeave(
   wait: boolean,
 ): Promise<void> {
   const { client, json, quiet } = context;
+  if (name === null && client.endpoint.ssh !== undefined) {
+    const message = "Through ssh, `orch node leave` needs the name of the node";
+    throw usageError(message, "`orch node ls` lists the nodes.");
+  }
   const wanted = name ?? (await client.get<HealthView>("/healthz")).id;
   const node = await client.get<NodeView>(pathOf("nodes", wanted));
   const data = await dataOf(client, node);

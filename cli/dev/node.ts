@@ -100,7 +100,7 @@ export class DevNode {
       // node ends.
       const child = spawn(launcherFile(), ["node", ...words, ...this.#flags()], {
         stdio: ["pipe", log.fd, log.fd],
-        env: { ...process.env, PATH, ...secrets },
+        env: { ...process.env, PATH, ORCH_HOST: "", ORCH_CONTEXT: "", ...secrets },
         detached: true,
       });
       this.#child = child;

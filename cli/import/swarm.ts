@@ -99,7 +99,7 @@ function dockerOf({ endpoint: { socketPath, host } }: Client): Docker {
   if (socketPath !== null)
     return new Docker(`unix://${join(dirname(realpathSync(socketPath)), "docker.sock")}`);
   const message = `The import needs the Docker socket of a node, which ${host} does not offer`;
-  throw usageError(message, "Run it on the machine of a node, without --host.");
+  throw usageError(message, "Run it on the machine of a node, with `--context local`.");
 }
 
 function requireNoObstacles({ chosen }: Plan): void {

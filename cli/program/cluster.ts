@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import type { RestoreFlags } from "../commands/restore.ts";
-import { withContext } from "../context.ts";
+import { handToNode, withContext } from "../context.ts";
 import type { ImportFlags } from "../import/swarm.ts";
 
 export function addCluster(program: Command): void {
@@ -68,8 +68,7 @@ export function addCluster(program: Command): void {
     .allowExcessArguments()
     .action(async (_flags: unknown, command: Command) => {
       // main.ts handles this command itself, unless a global flag comes before `cluster`.
-      const { becomeNode } = await import("../become-node.ts");
-      becomeNode(["recover", ...command.args]);
+      await handToNode(command, "cluster recover", ["recover", ...command.args]);
     });
 }
 

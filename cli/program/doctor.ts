@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { DoctorView } from "../../contract/doctor.ts";
-import { flagsOf, timeoutOf, withContext } from "../context.ts";
+import { flagsOf, handToNode, timeoutOf, withContext } from "../context.ts";
 import { usageError } from "../errors.ts";
 
 export function addDoctor(program: Command): void {
@@ -15,18 +15,20 @@ export function addDoctor(program: Command): void {
     .allowExcessArguments()
     .action(async (_flags: unknown, command: Command) => {
       const flags = flagsOf(command);
-      if (flags.host !== undefined || (process.env["ORCH_HOST"] && command.args.length === 0))
-        return askCluster(command);
+      const { findChoice } = await import("../client/endpoint-sources.ts");
+      const choice = findChoice(flags);
+      if ("by" in choice && (choice.by.startsWith("--") || command.args.length === 0))
+        return askCluster(command, choice.by);
       // Only the node's program can check a machine.
-      const { becomeNode } = await import("../become-node.ts");
       const form = [flags.json ? "--json" : [], flags.quiet ? "--quiet" : []].flat();
-      becomeNode(["doctor", ...form, `--timeout-ms=${timeoutOf(flags)}`, ...command.args]);
+      const limit = `--timeout-ms=${timeoutOf(flags)}`;
+      await handToNode(command, "doctor", ["doctor", ...form, limit, ...command.args]);
     });
 }
 
-async function askCluster(command: Command): Promise<void> {
+async function askCluster(command: Command, by: string): Promise<void> {
   if (command.args.length > 0) {
-    const message = `"${command.args[0]}" cannot be combined with --host`;
+    const message = `"${command.args[0]}" cannot be combined with ${by}`;
     throw usageError(message, "Leave out one of the two.");
   }
   const { printReport } = await import("../../runtime/local/doctor-report.ts");

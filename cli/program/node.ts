@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { flagsOf, withContext } from "../context.ts";
+import { flagsOf, handToNode, withContext } from "../context.ts";
 import { usageError } from "../errors.ts";
 import { addMaintenance } from "./maintenance.ts";
 
@@ -29,8 +29,7 @@ export function addNode(program: Command): void {
       .allowExcessArguments()
       .action(async (_flags: unknown, command: Command) => {
         if (name === "stop" || name === "uninstall") refuseHost(command, name);
-        const { becomeNode } = await import("../become-node.ts");
-        becomeNode([name, ...command.args]);
+        await handToNode(command, `node ${name}`, [name, ...command.args]);
       });
   }
   node

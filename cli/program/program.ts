@@ -13,6 +13,7 @@ import { addJobHistory, addJobVerbs, addTask } from "./history.ts";
 import { helpStyle } from "./help.ts";
 import { addCluster, addImport } from "./cluster.ts";
 import { addConfig, addRegistry, addSecret } from "./config.ts";
+import { addContext } from "./context.ts";
 import { addDoctor } from "./doctor.ts";
 import { addRun } from "./run.ts";
 import { addStreams } from "./streams.ts";
@@ -53,8 +54,8 @@ export async function runCli(words: readonly string[]): Promise<void> {
 }
 
 const afterHelp = (): string => `
-Cluster:     the nodes in --host or ORCH_HOST, otherwise this machine's node, otherwise a running
-             \`orch dev\`
+Cluster:     --host or --context, otherwise ORCH_HOST or ORCH_CONTEXT, otherwise the current context,
+             otherwise this machine's node, otherwise a running \`orch dev\`
 Exit codes:  0 done, 1 failed, 2 the plan has changes, 64 wrong usage, 69 no node can be reached,
              70 bug in orch, 75 no manager answered in time, 77 not allowed, 130 Ctrl-C
 
@@ -72,7 +73,11 @@ export function buildProgram(): Command {
     .helpCommand(false)
     .option(
       "--host <addresses>",
-      "the nodes to talk to, separated by commas, each as unix:///path or http://address:port",
+      "the nodes to talk to, separated by commas, each as ssh://user@node, unix:///path or http://address:port",
+    )
+    .option(
+      "--context <name>",
+      "the cluster to talk to, by its name in `orch context ls` (also ORCH_CONTEXT)",
     )
     .option(
       "--token <token>",
@@ -113,6 +118,7 @@ export function buildProgram(): Command {
   addImport(program);
   addEvents(program);
   program.commandsGroup("This machine:");
+  addContext(program);
   addDoctor(program);
   addDev(program);
   addVersion(program);
