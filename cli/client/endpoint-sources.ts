@@ -21,7 +21,7 @@ export function findChoice(flags: { readonly host?: string; readonly context?: s
   });
 }
 
-/** Finds the nodes of a choice. This machine's are in the default data folders, or in `orch dev`. */
+/** Finds the nodes of a choice. This machine's are in its data folders, or in `orch dev`. */
 export function findEndpointSources(choice: Choice): EndpointSources {
   const none = { hosts: null, token: nonEmpty(process.env["ORCH_TOKEN"]), sockets: [], dev: null };
   if (choice.kind === "hosts") return { ...none, hosts: choice.hosts };

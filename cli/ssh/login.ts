@@ -38,7 +38,7 @@ const LAST_WORDS_MS = 200;
 const KEPT_CHARACTERS = 8_192;
 const NO_SSH = 71;
 
-/** Starts ssh and waits for the bridge. Throws OrchError with the reason, also if `signal` aborts. */
+/** Starts ssh and waits for the bridge. Throws OrchError, also if `signal` aborts. */
 export async function logIn(
   target: SshTarget,
   patience: Patience,
