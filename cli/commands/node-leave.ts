@@ -11,7 +11,7 @@ import type { CommandContext } from "../context.ts";
 import { usageError } from "../errors.ts";
 import { noteLeftBehind } from "../output/left-behind.ts";
 import { note, print, printJson } from "../output/output.ts";
-import { startSpinner } from "../output/spinner.ts";
+import { Progress } from "../output/progress.ts";
 import { taskCount } from "../wait/moves.ts";
 
 /**
@@ -26,8 +26,6 @@ const GATHER_MS = 250;
 
 /** The messages that a command prints while it waits for a node to leave the cluster. */
 interface Departure {
-  /** What happens to the node. */
-  readonly doing: string;
   /** Describes what must still happen. */
   readonly progress: (node: NodeView) => string;
   /** The fault if the node is still a member after `limitS` seconds. */
@@ -117,23 +115,17 @@ async function untilGone(
 ): Promise<void> {
   const limitMs = timeoutMs ?? WAIT_MS;
   const deadlineMs = performance.now() + limitMs;
-  const isVerbose = !json && !quiet;
-  const spinner =
-    isVerbose && process.stderr.isTTY ? startSpinner(`${node.name}: ${departure.doing}`) : null;
+  const lines = new Progress({ json, quiet });
   const changes = new ChangeWatch(client, {
     concerns: (event) => event.node === node.id || (departure.movesTasks && event.type === "task"),
     gatherMs: GATHER_MS,
     signal: null,
   });
   let now: NodeView | null = node;
-  let shown = "";
   try {
     while (now !== null) {
       const progress = departure.progress(now);
-      const text = `${node.name}: ${progress}`;
-      if (spinner !== null) spinner.update(text);
-      else if (isVerbose && text !== shown) note(text);
-      shown = text;
+      lines.set({ key: node.name, text: progress });
       const leftMs = deadlineMs - performance.now();
       if (leftMs <= 0) {
         throw new OrchError(departure.tooLate(node.name, progress, Math.round(limitMs / 1_000)));
@@ -144,7 +136,7 @@ async function untilGone(
     }
   } finally {
     changes.stop();
-    spinner?.end();
+    lines.close();
   }
 }
 
@@ -196,7 +188,6 @@ const SEATS: Readonly<Record<NonNullable<NodeView["role"]>, string>> = {
 };
 
 const LEAVE: Departure = {
-  doing: "leaving",
   movesTasks: true,
   progress: (node) => {
     const { tasks } = node;
@@ -213,7 +204,6 @@ const LEAVE: Departure = {
 };
 
 const REMOVAL: Departure = {
-  doing: "being removed",
   movesTasks: false,
   progress: seatOf,
   tooLate: (name, progress, limitS) =>

@@ -7,8 +7,10 @@ export interface ProgressLine {
   readonly key: string;
   readonly text: string;
   readonly doneBytes?: number;
-  /** The line has a bar only if this is known. */
+  /** The line has a bar if this is known. */
   readonly totalBytes?: number;
+  /** From 0 to 1. It gives a bar to work that is counted in steps or layers. */
+  readonly fraction?: number;
 }
 
 export interface Screen {
@@ -63,9 +65,10 @@ function figures({ doneBytes, totalBytes }: ProgressLine): string {
   return totalBytes === undefined ? bytes(doneBytes) : `${bytes(doneBytes)} / ${bytes(totalBytes)}`;
 }
 
-function bar({ doneBytes, totalBytes = 0 }: ProgressLine, width: number): string {
-  if (doneBytes === undefined || totalBytes <= 0) return "";
-  const full = Math.floor(width * Math.min(1, Math.max(0, doneBytes / totalBytes)));
+function bar({ doneBytes = 0, totalBytes = 0, fraction }: ProgressLine, width: number): string {
+  const done = totalBytes > 0 ? doneBytes / totalBytes : fraction;
+  if (done === undefined) return "";
+  const full = Math.floor(width * Math.min(1, Math.max(0, done)));
   return "█".repeat(full).padEnd(width, "░");
 }
 

@@ -43,6 +43,12 @@ export class Progress {
     this.#lines.set(line.key, { line, atMs });
   };
 
+  /** Replaces all lines. */
+  setAll(lines: readonly ProgressLine[]): void {
+    if (this.isLive) this.#lines.clear();
+    for (const line of lines) this.set(line);
+  }
+
   /** Removes the line of a key. With a `text`, "KEY: TEXT" stays above the live lines. */
   finish(key: string, text?: string): void {
     this.#lines.delete(key);

@@ -4,6 +4,7 @@ import { jobView } from "../../node/core/views/job.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";
 import { assess } from "../wait/job-progress.ts";
+import { serviceLines } from "../wait/service-lines.ts";
 import { rolloutError, timeoutHint } from "./rollout.ts";
 
 function viewOf({ state }: RollingCluster): JobView {
@@ -17,8 +18,9 @@ test.each([
   const cluster = new RollingCluster({ update: { failureAction } });
   cluster.update("dies");
   cluster.run(1);
-  const summary = "web: updating, 0 of 3 done: the new task of slot 1 is on trial";
-  expect(assess(viewOf(cluster), [])).toEqual({ kind: "waiting", summary });
+  const text = "updating, 0 of 3 done: the new task of slot 1 is on trial";
+  expect(assess(viewOf(cluster), [])).toEqual({ kind: "waiting" });
+  expect(serviceLines(viewOf(cluster), [])).toEqual([{ key: "web", text }]);
   expect(rolloutError(viewOf(cluster), 2)).toBeNull();
   cluster.run(5);
   const message = rolloutError(viewOf(cluster), 2)?.message;
@@ -45,7 +47,7 @@ test("an update that waits for a slot without a node says what helps", () => {
   cluster.run(20);
   cluster.update("v2");
   cluster.run(1);
-  const text = JSON.stringify(assess(viewOf(cluster), []));
+  const text = JSON.stringify(serviceLines(viewOf(cluster), []));
   expect(text).toMatch(/waits for a node for slot \d \(.*port.*orch scale j\.web=2/u);
   cluster.apply({ kind: "job-scale", job: "j", ifVersion: null, replicas: { web: 2 } });
   cluster.run(20);

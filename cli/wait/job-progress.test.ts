@@ -66,14 +66,6 @@ test("a batch service is waited for through its retries, and a schedule is not w
   expect(assess(jobView({}, { type: "batch", failed: 1, schedule }), tasks).kind).toBe("running");
 });
 
-test("the reason for waiting is shown", () => {
-  const pending = taskView({ state: "pending", node: null, message: "no node has 64 CPUs" });
-  expect(assess(jobView({ status: "pending" }, { running: 0 }), [pending])).toEqual({
-    kind: "waiting",
-    summary: "web 0/1: no node has 64 CPUs",
-  });
-});
-
 test("starts after reboots do not count as failures", () => {
   expect(assess(jobView(), [taskView({ attempts: 3 })]).kind).toBe("running");
   expect(assess(jobView(), [taskView({ attempts: 3, exitCode: 1 })]).kind).toBe("failed");

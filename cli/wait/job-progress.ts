@@ -3,14 +3,13 @@ import type { JobView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { isBatchTask, withoutSchedules } from "../output/batch.ts";
 import { isBatch } from "../../state/services/slots.ts";
-import { PULLS } from "../../state/services/image.ts";
 import { rolloutProgress } from "../output/rollout.ts";
 
 /** How far a job has come. */
 export type Assessment =
   /** All tasks of the job run, or the job is complete. */
   | { readonly kind: "running" }
-  | { readonly kind: "waiting"; readonly summary: string }
+  | { readonly kind: "waiting" }
   /**
    * The job will not run unless the user changes something. The messages of `failedTasks` say why.
    */
@@ -53,7 +52,7 @@ export function assess(whole: JobView, allTasks: readonly TaskView[]): Assessmen
     { ...job, status: "running" },
     tasks.filter(({ service }) => !rolling.has(service)),
   );
-  return others.kind === "failed" ? others : { kind: "waiting", summary: rollouts.join("; ") };
+  return others.kind === "failed" ? others : { kind: "waiting" };
 }
 
 /** Returns the job as if it had only the slot of the `earlier` tasks, and only its later tasks. */
@@ -118,22 +117,7 @@ function assessTasks(job: JobView, tasks: readonly TaskView[]): Assessment {
     steady &&
     !job.services.some((each) => isBatch(each) && each.complete < each.desired)
     ? { kind: "running" }
-    : { kind: "waiting", summary: summary(job, live) };
-}
-
-/**
- * Returns a short text for the progress line: how many tasks of each service run, and why a task
- * waits.
- */
-function summary(job: JobView, live: readonly TaskView[]): string {
-  const counts = job.services
-    .map((service) => `${service.name} ${service.healthy}/${service.desired}`)
-    .join(", ");
-  const reason =
-    live.find((task) => task.message.startsWith(PULLS))?.message ??
-    live.find((task) => task.state === "pending" && task.message !== "")?.message ??
-    job.services.find((service) => service.message !== "")?.message;
-  return reason === undefined ? counts : `${counts}: ${reason}`;
+    : { kind: "waiting" };
 }
 
 /** Reboots add to the attempts too, but they leave no exit code. */

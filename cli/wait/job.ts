@@ -5,10 +5,10 @@ import { isOver, stateWord } from "../boundary.ts";
 import { ChangeWatch } from "./change-watch.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { assess, type Assessment, changeLines, onlySlot, unproven } from "./job-progress.ts";
-import { note } from "../output/output.ts";
+import { Progress } from "../output/progress.ts";
 import { PortWatch } from "./port-watch.ts";
 import { requireNotReplaced } from "./replaced.ts";
-import { type Spinner, startSpinner } from "../output/spinner.ts";
+import { serviceLines } from "./service-lines.ts";
 import { rolloutError, rolloutProgress, timeoutHint } from "../output/rollout.ts";
 
 export interface JobSnapshot {
@@ -74,7 +74,7 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
       const [job, tasks] = options.earlier ? onlySlot(...whole, options.earlier) : whole;
       scheduled = job.services.flatMap((each) => (each.schedule ? each.name : []));
       const assessment = assess(job, tasks);
-      report.look(tasks, assessment, [...rolloutProgress(job), ...doubts]);
+      report.look(job, tasks, assessment, doubts);
       const error = rolloutError(job, (version ??= job.version));
       if (error !== null) throw error;
       if (options.changed === true && job.version !== compared)
@@ -123,43 +123,44 @@ export function readJob(client: Client, name: string): Promise<[JobView, readonl
 }
 
 interface Report {
-  look(tasks: readonly TaskView[], assessment: Assessment, waits: readonly string[]): void;
+  look(
+    job: JobView,
+    tasks: readonly TaskView[],
+    assessment: Assessment,
+    doubts: readonly string[],
+  ): void;
   end(notes?: readonly string[]): void;
 }
 
 /**
- * Shows the progress. On a terminal this is one line that changes; otherwise it is a new line for
- * each change.
+ * Shows the progress. On a terminal each service has a line that changes; otherwise there is a new
+ * line for each change of a task.
  */
 function startReport(name: string, wanted: boolean): Report {
+  const progress = new Progress({ json: false, quiet: !wanted });
   const seen = new Map<string, string>();
-  let spinner: Spinner | null =
-    wanted && process.stderr.isTTY ? startSpinner(`${name}: submitted`) : null;
   let first = true;
   let told: readonly string[] = [];
   return {
-    look(tasks, assessment, waits) {
-      if (!wanted) return;
+    look(job, tasks, { kind }, doubts) {
+      if (progress.isLive) {
+        const last = { key: `job ${name}`, text: doubts[0] ?? "checking that it stays up" };
+        return progress.setAll([
+          ...serviceLines(job, tasks),
+          ...(kind === "running" ? [last] : []),
+        ]);
+      }
       // Tasks that ended before this command began are not part of its progress.
       if (first) changeLines(tasks.filter(isOver), seen);
-      const lines = changeLines(tasks, seen);
-      if (spinner === null) {
-        for (const line of lines) note(line);
-        for (const line of waits) if (!told.includes(line)) note(line);
-        told = waits;
-      } else if (assessment.kind !== "failed") {
-        const text =
-          assessment.kind === "waiting"
-            ? assessment.summary
-            : (waits[0] ?? "running, checking that it stays up");
-        spinner.update(`${name}: ${text || "submitted"}`);
-      }
       first = false;
+      const waits = [...rolloutProgress(job), ...doubts];
+      for (const line of changeLines(tasks, seen)) progress.note(line);
+      for (const line of waits) if (!told.includes(line)) progress.note(line);
+      told = waits;
     },
     end(notes = []) {
-      spinner?.end();
-      spinner = null;
-      if (wanted) for (const line of notes) note(line);
+      progress.close();
+      for (const line of notes) progress.note(line);
     },
   };
 }

@@ -1,8 +1,7 @@
 import { fault, OrchError } from "../../lib/errors.ts";
 import { ChangeWatch } from "./change-watch.ts";
 import type { CommandContext } from "../context.ts";
-import { note } from "../output/output.ts";
-import { startSpinner } from "../output/spinner.ts";
+import { Progress } from "../output/progress.ts";
 
 const WAIT_MS = 300_000;
 /** Many tasks change at the same time, so one read after this pause is enough for all of them. */
@@ -20,8 +19,7 @@ export async function waitForMoves<View>(
 ): Promise<View> {
   const limitMs = timeoutMs ?? WAIT_MS;
   const deadlineMs = performance.now() + limitMs;
-  const isVerbose = !json && !quiet;
-  const spinner = isVerbose && process.stderr.isTTY ? startSpinner("moving tasks") : null;
+  const lines = new Progress({ json, quiet });
   const changes = new ChangeWatch(client, {
     concerns: ({ type }) => type === "task" || type === "node",
     gatherMs: GATHER_MS,
@@ -33,8 +31,8 @@ export async function waitForMoves<View>(
       const view = await client.get<View>(path);
       const text = progress(view);
       if (text === null) return view;
-      if (spinner !== null) spinner.update(text);
-      else if (isVerbose && text !== shown) note(text);
+      if (lines.isLive) lines.set({ key: "moving", text });
+      else if (text !== shown) lines.note(text);
       shown = text;
       const leftMs = deadlineMs - performance.now();
       if (leftMs <= 0) {
@@ -45,7 +43,7 @@ export async function waitForMoves<View>(
     }
   } finally {
     changes.stop();
-    spinner?.end();
+    lines.close();
   }
 }
 
