@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import { parseFlagDurationMs } from "./duration.ts";
 import type { Client } from "./client/client.ts";
+import type { Use } from "./full-name.ts";
 import { usageError } from "./errors.ts";
 
 /** The flags that every command takes. */
@@ -59,6 +60,20 @@ export async function handToNode(
   const { becomeNode } = await import("./become-node.ts");
   requireThisMachine(name, words, flagsOf(command));
   return becomeNode(words);
+}
+
+/** Like `withContext`, for a command with a target, which `fullName` completes first. */
+export async function withTarget(
+  command: Command,
+  target: string | undefined,
+  use: Use,
+  body: (context: CommandContext, name: string) => Promise<void>,
+  flags: GlobalFlags = flagsOf(command),
+): Promise<void> {
+  const { fullName } = await import("./full-name.ts");
+  const run = async (context: CommandContext): Promise<void> =>
+    body(context, await fullName(context.client, target, use));
+  await withContext(command, run, flags);
 }
 
 /** The value of --timeout, or its default. Throws OrchError `usage`. */

@@ -110,3 +110,25 @@ export function requireService({ name: job, services }: JobView, service: string
   const message = `Job ${job} has no service ${service}`;
   throw new OrchError(fault("not-found", message, `Its services are ${names}.`));
 }
+
+/** Finds the service that `JOB.SERVICE` names, or the only service of `JOB`. */
+export async function oneService(
+  client: Pick<Client, "find" | "get">,
+  text: string,
+): Promise<{ readonly job: string; readonly service: string }> {
+  const target = await preferService(client, text);
+  if (target.kind === "service") return target;
+  if (target.kind === "job-or-task")
+    return { job: target.name, service: await onlyService(client, target.name) };
+  const hint = `Name its service: ${target.job}.${target.service}.`;
+  throw usageError(`"${text}" is a slot, and not a service`, hint);
+}
+
+/** Returns the name of a job's only service. Throws OrchError `usage` if it has several. */
+export async function onlyService(client: Pick<Client, "get">, job: string): Promise<string> {
+  const { services } = await client.get<JobView>(pathOf("jobs", job));
+  const [only, other] = services;
+  if (only !== undefined && other === undefined) return only.name;
+  const names = services.map(({ name }) => `${job}.${name}`).join(", ");
+  throw usageError(`Job ${job} has ${services.length} services`, `Name one of them: ${names}.`);
+}

@@ -98,6 +98,10 @@ export const jobSchema = shape("Job", {
   version: count,
   status: z.enum(["pending", "running", "degraded", "complete", "failed", "stopped", "removing"]),
   services: z.array(serviceSchema),
+  oneOff: z
+    .object({ job: z.string(), service: z.string() })
+    .exactOptional()
+    .describe("Set if the job is a one-off command; names the service that it runs like"),
   createdAt: time,
   updatedAt: time,
 });

@@ -3,7 +3,7 @@ import type { DataOf } from "../state/schemas/data.ts";
 import { MAX_REPLICAS } from "../state/schemas/service.ts";
 import { shape, time } from "./common.ts";
 import { NAME_SCHEMA, nodeParams } from "./input.ts";
-import { listOf, read, write } from "./route.ts";
+import { listOf, one, read, write } from "./route.ts";
 
 /** Where the data of one slot is. */
 export const volumeSchema = shape("Volume", {
@@ -23,6 +23,24 @@ export const volumeSchema = shape("Volume", {
   createdAt: time,
 });
 export interface VolumeView extends DataOf<typeof volumeSchema> {}
+
+const engineVolumeSchema = z.object({
+  name: z.string(),
+  node: z.string(),
+  nodeName: z.string(),
+  job: z.string().nullable().describe("The job that has created it, which may have been removed"),
+  usedBy: z.array(z.string()).describe("The jobs that mount it, also if they are stopped"),
+  isExternal: z.boolean().describe("Whether one of these jobs declares it as external"),
+  isAnonymous: z.boolean(),
+  device: z.string().nullable().describe("The folder or share that the volume only mounts"),
+});
+export interface EngineVolumeView extends DataOf<typeof engineVolumeSchema> {}
+
+export const volumeSurveySchema = shape("VolumeSurvey", {
+  volumes: z.array(engineVolumeSchema),
+  silent: z.array(z.string()).describe("The names of the nodes whose engines did not answer"),
+});
+export interface VolumeSurveyView extends DataOf<typeof volumeSurveySchema> {}
 
 const volumeParams = z.strictObject({
   name: z.string().min(1).max(5_000).describe("The volume's name, as in the list"),
@@ -49,6 +67,19 @@ export const VOLUME_ROUTES = {
       .strictObject({ slot: z.int().min(1).nullish().describe("Forget only this replica's data") })
       .nullish(),
     faults: ["not-found", "conflict"],
+  }),
+  surveyVolumes: read({
+    path: "/v1/engine-volumes",
+    summary: "Asks all nodes which volumes their engines have, and says whose they are",
+    answer: one(volumeSurveySchema),
+    faults: ["no-manager", "too-old"],
+  }),
+  removeVolume: write({
+    method: "DELETE",
+    path: "/v1/nodes/{id}/volumes/{name}",
+    summary: "Deletes a volume with its data, if a job has created it and no job mounts it",
+    params: nodeParams.extend(volumeParams.shape),
+    faults: ["not-found", "conflict", "unreachable", "too-old"],
   }),
   adoptVolume: write({
     method: "POST",

@@ -19,6 +19,7 @@ import { taskChannels } from "./streams/task-channels.ts";
 import { taskLogs } from "./streams/task-logs.ts";
 import { TaskMeter } from "./streams/task-meter.ts";
 import { taskPorts } from "./streams/task-ports.ts";
+import { nodeVolumes } from "./volumes/node-volumes.ts";
 
 export interface FeatureParts {
   readonly settings: NodeSettings;
@@ -26,7 +27,7 @@ export interface FeatureParts {
   readonly network: Pick<Network, "isConnected" | "counters">;
   readonly peers: Peers;
   readonly engines: Pick<Engines, "logs" | "open" | "measure"> &
-    Partial<Pick<Engines, "images" | "perform">>;
+    Partial<Pick<Engines, "images" | "perform" | "volumes">>;
   readonly overlay: Overlay;
   readonly vault: Pick<Vault, "login" | "open" | "seal">;
 }
@@ -61,6 +62,7 @@ export function buildFeatures(parts: FeatureParts): Backend {
       checkMachines: (isQuick, leftMs) => doctor.check(isQuick, leftMs),
       lookAtPaths: pathLooks(peers),
       listenersOf: taskPorts(peers, engines),
+      volumes: nodeVolumes(peers, engines),
     },
     local: () => loop.node.local(),
     counters: () => ({

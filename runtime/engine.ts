@@ -201,6 +201,7 @@ export interface Driver extends Engine {
   measure(tasks: readonly TaskId[]): Promise<readonly TaskUsage[]>;
   /** Missing if the driver keeps everything in the node's data folder. */
   readonly storage?: EngineStorage;
+  readonly volumes?: EngineVolumes;
   /** Checks that the engine answers. Throws OrchError `engine-unavailable` if it does not. */
   ping(): Promise<void>;
   /** Stops watching. The containers keep running. */
@@ -218,6 +219,22 @@ export interface EngineStorage {
    * their names. Call it often: it does nothing until the next check is due. `nowMs` is the date.
    */
   removeImages(isUrgent: boolean, nowMs: number): Promise<readonly string[]>;
+}
+
+export interface EngineVolume {
+  readonly name: string;
+  /** The job or stack that has created it, according to its label. */
+  readonly stack: string | null;
+  /** The folder or share that it only mounts. Null if the volume holds its data itself. */
+  readonly device: string | null;
+}
+
+/** The volumes of an engine. Both calls throw OrchError. */
+export interface EngineVolumes {
+  /** Leaves out the volumes that the engine has named itself. */
+  list(): Promise<readonly EngineVolume[]>;
+  /** Deletes a volume, unless a container has it. A missing volume is no error. */
+  remove(name: string): Promise<void>;
 }
 
 export interface LogOptions {

@@ -129,6 +129,10 @@ export class Engines {
     return this.#drivers.get("docker")?.storage;
   }
 
+  get volumes(): Driver["volumes"] {
+    return this.#drivers.get("docker")?.volumes;
+  }
+
   /** Adds a driver whose engine has appeared only now. */
   add(driver: Driver): void {
     assert(!this.has(driver.name), "a node has one driver of each kind");

@@ -35,6 +35,7 @@ import { serviceAhead } from "./rollout/sequence.ts";
 import { planReplacements } from "./rollout/steps.ts";
 import { diffOf, diffsOf, goesFirst, NO_SLOTS } from "./service-diffs.ts";
 import { same } from "../state/equal.ts";
+import { expiresAt } from "./batch/expiry.ts";
 
 export interface Schedule {
   readonly actions: readonly PlanAction[];
@@ -108,6 +109,7 @@ export function schedule(
     for (const [service, diff] of diffsOf(state, job, now)) pass.fill(job, service, diff);
     for (const service of job.spec.services) pass.release(job, service);
     pass.advanceTimetables(job, passOptions.calendar);
+    pass.expire(job);
     pass.fillLater();
     if (pass.full) return pass.finish(job.name, wakeAtMs);
     cache.end(state);
@@ -279,6 +281,14 @@ class Pass {
       if (typeof next === "number") this.#wakeAt(next);
       else this.#add(next);
     }
+  }
+
+  /** Removes the job of a one-off command that its client has left behind. */
+  expire(job: Job): void {
+    const atMs = expiresAt(this.#state, job);
+    if (atMs === null) return;
+    if (atMs > this.#now) this.#wakeAt(atMs);
+    else this.#last ??= { kind: "expire", job: job.name, jobIndex: job.modifiedIndex };
   }
 
   /** Marks the tasks that should leave their nodes. Returns whether any mark changes. */

@@ -9,6 +9,7 @@ import type { CommandContext } from "../context.ts";
 import { drained } from "../streams.ts";
 import { runningTask } from "../running-task.ts";
 import { usageError } from "../errors.ts";
+import { fullName } from "../full-name.ts";
 
 /** A path in a task, as in `hello.web.1:/etc/hosts`. */
 interface TaskPath {
@@ -36,7 +37,7 @@ function parsePath(text: string): TaskPath | null {
 }
 
 async function copyFrom(client: Client, { task, path }: TaskPath, to: string): Promise<void> {
-  const { id } = await runningTask(client, task);
+  const { id } = await runningTask(client, await fullName(client, task, "reads"));
   const channel = await Channel.open(client, id, "copy-from", { path });
   try {
     if (to === "-") return await writeOutput(channel, process.stdout);
@@ -121,7 +122,7 @@ async function writeOutput(channel: Channel, sink: NodeJS.WritableStream): Promi
 async function copyTo(client: Client, from: string, { task, path }: TaskPath): Promise<void> {
   const kind = from === "-" ? null : kindOf(from);
   if (from !== "-" && kind === null) throw refusal(`There is no file or folder ${from}`);
-  const { id } = await runningTask(client, task);
+  const { id } = await runningTask(client, await fullName(client, task, "changes"));
   const channel = await Channel.open(client, id, "copy-to", { path });
   try {
     const { file, name = basename(path) } = channel.started;

@@ -78,7 +78,7 @@ function passOnSignals(channel: Channel): () => void {
 }
 
 /** Connects stdin, stdout and stderr with a channel until it ends. Returns the exit code. */
-async function connectTerminal(channel: Channel): Promise<number> {
+export async function connectTerminal(channel: Channel): Promise<number> {
   const { hasTerminal } = channel.started;
   const restore = hasTerminal ? passThrough() : () => undefined;
   const resize = (): void => {

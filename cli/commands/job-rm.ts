@@ -109,3 +109,13 @@ function noteVolumes(volumes: readonly string[]): void {
     `The data of ${listInWords(volumes)} stays. \`orch volume ls\` shows where it is. A new job with the same name uses it again.`,
   );
 }
+
+/** Stops and removes jobs, and waits until they are gone. A missing job is no error. */
+export async function removeJobs(
+  { client, timeoutMs }: CommandContext,
+  names: readonly string[],
+): Promise<void> {
+  const deadlineMs = performance.now() + (timeoutMs ?? WAIT_MS);
+  for (const name of names) await begin(client, name, true);
+  for (const name of names) await untilGone(client, name, deadlineMs);
+}

@@ -8,11 +8,13 @@ import type { CommandContext } from "../context.ts";
 import { noteEnded } from "../output/ended.ts";
 import { note, paint, print, printJson } from "../output/output.ts";
 import { PortWatch } from "../wait/port-watch.ts";
-import { findTarget, parseTarget, preferService } from "../target.ts";
+import { findTarget, onlyService, parseTarget, preferService } from "../target.ts";
 import { readJob, waitForJob } from "../wait/job.ts";
 import { usageError } from "../errors.ts";
 import { parseVersion } from "./job-history.ts";
 import { taskVerb } from "./task.ts";
+import { fullName } from "../full-name.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
 
 /** The default timeout, as for `orch run`. */
 const WAIT_MS = 300_000;
@@ -41,7 +43,10 @@ async function parseScale(
   word: string,
 ): Promise<{ job: string; service: string | null; count: number }> {
   const [, name, digits] = /^(.+)=(\d{1,9})$/.exec(word) ?? [];
-  const target = name === undefined ? null : await preferService(client, name);
+  const target =
+    name === undefined
+      ? null
+      : await preferService(client, await fullName(client, name, "changes"));
   if (target === null || target.kind === "slot")
     throw usageError(
       `"${word}" does not have the form JOB.SERVICE=N`,
@@ -53,20 +58,21 @@ async function parseScale(
     : { job: target.name, service: null, count };
 }
 
-async function onlyService(client: Client, job: string): Promise<string> {
-  const { services } = await client.get<JobView>(pathOf("jobs", job));
-  const [only, other] = services;
-  if (only !== undefined && other === undefined) return only.name;
-  const names = services.map(({ name }) => `${job}.${name}`).join(", ");
-  throw usageError(`Job ${job} has ${services.length} services`, `Name one of them: ${names}.`);
-}
-
 /** `orch restart JOB|JOB.SERVICE|SLOT` */
 export async function restart(context: CommandContext, text: string, wait: boolean): Promise<void> {
   const target = await findTarget(context.client, text);
   if (target.kind === "slot") return restartSlot(context, target.job, text, wait);
-  if (target.kind === "job-or-task") return change(context, target.name, "/restart", {}, wait);
-  return change(context, target.job, "/restart", { service: target.service }, wait);
+  const [job, service] =
+    target.kind === "service" ? [target.job, target.service] : [target.name, null];
+  const { services } = await context.client.get<JobView>(pathOf("jobs", job));
+  const named = services.filter(({ name }) => service === null || name === service);
+  const [first] = named;
+  if (first !== undefined && named.every(({ schedule }) => schedule !== undefined)) {
+    const message = `Nothing was restarted, because ${text} runs only on its schedule`;
+    const hint = `To run it now, use \`orch job trigger ${job}.${first.name}\`.`;
+    throw new OrchError(fault("conflict", message, hint, { job, service }));
+  }
+  return change(context, job, "/restart", service === null ? {} : { service }, wait);
 }
 
 async function restartSlot(

@@ -177,7 +177,7 @@ type TaskLine = SourceLine<TaskView>;
  * With `follow`, also waits while the task's node cannot be reached, up to the timeout of the
  * client. Throws OrchError with the node's reason if the output cannot be read.
  */
-async function* taskLines(
+export async function* taskLines(
   client: Client,
   task: TaskView,
   selection: Selection,

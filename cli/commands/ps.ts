@@ -3,6 +3,7 @@ import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output/output.ts";
 import { targetQuery } from "../target.ts";
 import { bySlot, printTasks } from "../output/views.ts";
+import { fullName } from "../full-name.ts";
 
 export interface PsFlags {
   readonly job: string | null;
@@ -12,7 +13,8 @@ export interface PsFlags {
 
 /** `orch ps [JOB|JOB.SERVICE]` */
 export async function ps({ client, json, quiet }: CommandContext, flags: PsFlags): Promise<void> {
-  const query = psQuery(await targetQuery(client, flags.job, "ps"), flags);
+  const target = flags.job && (await fullName(client, flags.job, "reads"));
+  const query = psQuery(await targetQuery(client, target, "ps"), flags);
   const tasks = await client.get<readonly TaskView[]>(`/v1/tasks${query}`);
   if (json) return printJson(tasks);
   const sorted = tasks.toSorted(bySlot);

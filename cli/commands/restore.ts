@@ -139,7 +139,9 @@ function itemsOf({ state }: Backup, key: string | null, records: readonly Volume
     ...[...state.configs.values()].flatMap(contentIn(job, "config")),
     ...secrets.flatMap(contentIn(job, "secret")),
   ];
-  const kept = [...state.jobs.values()].filter(({ removing }) => !removing);
+  const kept = [...state.jobs.values()].filter(
+    ({ removing, spec }) => !removing && spec.services[0]?.oneOff === undefined,
+  );
   const jobs = kept.map(({ name, version, spec, stopped, origin }): Item => ({
     kind: "job",
     name,

@@ -4,6 +4,7 @@ import type { CommandContext } from "../context.ts";
 import { note, printJsonLine, printTable } from "../output/output.ts";
 import { STATS_HEADER, statsRow, statsRows, type StatsRow } from "../output/stats-table.ts";
 import { targetQuery } from "../target.ts";
+import { fullName } from "../full-name.ts";
 
 export interface StatsFlags {
   readonly stream: boolean;
@@ -21,7 +22,7 @@ export async function stats(
   target: string | null,
   flags: StatsFlags,
 ): Promise<void> {
-  const path = `/v1/stats${await targetQuery(client, target, "stats")}`;
+  const path = `/v1/stats${await targetQuery(client, target && (await fullName(client, target, "reads")), "stats")}`;
   let before = await client.get<readonly TaskStatsView[]>(path);
   for (let waitMs = FIRST_INTERVAL_MS; ; waitMs = INTERVAL_MS) {
     await delay(waitMs);

@@ -2,11 +2,11 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import type { WriteView } from "../../contract/common.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
-import { answerAt, INTERRUPTED } from "../../runtime/local/prompt.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output/output.ts";
 import { findTarget, looksLikeTaskId } from "../target.ts";
+import { canAsk, confirms } from "../confirm.ts";
 
 interface Stopping {
   readonly path: string;
@@ -24,8 +24,8 @@ export async function stop(
   isSure: boolean,
 ): Promise<void> {
   const stopping = await resolve(client, text);
-  const asks = stopping.isJob === true && !isSure && process.stdin.isTTY && process.stderr.isTTY;
-  if (asks && !(await confirms(client, stopping.name))) return note("Nothing was stopped.");
+  if (stopping.isJob === true && !isSure && !(await confirmsStop(client, stopping.name, "Stop")))
+    return note("Nothing was stopped.");
   const written = await client.write<WriteView>("POST", stopping.path, stopping.body);
   if (json) return printJson(written);
   if (quiet) return print(stopping.name);
@@ -33,15 +33,16 @@ export async function stop(
 }
 
 /** Asks the person at the terminal if the job has running tasks. A refusal sets the exit code. */
-async function confirms(client: Client, name: string): Promise<boolean> {
+export async function confirmsStop(
+  client: Client,
+  name: string,
+  verb: "Stop" | "Remove",
+): Promise<boolean> {
+  if (!canAsk()) return true;
   const { services, status } = await client.get<JobView>(pathOf("jobs", name));
   const count = services.reduce((sum, { running }) => sum + running, 0);
   if (count === 0 || status === "stopped") return true;
-  const question = `Stop job ${name} with ${count} running ${count === 1 ? "task" : "tasks"}? [y/N] `;
-  const answer = await answerAt(process.stdin, process.stderr, question, "shown");
-  if (/^y(?:es)?$/i.test(answer?.trim() ?? "")) return true;
-  process.exitCode = answer === "interrupted" ? INTERRUPTED : 1;
-  return false;
+  return confirms(`${verb} job ${name} with ${count} running ${count === 1 ? "task" : "tasks"}?`);
 }
 
 async function resolve(client: Client, text: string): Promise<Stopping> {

@@ -10,7 +10,12 @@ test.each([
   ["exec -uroot web id -u", "exec -uroot web -- id -u"],
   ["--host unix:///x --json exec web exec -u", "--host unix:///x --json exec web -- exec -u"],
   ["exec --user=root web id", "exec --user=root web -- id"],
+  ["task run -e A=1 app ls -t", "task run -e A=1 app -- ls -t"],
+  ["task run app git log -- file", "task run app -- git log -- file"],
   // These need no change.
+  ["task run app -e A=1 -T -- ls -t", "task run app -e A=1 -T -- ls -t"],
+  ["task stop app.1 --json", "task stop app.1 --json"],
+  ["run app.yaml --json", "run app.yaml --json"],
   ["exec web -- ls -t", "exec web -- ls -t"],
   ["exec -- web ls -t", "exec -- web ls -t"],
   ["exec web", "exec web"],

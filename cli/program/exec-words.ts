@@ -1,18 +1,28 @@
 import type { Command } from "commander";
 
 /**
- * Inserts `--` before the command of `orch exec TARGET COMMAND…`, so that options such as `-t` in
- * `ls -t` belong to the command and not to orch. Returns the words of other commands unchanged.
+ * Inserts `--` before the command of `orch exec TARGET COMMAND…` and of `orch task run`, so that
+ * options such as `-t` in `ls -t` belong to the command and not to orch. Returns the words of other
+ * commands unchanged.
  */
 export function separateExec(program: Command, words: readonly string[]): readonly string[] {
-  const exec = program.commands.find((command) => command.name() === "exec");
-  const at = operandAt(program, words, 0);
-  if (exec === undefined || words[at] !== "exec") return words;
+  const first = operandAt(program, words, 0);
+  const isTask = words[first] === "task";
+  const at = isTask ? operandAt(program, words, first + 1) : first;
+  const group = isTask ? childOf(program, "task") : program;
+  const exec = words[at] === (isTask ? "run" : "exec") ? childOf(group, words[at]) : undefined;
+  if (exec === undefined) return words;
   const target = operandAt(exec, words, at + 1);
-  const isSeparate = words.slice(at, target + 2).includes("--");
+  // In `orch task run app -e A=1 -- ls`, the options before `--` are those of orch.
+  const last = isTask ? operandAt(exec, words, target + 1) : target + 1;
+  const isSeparate = words.slice(at, last + 1).includes("--");
   return isSeparate || target + 1 >= words.length
     ? words
     : [...words.slice(0, target + 1), "--", ...words.slice(target + 1)];
+}
+
+function childOf(command: Command | undefined, name: string | undefined): Command | undefined {
+  return command?.commands.find((child) => child.name() === name);
 }
 
 /**

@@ -1,5 +1,6 @@
 import type { Command } from "commander";
-import { withContext } from "../context.ts";
+import { withContext, withTarget } from "../context.ts";
+import { addTaskRun } from "./daily.ts";
 
 const NO_WAIT = ["--no-wait", "do not wait until the job runs"] as const;
 
@@ -21,33 +22,39 @@ export function addJobVerbs(parent: Command): void {
     .command("restart")
     .summary("replace the tasks of a job or service")
     .description("Replaces the tasks of a job or service, as carefully as an update does.")
-    .argument("<target>", "JOB, JOB.SERVICE or JOB.SERVICE.N")
+    .argument("[target]", "JOB, JOB.SERVICE or JOB.SERVICE.N (default: this folder's job)")
     .option(...NO_WAIT)
-    .action(async (target: string, flags: { wait: boolean }, command: Command) => {
+    .action(async (target: string | undefined, flags: { wait: boolean }, command: Command) => {
       const { restart } = await import("../commands/job-verbs.ts");
-      await withContext(command, (context) => restart(context, target, flags.wait));
+      await withTarget(command, target, "changes", (context, full) =>
+        restart(context, full, flags.wait),
+      );
     });
   parent
     .command("rollback")
     .summary("return a job to an earlier version")
     .description("Returns a job to an earlier version, with its images, configs and secrets.")
-    .argument("<job>")
+    .argument("[job]", "the job (default: this folder's job)")
     .option("--to <version>", "the version (default: the newest that differs and has not failed)")
     .option(...NO_WAIT)
-    .action(async (job: string, flags: { to?: string; wait: boolean }, command: Command) => {
-      const { rollback } = await import("../commands/job-verbs.ts");
-      await withContext(command, (context) => rollback(context, job, flags));
-    });
+    .action(
+      async (job: string | undefined, flags: { to?: string; wait: boolean }, command: Command) => {
+        const { rollback } = await import("../commands/job-verbs.ts");
+        await withTarget(command, job, "changes", (context, full) =>
+          rollback(context, full, flags),
+        );
+      },
+    );
 }
 
 export function addJobHistory(job: Command): void {
   job
     .command("history")
     .description("list the versions of a job")
-    .argument("<job>")
-    .action(async (name: string, _flags: unknown, command: Command) => {
+    .argument("[job]", "the job (default: this folder's job)")
+    .action(async (name: string | undefined, _flags: unknown, command: Command) => {
       const { jobHistory } = await import("../commands/job-history.ts");
-      await withContext(command, (context) => jobHistory(context, name));
+      await withTarget(command, name, "reads", (context, full) => jobHistory(context, full));
     });
   const diff = job
     .command("diff")
@@ -70,9 +77,12 @@ const TASK_VERBS = [
 export function addTask(program: Command): void {
   const group = program
     .command("task")
-    .summary("show, stop or restart one task")
-    .description("Shows, stops or restarts one task. `orch ps` lists the tasks.")
+    .summary("run a one-off command; show, stop or restart a task")
+    .description(
+      "Runs a one-off command, and shows, stops or restarts one task. `orch ps` lists the tasks.",
+    )
     .commandsGroup("Jobs:");
+  addTaskRun(group);
   for (const [verb, description] of TASK_VERBS) {
     group
       .command(verb)
@@ -80,7 +90,9 @@ export function addTask(program: Command): void {
       .argument("<task>", "JOB.SERVICE.N or a task id")
       .action(async (name: string, _flags: unknown, command: Command) => {
         const { taskVerb } = await import("../commands/task.ts");
-        await withContext(command, (context) => taskVerb(context, verb, name));
+        await withTarget(command, name, verb === "inspect" ? "reads" : "changes", (context, full) =>
+          taskVerb(context, verb, full),
+        );
       });
   }
 }

@@ -6,7 +6,7 @@ import type { Shell } from "../completion/scripts.ts";
 import type { DevFlags } from "../commands/dev.ts";
 import type { EventFlags } from "../commands/events.ts";
 import type { LogFlags } from "../commands/logs.ts";
-import { flagsOf, withContext } from "../context.ts";
+import { flagsOf, withContext, withTarget } from "../context.ts";
 import { usageError } from "../errors.ts";
 import { separateExec } from "./exec-words.ts";
 import { addJobHistory, addJobVerbs, addTask } from "./history.ts";
@@ -22,6 +22,7 @@ import { addNetwork } from "./network.ts";
 import { addNode } from "./node.ts";
 import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
+import { addDown, addTrigger, oneOffHint } from "./daily.ts";
 
 // The module of a command is imported only when the command runs, so that `orch ps` starts quickly.
 
@@ -48,7 +49,8 @@ export async function runCli(words: readonly string[]): Promise<void> {
     const reason =
       error instanceof CommanderError ? usageFault(program, words, error) : faultOf(error);
     const options = words.includes("--") ? words.slice(0, words.indexOf("--")) : words;
-    printFault(reason, options.includes("--json"));
+    const hint = reason.code === "usage" ? oneOffHint(program, options, reason.hint) : reason.hint;
+    printFault({ ...reason, hint }, options.includes("--json"));
     process.exitCode = ERRORS[reason.code].exit;
   }
 }
@@ -99,6 +101,7 @@ export function buildProgram(): Command {
   program.commandsGroup("Jobs:");
   addRun(program);
   addStop(program);
+  addDown(program);
   addStart(program);
   addJobVerbs(program);
   addPs(program);
@@ -149,11 +152,16 @@ function addStop(program: Command): void {
     .command("stop")
     .summary("stop a job, a service or a task")
     .description("Stops a job or a service. If you stop a single task, a new task replaces it.")
-    .argument("<target>", "JOB, JOB.SERVICE, JOB.SERVICE.N or a task id")
+    .argument(
+      "[target]",
+      "JOB, JOB.SERVICE, JOB.SERVICE.N or a task id (default: this folder's job)",
+    )
     .option("-y, --yes", "do not ask before a whole job is stopped; orch asks only on a terminal")
-    .action(async (target: string, flags: { yes?: true }, command: Command) => {
+    .action(async (target: string | undefined, flags: { yes?: true }, command: Command) => {
       const { stop } = await import("../commands/stop.ts");
-      await withContext(command, (context) => stop(context, target, flags.yes ?? false));
+      await withTarget(command, target, "changes", (context, full) =>
+        stop(context, full, flags.yes ?? false),
+      );
     });
 }
 
@@ -164,10 +172,10 @@ function addStart(program: Command): void {
     .description(
       "Lets a stopped job or service run again, as it was. Services that have completed do not run again.",
     )
-    .argument("<target>", "JOB or JOB.SERVICE")
-    .action(async (target: string, _flags: unknown, command: Command) => {
+    .argument("[target]", "JOB or JOB.SERVICE (default: this folder's job)")
+    .action(async (target: string | undefined, _flags: unknown, command: Command) => {
       const { start } = await import("../commands/start.ts");
-      await withContext(command, (context) => start(context, target));
+      await withTarget(command, target, "changes", (context, full) => start(context, full));
     });
 }
 
@@ -198,7 +206,10 @@ function addLogs(program: Command): void {
     .command("logs")
     .summary("show the output of tasks")
     .description("Shows the output of tasks on all nodes, merged by time.")
-    .argument("<target>", "JOB, JOB.SERVICE, JOB.SERVICE.N or a task id")
+    .argument(
+      "[target]",
+      "JOB, JOB.SERVICE, JOB.SERVICE.N or a task id (default: this folder's job)",
+    )
     .option("-f, --follow", "keep printing new output, also that of new tasks")
     .option("-n, --tail <lines>", "print only the last <lines> lines of each task")
     .option(
@@ -206,9 +217,9 @@ function addLogs(program: Command): void {
       "print only lines since this time: an ISO time, or 10m for 10 minutes ago",
     )
     .option("-t, --timestamps", "show the time of each line")
-    .action(async (target: string, flags: LogFlags, command: Command) => {
+    .action(async (target: string | undefined, flags: LogFlags, command: Command) => {
       const { logs } = await import("../commands/logs.ts");
-      await withContext(command, (context) => logs(context, target, flags));
+      await withTarget(command, target, "reads", (context, full) => logs(context, full, flags));
     });
 }
 
@@ -228,29 +239,30 @@ function addJob(program: Command): void {
   job
     .command("status")
     .description("show the services and tasks of a job")
-    .argument("<job>")
-    .action(async (name: string, _flags: unknown, command: Command) => {
+    .argument("[job]", "the job (default: this folder's job)")
+    .action(async (name: string | undefined, _flags: unknown, command: Command) => {
       const { jobStatus } = await import("../commands/job.ts");
-      await withContext(command, (context) => jobStatus(context, name));
+      await withTarget(command, name, "reads", (context, full) => jobStatus(context, full));
     });
   job
     .command("inspect")
     .description("show a job with all its settings as JSON")
-    .argument("<job>")
-    .action(async (name: string, _flags: unknown, command: Command) => {
+    .argument("[job]", "the job (default: this folder's job)")
+    .action(async (name: string | undefined, _flags: unknown, command: Command) => {
       const { jobInspect } = await import("../commands/job.ts");
-      await withContext(command, (context) => jobInspect(context, name));
+      await withTarget(command, name, "reads", (context, full) => jobInspect(context, full));
     });
   job
     .command("export")
     .description("print a job as a Compose file, without the contents of secrets")
-    .argument("<job>")
-    .action(async (name: string, _flags: unknown, command: Command) => {
+    .argument("[job]", "the job (default: this folder's job)")
+    .action(async (name: string | undefined, _flags: unknown, command: Command) => {
       const { jobExport } = await import("../commands/job-export.ts");
-      await withContext(command, (context) => jobExport(context, name));
+      await withTarget(command, name, "reads", (context, full) => jobExport(context, full));
     });
   addJobHistory(job);
   addJobVerbs(job);
+  addTrigger(job);
   job
     .command("rm")
     .description("remove stopped jobs with their tasks, containers and output; volumes stay")

@@ -3,7 +3,7 @@ import type { RunFlags } from "../commands/run.ts";
 import { collect, withContext } from "../context.ts";
 
 export function addRun(program: Command): void {
-  withJobOptions(program.command("run"))
+  withJobOptions(program.command("run").alias("up"))
     .summary("run a Compose file or an image as a job")
     .description("Submits a Compose file or an image as a job, and waits until it runs.")
     .option("--no-wait", "do not wait until the job runs")

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import type { ExecFlags } from "../commands/exec.ts";
 import type { StatsFlags } from "../commands/stats.ts";
-import { collect, flagsOf, withContext } from "../context.ts";
+import { collect, flagsOf, withContext, withTarget } from "../context.ts";
 
 /** The commands that connect with running tasks. */
 
@@ -16,7 +16,7 @@ export function addStreams(program: Command): void {
     .argument("<target>", TARGET)
     .action(async (target: string, _flags: unknown, command: Command) => {
       const { attach } = await import("../commands/exec.ts");
-      await withContext(command, (context) => attach(context, target));
+      await withTarget(command, target, "changes", (context, full) => attach(context, full));
     });
   program
     .command("cp")
@@ -40,7 +40,9 @@ export function addStreams(program: Command): void {
     .argument("<port...>", "the task's port, or LOCAL:PORT for another port on this machine")
     .action(async (target: string, ports: string[], _flags: unknown, command: Command) => {
       const { portForward } = await import("../commands/port-forward.ts");
-      await withContext(command, (context) => portForward(context, target, ports));
+      await withTarget(command, target, "changes", (context, full) =>
+        portForward(context, full, ports),
+      );
     });
   program
     .command("stats")
@@ -55,8 +57,7 @@ export function addStreams(program: Command): void {
 }
 
 function addExec(program: Command): void {
-  program
-    .command("exec")
+  withExecOptions(program.command("exec"))
     .summary("run a command in a task")
     .description(
       "Runs a command in a running container, or beside a process, and ends with its exit code.",
@@ -64,6 +65,23 @@ function addExec(program: Command): void {
     .usage("[options] TARGET COMMAND…")
     .argument("<target>", TARGET)
     .argument("[command...]", "the command with its arguments; orch reads no options in it")
+    .action(async (target: string, words: string[], flags: ExecFlags, command: Command) => {
+      const { exec } = await import("../commands/exec.ts");
+      // Only the command writes to stderr.
+      const quiet = { ...flagsOf(command), quiet: true };
+      await withTarget(
+        command,
+        target,
+        "changes",
+        (context, full) => exec(context, full, words, flags),
+        quiet,
+      );
+    });
+}
+
+/** Adds the options that say how a command runs. */
+export function withExecOptions(command: Command): Command {
+  return command
     .option("-i, --interactive", "connect stdin (always on, as in Docker Compose)")
     .option("-t, --tty", "give the command a terminal (default: if orch itself runs in one)")
     .option("-T, --no-tty", "give the command no terminal")
@@ -73,11 +91,5 @@ function addExec(program: Command): void {
       "-e, --env <key=value>",
       "set an environment variable; without a value, use the one of this shell (repeatable)",
       collect,
-    )
-    .action(async (target: string, words: string[], flags: ExecFlags, command: Command) => {
-      const { exec } = await import("../commands/exec.ts");
-      // Only the command writes to stderr.
-      const quiet = { ...flagsOf(command), quiet: true };
-      await withContext(command, (context) => exec(context, target, words, flags), quiet);
-    });
+    );
 }

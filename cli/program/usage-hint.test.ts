@@ -41,7 +41,7 @@ test.each([
   ["run --nmae x", "Did you mean `--name`?"],
   ["ps --jsno", "Did you mean `--json`?"],
   ["ps --frobnicate", "Run `orch ps --help` to see the arguments and options."],
-  ["job status", "Run `orch job status --help` to see the arguments and options."],
+  ["job diff", "Run `orch job diff --help` to see the arguments and options."],
   ["ps a b", "Run `orch ps --help` to see the arguments and options."],
 ])("orch %s is refused with a useful hint", async (line, hint) => {
   expect(await refusal(line)).toMatchObject({ code: "usage", hint });
@@ -53,7 +53,7 @@ test.each([
     [`job ${line}`, "`orch run FILE` again"],
   ]),
   ["rm hello", "`orch run FILE` again"],
-  ["rm hello", "`orch job rm`, `orch config rm` or `orch node rm`"],
+  ["rm hello", "`orch job rm`, `orch volume rm`, `orch config rm` or `orch node rm`"],
   ["node update --availability drain n1", "`orch node drain`, `cordon`"],
   ["stack deploy -c shop.yml shop", "`orch run FILE --name JOB`"],
   ["stack ps shop", "A stack is called a job"],

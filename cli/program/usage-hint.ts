@@ -6,14 +6,12 @@ import { suggest } from "../../lib/suggest.ts";
 const OTHER_TOOLS: Readonly<Record<string, string>> = {
   delete: "stop",
   deploy: "run",
-  down: "stop",
   kill: "stop",
   list: "ps",
   ls: "ps",
   remove: "stop",
   rm: "stop",
   top: "node ls",
-  up: "run",
 };
 
 /** The names that other tools use for the subcommands `ls` and `rm`, as in `docker node ls`. */
@@ -42,7 +40,7 @@ const INSTEAD: Readonly<Record<string, Readonly<Record<string, string>>>> = {
       "stack",
       "A stack is called a job here. `orch run FILE --name JOB` deploys one, and `orch job ls` lists them.",
     ),
-    rm: `Did you mean \`orch job rm\`, \`orch config rm\` or \`orch node rm\`? To remove one service of a job, ${RUN_AGAIN}.`,
+    rm: `Did you mean \`orch job rm\`, \`orch volume rm\`, \`orch config rm\` or \`orch node rm\`? To remove one service of a job, ${RUN_AGAIN}.`,
   },
   job: CHANGES,
   service: {
@@ -91,7 +89,9 @@ function commandOf(root: Command, words: readonly string[]): Command {
   let command = root;
   for (const word of words) {
     if (word === "--") break;
-    command = command.commands.find((child) => child.name() === word) ?? command;
+    command =
+      command.commands.find((child) => [child.name(), ...child.aliases()].includes(word)) ??
+      command;
   }
   return command;
 }

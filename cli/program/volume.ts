@@ -1,11 +1,12 @@
 import type { Command } from "commander";
 import type { VolumeForgetFlags } from "../commands/volume.ts";
+import type { VolumeRmFlags } from "../commands/volume-rm.ts";
 import { withContext } from "../context.ts";
 
 export function addVolume(program: Command): void {
   const volume = program
     .command("volume")
-    .summary("show which node has the data of a service")
+    .summary("show where the data of services is, or delete it")
     .description(
       "Shows which node has the data of a service. A task with data runs only on that node.",
     )
@@ -24,6 +25,16 @@ export function addVolume(program: Command): void {
     .action(async (name: string, _flags: unknown, command: Command) => {
       const { volumeInspect } = await import("../commands/volume.ts");
       await withContext(command, (context) => volumeInspect(context, name));
+    });
+  volume
+    .command("rm")
+    .description("delete volumes with their data on all nodes, if no job uses them; asks first")
+    .argument("[name...]")
+    .option("--anonymous", "delete the anonymous volumes of all removed jobs")
+    .option("-y, --yes", "do not ask; without a terminal, this is needed")
+    .action(async (names: string[], flags: VolumeRmFlags, command: Command) => {
+      const { volumeRm } = await import("../commands/volume-rm.ts");
+      await withContext(command, (context) => volumeRm(context, names, flags));
     });
   volume
     .command("forget")

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { withContext } from "../context.ts";
+import { withTarget } from "../context.ts";
 
 const TASK = "a task, a slot such as shop.web.1, or JOB.SERVICE (a pending slot comes first)";
 
@@ -11,7 +11,7 @@ export function addWhy(program: Command): void {
     .argument("<task>", TASK)
     .action(async (task: string, _flags: unknown, command: Command) => {
       const { why } = await import("../commands/why.ts");
-      await withContext(command, (context) => why(context, task));
+      await withTarget(command, task, "reads", (context, full) => why(context, full));
     });
   program
     .command("why-not")
@@ -21,6 +21,6 @@ export function addWhy(program: Command): void {
     .argument("<node>", "the name or id of a node")
     .action(async (task: string, node: string, _flags: unknown, command: Command) => {
       const { whyNot } = await import("../commands/why.ts");
-      await withContext(command, (context) => whyNot(context, task, node));
+      await withTarget(command, task, "reads", (context, full) => whyNot(context, full, node));
     });
 }

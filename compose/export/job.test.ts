@@ -83,6 +83,9 @@ test("every field of a service has an example above, and is exported", () => {
     "overlay",
     "overlay.address",
     "overlay.ports",
+    "oneOff",
+    "oneOff.job",
+    "oneOff.service",
   ])
     set.add(path);
   expect(fieldsOf(jsonSchemaOf(serviceSchema)).filter((path) => !set.has(path))).toEqual([]);

@@ -11,6 +11,7 @@ import type { FedEvent } from "../streams/events.ts";
 import type { OpenChannel } from "../streams/task-channels.ts";
 import type { TaskLogs } from "../streams/task-logs.ts";
 import type { TaskPorts } from "../streams/task-ports.ts";
+import type { NodeVolumes } from "../volumes/node-volumes.ts";
 
 /** What the HTTP API needs from its node. Every call works on every node of the cluster. */
 export interface Backend {
@@ -60,4 +61,5 @@ export interface Inspector extends OverlayInspector {
   checkMachines(isQuick: boolean, leftMs: number): Promise<DoctorView>;
   readonly lookAtPaths: LookAtPaths;
   readonly listenersOf: TaskPorts;
+  readonly volumes: NodeVolumes;
 }

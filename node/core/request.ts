@@ -66,6 +66,8 @@ export type Query =
   | { readonly kind: "task"; readonly task: string }
   /** Asks where data is. `volume`: only the data with this name, or null for all. */
   | { readonly kind: "volumes"; readonly volume: string | null }
+  /** Asks which jobs mount which named volumes. */
+  | { readonly kind: "volume-users" }
   | { readonly kind: "services" }
   /** Asks for one network, or for the list of all if `network` is null. */
   | { readonly kind: "networks"; readonly network: string | null }

@@ -17,6 +17,7 @@ import type { SealingKey } from "./sealing-key.ts";
 import { type Login, parseImage, registryHost } from "../../state/services/image.ts";
 import { LOGIN_PREFIX } from "../../state/names.ts";
 import { loginSchema } from "../../state/schemas/image.ts";
+import { ownerOf } from "../../state/services/owner.ts";
 
 /** How long another node may take to answer. */
 const ASK_MS = 5_000;
@@ -252,7 +253,7 @@ export class Vault {
             (each) =>
               each.kind === file.kind &&
               each.version === file.version &&
-              keyOfFile(task.job, each) === key,
+              keyOfFile(ownerOf(task.job, task.spec), each) === key,
           ),
       );
   }

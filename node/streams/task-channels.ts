@@ -53,7 +53,9 @@ export function taskChannels(peers: Peers, engines: Pick<Engines, "open">): Open
     own(task, request, input, signal),
   );
   return async function* ({ id, state, message: why, node, nodeName }, request, input, signal) {
-    if (node === null || state !== "running") {
+    // A client that attaches before the start misses no output.
+    const isEarly = state === "preparing" && request.kind === "attach";
+    if (node === null || (state !== "running" && !isEarly)) {
       const message = `Task ${id} is not running, but ${state}${why === "" ? "" : `: ${why}`}`;
       throw new OrchError(fault("conflict", message, "", { task: id }));
     }

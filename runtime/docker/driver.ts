@@ -13,6 +13,7 @@ import type {
   ContainerStatus,
   Driver,
   EngineStep,
+  EngineVolumes,
   ListOutcome,
   LogLine,
   LogOptions,
@@ -54,6 +55,7 @@ import { bareStatus } from "./last-statuses.ts";
 import { Survey } from "./survey.ts";
 import { watchContainers } from "./watch.ts";
 import { swarmTaskName } from "../../state/tasks/swarm-identity.ts";
+import { dockerVolumes } from "./volume-store.ts";
 
 const REMOVE_MS = 30_000;
 /** The extra time that a stop may take after the task's stop grace is over. */
@@ -84,6 +86,7 @@ export class DockerDriver implements Driver {
   readonly name: DriverName = "docker";
   readonly images: Images;
   readonly storage: DockerStorage;
+  readonly volumes: EngineVolumes;
   readonly #options: DockerDriverOptions;
   readonly #client: Docker;
   readonly #networks: Networks;
@@ -106,6 +109,7 @@ export class DockerDriver implements Driver {
     this.#client = connect(options.address);
     this.storage = new DockerStorage(this.#client, options);
     this.images = new Images(this.#client, this.storage);
+    this.volumes = dockerVolumes(this.#client);
     this.#networks = new Networks(this.#client, options);
     this.#settings = new EngineSettings(this.#client);
     this.#checks = new PodmanChecks(this.#client, this.#closing.signal);

@@ -90,7 +90,8 @@ function mountOf(spec: ContainerSpec, volume: VolumeSpec): MountSettings {
       return { ...mount, ...(subpath === undefined ? {} : { ImageOptions: { Subpath: subpath } }) };
     }
     case "anonymous": {
-      const Source = anonymousVolumeName(spec, target);
+      // The engine removes a volume without a name together with its container.
+      const Source = spec.oneOff === undefined ? anonymousVolumeName(spec, target) : "";
       return { Type: "volume", Source, Target: target, ReadOnly: volume.readOnly };
     }
     case "named": {

@@ -185,7 +185,8 @@ export class Networks {
     if (network.isExternal === true && isFree(name))
       throw new OrchError(externalMissing(name, spec));
     // A name that the user has chosen is meant to be shared.
-    if (network.engineName !== undefined && !isFree(name)) return name;
+    const isBorrowed = spec.oneOff !== undefined && name === `${spec.job}_${network.name}`;
+    if (network.engineName !== undefined && !isBorrowed && !isFree(name)) return name;
     // Another cluster or Docker Compose may have the name. So may another job: `a_b_c` is the
     // network `b_c` of job `a`, and the network `c` of job `a_b`.
     const { clusterId } = this.#owner;

@@ -108,6 +108,8 @@ export function createOptions(
   if (entrypoint !== null) options.Entrypoint = [...entrypoint];
   if (command !== null) options.Cmd = [...command];
   if (workingDir !== null) options.WorkingDir = workingDir;
+  // Otherwise the command would not see the end of its input.
+  if (spec.oneOff !== undefined) options.StdinOnce = true;
   if (spec.health !== null) options.Healthcheck = checkOptions(spec.health);
   return withOptions(options, spec.options);
 }

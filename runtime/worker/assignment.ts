@@ -13,6 +13,7 @@ import { newMounts } from "../../state/tasks/volume.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { fillTemplates } from "../../state/tasks/templates.ts";
 import { swarmIdentity } from "../../state/tasks/swarm-identity.ts";
+import { ownerOf } from "../../state/services/owner.ts";
 
 /**
  * Whether the worker needs the assignment of this task. It also needs those of ended tasks, because
@@ -38,7 +39,8 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
     // A process uses the machine's ports directly, while a container has ports of its own.
     String(isProcess ? host : container),
   ]);
-  const job = jobs.get(task.job);
+  const owner = ownerOf(task.job, spec);
+  const job = jobs.get(owner);
   const record = state.serviceRecord(task.job, task.service);
   const part = containerPartOf(spec);
   const filled = fillTemplates(
@@ -52,7 +54,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
       task: task.id,
       swarm: swarmIdentity(task, node.id, state),
       slot,
-      job: task.job,
+      job: owner,
       service: task.service,
       ...part,
       ...filled,
@@ -61,7 +63,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
         ...filled.environment,
         ...deviceVariables(task),
         ...Object.fromEntries(ports),
-        ORCH_JOB: task.job,
+        ORCH_JOB: owner,
         ORCH_SERVICE: task.service,
         ORCH_SLOT: slot,
         ORCH_TASK: task.id,
@@ -82,7 +84,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
     },
     restart: spec.restart,
     leased: spec.partition === "at-most-one",
-    isOrdered: spec.dependsOn.length > 0,
+    isOrdered: spec.dependsOn.length > 0 || spec.oneOff !== undefined,
     released: task.released,
     ...(startsOnce(spec) && { startsOnce: true }),
     ...probeOf(task, state),

@@ -9,6 +9,7 @@ import {
   openRuns,
   type Run,
   type Timetable,
+  timingOf,
 } from "../../state/services/timetable.ts";
 import { slotsOfRun } from "../slots.ts";
 import { runState, tasksOfRun } from "./lost-runs.ts";
@@ -82,12 +83,6 @@ function advance(scheduled: Scheduled): PlanAction | Millis | null {
   const runs = all.filter((run) => !dropped.includes(run));
   const timetable = { ...old, ...changes, runs, revision: old.revision + 1 };
   return { kind: "timetable", timetable, jobIndex: job.modifiedIndex, message };
-}
-
-/** Returns what `Timetable.timing` is when the timetable is up to date. */
-export function timingOf(job: Job, { name, schedule, replicas }: ServiceSpec): string | null {
-  if (schedule === undefined || replicas === 0 || job.stopped.includes(name)) return null;
-  return `${schedule.cron} ${schedule.timeZone}`;
 }
 
 function retime(

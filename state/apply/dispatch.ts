@@ -40,6 +40,8 @@ import type { Command } from "../command.ts";
 import type { Outcome } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { applyServiceRemove, applyServiceRollback, applyWithLogin } from "./services.ts";
+import { applyOneOffCreate, applyOneOffStart } from "./one-off.ts";
+import { applyJobTrigger } from "./trigger.ts";
 
 /** Applies a command by the rule for its kind. */
 // oxlint-disable-next-line max-lines-per-function -- one switch lists every command
@@ -89,6 +91,12 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
     case "job-restart":
     case "job-rollback":
       return applyJobVerb(tables, command, change);
+    case "job-trigger":
+      return applyJobTrigger(tables, command, change);
+    case "one-off-create":
+      return applyOneOffCreate(tables, command, change);
+    case "one-off-start":
+      return applyOneOffStart(tables, command, change);
     case "service-put":
       return withFoundPaths(tables, command, change, () => applyWithLogin(tables, command, change));
     case "service-remove":

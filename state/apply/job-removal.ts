@@ -1,9 +1,9 @@
 import { fault } from "../../lib/errors.ts";
-import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { applyJobStop } from "./jobs.ts";
+import { missingJob } from "../jobs/missing-job.ts";
 
 /**
  * Begins to remove a job. The scheduler forgets its tasks as they end, and the job disappears with
@@ -16,10 +16,7 @@ export function applyJobRemove(
   change: Change,
 ): Outcome {
   const job = tables.jobs.rows.get(name);
-  if (job === undefined) {
-    const hint = didYouMean(name, tables.jobs.rows.keys(), "orch job ls");
-    return refused(fault("not-found", `There is no job "${name}"`, hint, { job: name }));
-  }
+  if (job === undefined) return refused(missingJob(name, tables.jobs.rows));
   if (job.removing) return UNCHANGED;
   if (job.stopped.length < job.spec.services.length) {
     if (!force) {

@@ -22,6 +22,7 @@ import { isBatch } from "../services/slots.ts";
 import { startRollouts } from "./rollout-start.ts";
 import { checkGuessedName, checkModes, checkServiceSizes } from "./job-checks.ts";
 import { checkStandalone, checkSwarmNames, withSwarmFields } from "./swarm-names.ts";
+import { missingJob } from "../jobs/missing-job.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -234,10 +235,7 @@ export function versionMismatch(job: string, expected: number, actual: number): 
 /** Finds the job, and makes sure that it has the service unless `service` is null. */
 export function find(tables: Tables, name: string, service: string | null): Job | Fault {
   const job = tables.jobs.rows.get(name);
-  if (job === undefined) {
-    const hint = didYouMean(name, tables.jobs.rows.keys(), "orch job ls");
-    return fault("not-found", `There is no job "${name}"`, hint, { job: name });
-  }
+  if (job === undefined) return missingJob(name, tables.jobs.rows);
   const names = job.spec.services.map((candidate) => candidate.name);
   if (service === null || names.includes(service)) return job;
   const hint = didYouMean(service, names, `orch job status ${job.name}`);

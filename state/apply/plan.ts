@@ -18,7 +18,7 @@ import type { Change, Tables } from "../tables/tables.ts";
 import { isLive, isSuccessor, isTerminal, type Task, type TaskPort } from "../tasks/task.ts";
 import { anonymousData, dataMounts } from "../tasks/volume.ts";
 import { taskAddress } from "./addresses.ts";
-import { finishRemoval } from "./job-removal.ts";
+import { applyJobRemove, finishRemoval } from "./job-removal.ts";
 import { stopTask } from "./jobs.ts";
 import { failMove, openMove, withFreshMove } from "./moves.ts";
 import { outlastsRun } from "./one-start.ts";
@@ -47,6 +47,10 @@ export function applyPlan(tables: Tables, command: CommandOf<"plan">, change: Ch
       changed = putTimetable(tables, action, change) || changed;
     } else if (action.kind === "rollout") {
       changed = advanceRollout(tables, action, change) || changed;
+    } else if (action.kind === "expire") {
+      if (tables.jobs.rows.get(action.job)?.modifiedIndex !== action.jobIndex) continue;
+      applyJobRemove(tables, { kind: "job-remove", job: action.job, force: true }, change);
+      changed = true;
     } else {
       changed = applyToTask(tables, action, change) || changed;
     }
@@ -56,7 +60,7 @@ export function applyPlan(tables: Tables, command: CommandOf<"plan">, change: Ch
 
 function applyToTask(
   tables: Tables,
-  action: Exclude<PlanAction, { kind: "create" | "timetable" | "rollout" }>,
+  action: Exclude<PlanAction, { kind: "create" | "timetable" | "rollout" | "expire" }>,
   change: Change,
 ): boolean {
   const task = tables.tasks.all.get(action.task);
@@ -127,6 +131,8 @@ function create(
   }
   const batch = batchFields(tables, job, service, action.slot, change);
   if (batch === null) return false;
+  // An old version has run before, and must not wait for the updates of other services.
+  const isFree = service.dependsOn.length === 0 || version.version < job.version;
   const task: Task = {
     id: taskId(`${change.index.toString(36)}-${created}`),
     job: job.name,
@@ -140,8 +146,7 @@ function create(
     desired: "running",
     healthy: null,
     pause: null,
-    // An old version has run before, and must not wait for the updates of other services.
-    released: service.dependsOn.length === 0 || version.version < job.version ? 0 : null,
+    released: isFree && service.oneOff === undefined ? 0 : null,
     attempts: 0,
     isFailing: false,
     exitCode: null,

@@ -20,6 +20,7 @@ import {
   volumeKey,
 } from "../tasks/volume.ts";
 import { ignoreVolume } from "./found-volumes.ts";
+import { ownerOf } from "../services/owner.ts";
 
 /**
  * Returns the record of data that the slot has on another node, or null if the node may run the
@@ -60,7 +61,8 @@ export function recordData(tables: Tables, task: Task, change: Change): void {
   if (node === undefined) return;
   for (const mount of dataMounts(task.job, task.spec)) {
     if (recordOf((key) => tables.volumes.rows.get(key), mount, task.slot) !== undefined) continue;
-    const data = { name: mount.name, slot: dataSlot(mount, task.slot), job: task.job };
+    const job = ownerOf(task.job, task.spec);
+    const data = { name: mount.name, slot: dataSlot(mount, task.slot), job };
     const record = newRecord(data, node, change);
     if (holdsVolume(node, mount.name)) {
       const message = `the volume ${mount.name} was found on ${node.name}`;

@@ -3,6 +3,7 @@ import type { ConfigKind } from "../config-content.ts";
 import type { Job } from "./job.ts";
 import type { ServiceSpec } from "../spec.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
+import { ownerOf } from "../services/owner.ts";
 
 /* The indexes that find the users of a config or secret, or of one of its versions. */
 
@@ -18,9 +19,9 @@ export function keyOfTerm(term: string): string {
 
 export function fileTerms(job: string, specs: readonly ServiceSpec[]): readonly string[] {
   const terms: string[] = [];
-  for (const { files } of specs) {
-    for (const file of files) {
-      const key = configKey(file.external ? null : job, file.name);
+  for (const spec of specs) {
+    for (const file of spec.files) {
+      const key = configKey(file.external ? null : ownerOf(job, spec), file.name);
       terms.push(fileTerm(file.kind, key), fileTerm(file.kind, key, file.version));
     }
   }

@@ -13,7 +13,7 @@ import { claimSchema } from "./device.ts";
 import { type Outline, outlineOf } from "./outline.ts";
 import { rangeSchema } from "./overlay.ts";
 import { reasonSchema } from "./reason.ts";
-import { MAX_REPLICAS, nameSchema, serviceSchema } from "./service.ts";
+import { containerFields, MAX_REPLICAS, nameSchema, serviceSchema } from "./service.ts";
 import { taskPortSchema, taskReportSchema } from "./task.ts";
 import { resolvedImageSchema } from "./image.ts";
 import { rolloutFailureSchema } from "./rollout.ts";
@@ -127,6 +127,8 @@ export const planActionSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("release"), task: taskIdSchema, reason: reasonSchema }),
   /** Removes the record of an ended task that no later decision needs. */
   z.object({ kind: z.literal("forget"), task: taskIdSchema }),
+  /** Removes the job of a one-off command, if it still has this `modifiedIndex`. */
+  since(2, z.object({ kind: z.literal("expire"), job: text, jobIndex: countSchema })),
 ]);
 
 /**
@@ -144,6 +146,16 @@ export const jobPutSchema = z.object({
   images: z.array(resolvedImageSchema).optional(),
   paths: foundPathsSchema,
   contents,
+});
+
+/** How a one-off command differs from its service. Null means that it does not. */
+export const oneOffWishSchema = z.object({
+  entrypoint: containerFields.entrypoint,
+  command: containerFields.command,
+  environment: containerFields.environment,
+  workingDir: containerFields.workingDir,
+  user: text.min(1).nullable(),
+  hasTerminal: z.boolean(),
 });
 
 const availability = z.enum(["active", "cordoned", "draining", "forced"]);
@@ -313,6 +325,20 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
    * longer cause a hold.
    */
   z.object({ kind: z.literal("hold-release") }),
+  /** Creates the job `name`, which runs one command like a task of another job's service. */
+  since(
+    2,
+    z.object({
+      kind: z.literal("one-off-create"),
+      name: nameSchema,
+      job: text,
+      service: text,
+      wish: oneOffWishSchema,
+    }),
+  ),
+  since(2, z.object({ kind: z.literal("one-off-start"), task: text.brand<"task">() })),
+  /** Makes the next run of a service with a schedule due now. */
+  since(2, z.object({ kind: z.literal("job-trigger"), job: text, service: text })),
 ]);
 
 /**

@@ -220,6 +220,8 @@ export const containerFields = {
   dockerApi: z.literal("swarm").optional(),
   /** Null means that the image's own health check is used, if it has one. */
   health: healthSchema.nullable(),
+  /** Set if this is a one-off command. It names the service that the command runs like. */
+  oneOff: since(2, z.strictObject({ job: nameSchema, service: serviceNameSchema }).optional()),
 };
 
 function portList<Item extends z.ZodType>(item: Item): z.ZodUnion<readonly z.ZodArray<Item>[]> {

@@ -19,6 +19,15 @@ export function timetableKey(job: string, service: string): string {
   return `${job}.${service}`;
 }
 
+/** Returns what `Timetable.timing` is when the timetable is up to date. */
+export function timingOf(
+  job: { readonly stopped: readonly string[] },
+  { name, schedule, replicas }: ServiceSpec,
+): string | null {
+  if (schedule === undefined || replicas === 0 || job.stopped.includes(name)) return null;
+  return `${schedule.cron} ${schedule.timeZone}`;
+}
+
 /** Returns the runs that have not ended. */
 export function openRuns(timetable: Timetable | undefined): readonly Run[] {
   return timetable?.runs.filter(({ state }) => state === "running") ?? [];

@@ -7,6 +7,8 @@ import type { JobSpec, ServiceSpec, VolumeSpec } from "../spec.ts";
 import { swarmServiceName } from "../swarm/names.ts";
 import type { Task } from "./task.ts";
 import { plainRows, type TableDescriptor } from "../collections/table.ts";
+import { ownerOf } from "../services/owner.ts";
+import { swarmNodeId } from "../swarm/ids.ts";
 
 export interface VolumeRecord extends DataOf<typeof volumeRecordSchema> {}
 
@@ -62,7 +64,7 @@ export function dataMounts(job: string, service: ServiceSpec): readonly DataMoun
     if (volume.kind === "bind" && ((readOnly && !isRelative) || path === null)) continue;
     const name =
       volume.kind === "bind"
-        ? pathName(job, volume.source)
+        ? pathName(ownerOf(job, service), volume.source)
         : withTemplate(
             engineVolumeName(job, volume),
             "Service.Name",
@@ -86,6 +88,18 @@ export function withTemplate(name: string, template: string, value: string): str
   return name.replaceAll(/\{\{ *\.([\w.]+) *\}\}/g, (whole, found) =>
     found === template ? value : whole,
   );
+}
+
+/** Returns the name that a node's engine has for the volume of a record. */
+export function filledVolumeName(
+  { name, slot }: Pick<VolumeRecord, "name" | "slot">,
+  node: { readonly id: string; readonly name: string },
+): string {
+  return Object.entries({
+    "Task.Slot": String(slot),
+    "Node.Hostname": node.name,
+    "Node.ID": swarmNodeId(node.id),
+  }).reduce((text, [template, value]) => withTemplate(text, template, value), name);
 }
 
 const NO_MOUNTS: readonly DataMount[] = [];
@@ -158,7 +172,8 @@ export function newMounts(
     if (volume.kind !== "bind" || volume.shared || volume.mustExist === true) return [];
     const isRelative = volume.relative !== undefined;
     if (volume.readOnly && !isRelative) return [];
-    const record = find(volumeKey(pathName(job, volume.source), dataSlot({ isRelative }, slot)));
+    const name = pathName(ownerOf(job, spec), volume.source);
+    const record = find(volumeKey(name, dataSlot({ isRelative }, slot)));
     return record?.isUsed === false ? [volume.target] : [];
   });
 }

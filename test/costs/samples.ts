@@ -4,6 +4,7 @@ import { seal } from "../../runtime/local/sealing.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { ConfigKind } from "../../state/config-content.ts";
 import { editIndex } from "../../state/tasks/maintenance.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import { swarmNetworkId, swarmTaskId } from "../../state/swarm/ids.ts";
 import { STACK_LABEL } from "../../state/swarm/names.ts";
 import { jobSpec, serviceSpec } from "../fixtures/cluster.ts";
@@ -22,6 +23,9 @@ export const EVERYTHING: readonly string[] = [
   "listNetworks",
   "listJobs",
   "listVolumes",
+  "surveyVolumes",
+  // It looks for the volume in every job.
+  "removeVolume",
   "listConfigs",
   "listSecrets",
   "listRegistries",
@@ -222,11 +226,31 @@ function dockerWrites(round: Round): void {
   round.add("DELETE /configs/{id}, DELETE /secrets/{id}", { id: Name });
 }
 
+const SCHEDULED = `
+services:
+  work:
+    image: nginx:1
+    deploy: { mode: replicated-job, placement: { constraints: [node.name == a] } }
+    x-orch: { schedule: "@yearly" }
+`;
+
 function jobWrites(round: Round): void {
   const { job, number } = round;
   round.add("scaleJob", { body: { replicas: { web: 3 } } });
   round.add("restartJob, rollBackJob");
   round.add("restartTask, stopTask", () => ({ id: round.task().id }));
+  round.add("createOneOff", { body: { service: "web" } });
+  const oneOff = (): Task =>
+    present(
+      [...round.state.tasks.values()].find(({ spec }) => spec.oneOff?.job === job),
+      "the command has a task",
+    );
+  round.add("startOneOff", () => ({ id: oneOff().id }));
+  round.add("removeJob", () => ({ id: oneOff().job, query: { force: "true" } }), "one-off");
+  const cron = { id: `cron${number}` };
+  round.add("putJob", { ...cron, body: { compose: SCHEDULED } }, "scheduled");
+  round.add("triggerJob", { ...cron, body: { service: "work" } });
+  round.add("removeJob", { ...cron, query: { force: "true" } }, "scheduled");
   round.add("stopJob, startJob");
   round.add("removeJob", { query: { force: "true" } });
   const volume = `${job}_data`;

@@ -37,6 +37,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/doctor/node-doctor.ts": ["CHECKUP"],
   "node/images/survey.ts": ["IMAGE"],
   "node/machine/path-looks.ts": ["PATHS"],
+  "node/volumes/node-volumes.ts": ["VOLUME_LIST", "VOLUME_REMOVAL"],
   "node/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
   "node/streams/task-ports.ts": ["PROBE"],
 };

@@ -13,6 +13,7 @@ import { REGISTRY_HANDLERS } from "./registries.ts";
 import { SECRET_HANDLERS } from "./secrets.ts";
 import { TASK_HANDLERS } from "./tasks.ts";
 import { VOLUME_HANDLERS } from "./volumes.ts";
+import { ONE_OFF_HANDLERS } from "./one-off.ts";
 
 /** All routes of the API. The server, the input checks and the OpenAPI document use this table. */
 export const ROUTES: readonly Route[] = [
@@ -22,6 +23,7 @@ export const ROUTES: readonly Route[] = [
   ...HISTORY_HANDLERS,
   ...TASK_HANDLERS,
   ...CHANNEL_HANDLERS,
+  ...ONE_OFF_HANDLERS,
   ...VOLUME_HANDLERS,
   ...CONFIG_HANDLERS,
   ...SECRET_HANDLERS,

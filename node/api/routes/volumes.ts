@@ -1,6 +1,12 @@
-import { VOLUME_ROUTES } from "../../../contract/volumes.ts";
-import { handlersOf, reads, writes } from "../call.ts";
+import { z } from "zod";
+import { VOLUME_ROUTES, volumeSchema } from "../../../contract/volumes.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { nodeId } from "../../../state/ids.ts";
+import { type NamedNode, namedNodesSchema } from "../../peers/request.ts";
+import { engineNameOf, type Findings, surveyOf } from "../../volumes/survey.ts";
+import { type Cluster, handlersOf, json, reads, writes } from "../call.ts";
 import { idOf } from "./nodes.ts";
+import { obstacleOf } from "../../../contract/volume-obstacle.ts";
 
 export const VOLUME_HANDLERS = handlersOf(VOLUME_ROUTES, {
   listVolumes: reads(() => ({ kind: "volumes", volume: null })),
@@ -10,9 +16,49 @@ export const VOLUME_HANDLERS = handlersOf(VOLUME_ROUTES, {
     volume: params.name,
     slot: body?.slot ?? null,
   })),
+  surveyVolumes: async ({ cluster }) => {
+    const { body, headers } = await cluster.read({ kind: "nodes" });
+    return json(surveyOf(await findingsOn(cluster, namedNodesSchema.parse(body))), headers);
+  },
+  removeVolume: async ({ cluster, params: { id, name }, key }) => {
+    const { body, headers } = await cluster.read({ kind: "node", node: id });
+    const node = namedNodesSchema.element.parse(body);
+    const findings = await findingsOn(cluster, [node]);
+    const { volumes, silent } = surveyOf(findings);
+    if (silent.length > 0) {
+      const message = `The engine of node ${node.name} did not answer`;
+      throw new OrchError(fault("unreachable", message, "`orch node ls` shows whether it is up."));
+    }
+    const volume = volumes.find((each) => each.name === name);
+    if (volume === undefined) return json({ version: null, changed: false }, headers);
+    const obstacle = obstacleOf(volume);
+    if (obstacle !== null) throw new OrchError(obstacle);
+    await cluster.inspector.volumes.remove(node, name, cluster.left());
+    for (const record of findings.records) {
+      if (record.node !== node.id || engineNameOf(record) !== name) continue;
+      const data = { volume: record.name, slot: record.slot, node: nodeId(node.id) };
+      await cluster.write({ kind: "volume-gone", ...data }, crypto.randomUUID());
+    }
+    return json({ version: null, changed: true }, { ...headers, "idempotency-key": key });
+  },
   adoptVolume: writes(async ({ cluster, params, body }) => ({
     kind: "volume-adopt",
     node: await idOf(cluster, params.id),
     ...body,
   })),
 });
+
+const usersSchema = z.array(
+  z.object({
+    owner: z.string(),
+    volumes: z.array(z.object({ name: z.string(), isExternal: z.boolean() })),
+  }),
+);
+
+/** Reads the jobs last, so that one which is submitted meanwhile still protects its volumes. */
+async function findingsOn(cluster: Cluster, nodes: readonly NamedNode[]): Promise<Findings> {
+  const records = await cluster.read({ kind: "volumes", volume: null });
+  const lists = await cluster.inspector.volumes.list(nodes, cluster.left());
+  const users = usersSchema.parse((await cluster.read({ kind: "volume-users" })).body);
+  return { nodes, lists, records: z.array(volumeSchema).parse(records.body), users };
+}

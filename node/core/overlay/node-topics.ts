@@ -4,6 +4,7 @@ import { NodeTaskReader } from "../../../state/node-task-reader.ts";
 import { networkKeys } from "../../../state/overlay/networks.ts";
 import { isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { EVERYWHERE, jobTopic, networkTopic } from "./topics.ts";
+import { ownerOf } from "../../../state/services/owner.ts";
 
 /** The topics that a node follows because of its tasks. */
 export class NodeTopics {
@@ -45,5 +46,5 @@ export class NodeTopics {
 function topicsOf(task: Task | undefined): readonly string[] {
   if (task?.spec.overlay === undefined || isTerminal(task.state)) return [];
   const networks = networkKeys(task.job, task.spec).map(networkTopic);
-  return task.address === null ? [jobTopic(task.job), ...networks] : networks;
+  return task.address === null ? [jobTopic(ownerOf(task.job, task.spec)), ...networks] : networks;
 }

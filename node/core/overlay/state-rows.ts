@@ -13,6 +13,7 @@ import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networ
 import type { EndpointRow, IngressPort, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { swarmIdentity, swarmTaskName } from "../../../state/tasks/swarm-identity.ts";
 import { isTerminal, type Task } from "../../../state/tasks/task.ts";
+import { ownerOf } from "../../../state/services/owner.ts";
 
 /* Derives the rows of the overlay from the replicated state. */
 
@@ -94,7 +95,7 @@ export function endpointRow(
   }));
   return {
     task: task.id,
-    job,
+    job: ownerOf(job, spec),
     service: `${job}.${heir?.name ?? task.service}`,
     slot: task.slot,
     node: node.id,

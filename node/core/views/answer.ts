@@ -6,6 +6,7 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Suspicion } from "../failure-detector/alerts.ts";
 import type { Measured } from "../membership/gossip.ts";
+import { missingJob } from "../../../state/jobs/missing-job.ts";
 
 /** What the views need besides the replicated state. */
 export interface ViewContext {
@@ -78,8 +79,7 @@ export function unknownNode(
 }
 
 export function noSuchJob(state: ClusterState, job: string): QueryResult {
-  const hint = didYouMean(job, state.jobs.keys(), "orch job ls");
-  return { kind: "refused", fault: fault("not-found", `There is no job "${job}"`, hint, { job }) };
+  return { kind: "refused", fault: missingJob(job, state.jobs) };
 }
 
 export function noSuchTask(task: string): QueryResult {

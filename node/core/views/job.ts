@@ -94,6 +94,7 @@ export function jobView(state: ClusterState, job: Job, timeMs: Millis = state.ti
     hasGap ||= tally.ended.length > 0 && service.restart.condition !== "none";
     hasGap ||= unsteady !== undefined;
   }
+  const oneOff = job.spec.services[0]?.oneOff;
   return {
     name: job.name,
     origin: job.origin,
@@ -104,6 +105,7 @@ export function jobView(state: ClusterState, job: Job, timeMs: Millis = state.ti
         ? "stopped"
         : statusOf(total, hasGap),
     services,
+    ...(oneOff && { oneOff }),
     createdAt: dateOf(job.createdAtMs, state),
     updatedAt: dateOf(job.updatedAtMs, state),
   };

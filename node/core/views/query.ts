@@ -26,8 +26,10 @@ import { listTasks, newestOfSlot, taskView } from "./task.ts";
 import { listVolumes } from "./volumes.ts";
 import { whyNotView } from "./why-not.ts";
 import { slotOf, whyView } from "./why.ts";
+import { volumeUsers } from "./volume-users.ts";
 
 /** Answers a query from this node's state. Lists are sorted by name, and tasks by slot and age. */
+// oxlint-disable-next-line max-lines-per-function -- one switch lists every query
 export function answerQuery(
   state: ClusterState,
   query: Exclude<Query, { kind: "token" }>,
@@ -70,6 +72,8 @@ export function answerQuery(
       return explain(state, query, context);
     case "volumes":
       return listVolumes(state, query.volume);
+    case "volume-users":
+      return ok(volumeUsers(state));
     case "services":
       return ok(listServices(state));
     case "networks":

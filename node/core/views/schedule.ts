@@ -1,12 +1,11 @@
 import { isoTime } from "../../../lib/time.ts";
 import { runState } from "../../../scheduler/batch/lost-runs.ts";
 import { isAtWork, resultOf } from "../../../scheduler/batch-result.ts";
-import { timingOf } from "../../../scheduler/batch/timetable.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { isBatch, isGlobal } from "../../../state/services/slots.ts";
 import { isTerminal, type Task } from "../../../state/tasks/task.ts";
-import { openRuns, runOfSlot } from "../../../state/services/timetable.ts";
+import { openRuns, runOfSlot, timingOf } from "../../../state/services/timetable.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { dateOf, dateOrNull } from "./date.ts";
 import type { RunView, ScheduleView, ServiceView } from "../../../contract/jobs.ts";

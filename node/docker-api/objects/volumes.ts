@@ -3,12 +3,11 @@ import { z } from "zod";
 import type { OrchError } from "../../../lib/errors.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import { nodeIdSchema } from "../../../state/schemas/ids.ts";
-import { swarmNodeId } from "../../../state/swarm/ids.ts";
 import {
   dataNames,
   engineKey,
+  filledVolumeName,
   type VolumeRecord,
-  withTemplate,
 } from "../../../state/tasks/volume.ts";
 import {
   type DockerCall,
@@ -64,11 +63,7 @@ const RECORDS: Question<z.infer<typeof recordSchema>> = {
       const holder = state.nodes.get(node);
       if (self === undefined || holder === undefined) return [];
       if (engineKey(holder) !== engineKey(self)) return [];
-      const engineName = Object.entries({
-        "Task.Slot": String(slot),
-        "Node.Hostname": holder.name,
-        "Node.ID": swarmNodeId(node),
-      }).reduce((text, [template, value]) => withTemplate(text, template, value), name);
+      const engineName = filledVolumeName({ name, slot }, holder);
       const hasService = state.jobs.hasAny(mountedBy, name);
       return { volume: name, slot, node, engineName, hasService };
     });
