@@ -35,10 +35,17 @@ export function replaceProcess(
   words: readonly string[],
   environment: Readonly<NodeJS.ProcessEnv>,
 ): never {
+  const all = [...process.execArgv, ...words];
+  if (process.platform === "win32") {
+    // Windows cannot replace a process.
+    const { spawnSync } = process.getBuiltinModule("node:child_process");
+    const { status } = spawnSync(process.execPath, all, { env: environment, stdio: "inherit" });
+    return process.exit(status ?? 1);
+  }
   const execve = process.execve?.bind(process);
   if (execve === undefined)
     throw new Error(
       "This version of Node.js cannot run orch, because it has no process.execve: use bin/orch",
     );
-  return execve(process.execPath, [process.execPath, ...process.execArgv, ...words], environment);
+  return execve(process.execPath, [process.execPath, ...all], environment);
 }

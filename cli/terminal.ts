@@ -20,6 +20,10 @@ export function terminalSize(): TerminalSize {
  */
 export function passThrough(): () => void {
   if (!process.stdin.isTTY) return () => undefined;
+  if (process.platform === "win32") {
+    process.stdin.setRawMode(true);
+    return () => void process.stdin.setRawMode(false);
+  }
   const before = stty("-g").trim();
   const restore = (): void => {
     process.off("exit", restore);

@@ -15,10 +15,7 @@ export function requireThisMachine(
   flags: { readonly host?: string; readonly context?: string } = {},
 ): void {
   if (words.includes("--help") || words.includes("-h")) return;
-  if (process.platform !== "linux") {
-    const hint = "Choose a cluster with --host or --context. `orch node add` creates one.";
-    throw usageError(`\`orch ${name}\` needs Linux, because it acts on this machine`, hint);
-  }
+  requireLinux(name);
   const choice = lenientChoice(flags);
   if (choice.kind === "local" || choice.kind === "dev") return;
   if (choice.by === "orch context use") {
@@ -32,6 +29,13 @@ export function requireThisMachine(
     `\`orch ${name}\` acts only on this machine, but ${choice.by} names a cluster`,
     `Log in to the node's machine, and run it there. If you mean this machine, ${choice.by.startsWith("--") ? `leave out ${choice.by}` : "add `--context local`"}.`,
   );
+}
+
+/** Throws OrchError `usage` on a system that cannot run a node. */
+export function requireLinux(name: string): void {
+  if (process.platform === "linux") return;
+  const hint = "Use a cluster on other machines. `orch node add USER@MACHINE` creates one.";
+  throw usageError(`\`orch ${name}\` needs Linux, because it acts on this machine`, hint);
 }
 
 /** Like `requireThisMachine`, but prints the error and ends the process. */

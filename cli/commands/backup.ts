@@ -96,6 +96,8 @@ async function create(temporary: string, file: string): Promise<FileHandle> {
 }
 
 async function syncFolder(path: string): Promise<void> {
+  // Windows cannot do this.
+  if (process.platform === "win32") return;
   const folder = await open(path, "r");
   try {
     await folder.sync();

@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { lstatSync, mkdtempSync, renameSync, rmSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
@@ -31,6 +31,7 @@ export async function cp({ client }: CommandContext, from: string, to: string): 
 }
 
 function parsePath(text: string): TaskPath | null {
+  if (process.platform === "win32" && /^[a-z]:[\\/]/iu.test(text)) return null;
   const match = /^([^./:][^/:]*):(.+)$/su.exec(text);
   const [, task, path] = match ?? [];
   return task === undefined || path === undefined ? null : { task, path };
@@ -82,10 +83,10 @@ async function unpackInto(channel: Channel, path: string, to: string): Promise<v
     if (lstatSync(join(to, name), { throwIfNoEntry: false }) === undefined)
       return renameSync(join(folder, name), join(to, name));
     // The destination already exists. Let `tar` merge the copy into it, as it does with folders.
-    const own = spawn("tar", ["-c", "-C", folder, "--", name], {
+    const own = spawn("tar", ["-c", "-f", "-", "-C", folder, "--", name], {
       stdio: ["ignore", "pipe", "inherit"],
     });
-    const tar = spawn("tar", ["-x", "--no-same-owner", "-p", "-C", to], {
+    const tar = spawn("tar", ["-x", "-f", "-", "--no-same-owner", "-p", "-C", to], {
       stdio: ["pipe", "inherit", "inherit"],
     });
     tar.stdin.on("error", () => undefined);
@@ -101,11 +102,10 @@ async function unpackInto(channel: Channel, path: string, to: string): Promise<v
  * their modes, except for setuid and setgid. `tar` refuses to write outside of the folder.
  */
 async function unpack(channel: Channel, folder: string): Promise<void> {
-  const options = ["-x", "--no-same-owner", "--no-same-permissions", "-C", folder];
-  const script = 'umask 000; exec tar "$@"';
-  const tar = spawn("/bin/sh", ["-c", script, "tar", ...options], {
-    stdio: ["pipe", "inherit", "inherit"],
-  });
+  const options = ["-x", "-f", "-", "--no-same-owner", "--no-same-permissions", "-C", folder];
+  const mask = process.umask(0);
+  const tar = spawn("tar", options, { stdio: ["pipe", "inherit", "inherit"] });
+  process.umask(mask);
   const ended = endOf(tar);
   tar.stdin.on("error", () => undefined);
   await writeOutput(channel, tar.stdin);
@@ -136,6 +136,8 @@ async function copyTo(client: Client, from: string, { task, path }: TaskPath): P
       throw refusal(`There is no folder ${path} in ${task}`);
     const tar = spawn("tar", packing(from, file === "folder" ? null : name), {
       stdio: ["ignore", "pipe", "inherit"],
+      // Otherwise the tar of macOS adds a file `._NAME` for each file with attributes.
+      env: { ...process.env, COPYFILE_DISABLE: "1" },
     });
     const ended = endOf(tar);
     await send(channel, tar.stdout, ended);
@@ -150,14 +152,30 @@ function packing(from: string, name: string | null): string[] {
   const isContent = /(^|\/)\.\/*$/u.test(from);
   const full = resolve(from);
   const [folder, old] = isContent ? [full, "."] : [dirname(full), basename(full)];
-  const rename = name === null ? [] : ["--transform", renaming(old, name)];
-  return ["-c", "--numeric-owner", ...rename, "-C", folder, "--", old];
+  // macOS and Windows have bsdtar, which also packs attributes that Linux would refuse.
+  const isBsd = spawnSync("tar", ["--version"], { encoding: "utf8" }).stdout?.startsWith("bsdtar");
+  const rename =
+    name === null || name === old ? [] : [isBsd ? "-s" : "--transform", renaming(old, name, isBsd)];
+  return [
+    "-c",
+    "-f",
+    "-",
+    ...(isBsd ? ["--format=gnutar"] : []),
+    "--numeric-owner",
+    ...rename,
+    "-C",
+    folder,
+    "--",
+    old,
+  ];
 }
 
 /** A `sed` expression that replaces the first part of each path, but not the targets of links. */
-function renaming(old: string, name: string): string {
+function renaming(old: string, name: string, isBsd: boolean): string {
   const pattern = old.replaceAll(/[\\^$.*[\]/]/gu, String.raw`\$&`);
-  return `s/^${pattern}/${name.replaceAll(/[\\&/]/gu, String.raw`\$&`)}/S`;
+  // bsdtar has `~` where sed has `&`.
+  const text = name.replaceAll(isBsd ? /[\\~]/gu : /[\\&/]/gu, String.raw`\$&`);
+  return `${isBsd ? "" : "s"}/^${pattern}/${text}/S`;
 }
 
 /** Sends an archive, and waits until the task's node has unpacked it. */

@@ -21,6 +21,7 @@ export interface DevFlags {
   readonly nodes: string;
   readonly driver?: "docker" | "process";
 }
+import { requireLinux } from "../this-machine.ts";
 
 /** A laptop cannot run more node processes than this. The simulator can run larger clusters. */
 const MAX_NODES = 20;
@@ -47,6 +48,7 @@ export async function dev(
   flags: DevFlags,
   globals: GlobalFlags,
 ): Promise<void> {
+  requireLinux("dev");
   const nodes = nodeCount(flags.nodes);
   const silent = (globals.json ?? false) || (globals.quiet ?? false);
   const startedMs = performance.now();

@@ -66,6 +66,18 @@ describe("bin/orch", () => {
     expect(done.stderr).toContain(hint);
   });
 
+  test("uses the user's Node.js on another system than Linux, if it is new enough", async () => {
+    for (const part of ["bin", "dist/bundle"]) await mkdir(join(folder, part), { recursive: true });
+    await writeFile(join(folder, "dist/bundle/cli.mjs"), "console.log(process.argv[2])");
+    await copyFile(ORCH, join(folder, "bin/orch"));
+    await writeFile(join(folder, "uname"), "#!/bin/sh\necho Darwin\n", { mode: 0o755 });
+    const env = { PATH: `${folder}:${dirname(process.execPath)}` };
+    const run = (): Promise<object> => finished(spawn(join(folder, "bin/orch"), ["ps"], { env }));
+    expect(await run()).toEqual({ code: 0, stdout: "ps\n", stderr: "" });
+    await writeFile(join(folder, "node"), "#!/bin/sh\necho v22.1.0\n", { mode: 0o755 });
+    expect(await run()).toMatchObject({ code: 70, stderr: expect.stringContaining("24 or newer") });
+  });
+
   test("prints the version of the package", async () => {
     const text = await readFile(new URL("../../package.json", import.meta.url), "utf8");
     const { version } = parseAnswer<{ version: string }>(text);
