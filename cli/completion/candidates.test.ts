@@ -25,7 +25,7 @@ test.each([
   ["dev --driver ", ["docker", "process"]],
   ["completion ", ["bash", "zsh", "fish"]],
   ["completion bash ", []],
-  ["completion bash --c", []],
+  ["completion bash --ca", []],
   ["node init --", ["--label", "--yes", "--help"]],
   ["node init --label --", []],
   ["run ", []],

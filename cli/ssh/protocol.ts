@@ -5,6 +5,7 @@ import { Duplex, type Readable, type Writable } from "node:stream";
  * What a command and `orch ssh-bridge` on a node's machine say to each other through ssh. The
  * bridge prints a greeting. Then both speak HTTP/2, in which each CONNECT stream is one connection
  * to the node's socket. Different releases meet here, so none of this may change.
+ * See decision 0081.
  */
 
 /** The id of the node's cluster and a line break follow. */
