@@ -94,4 +94,4 @@ export function git(...words: readonly string[]): string | null {
   return status === 0 ? stdout.trim() : null;
 }
 
-if (import.meta.main) await writeBundle(CHECKOUT);
+if (import.meta.main) await writeBundle(process.argv[2] ?? CHECKOUT);

@@ -1,5 +1,6 @@
 import type { Command } from "commander";
-import { flagsOf, handToNode, withContext } from "../context.ts";
+import type { AddFlags } from "../commands/node-add.ts";
+import { collect, flagsOf, handToNode, withContext } from "../context.ts";
 import { usageError } from "../errors.ts";
 import { addMaintenance } from "./maintenance.ts";
 
@@ -18,6 +19,7 @@ export function addNode(program: Command): void {
     .summary("run this machine's node; list, drain and remove nodes")
     .description("Runs this machine's node, and manages all nodes.")
     .commandsGroup("Cluster:");
+  addNodeAdd(node);
   for (const [name, summary] of NODE_PROGRAMS) {
     // main.ts already handles these commands. They get here only if a global flag comes before
     // `node`.
@@ -73,6 +75,28 @@ export function addNode(program: Command): void {
     .action(async (flags: { rotate?: true }, command: Command) => {
       const { nodeToken } = await import("../commands/node.ts");
       await withContext(command, (context) => nodeToken(context, flags.rotate ?? false));
+    });
+}
+
+function addNodeAdd(node: Command): void {
+  node
+    .command("add")
+    .summary("install orch on other machines through ssh, and make them nodes")
+    .description(
+      "Checks machines through ssh, installs orch there, and runs a node on each as a service. The first one creates a cluster if this computer knows of none. It can be repeated. Settings of `orch node init`, such as --label, follow after `--`.",
+    )
+    .argument("<machine...>", "[user@]host[:port], where the user is root or may use sudo")
+    .option(
+      "--package <file>",
+      "install this .deb or .tar.gz, and not a copy of this orch; repeat it for other architectures",
+      collect,
+    )
+    .option("--install-docker", "install Docker from the distribution without asking, if needed")
+    .option("--new-cluster <name>", "create another cluster, and remember it as this context")
+    .option("--force", "go on although `orch doctor` finds a problem")
+    .action(async (words: string[], _flags: unknown, command: Command) => {
+      const { nodeAdd } = await import("../commands/node-add.ts");
+      await nodeAdd(words, command.optsWithGlobals<AddFlags>());
     });
 }
 

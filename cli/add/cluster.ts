@@ -1,0 +1,52 @@
+import { execFile } from "node:child_process";
+import type { ClusterView } from "../../contract/cluster.ts";
+import type { NodeView, TokenView } from "../../contract/nodes.ts";
+import type { Client } from "../client/client.ts";
+import { destinationArguments, type SshTarget } from "../ssh/target.ts";
+
+/** What a machine must know to join a cluster. */
+export interface Cluster {
+  readonly id: string;
+  readonly token: string;
+  readonly nodes: readonly NodeView[];
+  /** The names or addresses at which this computer's ssh finds members. */
+  readonly sshHosts: readonly string[];
+}
+
+/** A member on which commands can be run. */
+interface Member {
+  ask<Result>(...words: readonly string[]): Promise<Result>;
+}
+
+const MAX_SSH_HOSTS = 5;
+const SSH_SETTINGS_MS = 5_000;
+
+/** Asks through the API. Throws OrchError. */
+export async function askCluster(client: Client, known: readonly SshTarget[]): Promise<Cluster> {
+  const { id } = await client.get<ClusterView>("/v1/cluster");
+  const { token } = await client.get<TokenView>("/v1/nodes/token");
+  const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
+  return { id, token, nodes, sshHosts: await hostsOf(known) };
+}
+
+/** Asks as root on a member, which also works if sudo needs a password. Throws OrchError. */
+export async function askMember(member: Member, known: readonly SshTarget[]): Promise<Cluster> {
+  const { id } = await member.ask<ClusterView>("cluster", "status");
+  const { token } = await member.ask<TokenView>("node", "token");
+  const nodes = await member.ask<readonly NodeView[]>("node", "ls");
+  return { id, token, nodes, sshHosts: await hostsOf(known) };
+}
+
+function hostsOf(targets: readonly SshTarget[]): Promise<string[]> {
+  return Promise.all(targets.slice(0, MAX_SSH_HOSTS).map(hostOf));
+}
+
+/** An alias of the user's ssh configuration means nothing to another machine. */
+function hostOf(target: SshTarget): Promise<string> {
+  return new Promise((resolve) => {
+    const words = ["-G", ...destinationArguments(target)];
+    execFile("ssh", words, { timeout: SSH_SETTINGS_MS }, (_error, stdout) =>
+      resolve(/^hostname (\S+)/m.exec(stdout)?.[1] ?? target.host),
+    );
+  });
+}

@@ -1,0 +1,203 @@
+import type { DoctorView, Finding } from "../../contract/doctor.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { versionFolder } from "../../runtime/layout.ts";
+import { findingLines } from "../../runtime/local/doctor-report.ts";
+import { parseAnswer } from "../boundary.ts";
+import type { Cluster } from "./cluster.ts";
+import type { Dialog } from "./dialog.ts";
+import { chooseDoor, doorsOf } from "./join-address.ts";
+import type { Finished, RootShell } from "./root-shell.ts";
+import { scriptFault } from "./script-fault.ts";
+import { IN_TURN, KNOCK, LAUNCHERS, RECEIVE, SURVEY } from "./scripts.ts";
+import type { Supply } from "./supply.ts";
+
+/** What the user has asked for. It is the same for all machines. */
+export interface Wishes {
+  readonly supply: Supply;
+  readonly dialog: Dialog;
+  readonly installDocker: boolean;
+  readonly force: boolean;
+  /** Flags for `orch node init` and `orch node join`. */
+  readonly settings: readonly string[];
+}
+
+export type Outcome = "created" | "joined" | "started" | "unchanged";
+
+/** A machine that is to become a node. Each method throws OrchError. */
+export class Machine {
+  readonly shell: RootShell;
+  readonly #wishes: Wishes;
+  readonly #facts: ReadonlyMap<string, string>;
+  /** The path of the machine's orch; empty if it has none. */
+  #orch: string;
+
+  /** Changes nothing on the machine. */
+  static async survey(shell: RootShell, wishes: Wishes): Promise<Machine> {
+    const { stdout } = await shell.run(SURVEY);
+    const pairs = [...stdout.matchAll(/^(\w+)=(.+)$/gm)];
+    return new Machine(shell, wishes, new Map(pairs.map(([, key = "", is = ""]) => [key, is])));
+  }
+
+  private constructor(shell: RootShell, wishes: Wishes, facts: ReadonlyMap<string, string>) {
+    this.shell = shell;
+    this.#wishes = wishes;
+    this.#facts = facts;
+    this.#orch = facts.get("orch") ?? "";
+  }
+
+  /** Whether the machine belonged to a cluster when it was surveyed. */
+  get holdsNode(): boolean {
+    return this.#facts.has("node");
+  }
+
+  /** Runs a command of orch on the machine with `--json`, and returns its result. */
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the command decides the type
+  async ask<Result>(...words: readonly string[]): Promise<Result> {
+    const done = await this.shell.run('exec "$@"', [this.#orch || "orch", "--json", ...words]);
+    if (/^[[{]/.test(done.stdout)) return parseAnswer<Result>(done.stdout);
+    throw this.#failure(`run \`orch ${words.slice(0, 2).join(" ")}\``, done);
+  }
+
+  /**
+   * Makes the machine a running member of `cluster`. If that is null, it keeps the cluster that it
+   * has, or creates one.
+   */
+  async add(cluster: Cluster | null): Promise<Outcome> {
+    if (this.holdsNode && (await this.#runsIn(cluster))) return "unchanged";
+    if (!this.#facts.has("systemd")) {
+      const message = `${this.shell.name} does not run systemd, which starts a node at boot`;
+      const hint = "Install orch there by hand, and let its init system run `orch node start`.";
+      throw new OrchError(fault("invalid", message, hint));
+    }
+    const peer = cluster === null ? null : await this.#findPeer(cluster);
+    // Only `orch cluster upgrade` changes the version of a member.
+    if (!this.holdsNode || this.#orch === "") await this.#install();
+    if (!this.holdsNode) await this.#mend();
+    const entering = peer === null ? "creating the cluster" : `joining at ${peer}`;
+    this.#show(this.holdsNode ? "starting its node" : entering);
+    const words = peer === null ? ["init"] : ["join", peer, "--token", "-"];
+    const settings = this.holdsNode ? [] : this.#wishes.settings;
+    const done = await this.shell.run(
+      `${IN_TURN} >/dev/null`,
+      [this.#orch, "node", ...words, "--service", ...settings],
+      Buffer.from(`${cluster?.token ?? ""}\n`),
+    );
+    if (done.code !== 0) throw this.#failure("start the node", done);
+    if (this.holdsNode) return "started";
+    return cluster === null ? "created" : "joined";
+  }
+
+  /** False if the node does not answer. `orch node join` then checks its cluster. */
+  async #runsIn(cluster: Cluster | null): Promise<boolean> {
+    const words = ["cluster", "status", "--quiet", "--timeout=5s"];
+    const { code, stdout: id } = await this.shell.run('exec "$@"', [this.#orch, ...words]);
+    if (code !== 0 || cluster === null || id === cluster.id) return code === 0;
+    const message = `${this.shell.name} is a member of another cluster, ${id}`;
+    const hint =
+      "To give up its node, run `orch node leave` and `orch node uninstall --delete-data` there.";
+    throw new OrchError(fault("already-initialized", message, hint, { cluster: id }));
+  }
+
+  async #findPeer({ nodes, sshHosts }: Cluster): Promise<string> {
+    this.#show("looking for a way to the cluster");
+    const doors = doorsOf(nodes, sshHosts);
+    const words = doors.flatMap(({ host, port }) => [host, String(port)]);
+    const { stdout } = await this.shell.run(KNOCK, words);
+    const peer = chooseDoor(this.shell.name, doors, nodes, stdout);
+    if (typeof peer === "string") return peer;
+    throw new OrchError(peer);
+  }
+
+  async #install(): Promise<void> {
+    const { name } = this.shell;
+    this.#show("preparing the package");
+    const processor = this.#facts.get("processor") ?? "unknown";
+    const parcel = await this.#wishes.supply.for(name, processor, this.#facts.has("apt"));
+    const { kind, version, sha256, bytes } = parcel;
+    const isOnPath = this.#orch !== "";
+    this.#orch = LAUNCHERS[kind];
+    const found = await this.ask<{ version: string; build: string }>("version").catch(() => null);
+    if (isOnPath && `${found?.version}+${found?.build}` === version) return;
+    const onSent = (doneBytes: number): void => {
+      if (doneBytes === bytes.length) return this.#show(`installing orch ${version}`);
+      const text = `sending orch ${version}`;
+      this.#wishes.dialog.set({ key: name, text, doneBytes, totalBytes: bytes.length });
+    };
+    const words = [kind, sha256, versionFolder(version, sha256)];
+    const done = await this.shell.run(RECEIVE, words, bytes, onSent);
+    if (done.code !== 0) throw this.#failure("install orch", done);
+  }
+
+  /** Runs `orch doctor`, and those of its commands that install something, until none is left. */
+  async #mend(): Promise<void> {
+    const { settings, force, dialog } = this.#wishes;
+    const tried = new Set<string>();
+    let mayAddDocker: boolean | null = null;
+    for (;;) {
+      this.#show("checking the machine");
+      const done = await this.shell.run(IN_TURN, [this.#orch, "doctor", "--json", ...settings]);
+      if (!done.stdout.startsWith("{")) throw this.#failure("run `orch doctor`", done);
+      const view = parseAnswer<DoctorView>(done.stdout);
+      // Another command has made the machine a member in the meantime.
+      if (view.scope === "cluster") return;
+      const lacksDocker = !this.#facts.has("engine") && view.findings.some(isEngineProblem);
+      if (lacksDocker) mayAddDocker ??= await this.#offerDocker();
+      const fixes = view.findings.flatMap((finding) =>
+        isLack(finding) || (mayAddDocker === true && isOfDocker(finding))
+          ? (finding.fix ?? [])
+          : [],
+      );
+      const fresh = fixes.filter((fix) => !tried.has(fix));
+      for (const fix of fresh) {
+        tried.add(fix);
+        this.#show(`running ${fix.replace("apt-get update && ", "")}`);
+        const fixed = await this.shell.run(IN_TURN, ["sh", "-c", fix]);
+        if (fixed.code !== 0 && !force) throw this.#failure(`run \`${fix}\``, fixed);
+      }
+      if (fresh.length > 0) continue;
+      if (!view.ok && !force) throw this.#unfit(view, lacksDocker && mayAddDocker === false);
+      const place = ` on ${this.shell.name}`;
+      for (const line of view.findings.flatMap((each) => findingLines(each, place)))
+        dialog.note(line);
+      return;
+    }
+  }
+
+  async #offerDocker(): Promise<boolean> {
+    const { installDocker, dialog } = this.#wishes;
+    if (installDocker || !dialog.canAsk) return installDocker;
+    const question = `${this.shell.name} has no Docker. Install it from the distribution? [y/N] `;
+    return /^y(es)?$/i.test((await dialog.ask(question, "shown")).trim());
+  }
+
+  #unfit({ findings }: DoctorView, lacksDocker: boolean): OrchError {
+    const problems = findings.filter(({ severity }) => severity === "problem");
+    const lines = problems.flatMap((finding) => findingLines(finding));
+    const message = [`${this.shell.name} is not ready to be a node`, ...lines].join("\n");
+    const hint = lacksDocker
+      ? "To install Docker from the distribution, add --install-docker."
+      : "Mend this on the machine, and run the command again. --force adds it anyway.";
+    return new OrchError(fault("invalid", message, hint, { findings: problems }));
+  }
+
+  #failure(doing: string, done: Finished): OrchError {
+    return new OrchError(scriptFault(`Cannot ${doing} on ${this.shell.name}`, done));
+  }
+
+  #show(text: string): void {
+    this.#wishes.dialog.set({ key: this.shell.name, text });
+  }
+}
+
+/** A program that orch needs is missing. A new kernel would need a reboot, so it does not count. */
+function isLack({ check, fix }: Finding): boolean {
+  return check === "tools" || (check === "kernel" && fix?.endsWith(" wireguard-go") === true);
+}
+
+function isEngineProblem({ check, severity }: Finding): boolean {
+  return check === "engine" && severity === "problem";
+}
+
+function isOfDocker(finding: Finding): boolean {
+  return isEngineProblem(finding) || finding.fix === "systemctl enable docker";
+}

@@ -1,0 +1,70 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { readFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { listInWords } from "../../lib/words.ts";
+import { ownArchitecture, packOwnCopy } from "../packages/own-copy.ts";
+import { type Architecture, type PackageFile, readPackage } from "../packages/package-file.ts";
+
+/** By the output of `uname -m`. */
+const ARCHITECTURES: Readonly<Record<string, Architecture>> = { x86_64: "amd64", aarch64: "arm64" };
+
+export interface Parcel extends PackageFile {
+  readonly bytes: Uint8Array;
+}
+
+/** Has the package for each machine: one that the user has named, or a copy of this orch. */
+export class Supply {
+  readonly #named: readonly Parcel[];
+  #copy: Promise<Parcel> | null = null;
+
+  /** Throws OrchError if a file is no package of orch. */
+  static async of(paths: readonly string[]): Promise<Supply> {
+    const named: Parcel[] = [];
+    for (const path of paths) named.push(await parcelOf(await readPackage(path)));
+    return new Supply(named);
+  }
+
+  private constructor(named: readonly Parcel[]) {
+    this.#named = named;
+  }
+
+  /**
+   * Whoever names a package wants that version, so a copy is sent only if none is named. Throws
+   * OrchError invalid if nothing fits.
+   */
+  async for(machine: string, processor: string, hasApt: boolean): Promise<Parcel> {
+    const architecture = ARCHITECTURES[processor];
+    if (architecture === undefined) {
+      const message = `${machine} has the architecture ${processor}, where orch does not run`;
+      throw new OrchError(fault("invalid", message, "Use a machine with amd64 or arm64."));
+    }
+    if (this.#named.length === 0 && architecture === ownArchitecture())
+      return (this.#copy ??= copy());
+    const fitting = this.#named.filter((each) => each.architecture === architecture);
+    const parcel = fitting.find(({ kind }) => kind === "archive" || hasApt);
+    if (parcel !== undefined) return parcel;
+    const offered = this.#named.map((each) => `${each.path} is for ${each.architecture}`);
+    const own = `this orch is for ${ownArchitecture() ?? process.platform}`;
+    const message =
+      fitting.length > 0
+        ? `${machine} has no apt, so it cannot install a Debian package`
+        : `${machine} needs a package for Linux on ${architecture}, but ${listInWords(offered) || own}`;
+    const hint = `Run \`npm run package -- --arch ${architecture}\` in a checkout of orch on Linux. Then name the .tar.gz from its folder dist with --package.`;
+    throw new OrchError(fault("invalid", message, hint, { architecture }));
+  }
+}
+
+async function parcelOf(file: PackageFile): Promise<Parcel> {
+  return { ...file, bytes: await readFile(file.path) };
+}
+
+async function copy(): Promise<Parcel> {
+  const work = mkdtempSync(join(tmpdir(), "orch-copy-"));
+  try {
+    return await parcelOf(await packOwnCopy(work));
+  } finally {
+    rmSync(work, { recursive: true, force: true });
+  }
+}
