@@ -52,6 +52,10 @@ export const nodeSchema = shape("Node", {
     ),
   role: z.enum(["voter", "standby", "member"]).nullable().describe(UNKNOWN),
   holdsLog: z.boolean().describe("Whether the node is a voter or a standby"),
+  architecture: z
+    .string()
+    .optional()
+    .describe("As Node.js names it, such as x64; absent if unknown"),
   manager: z.boolean(),
   undialable: z
     .boolean()

@@ -3,7 +3,13 @@ import { NONE } from "../consensus/message.ts";
 import { type Fault, faultOf } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { Prng } from "../lib/prng.ts";
-import type { ContainerSpec, EngineStep, PullContext, Usage } from "../runtime/engine.ts";
+import type {
+  ContainerSpec,
+  EngineStep,
+  ImageSupply,
+  PullContext,
+  Usage,
+} from "../runtime/engine.ts";
 import type { FileStore } from "../runtime/file-store.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import { epochMs, machineDateMs } from "../runtime/clock.ts";
@@ -76,6 +82,7 @@ export class NodeLoop implements LocalNode, Inbox {
   readonly #steps: EngineSteps;
   readonly #messenger: Messenger;
   #network: Network | null = null;
+  #supply: ImageSupply | undefined;
   #inbox: NodeInput[] = [];
   #stopped = false;
   #hasLeft = false;
@@ -132,7 +139,8 @@ export class NodeLoop implements LocalNode, Inbox {
   }
 
   /** Starts the timers, watches the engines and connects to the network. */
-  start(network: Network): void {
+  start(network: Network, supply?: ImageSupply): void {
+    this.#supply = supply;
     this.#network = network;
     this.#admit();
     const { engines, measure } = this.#parts;
@@ -373,6 +381,7 @@ export class NodeLoop implements LocalNode, Inbox {
       login: (source) => this.#parts.vault.login(source),
       progress: (text) => this.deliver({ kind: "pulling", task, text }),
       isWanted: () => !this.#stopped && this.node.worker.wants(task),
+      supply: this.#supply,
     };
     this.#steps.perform(step.kind === "create" ? { ...step, pulling } : step, (outcome) =>
       this.deliver({ kind: "step-done", task, step: step.kind, outcome }),

@@ -1,10 +1,16 @@
 import { z } from "zod";
+import type { ImageSupply } from "../runtime/engine.ts";
 import type { Engines } from "../runtime/engines.ts";
 import type { Backend } from "./api/backend.ts";
+import { Artifacts } from "./artifacts/artifacts.ts";
+import { Keeper } from "./artifacts/keeper.ts";
+import { Uploads } from "./artifacts/uploads.ts";
 import type { Network } from "./core/ports/network.ts";
 import { NodeDoctor } from "./doctor/node-doctor.ts";
 import type { NodeLoop } from "./event-loop.ts";
 import { imageResolver } from "./images/resolver.ts";
+import { imageSurvey } from "./images/survey.ts";
+import { capture, imageSupply } from "./images/travel.ts";
 import type { LocalNode } from "./local-node.ts";
 import { pathLooks } from "./machine/path-looks.ts";
 import { formatToken } from "./network/libp2p/token.ts";
@@ -30,16 +36,24 @@ export interface FeatureParts {
     Partial<Pick<Engines, "images" | "perform" | "volumes">>;
   readonly overlay: Overlay;
   readonly vault: Pick<Vault, "login" | "open" | "seal">;
+  readonly log: (line: string) => void;
+}
+
+export interface Features extends Backend {
+  readonly supply: ImageSupply;
+  /** Begins the work that no request asks for. Returns a function that ends it. */
+  start(): () => void;
 }
 
 /** Builds the features behind the APIs. Each registers its requests between nodes with `peers`. */
-export function buildFeatures(parts: FeatureParts): Backend {
+export function buildFeatures(parts: FeatureParts): Features {
   const { settings, loop, network, peers, engines, overlay, vault } = parts;
   const events = new ClusterEvents(peers, loop);
   const backups = new Backups(peers, loop, vault);
   const meter = new TaskMeter(peers, engines);
   const doctor = new NodeDoctor(peers, loop, overlay, settings);
   return {
+    ...imageFeatures(parts),
     get featureLevel() {
       return loop.node.featureLevel;
     },
@@ -56,7 +70,6 @@ export function buildFeatures(parts: FeatureParts): Backend {
     open: taskChannels(peers, engines),
     measure: (tasks) => meter.measure(tasks),
     backup: (secrets, timeoutMs, signal) => backups.take(secrets, timeoutMs, signal),
-    registries: imageResolver(peers, { local: loop, network, engines, vault }),
     inspector: {
       ...overlayInspector(peers, loop, overlay),
       checkMachines: (isQuick, leftMs) => doctor.check(isQuick, leftMs),
@@ -73,6 +86,31 @@ export function buildFeatures(parts: FeatureParts): Backend {
       messagesForbidden: loop.node.authority.refused,
     }),
     histograms: () => ({ diskWrite: loop.diskWrites.view() }),
+  };
+}
+
+function imageFeatures(
+  parts: FeatureParts,
+): Pick<Features, "registries" | "uploads" | "images" | "supply" | "start"> {
+  const { loop: local, peers, engines } = parts;
+  const artifacts = new Artifacts({ ...parts, local });
+  const survey = imageSurvey(peers, local, engines);
+  const keeper = new Keeper({
+    ...parts,
+    local,
+    artifacts,
+    capture: (service) => capture(artifacts, engines.images, service),
+    locate: survey.locate,
+  });
+  return {
+    registries: imageResolver(peers, { ...parts, local, survey: survey.copies, artifacts }),
+    uploads: new Uploads(artifacts, peers.self),
+    images: keeper,
+    supply: imageSupply(artifacts, (key) => keeper.provide(key)),
+    start: () => {
+      const stops = [artifacts.start(), keeper.start()];
+      return () => stops.forEach((stop) => stop());
+    },
   };
 }
 

@@ -134,7 +134,8 @@ async function start(
   });
   closers.add(() => api.close());
   const overlayBuilt = overlay.start(loop);
-  loop.start(network);
+  loop.start(network, backend.supply);
+  closers.add(backend.start());
   const { worked } = memory.saved;
   const search = { dataDir: dataDir.path, isNew: mode.kind === "join", worked };
   closers.add(followSearch(loop.node, network, search, log));

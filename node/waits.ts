@@ -17,3 +17,20 @@ export async function within<T>(promise: Promise<T>, limitMs: number): Promise<T
 export async function pause(delayMs: number, signal: AbortSignal): Promise<void> {
   await delay(delayMs, undefined, { signal }).catch(() => undefined);
 }
+
+/** Yields `look()` every `everyMs` while `work` runs, and once more after it has succeeded. */
+export async function* whileWaiting<T>(
+  work: Promise<unknown>,
+  look: () => T,
+  everyMs: number,
+): AsyncIterable<T> {
+  const ended = new AbortController();
+  const end = (): void => ended.abort();
+  work.then(end, end);
+  while (!ended.signal.aborted) {
+    yield look();
+    await pause(everyMs, ended.signal);
+  }
+  await work;
+  yield look();
+}

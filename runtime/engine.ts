@@ -5,7 +5,7 @@ import type { DriverName, Resources } from "../state/spec.ts";
 import type { TaskId } from "../state/ids.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 import type { containerSchema } from "../state/schemas/task.ts";
-import type { ImagePin, LocalImage, Login } from "../state/services/image.ts";
+import type { Imaged, ImagePin, LocalImage, Login } from "../state/services/image.ts";
 import type { Origin, OwnerId } from "./owner.ts";
 
 /**
@@ -75,6 +75,49 @@ export interface PullContext {
   progress(text: string): void;
   /** Whether the task should still run. */
   isWanted(): boolean;
+  readonly supply?: ImageSupply | undefined;
+}
+
+/**
+ * Loads an image from the cluster's holders into the engine, under its `travelName`. Returns null
+ * then. If no holder has it, returns the reason, which may be empty. Throws if the transfer fails.
+ */
+export type ImageSupply = (call: {
+  readonly spec: Imaged;
+  readonly key: string;
+  readonly loader: ImageLoader;
+  /** Whether to wait for an image that is still on its way to the holders. */
+  readonly mayWait: boolean;
+  readonly report: (amount: Readonly<Record<"doneBytes" | "totalBytes", number>>) => void;
+  readonly signal: AbortSignal;
+}) => Promise<string | null>;
+
+/** The files of an image. Hashes, sizes and content are those of the uncompressed bytes. */
+export interface ImageBlobs {
+  readonly config: { readonly hash: string; readonly bytes: number };
+  readonly layers: readonly ImageBlobs["config"][];
+  readonly content: (hash: string) => AsyncIterable<Uint8Array>;
+}
+
+export interface ImageLoader {
+  /** How many of the first layers a load may omit, because the engine has them. */
+  sharedLayers(layers: readonly string[]): Promise<number>;
+  /** The engine has an image with this name only after a success. */
+  load(name: string, image: ImageBlobs, omitted: number, signal: AbortSignal): Promise<void>;
+  /** The archive of an image, as `docker save` writes it. */
+  save(id: string): AsyncIterable<Uint8Array>;
+}
+
+/** What must be known to copy an image out of an engine. */
+export interface ImageDetails {
+  readonly id: string;
+  /** See `ImagePin`. */
+  readonly content: string;
+  readonly architecture: string;
+  /** The hashes of the uncompressed layers, the lowest first. */
+  readonly layers: readonly string[];
+  readonly bytes: number;
+  readonly createdMs: number | null;
 }
 
 /** What an engine can find out about images and registries. */
@@ -83,6 +126,9 @@ export interface ImageSource {
   local(image: string, platform: string | null): Promise<LocalImage | null>;
   /** The engine's copy of the pinned image of the tag `image`, under any name. */
   pinned(image: string, pin: ImagePin, platform: string | null): Promise<LocalImage | null>;
+  /** Null if the engine lacks the service's image. */
+  details(service: Imaged): Promise<ImageDetails | null>;
+  readonly loader: ImageLoader;
   /** The digest of a name in its registry, for all platforms. Throws OrchError `image-missing`. */
   remote(image: string, login: Login | null): Promise<string>;
   /**

@@ -192,6 +192,14 @@ export class Client {
     return parseAnswer<Body>(await this.#read({ method: "PUT", path, headers, body: bytes }));
   }
 
+  /** Sends a piece of an upload. Repeating it does no harm, so it needs no idempotency key. */
+  async putPiece(path: string, piece: Uint8Array): Promise<void> {
+    const headers = { "content-type": "application/octet-stream" };
+    // On a slow link, other data may wait in front of it.
+    const timeoutMs = 3 * this.#options.timeoutMs;
+    await this.#read({ method: "PUT", path, headers, body: piece, timeoutMs });
+  }
+
   /** Removes the item at `path`. Returns the body of the answer. */
   async remove<Body>(path: string): Promise<Body> {
     const headers = { "idempotency-key": randomUUID() };
@@ -214,18 +222,11 @@ export class Client {
     return this.#lines(await this.#send(call), signal);
   }
 
-  /**
-   * Requests a backup and returns its lines. Reading them throws the same errors as for `lines`.
-   * `secrets`: how to seal the secrets, or null for a backup without them.
-   */
-  async *backup(
-    secrets: { readonly key: string; readonly salt: string } | null,
-    signal: AbortSignal,
-  ): AsyncGenerator<string> {
-    const path = "/v1/cluster/backup";
+  /** Sends JSON, and yields the lines of the answer. Throws the same errors as `lines`. */
+  async *askLines(path: string, question: unknown): AsyncGenerator<string> {
     const headers = { "content-type": "application/json" };
-    const call: Call = { method: "POST", path, headers, body: JSON.stringify({ secrets }) };
-    yield* this.#lines(await this.#send(call), signal);
+    const call: Call = { method: "POST", path, headers, body: JSON.stringify(question) };
+    yield* this.#lines(await this.#send(call), new AbortController().signal);
   }
 
   async *#lines(response: Dispatcher.ResponseData, signal: AbortSignal): AsyncGenerator<string> {

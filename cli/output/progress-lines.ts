@@ -11,6 +11,8 @@ export interface ProgressLine {
   readonly totalBytes?: number;
   /** From 0 to 1. It gives a bar to work that is counted in steps or layers. */
   readonly fraction?: number;
+  /** The text stays as a warning, and the line of the key does not change. */
+  readonly isWarning?: true;
 }
 
 export interface Screen {

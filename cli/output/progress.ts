@@ -33,6 +33,7 @@ export class Progress {
   /** Adds or replaces the line of a key. It is cheap, and can be passed on as a callback. */
   readonly set = (line: ProgressLine): void => {
     if (this.#isSilent) return;
+    if (line.isWarning) return this.note(`Warning: ${line.text}`);
     const atMs = performance.now();
     if (this.isLive) this.#timer ??= setInterval(() => this.#draw(), FRAME_MS).unref();
     else {

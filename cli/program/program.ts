@@ -20,6 +20,7 @@ import { addStreams } from "./streams.ts";
 import { usageFault } from "./usage-hint.ts";
 import { addNetwork } from "./network.ts";
 import { addNode } from "./node.ts";
+import { addImage } from "./image.ts";
 import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
 import { addDown, addTrigger, oneOffHint } from "./daily.ts";
@@ -110,6 +111,7 @@ export function buildProgram(): Command {
   addJob(program);
   addTask(program);
   addVolume(program);
+  addImage(program);
   addWhy(program);
   addNetwork(program);
   addConfig(program);

@@ -3,6 +3,8 @@ import type { HistogramView } from "../../lib/histogram.ts";
 import type { Request, Response } from "../core/request.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { TaskStatsView, TaskView } from "../../contract/tasks.ts";
+import type { Keeper } from "../artifacts/keeper.ts";
+import type { Uploads } from "../artifacts/uploads.ts";
 import type { ImageResolver } from "../images/resolver.ts";
 import type { LookAtPaths } from "../machine/path-looks.ts";
 import type { OverlayInspector } from "../overlay/inspection/inspector.ts";
@@ -48,6 +50,8 @@ export interface Backend {
     signal: AbortSignal,
   ): AsyncIterable<string>;
   readonly registries: Pick<ImageResolver, "resolve" | "resolveInSeries" | "checkLogin">;
+  readonly uploads: Pick<Uploads, "find" | "write" | "put">;
+  readonly images: Pick<Keeper, "list" | "remove">;
   readonly inspector: Inspector;
   local(): LocalView;
   counters(): Readonly<Record<string, number>>;

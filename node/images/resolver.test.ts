@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { nodeId } from "../../state/ids.ts";
 import type { ImagePin } from "../../state/services/image.ts";
 import { jobPut, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { NodeWorld } from "../../test/fixtures/node-world.ts";
@@ -10,6 +9,12 @@ const OLD = { digest: hash("1"), id: hash("a") };
 const RUNNING = { digest: hash("2"), id: hash("b") };
 const NEW = { digest: hash("3"), id: hash("c") };
 const BUILT = { digest: null, id: hash("d") };
+const unused = () => expect.unreachable();
+const UNUSED = {
+  checkLogin: unused,
+  details: unused,
+  loader: { sharedLayers: unused, load: unused, save: unused },
+};
 
 test.each<[string, ImagePin, string | null, ImagePin]>([
   ["an old copy", OLD, RUNNING.digest, RUNNING],
@@ -25,7 +30,7 @@ test.each<[string, ImagePin, string | null, ImagePin]>([
     local: () => Promise.resolve(local),
     pinned: () => Promise.resolve(null),
     remote: () => (remote === null ? Promise.reject(new Error("away")) : Promise.resolve(remote)),
-    checkLogin: () => Promise.resolve(null),
+    ...UNUSED,
   };
   const resolver = new ImageResolver({
     local: NodeWorld.founded().a,
@@ -35,6 +40,7 @@ test.each<[string, ImagePin, string | null, ImagePin]>([
     vault: { login: () => Promise.resolve(null) },
     ask: () => expect.unreachable(),
     survey: async () => [],
+    artifacts: { find: async () => ({ held: [], blobs: [] }) },
   });
   cluster.apply({ ...put, images: (await resolver.resolve(put.spec, 10_000)).images });
   expect(cluster.state.jobs.get("j")?.spec.services[0]?.imagePin).toEqual(expected);
@@ -55,12 +61,13 @@ test("a series of requests waits only once for a silent registry", async () => {
         local: async () => null,
         pinned: async () => null,
         remote,
-        checkLogin: async () => null,
+        ...UNUSED,
       },
     },
     vault: { login: () => Promise.resolve(null) },
     ask: () => expect.unreachable(),
     survey: async () => [],
+    artifacts: { find: async () => ({ held: [], blobs: [] }) },
   });
   for (const image of ["r.io/a", "r.io/b", "other.io/a"]) {
     const { spec } = jobPut("j", serviceSpec("s", { image }));
@@ -70,43 +77,50 @@ test("a series of requests waits only once for a silent registry", async () => {
   expect(asked).toEqual(["r.io/a", "other.io/a"]);
 });
 
-/** The containerd store gives a digest to every image, also to one that was never pushed. */
+const build = (digit: string, createdMs: number) => ({
+  digest: null,
+  id: hash("e"),
+  content: hash(digit),
+  createdMs,
+});
+
 test.each([
-  ["goes to the nodes that have it", null, ["a"], 2],
-  ["goes anywhere if a registry has it, which is asked only once", hash("5"), null, 1],
-])("an image that one node lacks %s", async (_, remote, holders, questions) => {
-  const local = { digest: hash("5"), id: hash("5") };
-  const { node } = NodeWorld.founded(2).a;
-  const memberList = Object.create(node.memberList, { others: { value: () => [nodeId("b")] } });
-  let asked = 0;
+  ["no image", null, "7"],
+  ["an earlier build", build("6", 1), "7"],
+  ["a later build", build("8", 3), "8"],
+])("a pushed image beats the registry, on a node with %s", async (_, local, expected) => {
+  const about = { kind: "image", name: "docker.io/library/app", architecture: "x64" } as const;
+  const pushed = (digit: string, atMs: number) => ({
+    manifest: {
+      ...about,
+      key: hash(digit),
+      blobs: [],
+      isPushed: true,
+      createdMs: 2,
+      addedAtMs: atMs,
+    },
+    nodes: [],
+  });
   const resolver = new ImageResolver({
-    local: { node: { featureLevel: 2, holdsLog: true, replica: node.replica, memberList } },
+    local: NodeWorld.founded(2).a,
     job: () => Promise.resolve(undefined),
     network: { isConnected: () => false },
     engines: {
       images: {
+        ...UNUSED,
         local: async () => local,
-        pinned: async () => local,
-        remote: async () => {
-          asked += 1;
-          return remote ?? Promise.reject(new Error("denied"));
-        },
-        checkLogin: async () => null,
+        pinned: async () => null,
+        remote: async () => hash("9"),
       },
     },
     vault: { login: () => Promise.resolve(null) },
     ask: () => expect.unreachable(),
-    survey: async () => [
-      { id: nodeId("a"), name: "a", copies: { tagged: local, pinned: local } },
-      { id: nodeId("b"), name: "b", copies: { tagged: BUILT, pinned: null } },
-    ],
+    survey: async () => [],
+    artifacts: { find: async () => ({ held: [pushed("5", 1), pushed("7", 2)], blobs: [] }) },
   });
-  const { spec } = jobPut("j", serviceSpec("s", { image: "app:1" }));
-  await resolver.resolve(spec, 10_000);
-  const warning = { message: expect.stringContaining("s can run only on a") };
-  expect(await resolver.resolve(spec, 10_000)).toMatchObject({
-    images: [{ pin: local, holders }],
-    remarks: holders === null ? [] : [warning],
-  });
-  expect(asked).toBe(questions);
+  const { images } = await resolver.resolve(
+    jobPut("j", serviceSpec("s", { image: "app" })).spec,
+    10_000,
+  );
+  expect(images.map(({ pin }) => pin.content)).toEqual([hash(expected)]);
 });

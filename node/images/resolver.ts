@@ -1,33 +1,31 @@
 import { z } from "zod";
+import type { Manifest } from "../../contract/artifacts.ts";
 import { messageOf, OrchError } from "../../lib/errors.ts";
 import type { Engines } from "../../runtime/engines.ts";
-import { isSameImage, presentPin } from "../../state/apply/images.ts";
+import { presentPin } from "../../state/apply/images.ts";
 import type { NodeId } from "../../state/ids.ts";
 import {
+  imageKeyOf,
   type ImagePin,
-  isPublished,
+  isSameName,
+  type LocalImage,
   type Login,
   parseImage,
   type ResolvedImage,
+  travelName,
 } from "../../state/services/image.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import { imageDigestSchema } from "../../state/schemas/image.ts";
 import { imageSchema } from "../../state/schemas/image.ts";
 import type { JobSpec, ServiceSpec } from "../../state/spec.ts";
+import type { Artifacts } from "../artifacts/artifacts.ts";
 import type { Node } from "../core/node.ts";
 import type { Network } from "../core/ports/network.ts";
 import { type LocalNode, readJob } from "../local-node.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { Vault } from "../secrets/vault.ts";
-import { type Choice, chooseImage } from "./choice.ts";
-import {
-  imageSurvey,
-  mayHave,
-  type Remark,
-  type Survey,
-  type Surveyed,
-  whereRemark,
-} from "./survey.ts";
+import { type Choice, chooseImage, type Copies } from "./choice.ts";
+import type { Survey } from "./survey.ts";
 
 /** How long a request waits for engines and registries. Docker Hub often needs two seconds. */
 const LIMIT_MS = 5_000;
@@ -39,9 +37,8 @@ const PARALLEL_SERVICES = 16;
 const MAX_PEERS = 10;
 /** How long the nodes have to say whether they have an image. */
 const SURVEY_MS = 2_000;
-/** If more nodes have an image, they are not listed in the job. */
-const MAX_HOLDERS = 100;
-const MAX_PUBLISHED = 1_000;
+/** How long the holders have to say what was pushed. */
+const PUSHED_MS = 1_000;
 
 const LATE = {
   kind: "failed",
@@ -65,6 +62,9 @@ const DIGEST = {
 /** Returns the digest of an image in its registry, or null. Never throws. */
 export type DigestLookup = (image: string) => Promise<string | null>;
 
+/** A warning about the image of a service. */
+export type Remark = Readonly<Record<"service" | "message" | "hint", string>>;
+
 export interface Resolution {
   readonly images: readonly ResolvedImage[];
   readonly failures: readonly Readonly<Record<"service" | "image" | "reason" | "hint", string>>[];
@@ -78,6 +78,7 @@ type KnownJob = Pick<Job, "spec" | "refreshed">;
 /** What the services of one request share. */
 interface Round {
   readonly old: KnownJob | undefined;
+  readonly pushed: readonly Manifest[];
   /** When the time for all questions to other nodes is up, by `performance.now()`. */
   readonly endMs: number;
   readonly ask: (image: string) => Promise<Answer>;
@@ -90,6 +91,7 @@ export interface ResolverParts {
   /** Reads a job as the cluster has it now. Undefined if there is none, or nobody answers. */
   readonly job: (name: string, timeoutMs: number) => Promise<KnownJob | undefined>;
   readonly survey: Survey;
+  readonly artifacts: Pick<Artifacts, "find">;
   readonly network: Pick<Network, "isConnected">;
   readonly engines: Partial<Pick<Engines, "images">>;
   readonly vault: Pick<Vault, "login">;
@@ -99,13 +101,12 @@ export interface ResolverParts {
 
 export function imageResolver(
   peers: Peers,
-  parts: Pick<ResolverParts, "network" | "engines" | "vault"> & { readonly local: LocalNode },
+  parts: Omit<ResolverParts, "local" | "job" | "ask"> & { readonly local: LocalNode },
 ): ImageResolver {
   const read = peers.stream(DIGEST, async ({ image }) => [await resolver.askRegistry(image)]);
   const resolver: ImageResolver = new ImageResolver({
     ...parts,
     job: (name, timeoutMs) => readJob(parts.local, name, timeoutMs),
-    survey: imageSurvey(peers, parts.local, parts.engines),
     ask: (peer, image, signal) => read(peer, { kind: "image-digest", image }, signal),
   });
   return resolver;
@@ -119,8 +120,6 @@ export class ImageResolver {
   readonly #parts: ResolverParts;
   /** Until when a series of requests does not ask each registry. */
   readonly #silent = new Map<string, number>();
-  /** The digests that a registry has confirmed. Each question may count against its limit. */
-  readonly #published = new Set<string>();
 
   constructor(parts: ResolverParts) {
     this.#parts = parts;
@@ -171,7 +170,11 @@ export class ImageResolver {
       answers.set(image, answer);
       return answer;
     };
-    const round = { old: await this.#parts.job(job.name, limitMsOf(leftMs)), endMs, ask };
+    const [old, pushed] = await Promise.all([
+      this.#parts.job(job.name, limitMsOf(leftMs)),
+      this.#pushed(job, leftMs),
+    ]);
+    const round = { old, pushed, endMs, ask };
     const tooLate = whenAborted(AbortSignal.timeout(msUntil(endMs) + 100), LATE);
     const images: ResolvedImage[] = [];
     const failures: Resolution["failures"][number][] = [];
@@ -188,10 +191,7 @@ export class ImageResolver {
         if (choice?.kind === "failed") failures.push({ ...choice, service: name, image });
         if (choice?.kind !== "found") continue;
         if (choice.hasOlder) remarks.push(olderRemark(service));
-        const pin = this.#pinOf(choice.pin);
-        const { remark, ...holders } = await this.#holders(service, pin, round);
-        if (remark !== undefined) remarks.push(remark);
-        images.push({ service: name, source: choice.source, pin, ...holders });
+        images.push({ service: name, source: choice.source, pin: this.#pinOf(choice.pin) });
       }
     };
     await Promise.all(Array.from({ length: PARALLEL_SERVICES }, work));
@@ -206,15 +206,23 @@ export class ImageResolver {
     const present = presentPin(old, service);
     const usesLocal = pull === undefined || pull.kind === "never";
     const lastMs = old?.refreshed?.find((each) => each.service === name)?.atMs ?? -Infinity;
+    const own = usesLocal ? await images?.local(image, platform).catch(() => null) : null;
+    const pushed = round.pushed.filter((each) => isSameName(each.name, image)).map(asLocal);
+    const presentKey = present && imageKeyOf({ image, imagePin: present });
+    const held = { tagged: null, pinned: pushed.find(({ id }) => id === presentKey) ?? null };
     return chooseImage(service, {
-      local: (usesLocal ? await images?.local(image, platform).catch(() => null) : null) ?? null,
+      local: laterOf(own ?? null, usesLocal ? pushed[0] : undefined),
       present,
       isUnpinned: old?.spec.services.find((each) => each.name === name)?.image === image,
       isFresh: pull?.kind === "refresh" && this.#logTimeMs() - lastMs < pull.afterMs,
-      pinned: async () =>
-        (present && (await images?.pinned(image, present, platform).catch(() => null))) ?? null,
-      others: async () =>
-        (await this.#survey(service, present ?? null, round)).flatMap(({ copies }) => copies ?? []),
+      pinned: async () => {
+        // A copy from the holders never had the tag, so it does not show that the tag has moved.
+        const copy = presentKey && travelName(image, presentKey);
+        if (!present || (copy && (await images?.local(copy, platform).catch(() => null))))
+          return null;
+        return (await images?.pinned(image, present, platform).catch(() => null)) ?? null;
+      },
+      others: async () => [held, ...(await this.#survey(service, present ?? null, round))],
       registry: () => round.ask(image),
     });
   }
@@ -230,42 +238,26 @@ export class ImageResolver {
     return { digest, id, ...(hasContent && { content }) };
   }
 
-  /** Finds the nodes that have the image, unless all nodes have it or can pull it. */
-  async #holders(
-    service: Tagged,
-    found: ImagePin,
-    round: Round,
-  ): Promise<Pick<ResolvedImage, "holders"> & { readonly remark?: Remark }> {
-    const { name, image, pull } = service;
-    const present = presentPin(round.old, service);
-    const pin = present !== undefined && isSameImage(present, found) ? present : found;
-    if (pull !== undefined || isPublished(pin)) return {};
-    const published = `${parseImage(image).repository}@${pin.digest}`;
-    if (this.#published.has(published)) return { holders: null };
-    const nodes = await this.#survey(service, pin, round);
-    if (nodes.length === 0) return {};
-    if (nodes.every(mayHave)) return { holders: null };
-    if (pin.digest !== null) {
-      const answer = await round.ask(published);
-      if (answer.kind === "digest" && answer.digest === pin.digest) {
-        if (this.#published.size >= MAX_PUBLISHED) this.#published.clear();
-        this.#published.add(published);
-        return { holders: null };
-      }
-    }
-    const holders = nodes.filter(mayHave).map(({ id }) => id);
-    const remark = whereRemark(name, image, nodes);
-    return { holders: holders.length > MAX_HOLDERS ? null : holders, remark };
-  }
-
-  /** Returns no nodes if this node is alone, or if others may not know the question. */
-  async #survey(service: Tagged, pin: ImagePin | null, round: Round): Promise<readonly Surveyed[]> {
+  /** Returns nothing if this node is alone, or if others may not know the question. */
+  async #survey(service: Tagged, pin: ImagePin | null, round: Round): Promise<readonly Copies[]> {
     const { featureLevel, memberList } = this.#parts.local.node;
     const limitMs = Math.min(SURVEY_MS, msUntil(round.endMs));
     if (featureLevel < 2 || memberList.others("all").length === 0 || limitMs === 0) return [];
-    const { image, options } = service;
-    const question = { kind: "image", image, platform: options.platform ?? null, pin } as const;
-    return this.#parts.survey(service, question, limitMs);
+    return this.#parts.survey(service, pin, limitMs);
+  }
+
+  /** The images that clients have sent under the job's names, the latest first. */
+  async #pushed({ services }: JobSpec, leftMs: number): Promise<readonly Manifest[]> {
+    const names = services.flatMap(({ image }) => image ?? []);
+    if (this.#parts.local.node.featureLevel < 2 || names.length === 0) return [];
+    const { held } = await this.#parts.artifacts.find(
+      { names },
+      Math.ceil(Math.min(PUSHED_MS, leftMs / 8)),
+    );
+    return held
+      .map(({ manifest }) => manifest)
+      .filter(({ isPushed, kind }) => isPushed && kind === "image")
+      .toSorted((a, b) => b.addedAtMs - a.addedAtMs);
   }
 
   /** Falls back to other nodes if this node has no engine or might lack the cluster's login. */
@@ -316,10 +308,20 @@ export class ImageResolver {
   }
 }
 
+function asLocal({ key, createdMs }: Manifest): LocalImage {
+  return { digest: null, id: key, content: key, ...(createdMs !== null && { createdMs }) };
+}
+
+/** A pushed image counts like one of this node's engine, unless the engine has a later build. */
+function laterOf(own: LocalImage | null, pushed: LocalImage | undefined): LocalImage | null {
+  if (own === null || pushed === undefined) return own ?? pushed ?? null;
+  return (own.createdMs ?? 0) > (pushed.createdMs ?? Infinity) ? own : pushed;
+}
+
 function olderRemark({ name, image }: Tagged): Remark {
   return {
     service: name,
-    message: `this node has an older build of ${image} than ${name} runs, so ${name} keeps its image`,
+    message: `${image} is an older build than ${name} runs, so ${name} keeps its image`,
     hint: "To go back on purpose, use `orch rollback`, or give the older build a tag of its own.",
   };
 }

@@ -22,6 +22,11 @@ const FREE_SHARE = 0.1;
 /** Pressure ends only at this multiple of the limit, to avoid flapping. */
 const RELIEF_FACTOR = 1.5;
 
+/** Below this much free space, a disk of this size has pressure. */
+export function minFreeBytes(diskBytes: number, minFreeMib: number | null): number {
+  return minFreeMib === null ? Math.min(FREE_MIB * MIB, diskBytes * FREE_SHARE) : minFreeMib * MIB;
+}
+
 /**
  * Returns the disk pressure for these disks, or null if there is no pressure. `before`: the last
  * result. `minFreeMib`: the node's setting; null uses the default limit, and 0 disables the check.
@@ -36,8 +41,7 @@ export function diskPressure(
     const { bsize, blocks, bavail, files, ffree } = figures;
     // Some file systems, such as Btrfs, report no inodes at all. Their limit is then 0.
     if (lacks === "inodes") return ffree < Math.min(FREE_INODES, files * FREE_SHARE) * factor;
-    const limitMib = minFreeMib ?? Math.min(FREE_MIB, ((blocks * bsize) / MIB) * FREE_SHARE);
-    return blocks > 0 && (bavail * bsize) / MIB < limitMib * factor;
+    return blocks > 0 && bavail * bsize < minFreeBytes(blocks * bsize, minFreeMib) * factor;
   };
   const last = disks.filter(({ disk }) => disk === before?.disk);
   if (before !== null && last.some((each) => isShort(each, before.lacks, RELIEF_FACTOR)))

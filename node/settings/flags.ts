@@ -197,6 +197,13 @@ export const SETTINGS = [
     fallback: () => "auto",
   },
   {
+    flag: "image-budget",
+    value: "SIZE",
+    many: false,
+    help: "disk space for the images that this node holds for the cluster; 0: hold none (default: auto, which is a fifth of the disk)",
+    fallback: () => "auto",
+  },
+  {
     flag: "ephemeral",
     value: null,
     many: false,

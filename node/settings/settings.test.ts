@@ -51,6 +51,7 @@ describe("without any settings", () => {
       reserveCpuMilli: 200,
       reserveMemoryMib: 256,
       minFreeDiskMib: null,
+      imageBudgetMib: null,
       ephemeral: false,
       explicit: { name: ["n1"] },
       corrections: [],

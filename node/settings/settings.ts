@@ -51,6 +51,8 @@ export interface NodeSettings {
   readonly devices: DeviceSettings;
   /** Null means that the limit depends on the size of the disk. */
   readonly minFreeDiskMib: number | null;
+  /** Null means that the budget depends on the size of the disk. */
+  readonly imageBudgetMib: number | null;
   readonly ephemeral: boolean;
   /**
    * The settings that were given and not left to the defaults. They are stored for the next
@@ -183,7 +185,8 @@ function settingsOf(raw: Raw): Omit<NodeSettings, "explicit" | "corrections"> {
     reserveCpuMilli: cpus(one("reserve-cpus")),
     reserveMemoryMib: memory(one("reserve-memory")),
     devices: readDeviceSettings(one("gpus"), all("generic-resource")),
-    minFreeDiskMib: minFreeDisk(one("min-free-disk")),
+    minFreeDiskMib: diskSize("min-free-disk", one("min-free-disk")),
+    imageBudgetMib: diskSize("image-budget", one("image-budget")),
     ephemeral: isOn("ephemeral", one("ephemeral")),
   };
 }
@@ -286,11 +289,11 @@ function mibOf(word: string): number {
   return Number(match?.[1]) * (match?.[2]?.toLowerCase() === "g" ? 1024 : 1);
 }
 
-function minFreeDisk(word: string): number | null {
+function diskSize(flag: string, word: string): number | null {
   if (word === "auto") return null;
   const mib = word === "0" ? 0 : mibOf(word);
   if (Number.isSafeInteger(mib)) return mib;
-  throw usage("min-free-disk", `"${word}" is not a size`, "Use a size such as 10g, 0 or auto.");
+  throw usage(flag, `"${word}" is not a size`, "Use a size such as 10g, 0 or auto.");
 }
 
 function memory(word: string): number {

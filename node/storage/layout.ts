@@ -9,6 +9,7 @@
  *     log.id        the random id of the log
  *     log/          the segments of the log, each with the same id (segments.ts)
  *     snapshots/    one file for each snapshot; the log names the one it continues (snapshots.ts)
+ *     artifacts/    images and other large files; it may be missing (node/artifacts/store.ts)
  *     old-log-T/    logs that could no longer be used; nothing reads them
  *     migration/    the converted log, while a folder of format 1 is being migrated
  *     format-1/     the files that the migration has replaced; nothing reads them

@@ -1,5 +1,4 @@
 import { present } from "../../lib/assert.ts";
-import { lacksImage } from "../../state/apply/images.ts";
 import { passedCheck } from "../../state/tasks/check-task.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
@@ -49,11 +48,9 @@ export class Placer {
    */
   for(job: Job, service: ServiceSpec, slots: Iterable<readonly Task[]>): ServicePlacer {
     const data = this.#data.of(job, service);
-    const together = job.holders === undefined ? [] : [service, ...(data?.group.services ?? [])];
     const ties = {
       primaries: new Primaries(this.#state, job, this.#plannedPrimaries),
       data,
-      isWithoutImage: (node: NodeId) => together.some((each) => lacksImage(job, each, node)),
       home: this.#homes.of(job, service),
       keepsImageVolumes: this.#state.featureLevel >= 2,
     };
@@ -74,8 +71,6 @@ export class Placer {
 interface Ties {
   readonly primaries: Primaries;
   readonly data: ServiceData | null;
-  /** Whether the node has lacked an image of the service, or of one that must run beside it. */
-  readonly isWithoutImage: (node: NodeId) => boolean;
   readonly home: PathHome | null;
   /** Whether a slot stays on its node for a volume that only its image declares. */
   readonly keepsImageVolumes: boolean;
@@ -89,7 +84,6 @@ export class ServicePlacer {
   readonly #primaries: Primaries;
   /** The data that the tasks use. Null if they can run on any node. */
   readonly #data: ServiceData | null;
-  readonly #isWithoutImage: Ties["isWithoutImage"];
   readonly #home: PathHome | null;
   readonly #keepsImageVolumes: boolean;
   readonly #service: ServiceSpec;
@@ -98,7 +92,7 @@ export class ServicePlacer {
 
   constructor(
     pool: NodePool,
-    { primaries, data, isWithoutImage, home, keepsImageVolumes }: Ties,
+    { primaries, data, home, keepsImageVolumes }: Ties,
     service: ServiceSpec,
     replicas: Replicas,
   ) {
@@ -107,7 +101,6 @@ export class ServicePlacer {
     this.#choice = new NodeChoice(pool, service, replicas);
     this.#primaries = primaries;
     this.#data = data;
-    this.#isWithoutImage = isWithoutImage;
     this.#home = home;
     this.#keepsImageVolumes = keepsImageVolumes;
     this.#service = service;
@@ -354,8 +347,7 @@ export class ServicePlacer {
     if (before === null || this.#service.image === null || failed.has(before)) return null;
     const draft = this.#pool.draftOf(before);
     if (draft === undefined || this.#choice.exclusionOf(draft) !== null) return null;
-    const isGood = (): boolean => !this.#isWithoutImage(before) && this.#choice.isAmongBest(draft);
-    const stays = this.#hasVolumesOn(before, earlier) || isGood();
+    const stays = this.#hasVolumesOn(before, earlier) || this.#choice.isAmongBest(draft);
     return stays ? this.#choice.take(draft, "earlier") : null;
   }
 
@@ -457,8 +449,6 @@ export class ServicePlacer {
   #rate({ id }: NodeRecord, failed: FailedNodes): number {
     const task = failed.get(id);
     if (task !== undefined) return task.finishedAtMs ?? 0;
-    // The node is tried before one that has failed, because the image may have been loaded since.
-    if (this.#isWithoutImage(id)) return 0;
     return this.#pool.draftOf(id)?.load.lacks === "memory" ? SPARE : BEST;
   }
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { idOf, jobPut, jobSpec, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { jobPut, jobSpec, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { clusterAtLevel } from "../../test/fixtures/node-names.ts";
 import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
 import type { ImagePin, ResolvedImage } from "../services/image.ts";
@@ -121,40 +121,25 @@ test.each<[string, Partial<ServiceSpec>, Found, Found, Outcome["kind"]]>([
   expect(cluster.state.jobs.get("j")?.version).toBe(kind === "done" ? 2 : 1);
 });
 
-/** Submits a build that only the nodes `names` have, or all of them. */
-function putBuild(
-  cluster: TestCluster,
-  fields: Partial<ServiceSpec>,
-  names: string[] | null,
-): Outcome {
-  const holders = names && names.map((name) => idOf(name));
-  return cluster.apply({
-    ...jobPut("j", serviceSpec("s", { image: "app:1", ...fields })),
-    images: [{ service: "s", source: "engine", pin: HASHED, holders }],
-  });
-}
+const SENT = { digest: null, id: BUILT.id, content: BUILT.id };
+const NO_IMAGE = { message: 'The image "app:1" of j.s.1 is not on this node' };
 
-test("replicas go where their build is, and elsewhere once it is there too", () => {
-  const cluster = new TestCluster();
-  for (const name of ["a", "b", "c"]) cluster.admit(name);
-  const nodeOf = (slot: number): unknown => cluster.task("j", "s", slot).node;
-  putBuild(cluster, { replicas: 3 }, ["b"]);
-  cluster.settle();
-  expect([1, 2, 3].map(nodeOf)).toEqual(["b", "b", "b"].map((name) => idOf(name)));
-  expect(putBuild(cluster, { replicas: 3 }, ["b", "c"])).toMatchObject({ changed: false });
-  cluster.apply({ kind: "job-scale", job: "j", replicas: { s: 4 }, ifVersion: null });
-  cluster.settle();
-  expect(nodeOf(4)).toBe(idOf("c"));
-});
-
-test("a slot that a missing build has left empty is a reason for a new version of the job", () => {
-  const cluster = new TestCluster();
-  cluster.admit("a");
-  putBuild(cluster, {}, []);
+test.each([
+  ["a missing image that was sent again", NO_IMAGE, SENT, true],
+  ["a missing image that was not sent", NO_IMAGE, { ...SENT, id: A.digest }, false],
+  ["another reason", { message: "The port is taken" }, SENT, false],
+])("a slot that is empty for %s, and a new version of the job", (_, why, pin, changed) => {
+  const cluster = clusterAtLevel(2, "a");
+  const submit = (): Outcome =>
+    cluster.apply({
+      ...jobPut("j", serviceSpec("s", { image: "app:1" })),
+      images: [{ service: "s", source: "engine", pin }],
+    });
+  submit();
   cluster.pass();
-  cluster.report(cluster.task("j", "s", 1), "rejected");
-  expect(putBuild(cluster, {}, [])).toMatchObject({ changed: false });
-  expect(putBuild(cluster, {}, null)).toMatchObject({ changed: true });
+  expect(submit()).toMatchObject({ changed: false });
+  cluster.report(cluster.task("j", "s", 1), "rejected", why);
+  expect(submit()).toMatchObject({ changed });
   expect(cluster.state.jobs.get("j")?.serviceVersions).toEqual({ s: 1 });
 });
 
@@ -162,17 +147,17 @@ test("that new version does not start failed work without retries again", () => 
   const cluster = clusterAtLevel(2, "a");
   const restart = { condition: "none", delayMs: 0, maxAttempts: null, windowMs: 5000 } as const;
   const work = serviceSpec("work", { type: "batch", restart });
-  const submit = (holders: [] | null): Outcome =>
+  const submit = (): Outcome =>
     cluster.apply({
       ...jobPut("j", serviceSpec("s", { image: "app:1" }), work),
-      images: [{ service: "s", source: "engine", pin: HASHED, holders }],
+      images: [{ service: "s", source: "engine", pin: SENT }],
     });
-  submit([]);
+  submit();
   cluster.pass();
   const first = cluster.task("j", "work", 1);
   cluster.report(first, "failed", { exitCode: 1, attempts: 1 });
-  cluster.report(cluster.task("j", "s", 1), "rejected");
-  expect(submit(null)).toMatchObject({ changed: true });
+  cluster.report(cluster.task("j", "s", 1), "rejected", NO_IMAGE);
+  expect(submit()).toMatchObject({ changed: true });
   cluster.now += 60_000;
   cluster.settle();
   expect(cluster.task("j", "s", 1).state).toBe("running");

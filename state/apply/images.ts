@@ -1,7 +1,12 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
-import type { NodeId } from "../ids.ts";
-import { type ImagePin, isPublished, parseImage, type ResolvedImage } from "../services/image.ts";
+import {
+  type ImagePin,
+  isPublished,
+  isSent,
+  parseImage,
+  type ResolvedImage,
+} from "../services/image.ts";
 import type { Job } from "../jobs/job.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Tables } from "../tables/tables.ts";
@@ -18,7 +23,7 @@ export function pinImages(
   spec: JobSpec,
   resolved: readonly ResolvedImage[],
   nowMs: Millis,
-): Pick<Job, "spec" | "refreshed" | "holders"> {
+): Pick<Job, "spec" | "refreshed"> {
   const refreshed: { service: string; atMs: Millis }[] = [];
   const services = spec.services.map(({ imagePin: _ignored, ...service }): ServiceSpec => {
     const { name, pull } = service;
@@ -36,52 +41,19 @@ export function pinImages(
   return {
     spec: { ...spec, services },
     ...(refreshed.length > 0 && { refreshed }),
-    ...nextHolders(old, services, resolved),
   };
 }
 
-/** Keeps the holders of the images of the old version too, because an update may fail. */
-function nextHolders(
-  old: Job | undefined,
-  services: readonly ServiceSpec[],
-  resolved: readonly ResolvedImage[],
-): Pick<Job, "holders"> {
-  const asked = resolved.flatMap(({ service, pin, holders: nodes }) => {
-    const own = services.find(({ name }) => name === service)?.imagePin;
-    if (nodes === undefined || !own?.id || !isSameImage(own, pin)) return [];
-    return { service, id: own.id, nodes };
-  });
-  if (old?.holders === undefined && asked.every(({ nodes }) => nodes === null)) return {};
-  const used = [...services, ...(old?.spec.services ?? [])];
-  const kept = (old?.holders ?? []).filter(
-    ({ service, id }) =>
-      used.some(({ name, imagePin }) => name === service && imagePin?.id === id) &&
-      !asked.some((each) => each.service === service && each.id === id),
-  );
-  const found = asked.flatMap(({ nodes, ...image }) => (nodes === null ? [] : { ...image, nodes }));
-  return { holders: [...kept, ...found] };
-}
-
-/** Whether the node lacked the service's image at the last submission, and could not pull it. */
-export function lacksImage(
-  { holders }: Pick<Job, "holders">,
-  { name, imagePin }: ServiceSpec,
-  node: NodeId,
-): boolean {
-  const known = holders?.find(({ service, id }) => service === name && id === imagePin?.id);
-  return known !== undefined && !known.nodes.includes(node);
-}
-
-/** Whether a slot is empty because its node lacked an image, which the node has in `next`. */
-export function hasGotImage(tables: Tables, old: Job, next: Pick<Job, "holders">): boolean {
-  if (old.holders === undefined) return false;
-  return [...tables.tasks.services(old.name).values()].some((slots) =>
-    [...slots.values()].some((tasks) => {
+/** Whether a slot is empty for lack of an image that the client has just sent again. */
+export function hasGotImage(tables: Tables, old: Job, resolved: readonly ResolvedImage[]): boolean {
+  return resolved.some(({ service, pin }) => {
+    const slots = isSent(pin) ? tables.tasks.services(old.name).get(service) : undefined;
+    return [...(slots?.values() ?? [])].some((tasks) => {
       const task = tasks.at(-1);
-      if (task?.state !== "rejected" || task.node === null) return false;
-      return lacksImage(old, task.spec, task.node) && !lacksImage(next, task.spec, task.node);
-    }),
-  );
+      if (task?.state !== "rejected" || typeof task.message !== "string") return false;
+      return task.message.includes(`"${task.spec.image}"`);
+    });
+  });
 }
 
 /**

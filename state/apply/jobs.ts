@@ -66,7 +66,7 @@ export function applyJobPut(
   // To submit a job again resumes its paused rollouts.
   const paused = old?.rollouts?.filter(({ state }) => state === "paused") ?? [];
   const isUnchanged = old?.stopped.length === 0 && paused.length === 0 && same(old.spec, spec);
-  if (isUnchanged && !hasGotImage(tables, old, times)) {
+  if (isUnchanged && !hasGotImage(tables, old, images)) {
     // If a folder was moved, one submission with the job's name is enough. After that, the name can
     // be guessed again.
     const next = { ...old, ...times, origin: origin ?? old.origin };

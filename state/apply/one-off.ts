@@ -45,7 +45,6 @@ export function applyOneOffCreate(
     checkSwarmNames(tables, bare) ??
     joinOverlay(tables, undefined, bare, { stopped: [], staysOutside: !source.overlay });
   if ("code" in spec) return refused(spec);
-  const holders = owner.holders?.filter((each) => each.service === source.name);
   const job: Job = {
     name,
     // The name is not used again, so the job need not raise the first version of later jobs.
@@ -55,7 +54,6 @@ export function applyOneOffCreate(
     stopped: [],
     removing: false,
     serviceVersions: { [service.name]: 1 },
-    ...(holders && { holders: holders.map((each) => ({ ...each, service: service.name })) }),
     createdAtMs: change.timeMs,
     updatedAtMs: change.timeMs,
     modifiedIndex: change.index,

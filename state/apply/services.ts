@@ -29,7 +29,7 @@ import { checkNewName, checkSwarmNames } from "./swarm-names.ts";
 /* Commands for one service. They leave the other services of its job alone. See decision 0056. */
 
 /** A service with its pins, on its way into a job. */
-interface Draft extends Pick<Job, "refreshed" | "holders"> {
+interface Draft extends Pick<Job, "refreshed"> {
   readonly job: string;
   readonly service: ServiceSpec;
   readonly kind: "update" | "rollback";
@@ -69,11 +69,7 @@ function applyServicePut(
   const old = liveJob(tables, job);
   const pinned = pinFiles(tables, { name: job, services: [submitted] }, [], false);
   if ("code" in pinned) return refused(pinned);
-  const {
-    spec,
-    refreshed: own = [],
-    ...holders
-  } = pinImages(old, pinned.spec, images, change.timeMs);
+  const { spec, refreshed: own = [] } = pinImages(old, pinned.spec, images, change.timeMs);
   // A client that asks for stop-first accepts the gap, and expects its `failure_action`.
   const problem = submitted.update?.order === "stop-first" ? null : checkImages(tables, old, spec);
   if (problem !== null) return refused(problem);
@@ -82,7 +78,7 @@ function applyServicePut(
   const times = own.length === 0 ? {} : { refreshed: [...others, ...own] };
   return putService(
     tables,
-    { job, service, kind: "update", staysStopped: staysStopped === true, ...times, ...holders },
+    { job, service, kind: "update", staysStopped: staysStopped === true, ...times },
     change,
   );
 }
@@ -243,7 +239,7 @@ function nextVersion(old: Job, spec: JobSpec, name: string, change: Change): Job
 /** If a job of this name is still being removed, the new job takes over its stopping tasks. */
 function createJob(
   tables: Tables,
-  content: Pick<Job, "spec" | "refreshed" | "holders">,
+  content: Pick<Job, "spec" | "refreshed">,
   service: string,
   change: Change,
 ): Outcome {

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { REGISTRY_HOST } from "../names.ts";
-import { countSchema, nodeIdSchema } from "./ids.ts";
+import { countSchema } from "./ids.ts";
 import { since } from "./levels.ts";
 
 /** Matches the name of an image, such as `host:5000/team/app:1.2@sha256:…`. */
@@ -39,8 +39,6 @@ export const resolvedImageSchema = z.object({
   service: z.string(),
   source: z.enum(["engine", "registry", "job"]),
   pin: imagePinSchema,
-  /** The nodes that have an image which others cannot pull. Null: any node. Absent: not asked. */
-  holders: since(2, z.array(nodeIdSchema).nullable().optional()),
 });
 
 export const registryHostSchema = z

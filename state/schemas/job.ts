@@ -133,13 +133,6 @@ export const originSchema = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("image") }),
 ]);
 
-/** `id` is that of the service's pin. */
-const holdersSchema = z.object({
-  service: serviceNameSchema,
-  id: z.string(),
-  nodes: z.array(nodeIdSchema),
-});
-
 /** The most paths of a job that are searched for, and the most nodes that a path may prefer. */
 export const MAX_FOUND_PATHS = 100;
 export const MAX_PATH_NODES = 50;
@@ -182,8 +175,6 @@ export const jobSchema = z.object({
   rollouts: z.array(rolloutSchema).optional(),
   /** When each service with the pull policy `refresh` last took its digest from the registry. */
   refreshed: z.array(z.object({ service: serviceNameSchema, atMs: countSchema })).optional(),
-  /** The nodes that had an image which others cannot pull, when it was last submitted. */
-  holders: since(2, z.array(holdersSchema).optional()),
   createdAtMs: countSchema,
   updatedAtMs: countSchema,
   modifiedIndex: countSchema,

@@ -27,6 +27,42 @@ export function isPublished({ digest, id }: ImagePin): boolean {
   return digest !== null && digest !== id;
 }
 
+/** A service or a container that has an image. */
+export interface Imaged {
+  readonly image: string;
+  readonly imagePin?: ImagePin | undefined;
+  readonly options: { readonly platform?: string | undefined };
+}
+type Pinned = Pick<Imaged, "imagePin"> & { readonly image: string | null };
+
+/** Whether a client has sent the image to the cluster. No engine gives an image such an id. */
+export function isSent({ id, content }: ImagePin): boolean {
+  return id === content;
+}
+
+/** Whether a registry is known to have the image. */
+export function isPulled({ image, imagePin }: Pinned): boolean {
+  return imagePin === undefined ? image?.includes("@") === true : isPublished(imagePin);
+}
+
+/** What the holders call the image. Null if replicas may differ. See decision 0080. */
+export function imageKeyOf(service: Pinned): string | null {
+  const { image, imagePin } = service;
+  if (image === null) return null;
+  if (!isPulled(service)) return imagePin?.content ?? null;
+  const digest = imagePin?.digest ?? parseImage(image).digest;
+  return /^sha256:[0-9a-f]{64}$/.test(digest ?? "") ? digest : null;
+}
+
+/** No registry can have this name, so an engine never pulls such an image. */
+export const TRAVEL_HOST = "orch.invalid";
+
+/** The name under which an engine has an image that has come from the holders. */
+export function travelName(image: string, key: string): string {
+  const name = parseImage(image).repository.split("/").at(-1) ?? "";
+  return `${TRAVEL_HOST}/${name.slice(0, 200)}:${key.slice("sha256:".length).slice(0, 24)}`;
+}
+
 export interface ImageName {
   readonly host: string;
   /** The full name without tag and digest, such as `docker.io/library/nginx`. */
@@ -45,6 +81,12 @@ export function parseImage(image: string): ImageName {
   const path = hasHost ? rest.join("/") : name;
   const library = host === DOCKER_HUB && !path.includes("/") ? "library/" : "";
   return { host, repository: `${host}/${library}${path}`, tag, digest };
+}
+
+/** Whether two names differ only in Docker's defaults, as `app` and `app:latest` do. */
+export function isSameName(a: string, b: string): boolean {
+  const [first, second] = [parseImage(a), parseImage(b)];
+  return first.repository === second.repository && first.tag === second.tag;
 }
 
 /** Returns the host of a registry that is written as a host or as a URL. */

@@ -1,4 +1,5 @@
 import type { Route } from "../call.ts";
+import { ARTIFACT_HANDLERS } from "./artifacts.ts";
 import { CHANNEL_HANDLERS } from "./channels.ts";
 import { CLUSTER_HANDLERS } from "./cluster.ts";
 import { CONFIG_HANDLERS } from "./configs.ts";
@@ -28,6 +29,7 @@ export const ROUTES: readonly Route[] = [
   ...CONFIG_HANDLERS,
   ...SECRET_HANDLERS,
   ...REGISTRY_HANDLERS,
+  ...ARTIFACT_HANDLERS,
   ...CLUSTER_HANDLERS,
   ...MAINTENANCE_HANDLERS,
   ...DOCTOR_HANDLERS,

@@ -95,6 +95,13 @@ export function backupStream(
   };
 }
 
+/** Sends one JSON object per line. The first one must come within `waitMs`. */
+export function jsonStream(values: () => AsyncIterable<unknown>, waitMs: number): HttpStream {
+  return backupStream(async function* lines() {
+    for await (const value of values()) yield JSON.stringify(value);
+  }, waitMs);
+}
+
 async function* withLineEnds(lines: AsyncIterable<string>): AsyncGenerator<string> {
   for await (const line of lines) yield `${line}\n`;
 }

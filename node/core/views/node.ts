@@ -34,6 +34,7 @@ export function nodeView(state: ClusterState, node: NodeRecord, context: ViewCon
     status: statusOf(node, allocated.tasks, suspectedBy.length > 0, role),
     role,
     holdsLog: role !== "member",
+    architecture: node.arch,
     manager: context.manager === node.id,
     undialable: context.isUndialable(node.id),
     datacenter: node.datacenter,

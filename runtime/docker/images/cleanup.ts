@@ -39,7 +39,7 @@ const imageSchema = z.object({ Id: z.string(), RepoTags: names, RepoDigests: nam
 type Image = z.infer<typeof imageSchema>;
 
 /**
- * Knows which images this node has pulled, and removes them when they are unused. An image has no
+ * Knows which images this node has pulled or loaded, and removes unused ones. An image has no
  * place for a label, so the list is a file of the node. See decision 0044.
  */
 export class DockerStorage implements EngineStorage {
@@ -162,12 +162,18 @@ export function containerdFolders(
   { DockerRootDir, DriverStatus, Containerd }: z.infer<typeof infoSchema>,
   config: string,
 ): readonly string[] {
-  if (!DriverStatus.flat().includes("io.containerd.snapshotter.v1")) return [];
+  if (!usesContainerd({ DriverStatus })) return [];
   // An engine that has started its own containerd keeps the socket in a folder of its own.
   if (/(?<!^|^\/run|^\/var\/run)\/containerd\/containerd\.sock$/u.test(Containerd.Address))
     return [join(DockerRootDir, "containerd")];
   const [top = ""] = config.split(/^\s*\[/mu);
   return [/^\s*root\s*=\s*["'](.+?)["']/mu.exec(top)?.[1] ?? "/var/lib/containerd"];
+}
+
+/** Whether the engine with this answer to `info` has the containerd store. */
+export function usesContainerd(info: unknown): boolean {
+  const { DriverStatus } = infoSchema.pick({ DriverStatus: true }).parse(info);
+  return DriverStatus.flat().includes("io.containerd.snapshotter.v1");
 }
 
 /** A missing or damaged file counts as empty, so that no image is removed by mistake. */

@@ -2,16 +2,22 @@ import type Docker from "dockerode";
 import { z } from "zod";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import {
+  type Imaged,
+  imageKeyOf,
   type ImagePin,
   isPublished,
+  isPulled,
+  isSent,
   type LocalImage,
   type Login,
   parseImage,
+  travelName,
 } from "../../../state/services/image.ts";
 import { imageDigestSchema } from "../../../state/schemas/image.ts";
-import type { ContainerSpec, ImageSource, PullContext } from "../../engine.ts";
+import type { ContainerSpec, ImageDetails, ImageSource, PullContext } from "../../engine.ts";
 import { CALL_MS, statusOf, textOf, withTimeout } from "../client.ts";
 import { credentialsFor } from "./credentials.ts";
+import { Loader } from "./load.ts";
 import { LocalImages } from "./local.ts";
 import { type PullFailure, type PullOutcome, Pulls } from "./pull.ts";
 import { isDenied, pullHint } from "./pull-hint.ts";
@@ -19,9 +25,9 @@ import type { DockerStorage } from "./cleanup.ts";
 
 const remoteSchema = z.object({ Descriptor: z.object({ digest: imageDigestSchema }) });
 
-type Imaged = ContainerSpec & { readonly image: string };
+type Task = ContainerSpec & { readonly image: string };
 
-const PUSH_OR_LOAD = "If you have built the image, push it, or load it on this node.";
+const PUSH_OR_LOAD = "If you have built the image, send it with `orch image push`.";
 const HAS_ANOTHER =
   "`pull_policy: never` would use the other image that the node has with this tag.";
 
@@ -34,12 +40,14 @@ const ALONE: PullContext = {
 
 /** Resolves tags, and gets the images of tasks. See decision 0043. */
 export class Images implements ImageSource {
+  readonly loader: Loader;
   readonly #client: Docker;
   readonly #local: LocalImages;
   readonly #pulls: Pulls;
 
   constructor(client: Docker, storage: DockerStorage) {
     this.#client = client;
+    this.loader = new Loader(client, storage);
     this.#local = new LocalImages(client);
     this.#pulls = new Pulls(client, storage);
   }
@@ -50,6 +58,10 @@ export class Images implements ImageSource {
 
   pinned(image: string, pin: ImagePin, platform: string | null): Promise<LocalImage | null> {
     return this.#local.pinned(image, pin, platform);
+  }
+
+  details(service: Imaged): Promise<ImageDetails | null> {
+    return this.#local.details(service);
   }
 
   async remote(image: string, login: Login | null): Promise<string> {
@@ -107,7 +119,7 @@ export class Images implements ImageSource {
    * `engine-unavailable` if the registry will probably answer later.
    */
   async use(
-    spec: Imaged,
+    spec: Task,
     create: (image: string) => Promise<void>,
     context: PullContext = ALONE,
   ): Promise<void> {
@@ -124,11 +136,33 @@ export class Images implements ImageSource {
     } catch (error) {
       if (statusOf(error) !== 404) throw error;
     }
-    if (pull?.kind === "never") {
-      const hint = "Build or load the image on that node, or remove pull_policy.";
-      throw missing(spec, "is not on this node, and its pull_policy forbids a pull", hint);
+    return create(await this.#get(spec, early, context));
+  }
+
+  /**
+   * Gets the task's image from its registry or from the cluster's holders, and returns its name. A
+   * registry that has the image comes first, so that a large cluster does not wait for three nodes.
+   */
+  async #get(spec: Task, early: PullOutcome | null, context: PullContext): Promise<string> {
+    const key = imageKeyOf(spec);
+    if (key === null) return this.#pull(spec, early, context);
+    const name = travelName(spec.image, key);
+    if ((await this.local(name, spec.options.platform ?? null)) !== null) return name;
+    const fetch = (mayWait: boolean): Promise<PullOutcome> =>
+      this.#pulls.fetch({ spec, key, loader: this.loader, mayWait }, context);
+    const isBuild = spec.imagePin?.digest === null;
+    const first = isPulled(spec) ? null : await fetch(isBuild);
+    if (first?.kind === "pulled") return name;
+    if (first !== null && isBuild && (first.reason !== "" || isSentTo(spec)))
+      throw notFetched(spec, first);
+    try {
+      return await this.#pull(spec, early, context);
+    } catch (error) {
+      if (isBuild || !(error instanceof OrchError)) throw error;
+      const last = await fetch(true);
+      if (last.kind === "pulled") return name;
+      throw last.reason === "" || isPulled(spec) ? error : notFetched(spec, last);
     }
-    return create(await this.#pull(spec, early, context));
   }
 
   /** Pulls the missing images that the task mounts as volumes, because the engine does not. */
@@ -144,19 +178,28 @@ export class Images implements ImageSource {
    * The name under which the engine has the task's image. Null if it is known to lack the image.
    * Prefers the tag while it stands for the pinned image, because `docker ps` shows this name.
    */
-  async #nameOf(spec: Imaged): Promise<string | null> {
+  async #nameOf(spec: Task): Promise<string | null> {
     const { image, imagePin, pull } = spec;
     if (imagePin === undefined || imagePin.id === null) return withDigest(spec);
     const { platform = null } = spec.options;
     const id = (await this.pinned(image, imagePin, platform))?.id ?? null;
-    if (id !== null) return (await this.local(image, platform))?.id === id ? image : id;
-    return imagePin.digest === null && pull?.kind !== "never" ? null : withDigest(spec);
+    if (id === null) {
+      const mayDiffer = pull?.kind === "never" && !isSent(imagePin);
+      return imagePin.digest === null && !mayDiffer ? null : withDigest(spec);
+    }
+    for (const name of [image, travelName(image, imageKeyOf(spec) ?? id)])
+      if ((await this.local(name, platform))?.id === id) return name;
+    return id;
   }
 
   /** Pulls the task's image, and returns its name. `early` is the outcome of a pull by its tag. */
-  async #pull(spec: Imaged, early: PullOutcome | null, context: PullContext): Promise<string> {
+  async #pull(spec: Task, early: PullOutcome | null, context: PullContext): Promise<string> {
     const { image, imagePin } = spec;
     const { platform = null } = spec.options;
+    if (spec.pull?.kind === "never") {
+      const hint = "Build or load the image on that node, or remove pull_policy.";
+      throw missing(spec, "is not on this node, and its pull_policy forbids a pull", hint);
+    }
     const isBuild = imagePin !== undefined && !isPublished(imagePin);
     if (imagePin?.digest === null) return this.#pullBuild(spec, imagePin, context);
     const name = withDigest(spec);
@@ -183,7 +226,7 @@ export class Images implements ImageSource {
   }
 
   /** The registry may have a build under its tag. A pull must not replace the node's own build. */
-  async #pullBuild(spec: Imaged, pin: ImagePin, context: PullContext): Promise<string> {
+  async #pullBuild(spec: Task, pin: ImagePin, context: PullContext): Promise<string> {
     const { image } = spec;
     const { platform = null } = spec.options;
     const what = "is another build on this node than the one that the job was run with";
@@ -201,7 +244,17 @@ function notPulled(spec: ContainerSpec, { reason, hint, isPassing }: PullFailure
   return missing(spec, `is not on this node and cannot be pulled: ${reason}`, hint, isPassing);
 }
 
-function withDigest({ image, imagePin }: Imaged): string {
+function notFetched(spec: ContainerSpec, { reason, hint, isPassing }: PullFailure): OrchError {
+  const why = reason === "" ? "no node holds it" : `cannot be fetched from others: ${reason}`;
+  const again = "Send it again with `orch run --build` or `orch image push`.";
+  return missing(spec, `is not on this node, and ${why}`, hint || again, isPassing);
+}
+
+function isSentTo({ imagePin }: Task): boolean {
+  return imagePin !== undefined && isSent(imagePin);
+}
+
+function withDigest({ image, imagePin }: Task): string {
   const digest = imagePin?.digest ?? null;
   return digest === null ? image : `${image}@${digest}`;
 }

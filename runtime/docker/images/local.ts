@@ -1,38 +1,17 @@
-import { createHash } from "node:crypto";
 import type Docker from "dockerode";
-import { z } from "zod";
 import {
+  type Imaged,
+  imageKeyOf,
   type ImagePin,
   isPublished,
   type LocalImage,
   parseImage,
+  travelName,
 } from "../../../state/services/image.ts";
 import { imageDigestSchema } from "../../../state/schemas/image.ts";
+import type { ImageDetails } from "../../engine.ts";
 import { CALL_MS, statusOf, withTimeout } from "../client.ts";
-
-const inspectionSchema = z.object({
-  Id: imageDigestSchema,
-  RepoDigests: z.array(z.string()).nullish(),
-  Os: z.string(),
-  Architecture: z.string(),
-  Variant: z.string().nullish(),
-  Created: z.string().nullish(),
-  RootFS: z.object({ Layers: z.array(z.string()).nullish() }).nullish(),
-  Config: z.record(z.string(), z.unknown()).nullish(),
-});
-type Inspection = z.infer<typeof inspectionSchema>;
-
-/** The settings that every engine reports. Stored pins depend on this list, so never change it. */
-const SETTINGS: readonly string[] = [
-  "User",
-  "Env",
-  "Entrypoint",
-  "Cmd",
-  "WorkingDir",
-  "Labels",
-  "StopSignal",
-  "Healthcheck",
-];
+import { contentOf, detailsOf, type Inspection, inspectionSchema } from "./inspection.ts";
 
 /** Other names that engines accept for an architecture, and those that Node uses. */
 const ARCHITECTURES: ReadonlyMap<string, string> = new Map([
@@ -69,11 +48,20 @@ export class LocalImages {
     const tagged = await this.named(image, platform);
     if (tagged !== null && isPinned(tagged, pin)) return tagged;
     const byDigest = pin.digest && `${parseImage(image).repository}@${pin.digest}`;
+    const key = imageKeyOf({ image, imagePin: pin });
     const found =
       (await this.#inspect(pin.id)) ??
       (await this.#inspect(byDigest)) ??
+      (await this.#inspect(key && travelName(image, key))) ??
       (await this.#inspect(await this.#search(pin)));
     return found !== null && isFor(found, platform) ? describe(found, image) : null;
+  }
+
+  async details({ image, imagePin, options }: Imaged): Promise<ImageDetails | null> {
+    const pin = imagePin ?? { digest: parseImage(image).digest, id: null };
+    const pinned = await this.pinned(image, pin, options.platform ?? null);
+    const found = await this.#inspect(pinned?.id ?? null);
+    return found && detailsOf(found);
   }
 
   /** Finds the id of an image that has lost its tag. This is slow, so it is the last resort. */
@@ -124,29 +112,6 @@ function describe(found: Inspection, image: string): LocalImage {
     ...(content !== undefined && { content }),
     ...(createdMs > 0 && { createdMs }),
   };
-}
-
-/** A hash of the unpacked layers and the settings, which is the same in every image store. */
-function contentOf({ RootFS, Config, Os, Architecture }: Inspection): string | undefined {
-  const layers = RootFS?.Layers ?? [];
-  if (layers.length === 0) return undefined;
-  const settings = SETTINGS.map((key) => plain(Config?.[key]));
-  const sets = ["Volumes", "ExposedPorts"].map((key) =>
-    Object.keys(Config?.[key] ?? {})
-      .map((each) => each.replace(/\/tcp$/u, ""))
-      .toSorted(),
-  );
-  const text = JSON.stringify([Os, Architecture, layers, settings, sets]);
-  return `sha256:${createHash("sha256").update(text).digest("hex")}`;
-}
-
-/** Engines differ in the order of keys, and in how they write a setting that is not set. */
-function plain(value: unknown): unknown {
-  if (typeof value !== "object" || value === null) return value === "" ? null : (value ?? null);
-  if (Array.isArray(value)) return value.length === 0 ? null : value;
-  // Docker before 25 drops the StartInterval of a health check.
-  const set = Object.entries(value).filter(([key, each]) => each !== 0 && key !== "StartInterval");
-  return plain(set.toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /** `platform` is written as for Docker: `linux`, `amd64`, `linux/x86_64` or `linux/arm/v7`. */

@@ -56,3 +56,14 @@ export class PullProgress {
     return `${done} of ${layers.length} layers, ${sizeMib.toFixed(1)} MiB`;
   }
 }
+
+/** Says how far an image is that comes from other nodes. */
+export class FetchProgress {
+  text = "waits for other nodes";
+
+  readonly set = (amount: Readonly<Record<"doneBytes" | "totalBytes", number>>): void => {
+    const [done, total] = [amount.doneBytes, amount.totalBytes].map((n) => (n / MIB).toFixed(1));
+    const isHere = amount.doneBytes === amount.totalBytes;
+    this.text = isHere ? "unpacks" : `from other nodes, ${done} of ${total} MiB`;
+  };
+}

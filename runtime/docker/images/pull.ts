@@ -1,13 +1,13 @@
 import type Docker from "dockerode";
-import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { ERRORS, fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { LineDecoder } from "../../../lib/line-buffer.ts";
-import { isPublished, parseImage } from "../../../state/services/image.ts";
-import type { ContainerSpec, PullContext } from "../../engine.ts";
+import { isPublished, parseImage, travelName } from "../../../state/services/image.ts";
+import type { ContainerSpec, ImageSupply, PullContext } from "../../engine.ts";
 import { CALL_MS, statusOf, textOf, withTimeout } from "../client.ts";
 import { type Credentials, credentialsFor } from "./credentials.ts";
 import { isDenied, outageOf, pullHint } from "./pull-hint.ts";
 import type { DockerStorage } from "./cleanup.ts";
-import { PullProgress } from "./pull-progress.ts";
+import { FetchProgress, PullProgress } from "./pull-progress.ts";
 import { platformOf } from "../spec.ts";
 
 /**
@@ -38,6 +38,13 @@ interface Transfer {
   readonly cancel: AbortController;
 }
 
+interface Shared {
+  readonly progress: { readonly text: string };
+  readonly cancel: AbortController;
+  readonly outcome: Promise<PullOutcome>;
+  tasks: number;
+}
+
 /**
  * The running pulls of one engine. Tasks that need the same image share one pull. The worker limits
  * their number, because each pull is part of a create: see start-places.ts.
@@ -45,10 +52,7 @@ interface Transfer {
 export class Pulls {
   readonly #client: Docker;
   readonly #storage: DockerStorage;
-  readonly #running = new Map<
-    string,
-    Transfer & { readonly outcome: Promise<PullOutcome>; tasks: number }
-  >();
+  readonly #running = new Map<string, Shared>();
   /** When each registry that does not answer has failed first and last. */
   readonly #away = new Map<string, { readonly firstMs: number; readonly lastMs: number }>();
 
@@ -62,13 +66,50 @@ export class Pulls {
    * the cluster does not answer, or the task was stopped. The pull ends when no task waits for it
    * any longer.
    */
-  async pull(image: string, spec: ContainerSpec, context: PullContext): Promise<PullOutcome> {
+  pull(image: string, spec: ContainerSpec, context: PullContext): Promise<PullOutcome> {
     const { repository, tag, digest } = parseImage(image);
     const key = `${repository} ${digest ?? tag} ${spec.options.platform ?? ""}`;
+    return this.#share(key, context, (cancel) => {
+      const progress = new PullProgress();
+      return { progress, outcome: this.#run(image, spec, context, { progress, cancel }) };
+    });
+  }
+
+  /** The same for an image from the cluster's holders. An empty reason says that none has it. */
+  fetch(
+    call: Omit<Parameters<ImageSupply>[0], "report" | "signal">,
+    context: PullContext,
+  ): Promise<PullOutcome> {
+    const { spec, key, mayWait } = call;
+    const name = `${travelName(spec.image, key)} ${spec.options.platform ?? ""} ${mayWait}`;
+    return this.#share(name, context, ({ signal }) => {
+      const progress = new FetchProgress();
+      const fetch = async (): Promise<PullOutcome> => {
+        try {
+          const reason = await context.supply?.({ ...call, report: progress.set, signal });
+          if (reason === null) return { kind: "pulled", digest: null };
+          return { kind: "failed", reason: reason ?? "", hint: "", isPassing: false };
+        } catch (error) {
+          // This throws if the engine itself is the problem.
+          await withTimeout(CALL_MS, () => this.#client.version());
+          const known = error instanceof OrchError ? error.fault : null;
+          const isPassing = known !== null && ERRORS[known.code].retryable;
+          return { kind: "failed", reason: textOf(error), hint: known?.hint ?? "", isPassing };
+        }
+      };
+      return { progress, outcome: fetch() };
+    });
+  }
+
+  async #share(
+    key: string,
+    context: PullContext,
+    begin: (cancel: AbortController) => Pick<Shared, "progress" | "outcome">,
+  ): Promise<PullOutcome> {
     let pull = this.#running.get(key);
     if (pull === undefined) {
-      const transfer = { progress: new PullProgress(), cancel: new AbortController() };
-      pull = { ...transfer, outcome: this.#run(image, spec, context, transfer), tasks: 0 };
+      const cancel = new AbortController();
+      pull = { ...begin(cancel), cancel, tasks: 0 };
       this.#running.set(key, pull);
     }
     const { progress } = pull;

@@ -1,0 +1,80 @@
+import { createHash } from "node:crypto";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { nodeArchitecture } from "../../lib/architecture.ts";
+import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { layerAsBlob } from "../../runtime/blobs.ts";
+import { type SavedBlob, unpackImage } from "../../runtime/docker/images/archive.ts";
+import { detailsOf, inspectionSchema } from "../../runtime/docker/images/inspection.ts";
+import type { ImageDetails } from "../../runtime/engine.ts";
+import type { ImagePin } from "../../state/services/image.ts";
+import type { Client } from "../client/client.ts";
+import { dockerOutput } from "./docker.ts";
+import { findHeld, type Report, sendArtifact, type Source } from "./send.ts";
+
+/**
+ * Sends the layers that the cluster lacks, and returns the pin with which any node finds the image.
+ * `sources` name images of the user's engine, one for each architecture. Throws OrchError.
+ */
+export async function sendImage(
+  client: Client,
+  { name, sources }: { readonly name: string; readonly sources: readonly string[] },
+  report: Report,
+): Promise<ImagePin> {
+  const images = await Promise.all(sources.map(inspectImage));
+  const key = keyOf(images);
+  for (const image of images) {
+    const architecture = nodeArchitecture(image.architecture);
+    const about = { kind: "image", name, key, architecture, createdMs: image.createdMs } as const;
+    const folder = await mkdtemp(join(tmpdir(), "orch-image-"));
+    try {
+      await sendArtifact(client, about, report, async () => {
+        const held = await findHeld(client, [key], image.layers);
+        const same = held.manifests.find((each) => each.architecture === architecture);
+        if (same) return { blobs: same.blobs.map(({ hash }) => hash), sources: new Map() };
+        report({ key: name, text: "reads the image" });
+        const known = new Set(held.blobs.map(({ hash }) => hash));
+        const saved = await save({ ...image, name }, folder, known);
+        const files = saved.flatMap(({ hash, path }): [string, Source][] =>
+          path === null ? [] : [[hash, { path, pack: layerAsBlob }]],
+        );
+        return { blobs: saved.map(({ hash }) => hash), sources: new Map(files) };
+      });
+    } finally {
+      await rm(folder, { recursive: true, force: true });
+    }
+  }
+  return { digest: null, id: key, content: key };
+}
+
+/** The key of a single image is its content, so an engine that has it needs no copy. */
+function keyOf(images: readonly ImageDetails[]): string {
+  const contents = [...new Set(images.map(({ content }) => content))].toSorted();
+  if (contents.length === 1) return contents.join();
+  return `sha256:${createHash("sha256").update(contents.join()).digest("hex")}`;
+}
+
+export async function inspectImage(source: string): Promise<ImageDetails> {
+  const chunks = await Array.fromAsync(dockerOutput(["image", "inspect", "--", source]));
+  const answer: unknown = JSON.parse(Buffer.concat(chunks).toString());
+  const details = detailsOf(inspectionSchema.parse(Array.isArray(answer) ? answer[0] : null));
+  if (details !== null) return details;
+  throw new OrchError(fault("invalid", `The image ${source} has no files`, "", { image: source }));
+}
+
+/** The id names the image, because another build may take its tag meanwhile. */
+async function save(
+  image: ImageDetails & { readonly name: string },
+  folder: string,
+  known: ReadonlySet<string>,
+): Promise<readonly SavedBlob[]> {
+  try {
+    return await unpackImage(dockerOutput(["image", "save", image.id]), folder, image, known);
+  } catch (error) {
+    if (error instanceof OrchError) throw error;
+    const message = `Cannot unpack ${image.name} in ${tmpdir()}: ${messageOf(error)}`;
+    const hint = "Free space there, or set TMPDIR to a folder with room for the image.";
+    throw new OrchError(fault("data-unwritable", message, hint), error);
+  }
+}

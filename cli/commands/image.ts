@@ -1,0 +1,95 @@
+import type { ImageRemovalView, ImageView } from "../../contract/artifacts.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import { nodeArchitecture } from "../../lib/architecture.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { listInWords } from "../../lib/words.ts";
+import type { CommandContext } from "../context.ts";
+import { formatAge } from "../duration.ts";
+import { usageError } from "../errors.ts";
+import { note, print, printJson, printTable } from "../output/output.ts";
+import { bytes } from "../output/stats-table.ts";
+
+/** `orch image push IMAGE…` */
+export async function imagePush(context: CommandContext, names: readonly string[]): Promise<void> {
+  const { client, json, quiet } = context;
+  const { imageSchema } = await import("../../state/schemas/image.ts");
+  const wrong = names.find((name) => !imageSchema.safeParse(name).success);
+  if (wrong !== undefined)
+    throw usageError(`Invalid image "${wrong}"`, "Give a name such as shop:dev.");
+  const [{ inspectImage, sendImage }, { Progress }] = await Promise.all([
+    import("../artifacts/send-image.ts"),
+    import("../output/progress.ts"),
+  ]);
+  const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
+  for (const name of names) requireFit(name, (await inspectImage(name)).architecture, nodes);
+  const progress = new Progress(context);
+  const pushed: { name: string; key: string }[] = [];
+  try {
+    for (const name of names) {
+      const key = (await sendImage(client, { name, sources: [name] }, progress.set)).content ?? "";
+      progress.finish(name, `pushed as ${shortKey(key)}`);
+      pushed.push({ name, key });
+    }
+  } finally {
+    progress.close();
+  }
+  if (json) printJson(pushed);
+  else if (quiet) for (const { key } of pushed) print(shortKey(key));
+}
+
+function requireFit(name: string, architecture: string, nodes: readonly NodeView[]): void {
+  const known = [...new Set(nodes.flatMap((node) => node.architecture ?? []))];
+  if (known.length === 0 || known.includes(nodeArchitecture(architecture))) return;
+  const message = `${name} is for ${architecture}, and the nodes are ${listInWords(known.map(imageArchitecture))}`;
+  const hint = `Build it with \`docker build --platform linux/${imageArchitecture(known[0] ?? "")}\`.`;
+  throw new OrchError(fault("invalid", message, hint, { image: name }));
+}
+
+/** `orch image ls` */
+export async function imageLs({ client, json, quiet }: CommandContext): Promise<void> {
+  const images = await client.get<readonly ImageView[]>("/v1/images");
+  if (json) return printJson(images);
+  if (quiet) return images.forEach(({ key }) => print(shortKey(key)));
+  const rows = images.map((image) => [
+    image.name,
+    shortKey(image.key),
+    image.architecture === null ? "-" : imageArchitecture(image.architecture),
+    image.addedAt === null ? "-" : bytes(image.storedBytes),
+    image.addedAt === null ? "-" : formatAge(client.dateMs - Date.parse(image.addedAt)),
+    image.jobs.map((job) => (image.isNeeded ? job : `${job} (earlier)`)).join(",") || "-",
+    image.holders.join(",") || (image.isPulled ? "only the registry" : "none"),
+    image.message,
+  ]);
+  const header = ["NAME", "KEY", "ARCH", "SIZE", "AGE", "JOBS", "HOLDERS", "MESSAGE"];
+  printTable(header, rows, (row) => (images[row]?.message === "" ? null : "yellow"));
+}
+
+/** `orch image rm IMAGE…` */
+export async function imageRm(
+  { client, json, quiet }: CommandContext,
+  names: readonly string[],
+): Promise<void> {
+  const results: ImageRemovalView[] = [];
+  for (const name of names) {
+    const result = await client.remove<ImageRemovalView>(
+      `/v1/images?${new URLSearchParams({ name })}`,
+    );
+    results.push(result);
+    if (json) continue;
+    for (const { name: own, key } of result.removed)
+      if (quiet) print(shortKey(key));
+      else note(`Image ${own} (${shortKey(key)}) was removed.`);
+    for (const { name: own, key, jobs } of quiet ? [] : result.kept)
+      note(`Image ${own} (${shortKey(key)}) stays, because it is needed by ${listInWords(jobs)}.`);
+  }
+  const all = (part: keyof ImageRemovalView): ImageView[] => results.flatMap((each) => each[part]);
+  if (json) printJson({ removed: all("removed"), kept: all("kept") });
+}
+
+function shortKey(key: string): string {
+  return key.slice("sha256:".length).slice(0, 12);
+}
+
+function imageArchitecture(architecture: string): string {
+  return architecture === "x64" ? "amd64" : architecture;
+}

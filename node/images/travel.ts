@@ -1,0 +1,118 @@
+import { randomUUID } from "node:crypto";
+import { mkdir, rm } from "node:fs/promises";
+import type { BlobView, Manifest } from "../../contract/artifacts.ts";
+import { nodeArchitecture } from "../../lib/architecture.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { layerAsBlob } from "../../runtime/blobs.ts";
+import type { ImageLoader, ImageSource, ImageSupply } from "../../runtime/engine.ts";
+import { type Imaged, imageKeyOf, travelName } from "../../state/services/image.ts";
+import type { Artifacts } from "../artifacts/artifacts.ts";
+import type { Held } from "../artifacts/plan.ts";
+import type { Amount } from "../artifacts/transfers.ts";
+import { architectureOf } from "../artifacts/wants.ts";
+import { pause } from "../waits.ts";
+
+/* Moves images between a node's engine and the holders. See decision 0080. */
+
+/** How often a node asks for an image that the manager is still having copied. */
+const POLL_MS = 300;
+/** An engine writes a saved image to its own disk first. Then it is unpacked and compressed. */
+const SAVE_FACTOR = 2.5;
+
+/** Asks the manager to get an image to its holders. See `Keeper.provide`. */
+type Provide = (key: string) => Promise<{ readonly isComing: boolean; readonly message: string }>;
+
+/** Returns the function with which a driver gets images from the holders. */
+export function imageSupply(artifacts: Artifacts, provide: Provide): ImageSupply {
+  return async ({ spec, key, loader, mayWait, report, signal }) => {
+    if (!artifacts.areKnown) return "";
+    const architecture = architectureOf(spec.options.platform, process.arch);
+    for (let isLast = !mayWait, message = ""; ;) {
+      const { held } = await artifacts.find({ keys: [key] });
+      const fitting = held.filter(({ manifest }) => manifest.architecture === architecture);
+      if (fitting[0] !== undefined) {
+        const found = {
+          manifest: fitting[0].manifest,
+          nodes: fitting.flatMap(({ nodes }) => nodes),
+        };
+        await load(artifacts, loader, travelName(spec.image, key), found, report, signal);
+        return null;
+      }
+      const others = [...new Set(held.map(({ manifest }) => manifest.architecture))].join(" and ");
+      if (isLast) return others === "" ? message : `the cluster has it only for ${others}`;
+      const answer = await provide(key);
+      [isLast, message] = [!answer.isComing, answer.message];
+      if (answer.isComing) await pause(POLL_MS, signal);
+      signal.throwIfAborted();
+    }
+  };
+}
+
+async function load(
+  artifacts: Artifacts,
+  loader: ImageLoader,
+  name: string,
+  { manifest, nodes }: Held,
+  report: (amount: Amount) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const [config, ...layers] = manifest.blobs;
+  if (config === undefined) return;
+  const image = { config, layers, content: (hash: string) => artifacts.store.content(hash) };
+  const loadWithout = (omitted: number): Promise<void> =>
+    artifacts.borrow([config, ...layers.slice(omitted)], nodes, signal, report, () =>
+      loader.load(name, image, omitted, signal),
+    );
+  // Engines tolerate missing layers, but do not promise it. And a local blob may be damaged.
+  await loadWithout(await loader.sharedLayers(layers.map(({ hash }) => hash))).catch(() => {
+    signal.throwIfAborted();
+    return loadWithout(0);
+  });
+}
+
+/** Copies an image from the engine into this node's store. Throws if that is not possible. */
+export async function capture(
+  artifacts: Artifacts,
+  images: ImageSource | undefined,
+  service: Imaged,
+): Promise<void> {
+  const { image: name } = service;
+  const key = imageKeyOf(service);
+  const found = await images?.details(service);
+  if (images === undefined || !found || key === null)
+    throw new OrchError(fault("image-missing", `The engine no longer has ${name}`, ""));
+  const { store, room } = artifacts;
+  await room.require(found.bytes * SAVE_FACTOR);
+  const { unpackImage } = await import("../../runtime/docker/images/archive.ts");
+  const folder = store.partPath(randomUUID());
+  await mkdir(folder, { recursive: true, mode: 0o700 });
+  try {
+    await store.using(found.layers, async () => {
+      const known = new Set(found.layers.filter((hash) => store.blob(hash)));
+      const archive = images.loader.save(found.id);
+      const saved = await unpackImage(archive, folder, { name, layers: found.layers }, known);
+      const blobs: BlobView[] = [];
+      await store.using([saved[0]?.hash ?? ""], async () => {
+        for (const { hash, path } of saved)
+          blobs.push(store.blob(hash) ?? (await admitLayer(artifacts, hash, path ?? "")));
+        const architecture = nodeArchitecture(found.architecture);
+        const about = { kind: "image", name, key, architecture, createdMs: null } as const;
+        const manifest: Manifest = { ...about, blobs, isPushed: false, addedAtMs: Date.now() };
+        await artifacts.hold(manifest, () => Promise.resolve());
+      });
+    });
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+async function admitLayer({ store }: Artifacts, hash: string, path: string): Promise<BlobView> {
+  const part = randomUUID();
+  let offset = 0;
+  for await (const chunk of layerAsBlob(path)) {
+    await store.write(part, offset, [chunk]);
+    offset += chunk.length;
+  }
+  await rm(path);
+  return store.admit(part, hash);
+}
