@@ -1,5 +1,5 @@
 import type { JobView } from "../../contract/jobs.ts";
-import type { EngineVolumeView, VolumeSurveyView } from "../../contract/volumes.ts";
+import type { EngineVolumeView, VolumeSurveyView, VolumeView } from "../../contract/volumes.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../errors.ts";
@@ -48,7 +48,13 @@ export async function down(
   await removeJobs(context, jobs);
   if (isTold)
     for (const line of [...jobs.map((each) => `Job ${each} was removed.`), ...kept]) note(line);
+  if (isTold) noteFolders(name, await client.get<readonly VolumeView[]>("/v1/volumes"));
   await deleteVolumes(context, doomed, silent);
+}
+
+function noteFolders(job: string, records: readonly VolumeView[]): void {
+  for (const { name, nodeName } of records.filter((each) => each.name.startsWith(`${job}:`)))
+    note(`Kept ${name.slice(job.length + 1)} on ${nodeName}, because it is a path of the machine.`);
 }
 
 /** Chooses the volumes that go with the job, and says why others that it uses stay. */

@@ -51,6 +51,8 @@ export async function taskRun(
 }
 
 async function wishOf(words: readonly string[], flags: TaskRunFlags): Promise<object> {
+  if (flags.workdir?.startsWith("/") === false)
+    throw usageError(`Invalid --workdir "${flags.workdir}"`, "Give an absolute path.");
   const variables = (flags.env ?? []).map(withValue).map((each) => each.split(/=(.*)/su, 2));
   return {
     command: words.length === 0 ? null : words,
@@ -89,7 +91,8 @@ async function run(
   if (output === null) return remove().then(() => 1);
   const ended = await task.run(output, stop).catch((error: unknown) => {
     const hint = `The command may still run, and is not started again. \`orch logs -f ${job}\` shows its output, and \`orch job rm --force ${job}\` stops it.`;
-    throw new OrchError({ ...faultOf(error), hint }, error);
+    // Other codes would tell a script that it may try again.
+    throw new OrchError(fault("conflict", faultOf(error).message, hint, { job }), error);
   });
   if (ended === null)
     throw new OrchError(

@@ -122,3 +122,38 @@ test("a second job from the same image does not end the first one, unless that w
   expect((await run([...words, "-p", "80"])).code).toBe(0);
   expect(await jobs()).toEqual({ nginx: "nginx", second: "second" });
 });
+
+function inProject(file: string, line: string): Promise<OrchFinished> {
+  const ORCH_HOST = `unix://${server.api.addresses.socketPath}`;
+  return orch(line.split(" "), { ORCH_HOST, XDG_STATE_HOME: folder, COMPOSE_FILE: file });
+}
+
+describe("in a project", () => {
+  test("a service needs no job, unless a job has its name", async () => {
+    const file = compose("x/compose.yaml", "app", "name: shop\n");
+    await run([file]);
+    expect((await inProject(file, "stop -q app")).stdout).toBe("shop.app\n");
+    expect((await inProject(file, "start -q")).stdout).toBe("shop\n");
+    await run([compose("app/compose.yaml", "other")]);
+    expect((await inProject(file, "stop -q app")).stdout).toBe("app\n");
+  });
+
+  test("a folder that only has the name of a job can read it, but not change it", async () => {
+    await run([compose("a/shop/compose.yaml", "app")]);
+    const file = compose("b/shop/compose.yaml", "app");
+    expect((await inProject(file, "ps app")).code).toBe(0);
+    for (const line of ["stop app", "down -v --yes"]) {
+      const stderr = expect.stringContaining("did not come from this folder");
+      expect(await inProject(file, line)).toMatchObject({ code: 1, stderr });
+    }
+    expect(await jobs()).toEqual({ shop: "app" });
+  });
+});
+
+test.each([
+  ["--rm", "app", "ls"],
+  ["app", "ls"],
+])("`orch run %s` points to `orch task run`", async (...words) => {
+  const stderr = expect.stringContaining("`orch task run app -- COMMAND`");
+  expect(await run(words)).toMatchObject({ code: 64, stderr });
+});

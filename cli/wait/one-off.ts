@@ -2,7 +2,6 @@ import type { TaskView } from "../../contract/tasks.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { isOver } from "../boundary.ts";
 import { type Client, pathOf } from "../client/client.ts";
-import { note } from "../output/output.ts";
 import { ChangeWatch } from "./change-watch.ts";
 
 const GATHER_MS = 10;
@@ -53,7 +52,8 @@ export class OneOffTask {
     const path = (verb: string): string => pathOf("tasks", this.#id ?? "", verb);
     const failure = Promise.withResolvers<never>();
     const interrupt = (): void => {
-      note("Stopping the command.");
+      // The terminal may be in raw mode, in which a line feed does not return the cursor.
+      process.stderr.write(`Stopping the command.${process.stderr.isTTY ? "\r" : ""}\n`);
       this.#client.write("POST", path("/stop"), {}).catch(failure.reject);
     };
     try {

@@ -19,7 +19,7 @@ const SHOP = {
       secrets: ["key"],
       volumes: ["data:/data", "outside:/outside", "/cache"],
     }),
-    db: server(one, { volumes: ["rows:/rows"] }),
+    db: server(one, { volumes: ["rows:/rows", "./files:/files"] }),
     backup: server(one, {
       command: "echo saved",
       restart: "no",
@@ -41,7 +41,7 @@ beforeAll(async () => {
   await machines.start();
   await machines.form(2);
   await two.sh("docker volume create outside");
-  await one.sh("mkdir shop; printf hush >shop/key");
+  await one.sh("mkdir -p shop/files; printf hush >shop/key");
   writeFileSync(join(one.folder, "shop/compose.yaml"), JSON.stringify(SHOP));
   await one.sh("cd shop; orch up; orch exec app sh -c 'echo kept >/data/file'");
 });
@@ -92,7 +92,10 @@ test("volumes are deleted only with consent, and only those of the job", async (
   await one.sh("cd shop; orch down; orch volume rm --yes --anonymous");
   expect(await volumesOn(2)).toBe("outside shop_data");
   expect((await inShop("orch volume rm -y outside")).stderr).toContain("is external");
-  await one.sh("cd shop; orch up; orch down -v --yes");
+  expect(await inShop("orch up; orch down -v --yes; ls files")).toMatchObject({
+    code: 0,
+    stderr: expect.stringMatching(/Kept .*files on m1/),
+  });
   expect([await volumesOn(1), await volumesOn(2)]).toEqual(["", "outside"]);
   expect((await inShop("orch up; orch exec app ls /data")).stdout).not.toContain("file");
 });
