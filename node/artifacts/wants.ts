@@ -47,8 +47,8 @@ export function wantsOf(state: ClusterState): Wants {
     for (const [spec, tasks] of Map.groupBy(state.tasksOfJob(job.name), (task) => task.spec)) {
       const isLive = tasks.some((task) => !isTerminal(task.state));
       const image = add(spec, isLive).find(({ service }) => service !== null);
-      for (const { node: id, startedAtMs } of tasks) {
-        const node = id === null || startedAtMs === null ? undefined : state.nodes.get(id);
+      for (const { node: id } of tasks.filter((t) => t.state === "running" || t.startedAtMs)) {
+        const node = id === null ? undefined : state.nodes.get(id);
         if (image === undefined || node === undefined) continue;
         const architecture = architectureOf(spec.options.platform, node.arch);
         image.nodes.set(architecture, (image.nodes.get(architecture) ?? new Set()).add(node.id));

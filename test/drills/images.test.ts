@@ -104,7 +104,7 @@ test("damaged files on a holder are replaced, and an unused image can be removed
     do printf 'damage' | dd of=$file bs=1 seek=20 conv=notrunc 2>/dev/null; done`);
   await run(classic, "hurt", { placement: { constraints: ["node.hostname==m3"] } });
   expect(await builds("hurt")).toEqual(["", "", "hurt"]);
-  await classic.sh("orch job rm hurt --timeout 60s 2>&1");
+  await classic.sh("orch job rm --force hurt --timeout 60s 2>&1");
   expect(await remote("image rm hurt:1")).toContain("was removed");
   expect(await holders("hurt:1")).toEqual([]);
 }, 120_000);
@@ -120,7 +120,7 @@ test("tasks move although the registry is gone, engines are pruned and their nod
   await build(containerd, pulled, "pulled");
   await containerd.sh(`until docker push -q ${pulled}; do sleep 0.2; done; docker rmi ${pulled}`);
   await build(containerd, "built:1", "built");
-  await classic.sh("orch job rm app; orch job rm own; orch job rm far");
+  await classic.sh("orch job rm --force app; orch job rm --force own; orch job rm --force far");
   await classic.sh("orch node cordon m1; orch node cordon m3");
   await run(containerd, "pulled", {}, pulled);
   await run(containerd, "built", {});

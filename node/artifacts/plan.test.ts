@@ -1,0 +1,82 @@
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import type { Manifest } from "../../contract/artifacts.ts";
+import { type NodeId, nodeId } from "../../state/ids.ts";
+import { serviceSpec } from "../../test/fixtures/cluster.ts";
+import { heldOf, plan, UNUSED_MS } from "./plan.ts";
+import type { Want } from "./wants.ts";
+
+const NODES = ["a", "b", "c", "d", "e", "f"].map((name) => nodeId(name));
+const [A, B, C, D] = [nodeId("a"), nodeId("b"), nodeId("c"), nodeId("d")];
+const MANIFEST: Manifest = {
+  kind: "image",
+  name: "app",
+  key: "k",
+  architecture: "x64",
+  createdMs: null,
+  blobs: [],
+  isPushed: false,
+  addedAtMs: 0,
+};
+
+function want(changes: Partial<Want> = {}): Map<string, Want> {
+  const plain = { key: "k", name: "app", service: serviceSpec("s"), isPulled: false };
+  return new Map([
+    ["k", { ...plain, isNeeded: true, jobs: new Set(), nodes: new Map(), ...changes }],
+  ]);
+}
+
+test("a needed image ends on three holders, and no order leaves it with fewer", () => {
+  const some = fc.subarray(NODES);
+  fc.assert(
+    fc.property(some, some, some, some, (holders, before, engines, broken) => {
+      const having = new Set(before);
+      const wants = want({ nodes: new Map([["x64", new Set(engines)]]) });
+      const mayTry = (node: NodeId) => !broken.includes(node);
+      const next = () => {
+        const held = heldOf([...having].map((node) => [node, [MANIFEST]]));
+        return plan({ wants, held, holders, mayTry, nowMs: 2 * UNUSED_MS });
+      };
+      const copies = () => holders.filter((node) => having.has(node)).length;
+      for (let round = 0; round < 3; round++)
+        for (const { kind, node } of next()) {
+          if (kind === "drop") having.delete(node);
+          else having.add(node);
+          expect(kind === "drop" ? copies() >= 3 : mayTry(node)).toBe(true);
+        }
+      expect(next()).toEqual([]);
+      const hasSource = before.length > 0 || engines.some(mayTry);
+      const able = holders.filter((node) => mayTry(node) || before.includes(node));
+      expect(copies()).toBe(hasSource ? Math.min(3, able.length) : 0);
+    }),
+    { seed: 1, numRuns: 500 },
+  );
+});
+
+test.each([
+  ["a fresh push", new Map(), true, UNUSED_MS - 1, []],
+  ["an old push", new Map(), true, UNUSED_MS, ["drop"]],
+  ["a copy of a removed job's image", new Map(), false, 0, ["drop"]],
+  ["a build of an older version", want({ isNeeded: false }), true, UNUSED_MS, []],
+  [
+    "a pulled image of an older version",
+    want({ isNeeded: false, isPulled: true }),
+    false,
+    0,
+    ["drop"],
+  ],
+])("what becomes of %s", (_, wants, isPushed, nowMs, kinds) => {
+  const held = heldOf([[A, [{ ...MANIFEST, isPushed }]]]);
+  const orders = plan({ wants, held, holders: [A, B], mayTry: () => true, nowMs });
+  expect(orders.map(({ kind }) => kind)).toEqual(kinds);
+});
+
+test("each architecture that runs is copied from its own engine", () => {
+  const nodes = new Map([
+    ["x64", new Set([A])],
+    ["arm64", new Set([D, C])],
+  ]);
+  const held = heldOf([A, B, C].map((node) => [node, [MANIFEST]]));
+  const situation = { wants: want({ nodes }), held, holders: [A, B, C], nowMs: 0 };
+  expect(plan({ ...situation, mayTry: () => true })).toMatchObject([{ kind: "capture", node: C }]);
+});
