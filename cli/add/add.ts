@@ -2,13 +2,12 @@ import type { DoctorView } from "../../contract/doctor.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { findingLines } from "../../runtime/local/doctor-report.ts";
-import { clientFor } from "../client/connect.ts";
+import { Client } from "../client/client.ts";
 import { chooseEndpoints } from "../client/endpoint.ts";
 import { findEndpointSources } from "../client/endpoint-sources.ts";
-import { type GlobalFlags, timeoutOf } from "../context.ts";
 import type { SshTarget } from "../ssh/target.ts";
 import { askCluster, askMember, type Cluster } from "./cluster.ts";
-import { type Destination, lockCreation, NEW_CLUSTER_HINT, remember } from "./destination.ts";
+import { type Destination, lockCreation, remember } from "./destination.ts";
 import { Machine, type Outcome, type Wishes } from "./machine.ts";
 import { RootShell } from "./root-shell.ts";
 
@@ -54,18 +53,18 @@ export class Addition {
   }
 
   /** Throws OrchError if the cluster does not answer. */
-  async run(named: readonly Named[], flags: GlobalFlags): Promise<Report> {
+  async run(named: readonly Named[], timeoutMs: number): Promise<Report> {
     const to = this.#to;
     const unlock = to.kind === "new" ? lockCreation(to.name) : null;
     const waiting: Machine[] = [];
-    let cluster: Cluster | null;
+    let cluster: Cluster | null = null;
     try {
-      cluster = to.kind === "new" ? null : await this.#findCluster(to, flags);
       // ssh asks its questions on the terminal, so only one login may run at a time.
       for (const each of named)
         await this.#attempt(each.name, async () => void waiting.push(await this.#logIn(each)));
+      if (to.kind !== "new") cluster = await this.#findCluster(to, timeoutMs, waiting);
       // A machine that was not reached may have a cluster already.
-      if (cluster === null && this.#results.length === 0) cluster = await this.#create(waiting);
+      else if (this.#results.length === 0) cluster = await this.#create(waiting);
     } finally {
       unlock?.();
     }
@@ -88,14 +87,15 @@ export class Addition {
 
   async #findCluster(
     to: Exclude<Destination, { kind: "new" }>,
-    flags: GlobalFlags,
+    timeoutMs: number,
+    named: readonly Machine[],
   ): Promise<Cluster> {
-    const endpoints = chooseEndpoints({ ...findEndpointSources(to), dev: null });
+    const endpoints = chooseEndpoints(findEndpointSources(to));
     const known = endpoints.flatMap(({ host, ssh }) => (ssh ? { name: host, ...ssh } : []));
     const targets = known.map(({ target }) => target);
-    const chosen =
-      to.kind === "context" && to.by === "--context" ? { context: to.context.name } : {};
-    const client = clientFor({ ...flags, ...chosen }, timeoutOf(flags));
+    const context = to.kind === "context" ? to.context : null;
+    const client = new Client({ endpoints, timeoutMs, onConnected: () => undefined });
+    if (context !== null) this.#wishes.dialog.note(`Using the context ${context.name}`);
     let failure: Fault;
     try {
       return await askCluster(client, targets);
@@ -104,18 +104,22 @@ export class Addition {
     } finally {
       await client.close();
     }
+    // A named machine may be a member that the context does not have.
+    for (const machine of named.filter(({ holdsNode }) => holdsNode)) {
+      const cluster = await askMember(machine, targets).catch(() => null);
+      if (cluster !== null && cluster.id === context?.cluster) return cluster;
+    }
     // Other commands cannot give sudo a password, but this one can.
     for (const member of failure.code === "forbidden" && this.#wishes.dialog.canAsk ? known : []) {
       const cluster = await this.#logIn(member)
         .then((machine) => askMember(machine, targets))
         .catch((error: unknown) => void (failure = faultOf(error)));
-      if (cluster && cluster.id === (member.context?.cluster ?? cluster.id)) return cluster;
+      if (cluster && cluster.id === (context?.cluster ?? cluster.id)) return cluster;
     }
-    const whose = to.kind === "context" ? ` of the context ${to.context.name}` : "";
+    const whose = context === null ? "" : ` of the context ${context.name}`;
     const message = `Nothing was added, because the cluster${whose} does not answer\n${failure.message}`;
-    throw new OrchError(
-      fault(failure.code, message, `${failure.hint} ${NEW_CLUSTER_HINT}`, failure.details),
-    );
+    const hint = `${failure.hint} To create another cluster, use --new-cluster NAME.`;
+    throw new OrchError(fault(failure.code, message, hint, failure.details));
   }
 
   async #logIn({ name, target }: Named): Promise<Machine> {
@@ -159,9 +163,12 @@ export class Addition {
     const view = await this.#added[0]?.ask<DoctorView>("doctor").catch(() => null);
     dialog.finish("cluster");
     // The tunnels, which use UDP, may still be starting.
-    for (const finding of view?.findings ?? [])
-      if (finding.check === "ports" && finding.message.includes("TCP"))
-        for (const line of findingLines(finding, ` on ${finding.node}`)) dialog.note(line);
+    const closed = (view?.findings ?? []).filter(
+      ({ check, message }) => check === "ports" && message.includes("TCP"),
+    );
+    for (const line of closed.flatMap((each) => findingLines(each, ` on ${each.node}`)))
+      dialog.note(line);
+    if (closed.length > 0) dialog.note("The nodes run anyway. `orch doctor` checks again.");
   }
 
   #record(machine: Machine, outcome: Outcome, { id }: Cluster): void {

@@ -20,10 +20,10 @@ import { type SshTarget, sshUrl } from "../ssh/target.ts";
 
 const FIRST_CONTEXT = "default";
 
-export const NEW_CLUSTER_HINT = "To create another cluster, use --new-cluster NAME.";
-
 /** A cluster that is known to exist, or the name of the context for a new one. */
-export type Destination = Exclude<Choice, { kind: "dev" }> | { kind: "new"; name: string };
+export type Destination =
+  | Extract<Choice, { kind: "hosts" | "context" }>
+  | { kind: "new"; name: string };
 
 /**
  * Unless the user asks for one, there is a new cluster only if this computer knows of none. Whether
@@ -42,11 +42,17 @@ export function findDestination(flags: GlobalFlags, newName: string | undefined)
   }
   const choice = findChoice(flags);
   if (choice.kind === "hosts" || choice.kind === "context") return choice;
-  const hasNode = defaultSockets().some((socket) => existsSync(dirname(socket)));
-  if (choice.kind === "local" && hasNode) return choice;
+  const sockets = defaultSockets().filter((socket) => existsSync(dirname(socket)));
+  // The sockets are named, so that a running `orch dev` cannot stand in for a stopped node.
+  if (choice.kind === "local" && sockets.length > 0)
+    return {
+      kind: "hosts",
+      by: "--host",
+      hosts: sockets.map((path) => `unix://${path}`).join(","),
+    };
   const names = readContexts().contexts.map(({ name }) => name);
   if (names.length === 0) return { kind: "new", name: FIRST_CONTEXT };
-  const hint = `Name one with --context: ${names.join(", ")}. ${NEW_CLUSTER_HINT}`;
+  const hint = `Name one with --context: ${names.join(", ")}. Or create another with --new-cluster NAME.`;
   throw usageError("No cluster is chosen to which a machine could be added", hint);
 }
 

@@ -1,5 +1,6 @@
 import type { DoctorView, Finding } from "../../contract/doctor.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
+import { listInWords } from "../../lib/words.ts";
 import { versionFolder } from "../../runtime/layout.ts";
 import { findingLines } from "../../runtime/local/doctor-report.ts";
 import { parseAnswer } from "../boundary.ts";
@@ -63,6 +64,10 @@ export class Machine {
    * has, or creates one.
    */
   async add(cluster: Cluster | null): Promise<Outcome> {
+    if (this.holdsNode && this.#wishes.settings.length > 0)
+      this.#wishes.dialog.note(
+        `Warning: ${this.shell.name} has a node, which keeps its settings. Change them there with \`orch node start --service\`.`,
+      );
     if (this.holdsNode && (await this.#runsIn(cluster))) return "unchanged";
     if (!this.#facts.has("systemd")) {
       const message = `${this.shell.name} does not run systemd, which starts a node at boot`;
@@ -71,7 +76,7 @@ export class Machine {
     }
     const peer = cluster === null ? null : await this.#findPeer(cluster);
     // Only `orch cluster upgrade` changes the version of a member.
-    if (!this.holdsNode || this.#orch === "") await this.#install();
+    if (!this.holdsNode || this.#orch === "") await this.#install(cluster);
     if (!this.holdsNode) await this.#mend();
     const entering = peer === null ? "creating the cluster" : `joining at ${peer}`;
     this.#show(this.holdsNode ? "starting its node" : entering);
@@ -108,12 +113,17 @@ export class Machine {
     throw new OrchError(peer);
   }
 
-  async #install(): Promise<void> {
+  async #install(cluster: Cluster | null): Promise<void> {
     const { name } = this.shell;
     this.#show("preparing the package");
     const processor = this.#facts.get("processor") ?? "unknown";
     const parcel = await this.#wishes.supply.for(name, processor, this.#facts.has("apt"));
     const { kind, version, sha256, bytes } = parcel;
+    const others = new Set(cluster?.nodes.flatMap((node) => node.version ?? []));
+    if (others.size > 0 && !others.has(version))
+      this.#wishes.dialog.note(
+        `Warning: ${name} gets orch ${version}, but the cluster runs ${listInWords([...others])}.`,
+      );
     const isOnPath = this.#orch !== "";
     this.#orch = LAUNCHERS[kind];
     const found = await this.ask<{ version: string; build: string }>("version").catch(() => null);
@@ -140,9 +150,12 @@ export class Machine {
       const view = parseAnswer<DoctorView>(done.stdout);
       // Another command has made the machine a member in the meantime.
       if (view.scope === "cluster") return;
-      const lacksDocker = !this.#facts.has("engine") && view.findings.some(isEngineProblem);
+      // A node that has left its cluster is about to join again.
+      const findings = view.findings.filter(({ fix }) => !fix?.startsWith("orch node rejoin"));
+      const problems = findings.filter(({ severity }) => severity === "problem");
+      const lacksDocker = !this.#facts.has("engine") && findings.some(isEngineProblem);
       if (lacksDocker) mayAddDocker ??= await this.#offerDocker();
-      const fixes = view.findings.flatMap((finding) =>
+      const fixes = findings.flatMap((finding) =>
         isLack(finding) || (mayAddDocker === true && isOfDocker(finding))
           ? (finding.fix ?? [])
           : [],
@@ -155,10 +168,10 @@ export class Machine {
         if (fixed.code !== 0 && !force) throw this.#failure(`run \`${fix}\``, fixed);
       }
       if (fresh.length > 0) continue;
-      if (!view.ok && !force) throw this.#unfit(view, lacksDocker && mayAddDocker === false);
+      if (problems.length > 0 && !force)
+        throw this.#unfit(problems, lacksDocker && mayAddDocker === false);
       const place = ` on ${this.shell.name}`;
-      for (const line of view.findings.flatMap((each) => findingLines(each, place)))
-        dialog.note(line);
+      for (const line of findings.flatMap((each) => findingLines(each, place))) dialog.note(line);
       return;
     }
   }
@@ -170,8 +183,7 @@ export class Machine {
     return /^y(es)?$/i.test((await dialog.ask(question, "shown")).trim());
   }
 
-  #unfit({ findings }: DoctorView, lacksDocker: boolean): OrchError {
-    const problems = findings.filter(({ severity }) => severity === "problem");
+  #unfit(problems: readonly Finding[], lacksDocker: boolean): OrchError {
     const lines = problems.flatMap((finding) => findingLines(finding));
     const message = [`${this.shell.name} is not ready to be a node`, ...lines].join("\n");
     const hint = lacksDocker

@@ -3,7 +3,7 @@ import { Addition, type Named, type Report } from "../add/add.ts";
 import { findDestination } from "../add/destination.ts";
 import { Dialog } from "../add/dialog.ts";
 import { Supply } from "../add/supply.ts";
-import type { GlobalFlags } from "../context.ts";
+import { type GlobalFlags, timeoutOf } from "../context.ts";
 import { usageError } from "../errors.ts";
 import { note, print, printFault, printJson } from "../output/output.ts";
 import { Progress } from "../output/progress.ts";
@@ -30,7 +30,7 @@ export async function nodeAdd(words: readonly string[], flags: AddFlags): Promis
   const dialog = new Dialog(progress);
   const addition = new Addition(to, { supply, dialog, installDocker, force, settings });
   try {
-    const report = await addition.run(machines, flags);
+    const report = await addition.run(machines, timeoutOf(flags));
     progress.close();
     const added = report.machines.filter(({ outcome }) => !["failed", "skipped"].includes(outcome));
     if (json) printJson(report);

@@ -166,6 +166,13 @@ test("two commands add one machine at once, with no token in a command line", SL
   expect(await lab.sh("orch node ls --quiet | wc -l")).toBe("2");
 });
 
+test("a member that is named stands in for a context that does not answer", SLOW, async () => {
+  await lab.sh("orch context rm default ssh://deploy@two");
+  await lab.on(1, "mv /usr/local/bin/orch /run/link");
+  expect(await lab.sh("orch node add --quiet deploy@two")).toBe("deploy@two");
+  await lab.on(1, "mv /run/link /usr/local/bin/orch");
+});
+
 test("a member of another cluster is refused, also while it is stopped", SLOW, async () => {
   await lab.sh(`${ADD} --new-cluster other root@three; orch context use default`);
   await expectRefusal("orch node add root@three", 1, /is a member of another cluster/);
@@ -209,4 +216,11 @@ test("a repetition leaves members as they are, and starts a stopped one", SLOW, 
   const statuses = async (): Promise<unknown[]> =>
     JSON.parse(await lab.sh("orch node ls --json")).map(({ status }: NodeView) => status);
   await expect.poll(statuses, { timeout: 60_000 }).toEqual(["ready", "ready", "ready"]);
+});
+
+test("a machine that has left joins again", SLOW, async () => {
+  await lab.sh("orch node leave m2");
+  await expect.poll(() => lab.on(2, "systemctl show"), { timeout: 30_000 }).toContain("MainPID=0");
+  const { machines } = JSON.parse(await lab.sh(`${ADD} --json deploy@two`));
+  expect(machines).toEqual([{ machine: "deploy@two", outcome: "joined" }]);
 });
