@@ -29,7 +29,7 @@ const CHECK_MS = 10 * 60_000;
 /** How often all nodes are asked. A former log holder may still have copies. */
 const CENSUS_MS = 3_600_000;
 /** The wait after a failed order. It doubles with each further failure. */
-const RETRY_MS = { first: 30_000, last: 3_600_000 } as const;
+const RETRY_MS = { first: 30_000, last: 6 * 3_600_000 } as const;
 /** An order that takes this long is given up, because its engine may hang. */
 const ORDER_MS = 3_600_000;
 const ASK_MS = 20_000;
@@ -172,6 +172,8 @@ export class Keeper {
         (node) => this.#parts.artifacts.named(node).name,
         (key) => this.#messageOf(key),
       );
+    // What the user is about to see as missing should not wait for the next check.
+    void this.#replan();
     if (action === "list") return { ...NOTHING, kept: views(held) };
     const called = held.filter(
       ({ manifest }) => manifest.kind === "image" && isCalled(manifest, name),
@@ -218,7 +220,8 @@ export class Keeper {
     const { held, holders } = await this.#inventory(wants.size > 0 && nowMs >= this.#censusMs);
     const keys = new Set(held.map(({ manifest }) => manifest.key));
     for (const want of wants.values()) if (!keys.has(want.key)) await this.#locate(want);
-    for (const key of this.#failures.keys()) if (!wants.has(key)) this.#failures.delete(key);
+    for (const key of this.#failures.keys())
+      if (!wants.has(key) && !keys.has(key)) this.#failures.delete(key);
     const mayTry = (node: NodeId, key: string): boolean =>
       local.node.replica.state.nodes.get(node)?.liveness === "ready" &&
       nowMs >= (this.#failures.get(key)?.get(node)?.untilMs ?? 0);
@@ -297,7 +300,7 @@ export class Keeper {
     }
     this.#having = [...this.#having, node];
     this.#busy.delete(node);
-    if (long.length > 0) await this.#replan();
+    await this.#replan();
   }
 
   async #carryOut(order: Order): Promise<void> {

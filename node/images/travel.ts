@@ -14,8 +14,8 @@ import { pause } from "../waits.ts";
 
 /* Moves images between a node's engine and the holders. See decision 0080. */
 
-/** How often a node asks for an image that the manager is still having copied. */
-const POLL_MS = 300;
+/** The wait for an image on its way to the holders. It grows, because many nodes may ask. */
+const POLL_MS = { first: 200, last: 3_000 } as const;
 /** An engine writes a saved image to its own disk first. Then it is unpacked and compressed. */
 const SAVE_FACTOR = 2.5;
 
@@ -27,7 +27,7 @@ export function imageSupply(artifacts: Artifacts, provide: Provide): ImageSupply
   return async ({ spec, key, loader, mayWait, report, signal }) => {
     if (!artifacts.areKnown) return "";
     const architecture = architectureOf(spec.options.platform, process.arch);
-    for (let isLast = !mayWait, message = ""; ;) {
+    for (let isLast = !mayWait, message = "", round = 1; ; round++) {
       const { held } = await artifacts.find({ keys: [key] });
       const fitting = held.filter(({ manifest }) => manifest.architecture === architecture);
       if (fitting[0] !== undefined) {
@@ -42,7 +42,7 @@ export function imageSupply(artifacts: Artifacts, provide: Provide): ImageSupply
       if (isLast) return others === "" ? message : `the cluster has it only for ${others}`;
       const answer = await provide(key);
       [isLast, message] = [!answer.isComing, answer.message];
-      if (answer.isComing) await pause(POLL_MS, signal);
+      if (answer.isComing) await pause(Math.min(POLL_MS.last, round * POLL_MS.first), signal);
       signal.throwIfAborted();
     }
   };
