@@ -43,6 +43,12 @@ export const localSchema = shape("Local", {
 });
 export interface LocalView extends DataOf<typeof localSchema> {}
 
+const machineSchema = shape("Machine", {
+  bootId: z.string().describe("Equal for all programs of one running machine"),
+  featureLevel: count,
+});
+export interface MachineView extends DataOf<typeof machineSchema> {}
+
 /** The routes that describe the answering node. */
 export const LOCAL_ROUTES = {
   getHealth: route({
@@ -55,6 +61,11 @@ export const LOCAL_ROUTES = {
     path: "/readyz",
     summary: "Answers 200 once the node has applied all committed entries, and 503 before",
     answer: one(localSchema),
+  }),
+  getMachine: route({
+    path: "/v1/machine",
+    summary: "Lets a client find out whether it runs on this node's machine",
+    answer: one(machineSchema),
   }),
   getRaft: route({
     path: "/debug/raft",

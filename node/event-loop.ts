@@ -1,5 +1,6 @@
 import { performance } from "node:perf_hooks";
 import { NONE } from "../consensus/message.ts";
+import { present } from "../lib/assert.ts";
 import { type Fault, faultOf } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { Prng } from "../lib/prng.ts";
@@ -72,6 +73,12 @@ export interface LoopParts {
   readonly log: (line: string) => void;
 }
 
+/** What brings images and folders from other nodes. */
+export interface Supplies {
+  readonly supply: ImageSupply;
+  readonly folders: EngineStepsParts["folders"];
+}
+
 /**
  * Performs the core's effects with the real disk, network and engines, and passes the results back
  * to the core. Inputs that arrive in one turn of the event loop are passed to the core together.
@@ -82,7 +89,7 @@ export class NodeLoop implements LocalNode, Inbox {
   readonly #steps: EngineSteps;
   readonly #messenger: Messenger;
   #network: Network | null = null;
-  #supply: ImageSupply | undefined;
+  #supplies: Supplies | null = null;
   #inbox: NodeInput[] = [];
   #stopped = false;
   #hasLeft = false;
@@ -130,7 +137,14 @@ export class NodeLoop implements LocalNode, Inbox {
       log: parts.log,
     });
     this.#lists = new ContainerLists({ ...parts, deliver: (input) => this.deliver(input) });
-    this.#steps = new EngineSteps({ ...parts, containers: () => this.containers() });
+    this.#steps = new EngineSteps({
+      ...parts,
+      containers: () => this.containers(),
+      folders: {
+        provide: (...call) =>
+          present(this.#supplies, "a node with tasks has supplies").folders.provide(...call),
+      },
+    });
   }
 
   /** The containers of all tasks that are assigned to this node. */
@@ -139,8 +153,8 @@ export class NodeLoop implements LocalNode, Inbox {
   }
 
   /** Starts the timers, watches the engines and connects to the network. */
-  start(network: Network, supply?: ImageSupply): void {
-    this.#supply = supply;
+  start(network: Network, supplies: Supplies | null = null): void {
+    this.#supplies = supplies;
     this.#network = network;
     this.#admit();
     const { engines, measure } = this.#parts;
@@ -381,9 +395,9 @@ export class NodeLoop implements LocalNode, Inbox {
       login: (source) => this.#parts.vault.login(source),
       progress: (text) => this.deliver({ kind: "pulling", task, text }),
       isWanted: () => !this.#stopped && this.node.worker.wants(task),
-      supply: this.#supply,
+      supply: this.#supplies?.supply,
     };
-    this.#steps.perform(step.kind === "create" ? { ...step, pulling } : step, (outcome) =>
+    this.#steps.perform(step, pulling, (outcome) =>
       this.deliver({ kind: "step-done", task, step: step.kind, outcome }),
     );
   }

@@ -1,13 +1,14 @@
+import { join } from "node:path";
 import { z } from "zod";
-import type { ImageSupply } from "../runtime/engine.ts";
-import type { Engines } from "../runtime/engines.ts";
+import { type Engines, runtimeFolder } from "../runtime/engines.ts";
 import type { Backend } from "./api/backend.ts";
 import { Artifacts } from "./artifacts/artifacts.ts";
+import { Folders } from "./artifacts/folders.ts";
 import { Keeper } from "./artifacts/keeper.ts";
 import { Uploads } from "./artifacts/uploads.ts";
 import type { Network } from "./core/ports/network.ts";
 import { NodeDoctor } from "./doctor/node-doctor.ts";
-import type { NodeLoop } from "./event-loop.ts";
+import type { NodeLoop, Supplies } from "./event-loop.ts";
 import { imageResolver } from "./images/resolver.ts";
 import { imageSurvey } from "./images/survey.ts";
 import { capture, imageSupply } from "./images/travel.ts";
@@ -39,8 +40,7 @@ export interface FeatureParts {
   readonly log: (line: string) => void;
 }
 
-export interface Features extends Backend {
-  readonly supply: ImageSupply;
+export interface Features extends Backend, Supplies {
   /** Begins the work that no request asks for. Returns a function that ends it. */
   start(): () => void;
 }
@@ -91,7 +91,7 @@ export function buildFeatures(parts: FeatureParts): Features {
 
 function imageFeatures(
   parts: FeatureParts,
-): Pick<Features, "registries" | "uploads" | "images" | "supply" | "start"> {
+): Pick<Features, "registries" | "uploads" | "images" | keyof Supplies | "start"> {
   const { loop: local, peers, engines } = parts;
   const artifacts = new Artifacts({ ...parts, local });
   const survey = imageSurvey(peers, local, engines);
@@ -102,13 +102,21 @@ function imageFeatures(
     capture: (service) => capture(artifacts, engines.images, service),
     locate: survey.locate,
   });
+  const folders = new Folders({
+    folder: join(runtimeFolder(parts.settings.dataDir), "folders"),
+    artifacts,
+    keeper,
+    containers: () => local.node.worker.unfinished.map(({ container }) => container),
+    log: parts.log,
+  });
   return {
+    folders,
     registries: imageResolver(peers, { ...parts, local, survey: survey.copies, artifacts }),
     uploads: new Uploads(artifacts, peers.self),
     images: keeper,
     supply: imageSupply(artifacts, (key) => keeper.provide(key)),
     start: () => {
-      const stops = [artifacts.start(), keeper.start()];
+      const stops = [artifacts.start(), keeper.start(), folders.start()];
       return () => stops.forEach((stop) => stop());
     },
   };

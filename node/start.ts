@@ -134,7 +134,7 @@ async function start(
   });
   closers.add(() => api.close());
   const overlayBuilt = overlay.start(loop);
-  loop.start(network, backend.supply);
+  loop.start(network, backend);
   closers.add(backend.start());
   const { worked } = memory.saved;
   const search = { dataDir: dataDir.path, isNew: mode.kind === "join", worked };

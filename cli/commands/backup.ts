@@ -1,6 +1,7 @@
 import { once } from "node:events";
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
+import { someInWords } from "../../lib/words.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { type Backup, readBackup } from "../backup/file.ts";
 import type { CommandContext } from "../context.ts";
@@ -31,6 +32,13 @@ export async function clusterBackup(
   if (key === null)
     note(
       "It has no secrets, because there is no passphrase. To include them, use --passphrase-file FILE.",
+    );
+  const copying = [...state.jobs.values()].filter(({ spec }) =>
+    spec.services.some(({ folders }) => folders),
+  );
+  if (copying.length > 0)
+    note(
+      `It does not have the large folders of ${someInWords(copying.map(({ name }) => name))}. After a restore into a new cluster, \`orch run\` must send them again.`,
     );
   note(
     "It may contain passwords from jobs, so keep it safe. It does not contain the join token or the keys of the nodes.",

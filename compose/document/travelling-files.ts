@@ -114,9 +114,9 @@ class Cargo {
 
   #fileOf(mount: Tree): Travelling | null {
     const source = valueAt(mount, "source");
-    if (textAt(mount, "type") !== "bind" || !isReadOnly(mount) || source?.kind !== "scalar")
-      return null;
+    if (textAt(mount, "type") !== "bind" || source?.kind !== "scalar") return null;
     if (source.relative === undefined || typeof source.value !== "string") return null;
+    if (staysBecause(mount, source.value, this.#written) !== null) return null;
     const known = this.#byPath.get(source.value);
     if (known !== undefined) return known;
     const file = this.#read(source.value, source.relative, source.at);
@@ -125,7 +125,6 @@ class Cargo {
   }
 
   #read(path: string, written: string, at: Position): Travelling | null {
-    if (this.#written.some((other) => isWithin(path, other) || isWithin(other, path))) return null;
     const found = this.#lookAt(path, Math.min(this.#leftBytes, MAX_CONTENT_BYTES));
     if (found.kind === "other") return null;
     const isFolder = found.kind === "folder";
@@ -154,6 +153,24 @@ class Cargo {
   }
 }
 
+/** Says why a copy cannot replace the mount of `path`. `written` comes from `writtenPaths`. */
+export function staysBecause(
+  mount: Tree,
+  path: string,
+  written: readonly string[],
+): "writable" | "changes" | null {
+  if (!isReadOnly(mount)) return "writable";
+  const isWritten = written.some((other) => isWithin(path, other) || isWithin(other, path));
+  return (travelMark(mount) ?? !isWritten) ? null : "changes";
+}
+
+/** The value of a mount's `x-orch.travel`. Null if it has none. */
+export function travelMark(mount: Tree): boolean | null {
+  const orch = valueAt(mount, "x-orch");
+  const mark = orch && valueAt(orch, "travel");
+  return mark?.kind === "scalar" ? String(mark.value) === "true" : null;
+}
+
 function isReadOnly(mount: Tree): boolean {
   const readOnly = valueAt(mount, "read_only");
   return readOnly?.kind === "scalar" && String(readOnly.value) === "true";
@@ -164,7 +181,7 @@ function isWithin(path: string, folder: string): boolean {
 }
 
 /** Returns the relative paths that some service may write to, as absolute paths. */
-function writtenPaths(root: Tree): readonly string[] {
+export function writtenPaths(root: Tree): readonly string[] {
   const services = valueAt(root, "services");
   return [...(services?.kind === "map" ? services.entries.values() : [])].flatMap(({ value }) => {
     const volumes = valueAt(value, "volumes");
@@ -194,7 +211,7 @@ function grantOf({ name, uid, gid, mode }: Travelling, mount: Tree): Tree {
   });
 }
 
-function mapTree(at: Position, values: Readonly<Record<string, Tree>>): MapTree {
+export function mapTree(at: Position, values: Readonly<Record<string, Tree>>): MapTree {
   const entries = Object.entries(values).map(([key, value]): [string, MapEntry] => [
     key,
     { keyAt: value.at, value },

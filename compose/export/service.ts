@@ -50,6 +50,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
         max_concurrent: service.maxConcurrent,
         driver: image === null ? null : service.driver,
         docker_api: service.dockerApi ?? (withDockerApi(service, []).dockerApi && "engine"),
+        folders: service.folders?.map((folder) => section(folder)),
         swarm_name: service.swarmName,
         progress_deadline: durationText(service.progressDeadlineMs ?? null),
         rebalance: service.rebalance,

@@ -112,6 +112,7 @@ export const SERVICE_X_ORCH: SectionKeys = {
     "driver",
     "disk",
     "docker_api",
+    "folders",
     "swarm_name",
     "partition",
     "progress_deadline",
@@ -258,7 +259,12 @@ export const FILE: SectionKeys = {
   refused: {},
 };
 
-export const VOLUME_X_ORCH: SectionKeys = { supported: ["shared", "relative"], refused: {} };
+export const FOLDER: SectionKeys = { supported: ["source", "target", "content"], refused: {} };
+
+export const VOLUME_X_ORCH: SectionKeys = {
+  supported: ["shared", "relative", "travel"],
+  refused: {},
+};
 
 export const TOP_NETWORK: SectionKeys = {
   supported: [

@@ -4,6 +4,7 @@ import { DEFAULTS } from "../document/limits.ts";
 import { DEFAULT_RESTART, parseRestart, readDeploy } from "./deploy.ts";
 import { readDependsOn } from "./depends-on.ts";
 import { readFiles, type TopFiles } from "./files.ts";
+import { readFolders } from "./folders.ts";
 import { readHealth } from "./health.ts";
 import { readNetworks, type TopNetworks } from "./networks.ts";
 import { checkOptions, refuseForProcess } from "./option-rules.ts";
@@ -106,7 +107,7 @@ export function readService(
     reservations: { ...deploy.reservations, diskMib: orch.diskMib },
     limits: deploy.limits,
     ...deploy.rollouts,
-    ...orch.progress,
+    ...orch.optional,
     restart: chooseRestart(reading, fields, deploy.restart, scope.obeysRestart(type)),
     ...readPlacement(reading, field, scope.datacenters),
     stopGraceMs:
@@ -141,7 +142,7 @@ function noteBuild(reading: Reading, field: Field, { image, pull }: ServiceSpec)
 
 interface OrchKeys {
   readonly driver: "docker" | "process" | null;
-  readonly progress: Pick<ServiceSpec, "progressDeadlineMs">;
+  readonly optional: Pick<ServiceSpec, "progressDeadlineMs" | "folders">;
   readonly diskMib: number;
   readonly partition: Partition;
 }
@@ -153,7 +154,10 @@ function readOrch(reading: Reading, field: Field | undefined): OrchKeys {
   const partition = fields?.get("partition");
   return {
     driver: driver === undefined ? null : readChoice(reading, driver, ["docker", "process"]),
-    progress: readProgressDeadline(reading, fields?.get("progress_deadline")),
+    optional: {
+      ...readProgressDeadline(reading, fields?.get("progress_deadline")),
+      ...readFolders(reading, fields?.get("folders")),
+    },
     diskMib:
       (disk === undefined ? null : readParsed(reading, disk, parseSizeMib)) ??
       DEFAULTS.reservedDiskMib,

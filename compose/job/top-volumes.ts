@@ -31,6 +31,8 @@ export const NETWORK_FILE_SYSTEMS: ReadonlySet<string> = new Set(
   "nfs nfs4 cifs smb3 smbfs ceph glusterfs fuse.glusterfs fuse.sshfs lustre beegfs".split(" "),
 );
 
+const TRAVEL_HINT = "Remove it. A large folder also needs feature level 2.";
+
 /** Reads the volumes at the top of the file. */
 export function readTopVolumes(reading: Reading, field: Field): ReadonlyMap<string, TopVolume> {
   const volumes = new Map<string, TopVolume>();
@@ -120,6 +122,10 @@ export function readOrch(
   const [shared, given] = [keys?.get("shared"), keys?.get("relative")];
   if (given !== undefined && path === null)
     refuse(reading, given, "relative can only be used with a path of the machine", "Remove it.");
+  // The client has obeyed `travel` already. A mount that travels does not arrive here.
+  const travel = keys?.get("travel");
+  if (travel !== undefined && readBoolean(reading, travel) === true)
+    refuse(reading, travel, "only a read-only mount of a relative path can travel", TRAVEL_HINT);
   const written = path?.kind === "scalar" ? path.relative : undefined;
   const relative = written ?? (given === undefined ? null : readWord(reading, given));
   return {

@@ -61,8 +61,14 @@ export function wantsOf(state: ClusterState): Wants {
 /** The artifacts that a service names. */
 function namedBy(service: ServiceSpec): readonly Omit<Want, "isNeeded" | "jobs" | "nodes">[] {
   const key = imageKeyOf(service);
-  if (key === null) return [];
-  return [{ key, name: service.image ?? "", service, isPulled: isPulled(service) }];
+  const folders = (service.folders ?? []).map(({ content, source }) => ({
+    key: content,
+    name: source,
+    service: null,
+    isPulled: false,
+  }));
+  if (key === null) return folders;
+  return [{ key, name: service.image ?? "", service, isPulled: isPulled(service) }, ...folders];
 }
 
 /** The services as they are, and as a rollback of the job or of one service would make them. */

@@ -1,14 +1,22 @@
 import { faultOf } from "../../lib/errors.ts";
-import type { Attachment, ContainerSpec, EngineStep, StepOutcome } from "../../runtime/engine.ts";
+import type {
+  Attachment,
+  ContainerSpec,
+  EngineStep,
+  PullContext,
+  StepOutcome,
+} from "../../runtime/engine.ts";
 import type { Engines } from "../../runtime/engines.ts";
 import type { FileStore } from "../../runtime/file-store.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { WatchdogClient } from "../../runtime/lease-watchdog/client.ts";
+import type { Folders } from "../artifacts/folders.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 
 export interface EngineStepsParts {
   readonly engines: Engines;
   readonly files: Pick<FileStore, "provide" | "sweep">;
+  readonly folders: Pick<Folders, "provide">;
   readonly watchdog: WatchdogClient;
   readonly overlay: Pick<Overlay, "concerns" | "prepare" | "started">;
   /** Gives a container the socket of the Docker API. */
@@ -21,9 +29,9 @@ export interface EngineStepsParts {
 }
 
 /**
- * Passes the worker's steps to the engines. Before a container is created or started, its configs
- * and secrets must be on the machine, and the overlay must know it. Before a leased task starts,
- * the lease watchdog must know it.
+ * Passes the worker's steps to the engines. Before a container is created or started, its configs,
+ * secrets and folders must be on the machine, and the overlay must know it. Before a leased task
+ * starts, the lease watchdog must know it.
  */
 export class EngineSteps {
   readonly #parts: EngineStepsParts;
@@ -39,17 +47,18 @@ export class EngineSteps {
     return this.#waiting.size > 0;
   }
 
-  perform(step: EngineStep, done: (outcome: StepOutcome) => void): void {
+  perform(step: EngineStep, pulling: PullContext, done: (outcome: StepOutcome) => void): void {
     const { engines, watchdog, overlay, relay } = this.#parts;
     const container = this.#containerOf(step);
     const isGuarded = step.kind === "start" && watchdog.guards(step.task);
     const waits =
       container !== undefined &&
       (container.files.length > 0 ||
+        container.folders !== undefined ||
         container.dockerApi !== undefined ||
         overlay.concerns(container));
     if (!isGuarded && !waits) {
-      engines.perform(step, (outcome) => {
+      engines.perform(step.kind === "create" ? { ...step, pulling } : step, (outcome) => {
         done(outcome);
         if (step.kind !== "remove") return;
         this.#waiting.delete(step.task);
@@ -57,10 +66,12 @@ export class EngineSteps {
       });
       return;
     }
-    this.#prepare(container, isGuarded).then(
+    this.#prepare(container, isGuarded, pulling).then(
       (prepared) => {
         const whole =
-          step.kind === "create" ? { ...step, ...prepared, spec: relay.mounted(step.spec) } : step;
+          step.kind === "create"
+            ? { ...step, ...prepared, pulling, spec: foldersAsFiles(relay.mounted(step.spec)) }
+            : step;
         engines.perform(whole, (outcome) => {
           if (step.kind === "start" && container !== undefined) overlay.started(container);
           done(outcome);
@@ -88,14 +99,34 @@ export class EngineSteps {
   async #prepare(
     container: ContainerSpec | undefined,
     isGuarded: boolean,
+    pulling: PullContext,
   ): Promise<{ sources: readonly string[]; attachment: Attachment | undefined }> {
-    const { files, watchdog, overlay, relay } = this.#parts;
+    const { files, folders, watchdog, overlay, relay } = this.#parts;
     if (container !== undefined) this.#waiting.add(container.task);
-    const sources = container === undefined ? [] : await files.provide(container);
+    const sources = container === undefined ? [] : [...(await files.provide(container))];
+    // The report of a pull names an image, which a process does not have.
+    const waiter = container?.image === null ? { ...pulling, progress: () => undefined } : pulling;
+    for (const folder of container?.folders ?? [])
+      sources.push(await folders.provide(folder, waiter));
     const attachment = container === undefined ? undefined : await overlay.prepare(container);
     if (container !== undefined) this.#waiting.delete(container.task);
     if (container?.dockerApi !== undefined) await relay.prepare(container.task);
     if (isGuarded) await watchdog.whenReady();
     return { sources, attachment };
   }
+}
+
+/** Once a folder is on the machine, a driver mounts or links it like a config. */
+function foldersAsFiles(container: ContainerSpec): ContainerSpec {
+  if (container.folders === undefined) return container;
+  const config = { kind: "config", external: false, version: 0, isFolder: true } as const;
+  const files = container.folders.map(({ source, target }) => ({
+    ...config,
+    name: source,
+    target,
+    uid: 0,
+    gid: 0,
+    mode: 0,
+  }));
+  return { ...container, files: [...container.files, ...files] };
 }

@@ -260,7 +260,7 @@ export class ProcessDriver implements Driver {
     await refuseTakenPorts(task.spec.slot, task.spec.ports);
     const launch = launchOf(task.spec, task.folder);
     // This happens at each start, because a reboot deletes the copies.
-    if (task.spec.account !== null) copyFiles(task.folder, task.spec.account);
+    if (task.spec.account !== null) await copyFiles(task.folder, task.spec.account);
     const run = task.run + 1;
     const { procs, problem } = limitTask(task.folder, task.spec.limits);
     const { stopGraceMs } = task.spec;

@@ -1,14 +1,16 @@
 import { spawnSync } from "node:child_process";
+import { lstatSync, rmSync, statSync } from "node:fs";
 import {
-  chmodSync,
-  chownSync,
-  copyFileSync,
-  lstatSync,
-  mkdirSync,
-  readdirSync,
-  rmSync,
-  statSync,
-} from "node:fs";
+  chmod,
+  chown,
+  copyFile,
+  lstat,
+  mkdir,
+  readdir,
+  readlink,
+  realpath,
+  symlink,
+} from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
 import { fault, OrchError } from "../../lib/errors.ts";
@@ -89,27 +91,32 @@ export function copiesFolder(taskFolder: string): string {
   throw new OrchError(fault("engine-refused", message, "Mount a tmpfs at /dev/shm."));
 }
 
-/** Gives the user copies of a task's configs and secrets, which no other user can read. */
-export function copyFiles(taskFolder: string, account: Account): void {
+/** Gives the user copies of a task's configs, secrets and folders, which no other user can read. */
+export async function copyFiles(taskFolder: string, account: Account): Promise<void> {
   const links = join(taskFolder, "files");
   if (statSync(links, { throwIfNoEntry: false }) === undefined) return;
   removeCopies(taskFolder);
-  copy(links, copiesFolder(taskFolder), account);
+  await copy(links, copiesFolder(taskFolder), account, false);
 }
 
 /**
  * The folders remain owned by root, so that the user cannot put links where root writes or deletes.
+ * `isContent` is set behind orch's own link. A link there is the user's, and is not followed.
  */
-function copy(from: string, to: string, account: Account): void {
-  const stat = statSync(from);
-  if (stat.isDirectory()) {
-    mkdirSync(to, { mode: 0o700 });
-    for (const name of readdirSync(from)) copy(join(from, name), join(to, name), account);
-    chmodSync(to, 0o755);
+async function copy(from: string, to: string, account: Account, isContent: boolean): Promise<void> {
+  const stat = await lstat(from);
+  if (stat.isSymbolicLink()) {
+    if (isContent) await symlink(await readlink(from), to);
+    else await copy(await realpath(from), to, account, true);
+  } else if (stat.isDirectory()) {
+    await mkdir(to, { mode: 0o700 });
+    for (const name of await readdir(from))
+      await copy(join(from, name), join(to, name), account, isContent);
+    await chmod(to, 0o755);
   } else {
-    copyFileSync(from, to);
-    chmodSync(to, (stat.mode & 0o111) === 0 ? 0o400 : 0o500);
-    chownSync(to, account.uid, account.gid);
+    await copyFile(from, to);
+    await chmod(to, (stat.mode & 0o111) === 0 ? 0o400 : 0o500);
+    await chown(to, account.uid, account.gid);
   }
 }
 

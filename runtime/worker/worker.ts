@@ -280,6 +280,13 @@ export class Worker {
     return this.#assigned().flatMap((task) => task.assignment ?? []);
   }
 
+  /** The assignments of the tasks that have not ended, or whose container still runs. */
+  get unfinished(): readonly Assignment[] {
+    return this.#assigned()
+      .filter((task) => !isTerminal(task.report.state) || task.container === "running")
+      .flatMap((task) => task.assignment ?? []);
+  }
+
   /** How many assigned tasks have not ended. */
   live(): number {
     return this.#assigned().filter((task) => !isTerminal(task.report.state)).length;

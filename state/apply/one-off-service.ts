@@ -39,6 +39,7 @@ export function oneOffService(
     workingDir: wish.workingDir ?? source.workingDir,
     volumes: source.volumes.map((volume) => sameVolume(job, source, volume)),
     files: source.files,
+    ...(source.folders && { folders: source.folders }),
     limits: source.limits,
     stopGraceMs: source.stopGraceMs,
     options: {

@@ -25,11 +25,16 @@ function web(volumes = "./data:/d", more = ""): string {
 }
 
 class Shop extends TestCluster {
-  constructor() {
+  constructor(featureLevel = 1) {
     super();
+    if (featureLevel > 1) this.apply({ kind: "feature-level", level: featureLevel });
     // The machines were copied from one image, so their engines have the same id.
     for (const name of ["a", "b", "c"])
-      this.admitWith(name, { engineId: "copied", addresses: [`/dns/${name}/tcp/7400`] });
+      this.admitWith(name, {
+        featureLevel,
+        engineId: "copied",
+        addresses: [`/dns/${name}/tcp/7400`],
+      });
   }
 
   /** Submits the job on a node. Null means a machine without a node. */
@@ -88,6 +93,22 @@ test.each([
   shop.from(node, read("renamed: {image: b, volumes: [./data:/other]}", folder));
   expect(shop.nodes()).toBe("c");
   expect(shop.task("shop", "renamed", 1).spec.volumes).toMatchObject([{ source: "/shop/data" }]);
+});
+
+test("a path in the job's home needs no caller, and keeps the node that the scheduler chose", () => {
+  const shop = new Shop(2);
+  const home = "/var/lib/orch-data/shop";
+  const onB = "scale: 2, deploy: {placement: {constraints: [node.hostname == b]}}";
+  shop.from(null, read(web("./data:/d", onB), home));
+  expect(shop.nodes()).toBe("bb");
+  shop.from("a", read(web("./data:/d, ./more:/m", "scale: 3"), home));
+  expect(shop.nodes()).toBe("bbb");
+  const fresh = new Shop(2);
+  fresh.from(null, read(web("./data:/d", "scale: 3"), home));
+  expect(fresh.nodes()).toMatch(/^(.)\1\1$/);
+  const conflict = { fault: { code: "conflict" } };
+  expect(new Shop(2).from(null, read(web(), `${home}ping`))).toMatchObject(conflict);
+  expect(new Shop(1).from(null, read(web(), home))).toMatchObject(conflict);
 });
 
 test("the folder is created only at the first start, and not after the project has moved", () => {

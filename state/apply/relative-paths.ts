@@ -7,6 +7,7 @@ import {
   dataMounts,
   dataNames,
   engineKey,
+  isInHome,
   pathName,
   type VolumeRecord,
   volumeKey,
@@ -27,9 +28,10 @@ interface Earlier {
 }
 
 /**
- * Decides where the relative paths of a submitted job are. A new path is on the node `callerId`. A
- * known path keeps its node and its folder if the job now comes from another machine. Changes
- * nothing. Returns a fault if the service of a new path could not run where the path is.
+ * Decides where the relative paths of a submitted job are. A new path is on the node `callerId`,
+ * unless it is in the job's `dataHome`. A known path keeps its node and its folder if the job now
+ * comes from another machine. Changes nothing. Returns a fault if the service of a new path could
+ * not run where the path is.
  */
 export function settlePaths(
   tables: Tables,
@@ -61,6 +63,8 @@ export function settlePaths(
     const other = mounts.map(find).find((record) => record !== undefined);
     const node = other === undefined ? caller : nearCaller(other);
     for (const { name } of mounts.filter((each) => each.isRelative && find(each) === undefined)) {
+      // No node has such a folder yet, so the scheduler may choose one.
+      if (tables.cluster.featureLevel >= 2 && isInHome(job, name)) continue;
       // The user has told the cluster to forget where this path is, so the scheduler may choose a
       // node.
       if (node === undefined && old !== undefined && dataNames(old).has(name)) continue;

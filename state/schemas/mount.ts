@@ -33,6 +33,15 @@ const selinux = z.enum(["z", "Z"]).optional();
  */
 const relative = text.min(1).max(MAX_PATH).optional();
 
+/** A read-only copy of a relative folder or file, which nodes keep as an artifact. */
+export const folderSchema = z.strictObject({
+  /** The path as the Compose file has it. Only messages use it. */
+  source: text.min(1).max(MAX_PATH),
+  target: mountTargetSchema,
+  /** The key of the artifact. */
+  content: z.string().regex(/^sha256:[0-9a-f]{64}$/, "must be a SHA-256 hash"),
+});
+
 export const volumeSchema = z.discriminatedUnion("kind", [
   /** A volume that the engine manages. It belongs to the job and is named `<job>_<name>`. */
   z.strictObject({

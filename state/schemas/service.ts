@@ -23,7 +23,7 @@ import { keySchema, optionsSchema, sizeMib, textSchema as text } from "./options
 import { primariesOf } from "./sidecar.ts";
 import { imagePinSchema, imageSchema, pullPolicySchema } from "./image.ts";
 import { swarmFields } from "./swarm.ts";
-import { mountTargetSchema, pathSchema, volumeSchema } from "./mount.ts";
+import { folderSchema, mountTargetSchema, pathSchema, volumeSchema } from "./mount.ts";
 
 /*
  * These schemas describe what a user may ask for. The Compose reader, the API, the messages between
@@ -222,6 +222,7 @@ export const containerFields = {
   health: healthSchema.nullable(),
   /** Set if this is a one-off command. It names the service that the command runs like. */
   oneOff: since(2, z.strictObject({ job: nameSchema, service: serviceNameSchema }).optional()),
+  folders: since(2, z.array(folderSchema).min(1).max(MAX_VOLUMES).optional()),
 };
 
 function portList<Item extends z.ZodType>(item: Item): z.ZodUnion<readonly z.ZodArray<Item>[]> {
@@ -363,6 +364,10 @@ function* problemsOf(
   const covered = duplicateOf([...targets, ...files.map(({ target }) => target)]);
   if (covered !== null && covered >= targets.length)
     yield [["files", covered - targets.length, "target"], "must not be mounted twice"];
+  const taken = [...targets, ...files.map(({ target }) => target)];
+  const copied = duplicateOf([...taken, ...(service.folders ?? []).map(({ target }) => target)]);
+  if (copied !== null && copied >= taken.length)
+    yield [["folders", copied - taken.length, "target"], "must not be mounted twice"];
   if (service.networks !== undefined && service.options.networkMode !== undefined)
     yield [["networks"], "must not be given together with the option networkMode"];
   const joined = duplicateOf((service.networks ?? []).map(({ name }) => name));

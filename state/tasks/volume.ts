@@ -109,6 +109,19 @@ export function pathName(job: string, path: string): string {
   return `${job}:${hostPath(path)}`;
 }
 
+/**
+ * The folder on a node for the relative paths of a job that came from a machine without a node. It
+ * is outside the node's data folder, which an uninstallation may delete.
+ */
+export function dataHome(job: string): string {
+  return `/var/lib/orch-data/${job}`;
+}
+
+/** Whether the data of this name is in the job's `dataHome`. */
+export function isInHome(job: string, name: string): boolean {
+  return `${name}/`.startsWith(`${job}:${dataHome(job)}/`);
+}
+
 /** Returns the slot under which the data of a task in `slot` is recorded. */
 export function dataSlot({ isRelative }: Pick<DataMount, "isRelative">, slot: number): number {
   return isRelative ? 1 : slot;

@@ -58,6 +58,7 @@ export const STATELESS: readonly string[] = [
   "getReadiness",
   "getRaft",
   "getOpenapi",
+  "getMachine",
   "getNodeOverlay",
   "findArtifacts",
   "uploadBlob",

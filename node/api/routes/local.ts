@@ -1,4 +1,5 @@
 import { LOCAL_ROUTES } from "../../../contract/local.ts";
+import { bootId } from "../../../runtime/local/boot-id.ts";
 import { handlersOf, json } from "../call.ts";
 
 export const LOCAL_HANDLERS = handlersOf(LOCAL_ROUTES, {
@@ -10,6 +11,8 @@ export const LOCAL_HANDLERS = handlersOf(LOCAL_ROUTES, {
     const local = backend.local();
     return json(local, {}, local.ready ? 200 : 503);
   },
+  getMachine: (_call, { backend }) =>
+    json({ bootId: bootId(), featureLevel: backend.featureLevel }),
   getRaft: (_call, { backend }) => json(backend.local()),
   getMetrics: async (_call, { metrics }) => ({
     kind: "whole",

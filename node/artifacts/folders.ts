@@ -1,0 +1,136 @@
+import { execFile } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { existsSync, renameSync } from "node:fs";
+import { mkdir, readdir, rename, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
+import { FetchProgress } from "../../runtime/docker/images/pull-progress.ts";
+import type { ContainerSpec, PullContext } from "../../runtime/engine.ts";
+import { TOP, unpackEntries } from "../../runtime/folder-archive.ts";
+import { Repeated } from "../repeated.ts";
+import { type Artifacts, REPORT_MS } from "./artifacts.ts";
+import type { Keeper } from "./keeper.ts";
+
+const SWEEP_MS = 30_000;
+
+type Folder = NonNullable<ContainerSpec["folders"]>[number];
+type Waiter = Pick<PullContext, "progress" | "isWanted">;
+
+export interface FolderParts {
+  /** Nothing else may use this folder. */
+  readonly folder: string;
+  readonly artifacts: Pick<Artifacts, "withFile" | "find"> & {
+    readonly room: Pick<Artifacts["room"], "require">;
+  };
+  readonly keeper: Pick<Keeper, "provide">;
+  /** The containers that run on this node, or may still start. */
+  readonly containers: () => readonly Pick<ContainerSpec, "folders">[];
+  readonly log: (line: string) => void;
+}
+
+/**
+ * The unpacked folders of this node's tasks. Each is named by its key, appears whole or not at all,
+ * and never changes. See decision 0086.
+ */
+export class Folders {
+  readonly #parts: FolderParts;
+  /** By the name of the folder. */
+  readonly #arriving = new Map<string, { waiters: Set<Waiter>; done: Promise<void> }>();
+
+  constructor(parts: FolderParts) {
+    this.#parts = parts;
+  }
+
+  /** Begins to delete unused folders. Returns a function that ends this. */
+  start(): () => void {
+    const sweeps = new Repeated(async () => {
+      await this.sweep().catch((error: unknown) =>
+        this.#parts.log(`Cannot tidy ${this.#parts.folder}: ${messageOf(error)}`),
+      );
+      return SWEEP_MS;
+    });
+    void sweeps.now();
+    return () => sweeps.stop();
+  }
+
+  /** Returns the path of the folder, and first fetches it if it is missing. Throws OrchError. */
+  async provide(folder: Folder, waiter: Waiter): Promise<string> {
+    const name = nameOf(folder);
+    const path = join(this.#parts.folder, name, TOP);
+    if (existsSync(path)) return path;
+    const waiters = new Set<Waiter>();
+    const arrival = this.#arriving.get(name) ?? {
+      waiters,
+      done: this.#fetch(folder, waiters).finally(() => this.#arriving.delete(name)),
+    };
+    this.#arriving.set(name, arrival);
+    arrival.waiters.add(waiter);
+    await arrival.done;
+    return path;
+  }
+
+  /** Deletes the folders that no task needs, and what a crash has left. */
+  async sweep(): Promise<void> {
+    const { folder, containers } = this.#parts;
+    for (const name of existsSync(folder) ? await readdir(folder) : []) {
+      const isUsed = containers().some(({ folders = [] }) => folders.map(nameOf).includes(name));
+      const path = join(folder, name);
+      if (isUsed || this.#arriving.has(name.split(".")[0] ?? "") || !existsSync(path)) continue;
+      // A task that comes now must not find half a folder.
+      const old = join(folder, randomUUID());
+      renameSync(path, old);
+      await rm(old, { recursive: true, force: true });
+    }
+  }
+
+  async #fetch(folder: Folder, waiters: ReadonlySet<Waiter>): Promise<void> {
+    const { artifacts } = this.#parts;
+    const path = join(this.#parts.folder, nameOf(folder));
+    const part = `${path}.${randomUUID()}`;
+    const progress = new FetchProgress();
+    const unwanted = new AbortController();
+    const reports = setInterval(() => {
+      const wanting = [...waiters].filter((waiter) => waiter.isWanted());
+      if (wanting.length === 0) unwanted.abort(new Error("no task needs it any longer"));
+      for (const waiter of wanting) waiter.progress(`${folder.source} ${progress.text}`);
+    }, REPORT_MS);
+    try {
+      const bytes = await this.#sizeOf(folder);
+      await artifacts.withFile(folder.content, unwanted.signal, progress.set, async (archive) => {
+        await artifacts.room.require(bytes);
+        await mkdir(part, { recursive: true, mode: 0o700 });
+        await unpackEntries(archive, part);
+      });
+      // One flush of the file system is far quicker than one for each file.
+      await promisify(execFile)("sync", ["-f", part]);
+      await rm(path, { recursive: true, force: true });
+      await rename(part, path);
+    } catch (error) {
+      await rm(part, { recursive: true, force: true }).catch(() => undefined);
+      const message = `Cannot get ${folder.source} onto this node: ${messageOf(error)}`;
+      const hint =
+        error instanceof OrchError
+          ? faultOf(error).hint
+          : `Check that ${this.#parts.folder} is writable and not full.`;
+      throw new OrchError(fault("engine-unavailable", message, hint), error);
+    } finally {
+      clearInterval(reports);
+    }
+  }
+
+  async #sizeOf({ content }: Folder): Promise<number> {
+    const [held] = (await this.#parts.artifacts.find({ keys: [content] })).held;
+    if (held !== undefined) return held.manifest.blobs.reduce((sum, { bytes }) => sum + bytes, 0);
+    // A node that no longer holds the log may have it. The worker tries again.
+    const { isComing } = await this.#parts.keeper.provide(content);
+    const message = isComing
+      ? "it is still being copied to its holders"
+      : "no node that answers has it, so `orch run` must send it again";
+    throw new OrchError(fault("not-found", message, ""));
+  }
+}
+
+function nameOf({ content }: Folder): string {
+  return content.replace("sha256:", "");
+}
