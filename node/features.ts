@@ -27,6 +27,7 @@ import { taskLogs } from "./streams/task-logs.ts";
 import { TaskMeter } from "./streams/task-meter.ts";
 import { taskPorts } from "./streams/task-ports.ts";
 import { nodeVolumes } from "./volumes/node-volumes.ts";
+import { Upgrader } from "./upgrade/upgrader.ts";
 
 export interface FeatureParts {
   readonly settings: NodeSettings;
@@ -52,8 +53,9 @@ export function buildFeatures(parts: FeatureParts): Features {
   const backups = new Backups(peers, loop, vault);
   const meter = new TaskMeter(peers, engines);
   const doctor = new NodeDoctor(peers, loop, overlay, settings);
+  const artifacts = new Artifacts({ ...parts, local: loop });
   return {
-    ...imageFeatures(parts),
+    ...imageFeatures(parts, artifacts),
     get featureLevel() {
       return loop.node.featureLevel;
     },
@@ -76,6 +78,7 @@ export function buildFeatures(parts: FeatureParts): Features {
       lookAtPaths: pathLooks(peers),
       listenersOf: taskPorts(peers, engines),
       volumes: nodeVolumes(peers, engines),
+      askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },
     local: () => loop.node.local(),
     counters: () => ({
@@ -91,9 +94,9 @@ export function buildFeatures(parts: FeatureParts): Features {
 
 function imageFeatures(
   parts: FeatureParts,
+  artifacts: Artifacts,
 ): Pick<Features, "registries" | "uploads" | "images" | keyof Supplies | "start"> {
   const { loop: local, peers, engines } = parts;
-  const artifacts = new Artifacts({ ...parts, local });
   const survey = imageSurvey(peers, local, engines);
   const keeper = new Keeper({
     ...parts,

@@ -180,6 +180,10 @@ function program(): Command {
     });
   addStop(root);
   addUninstall(root);
+  root.command("install-upgrade", { hidden: true }).action(async () => {
+    const { runInstaller } = await import("./upgrade/installer.ts");
+    await runInstaller();
+  });
   const doctor = withSettings(root.command("doctor", { hidden: true }));
   asDoctor(doctor, () => settingsOf(doctor, true));
   return root;

@@ -34,6 +34,19 @@ export function addCluster(program: Command): void {
       await withContext(command, clusterRelease);
     });
   cluster
+    .command("upgrade")
+    .description("install another version of orch on all nodes, one after the other")
+    .argument("<file...>", "a .deb or .tar.gz for each architecture and kind of installation")
+    .option(
+      "--start-timeout <duration>",
+      "a node goes back if the new version is not healthy after this time",
+      "40s",
+    )
+    .action(async (files: string[], flags: { startTimeout: string }, command: Command) => {
+      const { clusterUpgrade } = await import("../upgrade/upgrade.ts");
+      await withContext(command, (context) => clusterUpgrade(context, files, flags.startTimeout));
+    });
+  cluster
     .command("finalize")
     .description("end an upgrade: allow the new features, and give up the way back")
     .action(async (_flags: unknown, command: Command) => {

@@ -1,4 +1,5 @@
 import type { DoctorView } from "../../contract/doctor.ts";
+import type { NodeUpgradeView, UpgradeOrder } from "../../contract/upgrade.ts";
 import type { HistogramView } from "../../lib/histogram.ts";
 import type { Request, Response } from "../core/request.ts";
 import type { LocalView } from "../../contract/local.ts";
@@ -8,6 +9,7 @@ import type { Uploads } from "../artifacts/uploads.ts";
 import type { ImageResolver } from "../images/resolver.ts";
 import type { LookAtPaths } from "../machine/path-looks.ts";
 import type { OverlayInspector } from "../overlay/inspection/inspector.ts";
+import type { NamedNode } from "../peers/request.ts";
 import type { BackupSecrets } from "../streams/backup.ts";
 import type { FedEvent } from "../streams/events.ts";
 import type { OpenChannel } from "../streams/task-channels.ts";
@@ -66,4 +68,6 @@ export interface Inspector extends OverlayInspector {
   readonly lookAtPaths: LookAtPaths;
   readonly listenersOf: TaskPorts;
   readonly volumes: NodeVolumes;
+  /** Gives a node the order, if there is one, and returns how far its upgrade is. */
+  askUpgrade(node: NamedNode, order: UpgradeOrder | null, leftMs: number): Promise<NodeUpgradeView>;
 }

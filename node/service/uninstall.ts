@@ -12,6 +12,7 @@ import { stopProcess } from "../stop.ts";
 import { lastIdentity } from "../storage/disk.ts";
 import { KEY_FILE, LOCK_FILE, LOG_ID_FILE } from "../storage/layout.ts";
 import { lockDataDir } from "../storage/lock.ts";
+import { dismissInstaller, UPGRADE_FOLDER } from "./upgrade-attempt.ts";
 import {
   findTasks,
   type Footprint,
@@ -58,6 +59,8 @@ export async function uninstall(settings: NodeSettings, flags: UninstallFlags): 
   const footprint = { dataDir, engine, identity: lastIdentity(dataDir) };
   const isMember = await isMemberOfMore(footprint);
   if (!flags.force) await refuseLoss(footprint, isMember, silence);
+  // The installer of an upgrade would start the node again.
+  if (hasUnit) await dismissInstaller();
   if (hasUnit) await systemctl("disable", "--now");
   if ((await stopProcess(dataDir)) !== null) say("Stopped the node.");
   // Nobody may start the node in the meantime.
@@ -189,7 +192,7 @@ async function removeUnit(): Promise<void> {
   await systemctl("reset-failed").catch(() => undefined);
   const local = textOf(LOCAL_UNIT);
   keepHandwritten();
-  for (const path of [ENGINE_DROP_IN, CACHE_FOLDER, LOCAL_UNIT])
+  for (const path of [ENGINE_DROP_IN, CACHE_FOLDER, UPGRADE_FOLDER, LOCAL_UNIT])
     rmSync(path, { recursive: true, force: true });
   removeIfEmpty(dirname(ENGINE_DROP_IN));
   await systemctl("daemon-reload");

@@ -63,6 +63,8 @@ export const STATELESS: readonly string[] = [
   "findArtifacts",
   "uploadBlob",
   "putArtifact",
+  "getNodeUpgrade",
+  "upgradeNode",
   "GET /version",
   "GET /distribution/{id...}/json",
   "GET /orch/nodes/{id}/containers",

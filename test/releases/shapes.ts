@@ -43,6 +43,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/volumes/node-volumes.ts": ["VOLUME_LIST", "VOLUME_REMOVAL"],
   "node/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
   "node/streams/task-ports.ts": ["PROBE"],
+  "node/upgrade/upgrader.ts": ["UPGRADE"],
 };
 
 /** The lines of a build, without the parts that it declares to need more than `level`. */

@@ -13,6 +13,7 @@ import { OVERLAY_HANDLERS } from "./overlay.ts";
 import { REGISTRY_HANDLERS } from "./registries.ts";
 import { SECRET_HANDLERS } from "./secrets.ts";
 import { TASK_HANDLERS } from "./tasks.ts";
+import { UPGRADE_HANDLERS } from "./upgrade.ts";
 import { VOLUME_HANDLERS } from "./volumes.ts";
 import { ONE_OFF_HANDLERS } from "./one-off.ts";
 
@@ -32,6 +33,7 @@ export const ROUTES: readonly Route[] = [
   ...ARTIFACT_HANDLERS,
   ...CLUSTER_HANDLERS,
   ...MAINTENANCE_HANDLERS,
+  ...UPGRADE_HANDLERS,
   ...DOCTOR_HANDLERS,
   ...LOCAL_HANDLERS,
 ];

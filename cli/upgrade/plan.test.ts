@@ -1,0 +1,111 @@
+import { expect, test } from "vitest";
+import type { NodeUpgradeView } from "../../contract/upgrade.ts";
+import type { PackageFile } from "../packages/package-file.ts";
+import { type Member, nextStep, planUpgrade, type Surveyed, unfitCluster } from "./plan.ts";
+
+const [OLD, NEW] = ["0.2.0+old", "0.2.0+new"];
+const DEB: PackageFile = {
+  path: "dist/orch_0.2.0_amd64.deb",
+  kind: "deb",
+  architecture: "amd64",
+  version: NEW,
+  sha256: "",
+  sizeBytes: 1,
+};
+const ARCHIVE: PackageFile = {
+  ...DEB,
+  path: "my orch.tar.gz",
+  kind: "archive",
+  architecture: "arm64",
+};
+const CLUSTER = { quorum: true, version: OLD, upgrade: null, level: 2 };
+
+function member(name: string, version = OLD): Member {
+  return { id: name, name, status: "ready", version };
+}
+
+function asked(name: string, change: Partial<NodeUpgradeView> = {}): Surveyed {
+  const installation = { kind: "deb" } as const;
+  const idle = { phase: "idle", target: null, doneBytes: 0, fault: null } as const;
+  const view = { running: OLD, architecture: "amd64", installation, ...idle, ...change };
+  return { node: member(name), view };
+}
+
+test("each node gets the package of its kind and architecture, unless it has that build", () => {
+  const surveyed = [
+    asked("a"),
+    asked("b", { architecture: "arm64", installation: { kind: "archive" } }),
+    asked("c", { running: NEW, phase: "upgraded", target: NEW }),
+    // It runs the new build, but may still go back.
+    asked("d", { running: NEW, phase: "starting", target: NEW }),
+  ];
+  expect(planUpgrade(surveyed, [ARCHIVE, DEB], NEW)).toEqual({
+    steps: [
+      { node: member("a"), file: DEB },
+      { node: member("b"), file: ARCHIVE },
+    ],
+    done: [member("c")],
+    underWay: [member("d")],
+    manual: [],
+  });
+});
+
+test("a missing package or another upgrade stops everything", () => {
+  const foreign = [asked("a"), asked("b", { architecture: "arm64" })];
+  expect(planUpgrade(foreign, [DEB, ARCHIVE], NEW)).toMatchObject({
+    message: expect.stringContaining("need a .deb for arm64 (b)"),
+  });
+  const busy = [asked("a", { phase: "going-back", target: "0.3.0+x" })];
+  expect(planUpgrade(busy, [DEB], NEW)).toMatchObject({ code: "conflict" });
+});
+
+test("a node that cannot upgrade itself gets a command that fits its machine", () => {
+  const installation = {
+    kind: "manual",
+    reason: "why",
+    dataDir: "/a b",
+    canBeService: false,
+  } as const;
+  const surveyed = [
+    asked("a", { architecture: "arm64", installation }),
+    { node: member("b"), view: null },
+  ];
+  const orch = "/opt/orch/bin/orch";
+  expect(planUpgrade(surveyed, [DEB, ARCHIVE], NEW)).toMatchObject({
+    manual: [
+      {
+        advice: expect.stringContaining(
+          `tar -xf './my orch.tar.gz' -C /opt/orch --strip-components 1 && ${orch} node stop --for-restart --data-dir '/a b' && ${orch} node start --detach`,
+        ),
+      },
+      { advice: expect.stringMatching(/^Node b .* too old.*\n +apt install .\/PACKAGE.deb/) },
+    ],
+  });
+});
+
+test("nodes of 0.1.0 are named, whichever version the manager has", () => {
+  const nodes = [member("a", "0.1.0"), member("b"), member("c", "0.1.0")];
+  const upgrade = { level: 2, outdated: ["a", "c"], unheard: [] };
+  for (const cluster of [
+    { quorum: true, version: "0.1.0", level: 1 },
+    { ...CLUSTER, level: 1, upgrade },
+  ])
+    expect(unfitCluster(cluster, nodes, [DEB])?.message).toMatch(
+      /: a and c\..*apt install .\/orch_0.2.0_amd64.deb && \/usr\/bin\/orch node start --service/s,
+    );
+  const unfinished = { ...CLUSTER, level: 1, upgrade: { ...upgrade, outdated: [] } };
+  expect(unfitCluster(unfinished, nodes, [DEB])?.hint).toContain("orch cluster finalize");
+});
+
+test("all nodes must be up, and the manager must have a quorum", () => {
+  const nodes = [member("a"), { ...member("b"), status: "down" } as const];
+  expect(unfitCluster(CLUSTER, [member("a")], [DEB])).toBeNull();
+  expect(unfitCluster(CLUSTER, nodes, [DEB])?.message).toMatch(/^Node b is down/);
+  expect(unfitCluster({ ...CLUSTER, quorum: false }, [], [DEB])?.code).toBe("no-manager");
+});
+
+test("the manager comes last", () => {
+  const steps = ["a", "b"].map((name) => ({ node: member(name), file: DEB }));
+  expect(nextStep(steps, "a")?.node.name).toBe("b");
+  expect(nextStep(steps.slice(0, 1), "a")?.node.name).toBe("a");
+});
