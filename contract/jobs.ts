@@ -6,6 +6,7 @@ import { jobSpecSchema, originSchema, restoredVersionSchema } from "../state/sch
 import { nameSchema } from "../state/schemas/service.ts";
 import { volumeRecordSchema } from "../state/schemas/volume.ts";
 import { count, problemSchema, shape, time, writeSchema } from "./common.ts";
+import { imageAdviceSchema, imageQuestionSchema } from "./image-advice.ts";
 import { backupKeySchema, jobParams, NAME_SCHEMA, QUERY, WRITE_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
 import { specInputSchema, submissionParams, submissionSchema } from "./submission.ts";
@@ -159,6 +160,15 @@ export const JOB_ROUTES = {
       "key-missing",
       "unreachable",
     ],
+  }),
+  adviseOnImages: read({
+    method: "POST",
+    path: "/v1/jobs/{name}/images",
+    summary: "Says which images a client should build or send before it submits a job",
+    params: submissionParams,
+    body: imageQuestionSchema,
+    answer: listOf(imageAdviceSchema),
+    faults: ["too-large", "too-old", "image-missing", "cannot-place", "no-manager"],
   }),
   stopJob: write({
     method: "POST",

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
+import { imagePinSchema } from "../state/schemas/image.ts";
 import { jobSpecSchema, MAX_SERVICES, originSchema } from "../state/schemas/job.ts";
 import { volumeSchema } from "../state/schemas/mount.ts";
 import { MAX_VOLUMES, nameSchema, serviceSchema } from "../state/schemas/service.ts";
@@ -73,6 +74,17 @@ export const submissionSchema = z
       .record(z.string(), z.string())
       .nullish()
       .describe("Values for the variables in the file; COMPOSE_PROFILES chooses the profiles"),
+    images: z
+      .array(
+        z.strictObject({
+          service: z.string().max(255),
+          pin: imagePinSchema,
+          architectures: serviceSchema.shape.architectures,
+        }),
+      )
+      .max(MAX_SERVICES)
+      .nullish()
+      .describe("The images that the client has chosen or sent; their tags are not resolved"),
     spec: specInputSchema.nullish().describe("The job as data, instead of a Compose file"),
   })
   .refine(

@@ -22,3 +22,21 @@ export function nodeArchitecture(name: string): string {
 export function engineArchitecture(name: string): string {
   return ARCHITECTURES.find((names) => names.includes(name))?.[1] ?? name;
 }
+
+const PLATFORMS: ReadonlyMap<string, string> = new Map([
+  ["x64", "amd64"],
+  ["arm", "arm/v7"],
+  ["ia32", "386"],
+  ["ppc64", "ppc64le"],
+]);
+
+/** Returns the platform of the images for a node's architecture, such as `linux/amd64`. */
+export function platformFor(architecture: string): string {
+  return `linux/${PLATFORMS.get(architecture) ?? architecture}`;
+}
+
+/** Returns Node's name for the architecture of a platform such as `linux/arm/v7` or `amd64`. */
+export function architectureOf(platform: string): string {
+  const [first = "", second = first] = platform.split("/");
+  return nodeArchitecture(second);
+}

@@ -49,8 +49,8 @@ export async function sendImage(
 }
 
 /** The key of a single image is its content, so an engine that has it needs no copy. */
-function keyOf(images: readonly ImageDetails[]): string {
-  const contents = [...new Set(images.map(({ content }) => content))].toSorted();
+export function keyOf(images: readonly { readonly content?: string | undefined }[]): string {
+  const contents = [...new Set(images.flatMap(({ content }) => content ?? []))].toSorted();
   if (contents.length === 1) return contents.join();
   return `sha256:${createHash("sha256").update(contents.join()).digest("hex")}`;
 }

@@ -4,7 +4,7 @@ import { print, printJson, printTable } from "../output/output.ts";
 import { submitPlan } from "../submit/submission.ts";
 import { requireName } from "../target.ts";
 import { printDiff } from "./job-history.ts";
-import { type RunFlags, submissionOf } from "./run.ts";
+import { imageFlags, type RunFlags, submissionOf } from "./run.ts";
 
 const HAS_CHANGES = 2;
 const MAX_ROWS = 50;
@@ -16,7 +16,12 @@ export async function plan(
   flags: RunFlags,
 ): Promise<void> {
   if (flags.name !== undefined) requireName("job", flags.name);
-  const view = await submitPlan(client, await submissionOf(words, flags), json || quiet);
+  const view = await submitPlan(
+    client,
+    await submissionOf(words, flags),
+    json || quiet,
+    imageFlags(flags),
+  );
   if (view.changed) process.exitCode = HAS_CHANGES;
   if (json) printJson(view);
   else if (quiet) print(view.name);

@@ -1,5 +1,6 @@
 import type { OrchError } from "../../lib/errors.ts";
 import type { JobView } from "../../contract/jobs.ts";
+import type { ImageFlags } from "../build/prepare.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { noteEnded } from "../output/ended.ts";
@@ -16,6 +17,10 @@ import { usageError } from "../errors.ts";
 export interface RunFlags {
   readonly name?: string;
   readonly wait: boolean;
+  readonly detach?: boolean;
+  /** True for --build, false for --no-build. */
+  readonly build?: boolean;
+  readonly pull?: boolean | string;
   readonly file?: readonly string[];
   readonly profile?: readonly string[];
   readonly envFile?: readonly string[];
@@ -42,13 +47,12 @@ export async function run(
   const silent = json || quiet;
   const startedMs = performance.now();
   if (flags.name !== undefined) requireName("job", flags.name);
-  const submission = await submissionOf(words, flags);
-  const written = await submit(client, submission, silent);
+  const written = await submit(client, await submissionOf(words, flags), silent, imageFlags(flags));
   const { name } = written;
   if (!silent && !written.changed)
     note(`Job ${name} has not changed, and stays at version ${written.version}.`);
   if (!silent) for (const line of await versionNotes(client, written)) note(line);
-  if (!flags.wait) {
+  if (!flags.wait || flags.detach === true) {
     if (json) printJson(await client.get<JobView>(pathOf("jobs", name)));
     else if (quiet) print(name);
     else if (written.changed) note(`Job ${name} was submitted as version ${written.version}.`);
@@ -78,11 +82,28 @@ export async function run(
   for (const line of await reachableUrls(client, tasks.toSorted(bySlot))) print(line);
 }
 
+/** The values that Docker Compose takes for --pull. */
+const PULL_POLICIES: ReadonlySet<unknown> = new Set(["always", "missing", "never"]);
+
+/** Reads --build, --no-build and --pull. */
+export function imageFlags({ build, pull }: RunFlags): ImageFlags {
+  if (pull === "never")
+    throw usageError(
+      "--pull never is not supported, because nodes also pull images after this command has ended",
+      "Write `pull_policy: never` in the Compose file.",
+    );
+  return { build, pull: pull !== undefined && pull !== "missing" };
+}
+
 /** Reads the job that the command line describes. */
 export async function submissionOf(
-  words: readonly string[],
+  operands: readonly string[],
   flags: RunFlags,
 ): Promise<ComposeSubmission> {
+  // In `orch run --pull compose.yaml`, the word after the flag is not its value.
+  const { pull } = flags;
+  const words =
+    typeof pull === "string" && !PULL_POLICIES.has(pull) ? [pull, ...operands] : operands;
   const alone = fileOnlyFlag(flags);
   if (flags.image !== undefined) {
     if (alone !== null) throw usage(`${alone} does not work with --image`);
@@ -117,6 +138,7 @@ export async function submissionOf(
 function fileOnlyFlag(flags: RunFlags): string | null {
   if (flags.file !== undefined) return "--file";
   if (flags.profile !== undefined) return "--profile";
+  if (flags.build === true) return "--build";
   return flags.envFile === undefined ? null : "--env-file";
 }
 

@@ -9,8 +9,8 @@ const FRAME_MS = 80;
 
 /**
  * Shows on stderr what a command is waiting for. A terminal gets one live line for each key, a pipe
- * gets a plain line for each change, and --quiet and --json get nothing. While a line is live, print
- * only through `note`. Call `close` in a `finally`.
+ * gets a plain line for each change, and --quiet and --json get nothing. While a line is live,
+ * print only through `note`. Call `close` in a `finally`.
  */
 export class Progress {
   /** Whether the lines are redrawn in a terminal. */

@@ -1,12 +1,16 @@
 import type { Command } from "commander";
+import type { BuildFlags } from "../commands/build.ts";
 import type { RunFlags } from "../commands/run.ts";
 import { collect, withContext } from "../context.ts";
 
 export function addRun(program: Command): void {
   withJobOptions(program.command("run").alias("up"))
     .summary("run a Compose file or an image as a job")
-    .description("Submits a Compose file or an image as a job, and waits until it runs.")
+    .description(
+      "Submits a Compose file or an image as a job, and waits until it runs. Builds the images that the file describes, and sends the cluster those that only this machine has.",
+    )
     .option("--no-wait", "do not wait until the job runs")
+    .option("-d, --detach", "the same as --no-wait")
     .action(async (operands: string[], flags: RunFlags, command: Command) => {
       const { run } = await import("../commands/run.ts");
       await withContext(command, (context) => run(context, operands, flags));
@@ -14,11 +18,24 @@ export function addRun(program: Command): void {
   withJobOptions(program.command("plan"))
     .summary("show what `orch run` would do")
     .description(
-      "Shows what `orch run` would change, place, restart and stop, but changes nothing. The exit code is 2 if there are changes.",
+      "Shows what `orch run` would change, place, restart and stop, but changes nothing in the cluster. It builds images to compare them. The exit code is 2 if there are changes.",
     )
     .action(async (operands: string[], flags: RunFlags, command: Command) => {
       const { plan } = await import("../commands/plan.ts");
       await withContext(command, (context) => plan(context, operands, flags));
+    });
+  withFileOptions(program.command("build"))
+    .summary("build the images of a Compose file")
+    .description(
+      "Builds the images of a Compose file with the Docker of this machine, for the platforms of the cluster's nodes. It sends nothing; `orch run` does that.",
+    )
+    .argument("[service...]", "the services to build (default: all that have `build`)")
+    .option("--pull", "pull newer base images")
+    .option("--no-cache", "do not use the builder's cache")
+    .option("--build-arg <key[=value]>", "set an argument of the builds (repeatable)", collect)
+    .action(async (services: string[], flags: BuildFlags, command: Command) => {
+      const { build } = await import("../commands/build.ts");
+      await withContext(command, (context) => build(context, services, flags));
     });
 }
 
@@ -31,32 +48,16 @@ function refuseCommandHelp(command: Command): void {
 
 /** Adds the arguments and options that describe a job. */
 function withJobOptions(command: Command): Command {
-  return command
+  return withFileOptions(command)
     .on("beforeAllHelp", () => refuseCommandHelp(command))
     .usage("[FILE|-] [options] | --image IMAGE [options] [-- command…]")
     .argument(
       "[file...]",
       "the Compose file, or - for stdin (default: compose.yaml in this folder or in one above it, with compose.override.yaml); with --image, the command to run in the container, after --",
     )
-    .option(
-      "-f, --file <file>",
-      "a Compose file; later files change earlier ones (repeatable)",
-      collect,
-    )
-    .option(
-      "--profile <name>",
-      "also run the services of this profile; * means all (repeatable)",
-      collect,
-    )
-    .option(
-      "--env-file <file>",
-      "read variables from this file instead of .env (repeatable)",
-      collect,
-    )
-    .option(
-      "--name <job>",
-      "the job's name (default: the name in the file, or else the name of the folder or image)",
-    )
+    .option("--build", "also build the services that have an image which could be pulled")
+    .option("--no-build", "build nothing, and use the earlier builds")
+    .option("--pull [always]", "use the newest image of every tag, also for the bases of builds")
     .option("--image <image>", "run this image instead of a file")
     .option(
       "--type <type>",
@@ -75,5 +76,29 @@ function withJobOptions(command: Command): Command {
       "--constraint <expression>",
       "run only on nodes that match, such as node.labels.disk==ssd (with --image, repeatable)",
       collect,
+    );
+}
+
+/** Adds the options that choose the Compose files, and name their job. */
+function withFileOptions(command: Command): Command {
+  return command
+    .option(
+      "-f, --file <file>",
+      "a Compose file; later files change earlier ones (repeatable)",
+      collect,
+    )
+    .option(
+      "--profile <name>",
+      "also run the services of this profile; * means all (repeatable)",
+      collect,
+    )
+    .option(
+      "--env-file <file>",
+      "read variables from this file instead of .env (repeatable)",
+      collect,
+    )
+    .option(
+      "--name <job>",
+      "the job's name (default: the name in the file, or else the name of the folder or image)",
     );
 }

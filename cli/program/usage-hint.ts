@@ -36,6 +36,8 @@ function orDocker(command: string, hint: string): string {
 const INSTEAD: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   orch: {
     ...CHANGES,
+    pull: "Each node pulls the images that it needs. To update a job to the newest images of its tags, use `orch run --pull`.",
+    push: "`orch run` sends the images that only this machine has, so you need no registry. To fill one, use `docker push`.",
     stack: orDocker(
       "stack",
       "A stack is called a job here. `orch run FILE --name JOB` deploys one, and `orch job ls` lists them.",

@@ -53,6 +53,8 @@ export function imageSubmission(job: ImageJob): ComposeSubmission {
     defaultName,
     origin: { kind: "image" },
     warnings: [],
+    images: new Map([[job.name ?? defaultName, job.image]]),
+    builds: [],
   };
 }
 

@@ -1,10 +1,11 @@
 import { basename, dirname, join, resolve } from "node:path";
 import { buffer as readAll } from "node:stream/consumers";
+import type { Build } from "../../compose/build/build.ts";
 import { documentData, type DocumentData } from "../../compose/document/data.ts";
 import { withEnvFiles } from "../../compose/document/dotenv.ts";
 import { readEnvText, readText, textOfStdin } from "../../compose/document/files.ts";
 import { MAX_FILE_BYTES } from "../../compose/document/limits.ts";
-import { loadDocument, type MainFile } from "../../compose/document/load.ts";
+import { loadProject, type MainFile, type Project } from "../../compose/document/load.ts";
 import {
   invalidFault,
   ProblemList,
@@ -12,7 +13,7 @@ import {
   type Reading,
 } from "../../compose/document/problem.ts";
 import { stayingFileWarnings } from "../../compose/document/staying-files.ts";
-import type { Tree } from "../../compose/document/tree.ts";
+import { textAt, type Tree, valueAt } from "../../compose/document/tree.ts";
 import { withTravellingFiles } from "../../compose/document/travelling-files.ts";
 import { valueOf, type Variables } from "../../compose/document/variables.ts";
 import { OrchError } from "../../lib/errors.ts";
@@ -22,6 +23,7 @@ import type { JobPutView } from "../../contract/jobs.ts";
 import type { Origin } from "../../state/jobs/job.ts";
 import { jobNameFrom } from "../../state/names.ts";
 import { problemText } from "../boundary.ts";
+import { type ImageFlags, prepareImages } from "../build/prepare.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { usageError } from "../errors.ts";
 import { findComposeFiles, MACHINE_FILES, nameOf } from "./compose-files.ts";
@@ -48,6 +50,9 @@ export interface ComposeSubmission {
   readonly origin: Origin | null;
   /** What looked wrong in the files. */
   readonly warnings: readonly Problem[];
+  /** The image that each service names. */
+  readonly images: ReadonlyMap<string, string>;
+  readonly builds: readonly Build[];
 }
 
 /** Which Compose files to read, and how. */
@@ -63,14 +68,30 @@ export interface ComposeChoice {
 }
 
 /** A job that was read from its Compose files but is not submitted yet. */
-export interface ReadJob extends Omit<ComposeSubmission, "content"> {
+export interface ReadJob extends Omit<ComposeSubmission, "content" | "images"> {
   readonly document: Tree;
 }
 
 /** Like `readJob`, but returns the job in the form that is sent to a node. */
 export async function readSubmission(choice: ComposeChoice): Promise<ComposeSubmission> {
   const { document, ...job } = await readJob(choice);
-  return { ...job, content: { document: documentData(document) } };
+  return { ...job, images: imagesOf(document), content: { document: documentData(document) } };
+}
+
+function servicesOf(document: Tree): readonly (readonly [string, Tree])[] {
+  const services = valueAt(document, "services");
+  return services?.kind === "map"
+    ? [...services.entries].map(([name, { value }]) => [name, value])
+    : [];
+}
+
+function imagesOf(document: Tree): ReadonlyMap<string, string> {
+  return new Map(
+    servicesOf(document).flatMap(([name, value]) => {
+      const image = textAt(value, "image");
+      return image === null ? [] : [[name, image] as const];
+    }),
+  );
 }
 
 /**
@@ -79,13 +100,28 @@ export async function readSubmission(choice: ComposeChoice): Promise<ComposeSubm
  * and `invalid` if there is a problem in the files.
  */
 export async function readJob(choice: ComposeChoice): Promise<ReadJob> {
-  const job = await readComposeFiles(choice);
+  const job = await withBuilds(await readComposeFiles(choice));
   const warnings = [...job.warnings, ...stayingFileWarnings(job.document, lookAtPath)];
   return { ...job, warnings, document: withTravellingFiles(job.document, lookAtPath) };
 }
 
-/** Like `readJob`, but small files stay mounts, as they do under Docker Compose. */
-export async function readComposeFiles(choice: ComposeChoice): Promise<ReadJob> {
+type ReadProject = Omit<ReadJob, "builds"> & Project;
+
+/** Loads the reader of builds only for a file that has one, because it is slow to load. */
+async function withBuilds({ secrets, variables, ...job }: ReadProject): Promise<ReadJob> {
+  const { document, name, defaultName, file } = job;
+  if (servicesOf(document).every(([, service]) => valueAt(service, "build") === null))
+    return { ...job, builds: [] };
+  const { takeBuilds } = await import("../../compose/build/read.ts");
+  const reading = { problems: new ProblemList(), warnings: new ProblemList() };
+  const jobName = name ?? jobNameFrom(textAt(document, "name") || defaultName);
+  const taken = takeBuilds({ document, secrets, variables }, jobName, reading);
+  if (reading.problems.size > 0) throw new OrchError(invalidFault(file, reading.problems.list()));
+  return { ...job, ...taken, warnings: [...job.warnings, ...reading.warnings.list()] };
+}
+
+/** Like `readJob`, but builds and the mounts of small files stay as Docker Compose has them. */
+export async function readComposeFiles(choice: ComposeChoice): Promise<ReadProject> {
   const reading = { problems: new ProblemList(), warnings: new ProblemList() };
   const paths = chosenFiles(choice);
   const [first = "-"] = paths;
@@ -103,11 +139,11 @@ export async function readComposeFiles(choice: ComposeChoice): Promise<ReadJob> 
   const defaultName = origin === null ? "" : jobNameFrom(basename(folder));
   const file = main[0]?.name ?? "stdin";
   const source = { main, folder, defaultName, files: MACHINE_FILES, variables };
-  const document = loadDocument(source, reading);
-  if (document === null || reading.problems.size > 0)
+  const project = loadProject(source, reading);
+  if (project === null || reading.problems.size > 0)
     throw new OrchError(invalidFault(file, reading.problems.list()));
   return {
-    document,
+    ...project,
     file,
     name,
     defaultName,
@@ -177,34 +213,66 @@ function capitalized(sentence: string): string {
   return sentence.slice(0, 1).toUpperCase() + sentence.slice(1);
 }
 
-/** Submits a job, and prints the warnings about its files to stderr. */
+/**
+ * Builds and sends the images of a job, submits it, and prints the warnings about its files to
+ * stderr.
+ */
 export async function submit(
   client: Client,
   submission: ComposeSubmission,
   quiet: boolean,
+  flags: ImageFlags = {},
 ): Promise<JobPutView> {
-  return send(submission, quiet, (path, body) => client.write<JobPutView>("PUT", path, body));
+  const { path, body } = requestOf(submission);
+  const images = await prepareImages(
+    client,
+    { ...submission, path, body },
+    { ...flags, quiet, sends: true },
+  );
+  return withWarnings(
+    submission,
+    quiet,
+    await client.write<JobPutView>("PUT", path, { ...body, ...images }),
+  );
 }
 
-/** Like `submit`, but only asks what would happen. */
+/** Like `submit`, but only asks what would happen. It builds the images, and sends none. */
 export async function submitPlan(
   client: Client,
   submission: ComposeSubmission,
   quiet: boolean,
+  flags: ImageFlags,
 ): Promise<PlanView> {
-  return send(submission, quiet, (path, body) => client.ask<PlanView>(`${path}/plan`, body));
+  const { path, body } = requestOf(submission);
+  const images = await prepareImages(
+    client,
+    { ...submission, path, body },
+    { ...flags, quiet, sends: false },
+  );
+  return withWarnings(
+    submission,
+    quiet,
+    await client.ask<PlanView>(`${path}/plan`, { ...body, ...images }),
+  );
 }
 
-async function send<Answer extends Pick<JobPutView, "warnings">>(
-  submission: ComposeSubmission,
-  quiet: boolean,
-  call: (path: string, body: unknown) => Promise<Answer>,
-): Promise<Answer> {
+/** The path of a job in the API, and the body that describes it. */
+export function requestOf(submission: ComposeSubmission): {
+  readonly path: string;
+  readonly body: object;
+} {
   const { name, content, file, defaultName, origin } = submission;
   const body = { ...content, file, defaultName, origin, bootId: bootId() };
-  const written = await call(pathOf("jobs", name ?? "-"), body);
-  const warnings = [...submission.warnings, ...written.warnings];
+  return { path: pathOf("jobs", name ?? "-"), body };
+}
+
+function withWarnings<Answer extends Pick<JobPutView, "warnings">>(
+  { warnings: own, content, file }: ComposeSubmission,
+  quiet: boolean,
+  answer: Answer,
+): Answer {
+  const warnings = [...own, ...answer.warnings];
   warnings.push(...proxyWarnings(JSON.stringify(content), process.env));
   if (!quiet) for (const warning of warnings) note(`Warning: ${problemText({ ...warning }, file)}`);
-  return written;
+  return answer;
 }

@@ -38,7 +38,7 @@ function lineOf(
   const late = live.find(
     ({ state, healthy: isHealthy }) => state !== "running" || isHealthy === false,
   );
-  const why = late?.message || service.message || (late && `${late.slot} ${stateWord(late)}`);
+  const why = late ? late.message || `${late.slot} ${stateWord(late)}` : service.message;
   return { text: why ? `${count}: ${why}` : count };
 }
 

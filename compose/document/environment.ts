@@ -17,18 +17,19 @@ import { valueOf, type Variables } from "./variables.ts";
 import type { ContentSources } from "./contents.ts";
 
 /**
- * Fills in missing values in the `environment` of each service and hook from the user's variables.
- * A name that the user has not set stays without a value.
+ * Fills in missing values in the `environment` of each service and hook, and in the `args` of each
+ * build, from the user's variables. A name that the user has not set stays without a value.
  */
 export function withOuterValues(root: Tree, variables: Variables, reading: Reading): Tree {
-  const filled = (owner: Tree, path: string): Tree =>
+  const filled = (owner: Tree, path: string, name: string = "environment"): Tree =>
     withEntries(owner, (key, value) => {
       if (HOOKS.includes(key) && value.kind === "list") {
         const items = value.items.map((hook, i) => filled(hook, `${path}.${key}[${String(i)}]`));
         return { ...value, items };
       }
-      if (key !== "environment" || isEmpty(value)) return value;
-      const settings = settingsOf(reading, value, `${path}.environment`);
+      if (key === "build") return filled(value, `${path}.build`, "args");
+      if (key !== name || isEmpty(value)) return value;
+      const settings = settingsOf(reading, value, `${path}.${key}`);
       return withEntries(settings, (variable, content, keyAt) => {
         const text = isEmpty(content) ? valueOf(variables, variable) : null;
         if (text !== null) return textTree(text, keyAt);

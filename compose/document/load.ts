@@ -8,10 +8,10 @@ import { settled } from "./merge.ts";
 import { PartReader, type Scope } from "./parts.ts";
 import type { Reading } from "./problem.ts";
 import { withProfiles } from "./profiles.ts";
-import { expandedSize, textAt, type Tree, withEntries } from "./tree.ts";
+import { expandedSize, textAt, type Tree, valueAt, withEntries } from "./tree.ts";
 import { valueOf, type Variables } from "./variables.ts";
 import { parseTrees } from "./yaml-tree.ts";
-import type { Base } from "./paths.ts";
+import { type Base, withBuildContexts } from "./paths.ts";
 import { withSeccomp } from "./seccomp.ts";
 import { checkWindowsPaths } from "./windows-paths.ts";
 
@@ -48,6 +48,19 @@ export interface LoadOptions {
  * - Paths are absolute. Those that were relative say so in `ScalarTree.relative`.
  */
 export function loadDocument(options: LoadOptions, reading: Reading): Tree | null {
+  return loadProject(options, reading)?.document ?? null;
+}
+
+/** A document, and what only its builds need. */
+export interface Project {
+  readonly document: Tree;
+  /** The section `secrets` as the files have it. The document lacks those that only builds use. */
+  readonly secrets: Tree | null;
+  readonly variables: Variables;
+}
+
+/** Like `loadDocument`, for the machine that builds the images. */
+export function loadProject(options: LoadOptions, reading: Reading): Project | null {
   const { main, folder, files } = options;
   const parsed = main.flatMap((file) => {
     const trees = parseTrees(file.text, file.name, reading);
@@ -68,11 +81,12 @@ export function loadDocument(options: LoadOptions, reading: Reading): Tree | nul
   );
   if (reading.problems.isTooLarge) return null;
   const active = (valueOf(variables, "COMPOSE_PROFILES") ?? "").split(",");
-  const chosen = withProfiles(settled(merged, reading), active, reading);
+  const chosen = withProfiles(withBuildContexts(settled(merged, reading), base), active, reading);
   const sources = { variables, files, reading };
   checkWindowsPaths(chosen, sources);
   const document = withoutNotes(finished(chosen, base, sources));
-  if (expandedSize(document) <= MAX_EXPANDED_CHARACTERS) return document;
+  if (expandedSize(document) <= MAX_EXPANDED_CHARACTERS)
+    return { document, secrets: valueAt(chosen, "secrets"), variables };
   const message = `the merged files have more than ${String(MAX_EXPANDED_CHARACTERS)} characters`;
   reading.problems.addTooLarge(document.at, message);
   return null;

@@ -28,6 +28,11 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ["services.*.annotations", "settings"],
   ["services.*.sysctls", "settings"],
   ["services.*.deploy.labels", "settings"],
+  ["services.*.build.args", "settings"],
+  ["services.*.build.labels", "settings"],
+  ["services.*.build.ssh", "settings"],
+  ["services.*.build.additional_contexts", "settings"],
+  ["services.*.build.extra_hosts", "hosts"],
   ["services.*.depends_on", "names"],
   ["services.*.networks", "names"],
   ["services.*.dns", "items"],
@@ -60,6 +65,7 @@ const IDENTITIES: ReadonlyMap<string, Identity> = new Map<string, Identity>([
   ...["cap_add", "cap_drop", "dns", "dns_opt", "dns_search", "expose", "env_file", "extra_hosts"]
     .concat(["group_add", "links", "profiles", "security_opt", "tmpfs", "networks.*.aliases"])
     .concat(["label_file", "volumes_from", "external_links"])
+    .concat(["build.tags", "build.platforms", "build.extra_hosts"])
     .map((key) => [`services.*.${key}`, "text"] as const),
 ]);
 

@@ -6,7 +6,7 @@ import { Extender } from "./extends.ts";
 import { MAX_EXPANDED_CHARACTERS, MAX_FILE_BYTES, MAX_FILES } from "./limits.ts";
 import { ROOT } from "./merge-rules.ts";
 import { Merger } from "./merge.ts";
-import { absolutePath, withAbsolutePaths, type Base } from "./paths.ts";
+import { absolutePath, withAbsolutePaths, withBuildContexts, type Base } from "./paths.ts";
 import type { Reading } from "./problem.ts";
 import {
   describeTree,
@@ -151,7 +151,8 @@ export class PartReader {
       const trees = this.#read(path, keyPath);
       return trees === null ? [] : [this.part(trees, this.#files.nameOf(path.source), inner)];
     });
-    return withOuterValues(this.merge(parts), inner.variables, this.#reading);
+    const whole = withBuildContexts(this.merge(parts), inner.base);
+    return withOuterValues(whole, inner.variables, this.#reading);
   }
 
   /**

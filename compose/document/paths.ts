@@ -7,11 +7,15 @@ import {
   type ShortMount,
 } from "./mount.ts";
 import type { Reading } from "./problem.ts";
+import { settingsOf } from "./settings.ts";
 import {
   quote,
   textAt,
   textTree,
+  valueAt,
   withEntries,
+  withServices,
+  withValue,
   type MapEntry,
   type ScalarTree,
   type Tree,
@@ -29,6 +33,24 @@ export interface Base {
 export function absolutePath(path: string, { folder, home }: Base): string {
   const full = path.startsWith("~") ? posix.join(home, path.slice(1)) : posix.resolve(folder, path);
   return full.length > 1 ? full.replace(/\/+$/, "") : full;
+}
+
+/** Whether the context of a build is a URL, a Git repository, an image or a service. */
+export function isRemoteContext(context: string): boolean {
+  return /^(?:[a-z][a-z\d+-]*:\/\/|[\w.-]+@[\w.-]+:|github\.com\/|service:)/.test(context);
+}
+
+/** Gives each build without a context the folder of its project. */
+export function withBuildContexts(root: Tree, base: Base | null): Tree {
+  if (base === null) return root;
+  const completed = (key: string, value: Tree): Tree => {
+    const context = valueAt(value, "context");
+    const isMissing = context === null || (context.kind === "scalar" && !context.value);
+    return key === "build" && isMissing
+      ? withValue(value, "context", textTree(base.folder, value.at))
+      : value;
+  };
+  return withServices(root, (_, service) => withEntries(service, completed));
 }
 
 /**
@@ -62,6 +84,7 @@ class Resolver {
     return withEntries(service, (key, value) => {
       const inner = `${path}.${key}`;
       if (key === "extends") return this.at(value, "file", inner);
+      if (key === "build") return this.#build(value, inner);
       if (key === "env_file" || key === "label_file") return this.#envFiles(value, inner);
       if (key !== "volumes" || value.kind !== "list") return value;
       const items = value.items.map((item, index) =>
@@ -85,6 +108,26 @@ class Resolver {
     return withEntries(tree, (name, value) =>
       name === key ? this.#path(value, `${path}.${name}`) : value,
     );
+  }
+
+  /** Also writes the short notation as a map, so that a later file can add keys to it. */
+  #build(tree: Tree, path: string): Tree {
+    // A node builds nothing, so it does not need the paths.
+    if (this.#base === null) return tree;
+    const isShort = tree.kind === "scalar" && typeof tree.value === "string" && tree.value !== "";
+    const build = isShort
+      ? withValue({ kind: "map", entries: new Map(), at: tree.at }, "context", tree)
+      : tree;
+    const context = (value: Tree): Tree =>
+      value.kind === "scalar" && isRemoteContext(value.source) ? value : this.#path(value, path);
+    return withEntries(build, (key, value) => {
+      if (key === "context") return context(value);
+      if (key !== "ssh" && key !== "additional_contexts") return value;
+      const isOne = value.kind === "scalar" && typeof value.value === "string";
+      const list: Tree = isOne ? { kind: "list", items: [value], at: value.at } : value;
+      const settings = settingsOf(this.#reading, list, `${path}.${key}`);
+      return withEntries(settings, (_, each) => context(each));
+    });
   }
 
   #envFiles(tree: Tree, path: string): Tree {

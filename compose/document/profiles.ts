@@ -78,7 +78,16 @@ interface NamedService {
 /** Returns the services that a service requires through this key. */
 function namedServices(key: string, value: Tree): readonly NamedService[] {
   if (key === "depends_on" && value.kind === "map") return requiredOf(value);
-  if (["network_mode", "ipc", "pid"].includes(key) && value.kind === "scalar") {
+  if (key === "build") {
+    const contexts = valueAt(value, "additional_contexts");
+    return [...(contexts?.kind === "map" ? contexts.entries.values() : [])].flatMap((each) =>
+      namedServices("additional_contexts", each.value),
+    );
+  }
+  if (
+    ["additional_contexts", "network_mode", "ipc", "pid"].includes(key) &&
+    value.kind === "scalar"
+  ) {
     const [kind, name] = value.source.split(":");
     return kind === "service" && name !== undefined ? [{ name, tree: value }] : [];
   }

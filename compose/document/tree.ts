@@ -92,6 +92,19 @@ export function withEntries(
   return { ...tree, entries };
 }
 
+/** Returns the map with a value at this key. A tree that is not a map is returned unchanged. */
+export function withValue(tree: Tree, key: string, value: Tree): Tree {
+  if (tree.kind !== "map") return tree;
+  return { ...tree, entries: new Map(tree.entries).set(key, { keyAt: value.at, value }) };
+}
+
+/** Returns the document with each service replaced by the result of `change`. */
+export function withServices(root: Tree, change: (name: string, service: Tree) => Tree): Tree {
+  return withEntries(root, (section, value) =>
+    section === "services" ? withEntries(value, change) : value,
+  );
+}
+
 const SHOWN_CHARACTERS = 60;
 
 /** Quotes a user's text for a message, on one line, and cuts it if it is long. */

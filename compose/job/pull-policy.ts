@@ -42,8 +42,8 @@ export function readPullPolicy(reading: Reading, fields: Fields): Policy {
     warn(reading, after, "pull_refresh_after is ignored", "Add `pull_policy: refresh`.");
   if (policy === null) return {};
   if (word === "build") {
-    const hint = "Build it there, or push it to a registry and remove pull_policy.";
-    warn(reading, policy, "orch does not build images, so each node must have the image", hint);
+    const hint = "Add `build` to the service, and submit the file with `orch run`.";
+    warn(reading, policy, "nothing is built, so each node must have the image", hint);
   }
   return readParsed(reading, policy, parsePolicy) ?? {};
 }

@@ -172,11 +172,11 @@ init: true
 
 command: a
 build: .
-=> 4:12 services.web.build: build is not supported by this version of orch
+=> 4:12 services.web.build: a node cannot build an image
 
 build: {context: .}
 volumes: ['data:/b']
-=> 3:12 services.web.build: build is not supported by this version of orch
+=> 3:12 services.web.build: a node cannot build an image
 
 image: a
 scale: 2

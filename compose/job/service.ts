@@ -20,7 +20,6 @@ import {
   bad,
   isNothing,
   listItems,
-  notSupported,
   readChoice,
   readParsed,
   readSection,
@@ -131,10 +130,12 @@ export function readService(
   return readDockerApi(reading, field, whole);
 }
 
+/** `orch run` builds the images, and removes the key `build` before it sends the document. */
 function noteBuild(reading: Reading, field: Field, { image, pull }: ServiceSpec): void {
   if (asksForNothing(field.tree)) return;
-  const hint = "Build the image and push it to a registry, then name it with `image`.";
-  if (image === null) notSupported(reading, field, "build", hint);
+  const hint =
+    "Use `orch run`, which builds it and sends it to the cluster. Or name it with `image`.";
+  if (image === null) refuse(reading, field, "a node cannot build an image", hint);
   else if (pull?.kind === "never")
     warn(reading, field, `build is ignored, so each node must have ${image}`, "");
   else warn(reading, field, `build is ignored, and ${image} is pulled from its registry`, "");

@@ -3,7 +3,6 @@ import { problemsOf } from "../../test/fixtures/compose.ts";
 
 // Keys of the Compose Specification that this version does not support, by section.
 const REFUSED: readonly (readonly [string, string])[] = [
-  ["services.web", "build"],
   ["services.web", "models provider"],
   ["services.web", "cpu_count cpu_percent credential_spec isolation"],
   ["services.web.deploy.resources.reservations", "pids"],

@@ -51,7 +51,7 @@ export interface Backend {
     timeoutMs: number,
     signal: AbortSignal,
   ): AsyncIterable<string>;
-  readonly registries: Pick<ImageResolver, "resolve" | "resolveInSeries" | "checkLogin">;
+  readonly registries: Pick<ImageResolver, "resolve" | "resolveInSeries" | "advise" | "checkLogin">;
   readonly uploads: Pick<Uploads, "find" | "write" | "put">;
   readonly images: Pick<Keeper, "list" | "remove">;
   readonly inspector: Inspector;

@@ -86,6 +86,8 @@ export type Query =
   | { readonly kind: "new-ports"; readonly spec: JobSpec }
   /** Asks for the nodes that are up and may run this service. */
   | { readonly kind: "eligible-nodes"; readonly service: ServiceSpec }
+  /** Asks, for each service, for the architectures of the nodes that may ever run it. */
+  | { readonly kind: "architectures"; readonly spec: JobSpec }
   /** Asks for which paths of a job the nodes must be asked. */
   | { readonly kind: "path-search"; readonly spec: JobSpec }
   | { readonly kind: "configs" }

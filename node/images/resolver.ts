@@ -1,6 +1,7 @@
 import { z } from "zod";
 import type { Manifest } from "../../contract/artifacts.ts";
-import { messageOf, OrchError } from "../../lib/errors.ts";
+import type { ImageAdvice } from "../../contract/image-advice.ts";
+import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { Engines } from "../../runtime/engines.ts";
 import { presentPin } from "../../state/apply/images.ts";
 import type { NodeId } from "../../state/ids.ts";
@@ -24,7 +25,8 @@ import type { Network } from "../core/ports/network.ts";
 import { type LocalNode, readJob } from "../local-node.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { Vault } from "../secrets/vault.ts";
-import { type Choice, chooseImage, type Copies } from "./choice.ts";
+import { adviseAll, type Question } from "./advice.ts";
+import { type Choice, chooseImage, type Copies, type Sources } from "./choice.ts";
 import type { Survey } from "./survey.ts";
 
 /** How long a request waits for engines and registries. Docker Hub often needs two seconds. */
@@ -39,6 +41,7 @@ const MAX_PEERS = 10;
 const SURVEY_MS = 2_000;
 /** How long the holders have to say what was pushed. */
 const PUSHED_MS = 1_000;
+const MAX_PUBLISHED = 1_000;
 
 const LATE = {
   kind: "failed",
@@ -120,6 +123,8 @@ export class ImageResolver {
   readonly #parts: ResolverParts;
   /** Until when a series of requests does not ask each registry. */
   readonly #silent = new Map<string, number>();
+  /** The digests that a registry has confirmed. Each question may count against its limit. */
+  readonly #published = new Set<string>();
 
   constructor(parts: ResolverParts) {
     this.#parts = parts;
@@ -157,7 +162,33 @@ export class ImageResolver {
     });
   }
 
-  async #resolve(job: JobSpec, leftMs: number, askOnce: Ask): Promise<Resolution> {
+  /** Says which images a client should build or send. Throws OrchError. */
+  async advise(job: JobSpec, question: Question, leftMs: number): Promise<readonly ImageAdvice[]> {
+    const round = await this.#round(job, leftMs, (image, signal) =>
+      this.#askAnywhere(image, signal),
+    );
+    const all = adviseAll(job, question, {
+      sources: (service) => this.#sources(service, round),
+      isInRegistry: (image, digest) => this.#isInRegistry(image, digest, round),
+    });
+    const late = whenAborted(AbortSignal.timeout(msUntil(round.endMs) + SURVEY_MS), null);
+    const advice = await Promise.race([all, late]);
+    if (advice !== null) return advice;
+    const message = "The Docker engine of the answering node did not describe its images in time";
+    throw new OrchError(fault("engine-unavailable", message, "Check `docker info` on that node."));
+  }
+
+  async #isInRegistry(image: string, digest: string, round: Round): Promise<boolean> {
+    const name = `${parseImage(image).repository}@${digest}`;
+    if (this.#published.has(name)) return true;
+    const answer = await round.ask(name);
+    if (answer.kind !== "digest" || answer.digest !== digest) return false;
+    if (this.#published.size >= MAX_PUBLISHED) this.#published.clear();
+    this.#published.add(name);
+    return true;
+  }
+
+  async #round(job: JobSpec, leftMs: number, askOnce: Ask): Promise<Round> {
     const endMs = performance.now() + limitMsOf(leftMs) + Math.min(SURVEY_MS, leftMs / 8);
     const signal = AbortSignal.timeout(limitMsOf(leftMs));
     const late = whenAborted(signal, LATE);
@@ -174,7 +205,12 @@ export class ImageResolver {
       this.#parts.job(job.name, limitMsOf(leftMs)),
       this.#pushed(job, leftMs),
     ]);
-    const round = { old, pushed, endMs, ask };
+    return { old, pushed, endMs, ask };
+  }
+
+  async #resolve(job: JobSpec, leftMs: number, askOnce: Ask): Promise<Resolution> {
+    const round = await this.#round(job, leftMs, askOnce);
+    const { endMs } = round;
     const tooLate = whenAborted(AbortSignal.timeout(msUntil(endMs) + 100), LATE);
     const images: ResolvedImage[] = [];
     const failures: Resolution["failures"][number][] = [];
@@ -199,6 +235,10 @@ export class ImageResolver {
   }
 
   async #choose(service: Tagged, round: Round): Promise<Choice | null> {
+    return chooseImage(service, await this.#sources(service, round));
+  }
+
+  async #sources(service: Tagged, round: Round): Promise<Sources> {
     const { name, image, pull } = service;
     const { platform = null } = service.options;
     const { images } = this.#parts.engines;
@@ -210,7 +250,7 @@ export class ImageResolver {
     const pushed = round.pushed.filter((each) => isSameName(each.name, image)).map(asLocal);
     const presentKey = present && imageKeyOf({ image, imagePin: present });
     const held = { tagged: null, pinned: pushed.find(({ id }) => id === presentKey) ?? null };
-    return chooseImage(service, {
+    return {
       local: laterOf(own ?? null, usesLocal ? pushed[0] : undefined),
       present,
       isUnpinned: old?.spec.services.find((each) => each.name === name)?.image === image,
@@ -224,7 +264,7 @@ export class ImageResolver {
       },
       others: async () => [held, ...(await this.#survey(service, present ?? null, round))],
       registry: () => round.ask(image),
-    });
+    };
   }
 
   /** Only a log holder knows when a service was refreshed, so only its state matters. */

@@ -143,6 +143,8 @@ function jobReads(round: Round): void {
   const { job, number } = round;
   round.add("planJob, putJob", { body: { compose: composeOf(number) } }, "new");
   round.add("planJob, putJob", { body: { compose: composeOf(number, "nginx:2") } }, "changed");
+  const question = { job: { compose: composeOf(number) }, offers: [], pull: false };
+  round.add("adviseOnImages", { body: question });
   round.add("getJob, getJobSpec, getJobHistory, getJobDiff, listListeners, getJoinToken");
   round.add("listTasks, listTaskStats, planRebalance", { query: { job } }, "of a job");
   round.add("listTasks", { query: { node: job } }, "of a node");

@@ -6,6 +6,7 @@ import { configKey } from "../../../state/services/config.ts";
 import type { JobContent } from "../../../state/spec.ts";
 import { handlersOf, json, reads, writes } from "../call.ts";
 import { enginesWarning, ignoredOptionsWarning } from "../submit/engines-warning.ts";
+import { adviseOnImages } from "../submit/image-advice.ts";
 import { prepareJobPut, sealContents } from "../submit/job-put.ts";
 
 export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
@@ -26,6 +27,7 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
       { ...done.headers, "idempotency-key": key },
     );
   },
+  adviseOnImages: async (call, { backend }) => json(await adviseOnImages(call, backend)),
   stopJob: writes(({ params, body }) => ({
     kind: "job-stop",
     job: params.name,

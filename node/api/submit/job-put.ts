@@ -9,6 +9,8 @@ import type { JobContent, JobSpec } from "../../../state/spec.ts";
 import type { Backend } from "../backend.ts";
 import type { Resolution } from "../../images/resolver.ts";
 import type { Call, Cluster } from "../call.ts";
+import { withChosenImages } from "./chosen-images.ts";
+import { requireTravel } from "./image-advice.ts";
 import { checkNetworking } from "./network-checks.ts";
 import { searchPaths } from "./path-search.ts";
 import { proxyWarnings } from "./proxy-warnings.ts";
@@ -20,12 +22,16 @@ export async function prepareJobPut(
   backend: Backend,
 ): Promise<{ readonly command: CommandOf<"job-put">; readonly warnings: readonly ProblemView[] }> {
   const name = params.name === "-" ? null : params.name;
-  const { warnings, contents: plain, ...job } = submissionOf(name, body, backend.featureLevel);
+  const { warnings, contents: plain, ...read } = submissionOf(name, body, backend.featureLevel);
+  const chosen = body.images ?? [];
+  if (chosen.length > 0) requireTravel(backend.featureLevel);
+  const { spec, pinned, unresolved } = withChosenImages(read.spec, chosen);
+  const job = { ...read, spec };
   const networking = await checkNetworking(job.spec, cluster);
   const proxies = await proxyWarnings(job.spec, cluster);
   const contents = await sealContents(cluster, job.spec.name, plain);
-  const resolution = await cluster.registries.resolve(job.spec, cluster.left());
-  const { images } = resolution;
+  const resolution = await cluster.registries.resolve(unresolved, cluster.left());
+  const images = [...pinned, ...resolution.images];
   const brought = {
     ...(contents.length > 0 && { contents }),
     ...(images.length > 0 && { images }),

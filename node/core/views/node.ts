@@ -147,3 +147,9 @@ export function eligibleNodes(
     .filter((node) => node.liveness === "ready" && isEligible(node, service))
     .map(({ id, name }) => ({ id, name }));
 }
+
+/** Nodes that are down count too, because they will need the service's image when they return. */
+export function architecturesFor(state: ClusterState, service: ServiceSpec): readonly string[] {
+  const nodes = [...state.nodes.values()].filter((node) => isEligible(node, service));
+  return [...new Set(nodes.map(({ arch }) => arch))].toSorted();
+}

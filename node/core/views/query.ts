@@ -18,7 +18,7 @@ import { answerHistory } from "./history.ts";
 import { pathSearch } from "./host-paths.ts";
 import { jobSpecView, jobView } from "./job.ts";
 import { drainView, rebalanceView } from "./maintenance.ts";
-import { eligibleNodes, nodeView } from "./node.ts";
+import { architecturesFor, eligibleNodes, nodeView } from "./node.ts";
 import { listNetworks, listProxied, listServices, newPorts } from "./overlay.ts";
 import { findPath } from "./path.ts";
 import { answerPlan } from "./plan.ts";
@@ -86,14 +86,15 @@ export function answerQuery(
       return ok(newPorts(state, query.spec));
     case "eligible-nodes":
       return ok(eligibleNodes(state, query.service));
+    case "architectures":
+      return ok(query.spec.services.map((service) => architecturesFor(state, service)));
     case "path-search":
       return ok(pathSearch(state, query.spec));
     case "configs":
-      return listConfigs("config", state);
+    case "secrets":
+      return listConfigs(query.kind === "configs" ? "config" : "secret", state);
     case "config":
       return showConfig("config", state, query.config);
-    case "secrets":
-      return listConfigs("secret", state);
     case "secret":
       return showConfig("secret", state, query.secret);
     case "cluster":

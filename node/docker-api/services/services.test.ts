@@ -287,7 +287,12 @@ test("a tag is resolved only if the tasks change anyway", async () => {
     failures: [],
   }));
   const backend = {
-    registries: { resolve, resolveInSeries: resolve, checkLogin: async () => null },
+    registries: {
+      resolve,
+      resolveInSeries: resolve,
+      advise: async () => [],
+      checkLogin: async () => null,
+    },
   };
   await update(cluster, scale(2), { backend });
   expect(resolve).not.toHaveBeenCalled();
@@ -351,6 +356,7 @@ test.each([1, 2])("at level %i, a refused service replaces no login", async (fea
   const registries = {
     resolve: lateRival,
     resolveInSeries: lateRival,
+    advise: async () => [],
     checkLogin: async () => null,
   };
   const answer = await create(

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { imageDigestSchema } from "../../../state/schemas/image.ts";
+import { type LocalImage, parseImage } from "../../../state/services/image.ts";
 import type { ImageDetails } from "../../engine.ts";
 
 /* Reads what an engine says about an image, on a node or on the user's machine. */
@@ -29,6 +30,20 @@ const SETTINGS: readonly string[] = [
   "StopSignal",
   "Healthcheck",
 ];
+
+/** `image` names the repository whose digest counts. */
+export function describe(found: Inspection, image: string): LocalImage {
+  const { repository } = parseImage(image);
+  const named = found.RepoDigests?.map(parseImage).find((each) => each.repository === repository);
+  const content = contentOf(found);
+  const createdMs = Date.parse(found.Created ?? "");
+  return {
+    digest: imageDigestSchema.safeParse(named?.digest).data ?? null,
+    id: found.Id,
+    ...(content !== undefined && { content }),
+    ...(createdMs > 0 && { createdMs }),
+  };
+}
 
 /** Null for an image without layers. */
 export function detailsOf(found: Inspection): ImageDetails | null {

@@ -8,10 +8,9 @@ import {
   parseImage,
   travelName,
 } from "../../../state/services/image.ts";
-import { imageDigestSchema } from "../../../state/schemas/image.ts";
 import type { ImageDetails } from "../../engine.ts";
 import { CALL_MS, statusOf, withTimeout } from "../client.ts";
-import { contentOf, detailsOf, type Inspection, inspectionSchema } from "./inspection.ts";
+import { contentOf, describe, detailsOf, type Inspection, inspectionSchema } from "./inspection.ts";
 
 /** Other names that engines accept for an architecture, and those that Node uses. */
 const ARCHITECTURES: ReadonlyMap<string, string> = new Map([
@@ -99,19 +98,6 @@ function isPinned(local: LocalImage, pin: ImagePin): boolean {
   // Before feature level 2, a pin may have only an id of the classic store. The containerd store
   // cannot compare it, and must not reject an image that may well be the same.
   return pin.digest === null && local.digest === local.id;
-}
-
-function describe(found: Inspection, image: string): LocalImage {
-  const { repository } = parseImage(image);
-  const named = found.RepoDigests?.map(parseImage).find((each) => each.repository === repository);
-  const content = contentOf(found);
-  const createdMs = Date.parse(found.Created ?? "");
-  return {
-    digest: imageDigestSchema.safeParse(named?.digest).data ?? null,
-    id: found.Id,
-    ...(content !== undefined && { content }),
-    ...(createdMs > 0 && { createdMs }),
-  };
 }
 
 /** `platform` is written as for Docker: `linux`, `amd64`, `linux/x86_64` or `linux/arm/v7`. */

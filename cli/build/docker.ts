@@ -1,0 +1,56 @@
+import { execFile } from "node:child_process";
+import { codeOf } from "../errors.ts";
+import type { OwnImage } from "./inspected.ts";
+
+/* Asks the user's own `docker` command, so that its contexts and settings apply. */
+
+/** An engine that needs longer to describe its images counts as absent. */
+const LIMIT_MS = 10_000;
+const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
+
+interface Outcome {
+  readonly stdout: string;
+  /** Why the command has failed. Null if it has not. */
+  readonly failure: string | null;
+  readonly isLate: boolean;
+}
+
+function docker(words: readonly string[]): Promise<Outcome> {
+  const limits = { timeout: LIMIT_MS, killSignal: "SIGKILL", maxBuffer: MAX_OUTPUT_BYTES } as const;
+  return new Promise((resolve) => {
+    execFile("docker", words, limits, (error, stdout, stderr) => {
+      const isLate = error?.killed === true;
+      let failure = error && (stderr.trim().split("\n", 1)[0] || error.message);
+      if (isLate) failure = `docker has not answered within ${LIMIT_MS / 1_000} s`;
+      if (codeOf(error) === "ENOENT") failure = "this machine has no docker command";
+      resolve({ stdout, failure, isLate });
+    });
+  });
+}
+
+/** Returns why this machine cannot build, or null if its engine answers. */
+export async function engineProblem(): Promise<string | null> {
+  return (await docker(["version"])).failure;
+}
+
+export async function hasBuildx(): Promise<boolean> {
+  return (await docker(["buildx", "version"])).failure === null;
+}
+
+/**
+ * Returns the images that have these tags or ids. A machine without Docker has none. `warn` is
+ * called if the engine hangs, because it may well have one.
+ */
+export async function ownImages(
+  names: readonly string[],
+  warn: (reason: string) => void,
+): Promise<ReadonlyMap<string, OwnImage>> {
+  if (names.length === 0) return new Map();
+  // The command fails if one image is missing, but still describes the others.
+  const { stdout, failure, isLate } = await docker(["image", "inspect", "--", ...new Set(names)]);
+  if (isLate) warn(failure ?? "");
+  if (isLate || !/^\[\s*\{/.test(stdout)) return new Map();
+  // The schemas are slow to load, and most jobs name no image of this machine.
+  const { imagesIn } = await import("./inspected.ts");
+  return imagesIn(stdout, names);
+}

@@ -1,0 +1,24 @@
+import { z } from "zod";
+import type { ImageOffer } from "../../contract/image-advice.ts";
+import { describe, inspectionSchema } from "../../runtime/docker/images/inspection.ts";
+import { isSameName } from "../../state/services/image.ts";
+
+/** An image of the user's engine. */
+export type OwnImage = NonNullable<ImageOffer["local"]>;
+
+const listSchema = z.array(inspectionSchema.extend({ RepoTags: z.array(z.string()).nullish() }));
+
+/** Finds the images with these tags or ids in the output of `docker image inspect`. */
+export function imagesIn(output: string, names: readonly string[]): ReadonlyMap<string, OwnImage> {
+  const all = listSchema.safeParse(JSON.parse(output)).data ?? [];
+  return new Map(
+    names.flatMap((name) => {
+      const found = all.find(
+        ({ Id, RepoTags }) => Id === name || RepoTags?.some((tag) => isSameName(tag, name)),
+      );
+      if (found === undefined) return [];
+      const platform = `${found.Os}/${found.Architecture}`;
+      return [[name, { ...describe(found, name), platform }] as const];
+    }),
+  );
+}

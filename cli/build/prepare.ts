@@ -1,0 +1,196 @@
+import type { Build } from "../../compose/build/build.ts";
+import type { ImageAdvice, ImageOffer } from "../../contract/image-advice.ts";
+import type { JobSubmission } from "../../contract/submission.ts";
+import { architectureOf } from "../../lib/architecture.ts";
+import { present } from "../../lib/assert.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { type ImagePin, isPublished } from "../../state/services/image.ts";
+import type { Client } from "../client/client.ts";
+import { Progress } from "../output/progress.ts";
+import { buildImages, hasContext } from "./builder.ts";
+import { type Platform, platformsOf } from "./command.ts";
+import { engineProblem, ownImages } from "./docker.ts";
+import type { OwnImage } from "./inspected.ts";
+
+/* Gets the images of a job from this machine into the cluster. See decision 0083. */
+
+export interface ImageFlags {
+  /** True for --build, false for --no-build. */
+  readonly build?: boolean | undefined;
+  readonly pull?: boolean;
+}
+
+/** A job, and the request that submits it. */
+export interface JobRequest {
+  readonly path: string;
+  readonly body: object;
+  readonly images: ReadonlyMap<string, string>;
+  readonly builds: readonly Build[];
+}
+
+interface Options extends ImageFlags {
+  readonly quiet: boolean;
+  /** False for a plan. */
+  readonly sends: boolean;
+}
+
+/**
+ * Builds and sends what the cluster advises, and returns the pins for the submission. If this
+ * machine has nothing to offer, the cluster is not asked. Nothing is sent until all is built.
+ */
+export async function prepareImages(
+  client: Client,
+  job: JobRequest,
+  options: Options,
+): Promise<Pick<JobSubmission, "images">> {
+  const progress = new Progress({ json: false, quiet: options.quiet });
+  const pull = options.pull === true;
+  try {
+    const offers = await offersOf(job, options, progress);
+    if (offers.length === 0 && !pull) return {};
+    const advice = await askAdvice(client, job, offers, pull);
+    if (advice === null) return withOldCluster(job, options, progress);
+    for (const { service, remark } of advice)
+      if (remark !== "") progress.note(`${service}: ${remark}`);
+    const wanted = wantedBuilds(job.builds, advice);
+    const built = await buildImages(job.builds, wanted, { progress, pull, flags: [] });
+    const sent = new Map<string, ImagePin>();
+    const images: NonNullable<JobSubmission["images"]>[number][] = [];
+    for (const each of advice) {
+      const { service, action, offer, pin } = each;
+      if (action === "pin" && pin !== null) images.push({ service, pin });
+      if (action !== "build" && action !== "send") continue;
+      const own = offers.find((other) => other.service === offer)?.local;
+      const sources =
+        action === "build"
+          ? (built.get(offer ?? "") ?? [])
+          : [present(own ?? null, "an offered image")];
+      const key = sources.map(({ id }) => id).join();
+      const known =
+        sent.get(key) ??
+        (options.sends ? await send(client, each, sources, progress) : await pinForPlan(sources));
+      sent.set(key, known);
+      // With `platform`, a node may emulate another processor.
+      const architectures = sources.map(({ platform }) => architectureOf(platform)).toSorted();
+      images.push({ service, pin: known, ...(each.platform === null && { architectures }) });
+    }
+    return images.length === 0 ? {} : { images };
+  } finally {
+    progress.close();
+  }
+}
+
+/** A name without a digest. The node refuses what else is wrong with a name. */
+const TAG = /^[\w.:/[\]-]+$/;
+
+/** An image that was pulled is left to its registry. */
+async function offersOf(
+  job: JobRequest,
+  flags: ImageFlags,
+  progress: Progress,
+): Promise<readonly ImageOffer[]> {
+  const tags = [...job.images].filter(([, image]) => TAG.test(image));
+  const mayFallBack = flags.build === undefined && job.builds.some(({ mayPull }) => mayPull);
+  const [own, problem] = await Promise.all([
+    ownImages(
+      tags.map(([, image]) => image),
+      (reason) => progress.note(`Warning: ${reason}, so none of its images is sent`),
+    ),
+    mayFallBack ? engineProblem() : null,
+  ]);
+  return tags.flatMap(([service, image]) => {
+    const local = own.get(image) ?? null;
+    const build = job.builds.find((each) => each.service === service);
+    const when = build === undefined ? null : whenToBuild(build, flags);
+    // The file may have come to a server without its sources, and then only names an image.
+    const obstacle =
+      build && when === "if-missing"
+        ? (problem ?? (hasContext(build) ? null : `${build.context} does not exist`))
+        : null;
+    if (obstacle !== null) progress.note(`${service}: it is not built, because ${obstacle}`);
+    const offer = { service, image, local, build: obstacle === null ? when : null };
+    return offer.build === null && (local === null || isPublished(local)) ? [] : offer;
+  });
+}
+
+function whenToBuild({ mayPull }: Build, { build }: ImageFlags): ImageOffer["build"] {
+  if (build === false) return mayPull ? null : "skipped";
+  return mayPull && build === undefined ? "if-missing" : "always";
+}
+
+/** Returns null if the cluster or the node is too old to take images. */
+export async function askAdvice(
+  client: Client,
+  { path, body }: JobRequest,
+  offers: readonly ImageOffer[],
+  pull: boolean,
+): Promise<readonly ImageAdvice[] | null> {
+  try {
+    return await client.ask<readonly ImageAdvice[]>(`${path}/images`, { job: body, offers, pull });
+  } catch (error) {
+    // An older node does not have the route.
+    if (error instanceof OrchError && ["too-old", "not-found"].includes(error.fault.code))
+      return null;
+    throw error;
+  }
+}
+
+/** Before feature level 2, nodes find all images themselves, so each service must name one. */
+function withOldCluster(
+  { builds }: JobRequest,
+  flags: ImageFlags,
+  progress: Progress,
+): Record<string, never> {
+  const needy = builds.find(({ isNamed }) => !isNamed || flags.build === true);
+  const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
+  if (needy !== undefined || flags.pull === true) {
+    const what = needy === undefined ? "--pull" : `The build of ${needy.service}`;
+    throw new OrchError(
+      fault("too-old", `${what} needs feature level 2, which the cluster does not have`, hint),
+    );
+  }
+  for (const { service, image } of flags.build === false ? [] : builds)
+    progress.note(
+      `Warning: ${service} is not built before feature level 2, so the nodes must have or pull ${image} (${hint})`,
+    );
+  return {};
+}
+
+/** The platforms of each build. Several services may share its image. */
+export function wantedBuilds(
+  builds: readonly Build[],
+  advice: readonly ImageAdvice[],
+): ReadonlyMap<string, readonly Platform[]> {
+  return new Map(
+    builds.flatMap((build) => {
+      const users = advice.filter(
+        ({ action, offer }) => action === "build" && offer === build.service,
+      );
+      const platforms = new Set(users.flatMap((each) => platformsOf(build, each)));
+      if (platforms.size > 1) platforms.delete(null);
+      return users.length === 0 ? [] : [[build.service, [...platforms]] as const];
+    }),
+  );
+}
+
+async function send(
+  client: Client,
+  { service, image }: ImageAdvice,
+  sources: readonly OwnImage[],
+  progress: Progress,
+): Promise<ImagePin> {
+  const { sendImage } = await import("../artifacts/send-image.ts");
+  const ids = sources.flatMap(({ id }) => id ?? []);
+  const pin = await sendImage(client, { name: image, sources: ids }, (line) =>
+    progress.set({ ...line, key: service }),
+  );
+  progress.finish(service, `the cluster has ${image} from this machine`);
+  return pin;
+}
+
+/** The pin that `send` would return. */
+async function pinForPlan(sources: readonly OwnImage[]): Promise<ImagePin> {
+  const { keyOf } = await import("../artifacts/send-image.ts");
+  const key = keyOf(sources);
+  return { digest: null, id: key, content: key };
+}

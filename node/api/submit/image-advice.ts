@@ -1,0 +1,33 @@
+import { z } from "zod";
+import type { ImageAdvice, imageQuestionSchema } from "../../../contract/image-advice.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import type { DataOf } from "../../../state/schemas/data.ts";
+import type { Backend } from "../backend.ts";
+import type { Call } from "../call.ts";
+import { submissionOf } from "./submission.ts";
+
+const architecturesSchema = z.array(z.array(z.string()));
+
+/** Reads the job as a submission would, so that a wrong file is refused before a long build. */
+export async function adviseOnImages(
+  {
+    cluster,
+    params,
+    body,
+  }: Call<{ readonly name: string }, unknown, DataOf<typeof imageQuestionSchema>>,
+  { featureLevel }: Pick<Backend, "featureLevel">,
+): Promise<readonly ImageAdvice[]> {
+  requireTravel(featureLevel);
+  const { spec } = submissionOf(params.name === "-" ? null : params.name, body.job, featureLevel);
+  const answer = await cluster.read({ kind: "architectures", spec });
+  const architectures = architecturesSchema.parse(answer.body);
+  return cluster.registries.advise(spec, { ...body, architectures }, cluster.left());
+}
+
+/** Throws OrchError `too-old` unless the cluster can take images from a client. */
+export function requireTravel(featureLevel: number): void {
+  if (featureLevel >= 2) return;
+  const message = "Images from a client need feature level 2, but the cluster is at level 1";
+  const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
+  throw new OrchError(fault("too-old", message, hint));
+}

@@ -1,0 +1,120 @@
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { present } from "../../lib/assert.ts";
+import { type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";
+import { orch, type OrchFinished } from "../fixtures/orch-process.ts";
+import { patient, RealCluster } from "../fixtures/real-cluster.ts";
+import { run } from "../fixtures/switch.ts";
+import { need } from "../needs/need.ts";
+import { pathOf } from "../needs/programs.ts";
+
+/* A laptop with its own engine deploys to a node that can pull nothing. */
+
+const folder = mkdtempSync(join(tmpdir(), "orch-build-test-"));
+const engines: PrivateEngine[] = [];
+let cluster: RealCluster | undefined;
+/** Nothing listens on this port, so the registry fails at once. */
+const REGISTRY = "127.0.0.1:1";
+const SERVICE = {
+  network_mode: "none",
+  stop_signal: "SIGKILL",
+  deploy: { update_config: { monitor: "1s" } },
+};
+
+beforeAll(async () => {
+  need("busybox");
+  for (let count = 0; count < 2; count++) engines.push(await startPrivateEngine());
+  const environment = { DOCKER_HOST: present(engines[1], "the node's engine").host };
+  cluster = await RealCluster.start({ nodes: 1, flags: ["--driver", "docker"], environment });
+});
+
+afterAll(async () => {
+  await cluster?.stop();
+  for (const engine of engines) await engine.stop();
+  rmSync(folder, { recursive: true });
+});
+
+function laptop(): string {
+  return present(engines[0], "the laptop's engine").host;
+}
+
+function cli(words: readonly string[], engine: string = laptop()): Promise<OrchFinished> {
+  const node = present(cluster, "the cluster").node(1);
+  return orch(words, { ORCH_HOST: `unix://${node.socketPath}`, DOCKER_HOST: engine });
+}
+
+/** Writes a project whose tasks print `word`, and returns the path of its Compose file. */
+function project(job: string, word: string, services: Record<string, object>, step = ""): string {
+  const own = join(folder, job);
+  mkdirSync(own, { recursive: true });
+  copyFileSync(present(pathOf("busybox"), "busybox"), join(own, "busybox"));
+  writeFileSync(join(own, "word"), `${word}\n`);
+  const command = 'CMD ["/busybox", "sh", "-c", "/busybox cat /word; /busybox sleep 900"]';
+  const lines = ["FROM scratch", "COPY busybox /", "COPY word /", step, command];
+  writeFileSync(join(own, "Dockerfile"), lines.join("\n"));
+  const all = Object.entries(services).map(([name, keys]) => [name, { ...SERVICE, ...keys }]);
+  const compose = { name: job, services: Object.fromEntries(all) };
+  writeFileSync(join(own, "compose.yaml"), JSON.stringify(compose));
+  return join(own, "compose.yaml");
+}
+
+/** Runs a command that must succeed, and returns what it says. */
+async function said(words: readonly string[], engine?: string): Promise<string> {
+  const { code, stderr } = await cli(words, engine);
+  if (code !== 0) throw new Error(`orch ${words.join(" ")} has failed:\n${stderr}`);
+  return stderr;
+}
+
+async function expectWord(service: string, word: string): Promise<void> {
+  const output = async (): Promise<string> => (await cli(["logs", service])).stdout;
+  await expect.poll(output, patient).toContain(word);
+}
+
+test("a run builds and deploys, and only a changed build that succeeds changes the job", async () => {
+  const services = { web: { build: { network: "none" } }, worker: { image: "shop-web" } };
+  const file = project("shop", "first", services);
+  expect(await said(["run", file])).not.toContain("Warning");
+  await expectWord("shop.worker", "first");
+  expect(await said(["run", file])).toContain("has not changed");
+  expect((await cli(["plan", file])).code).toBe(0);
+
+  project("shop", "second", services, 'RUN ["/busybox", "cat", "/absent"]');
+  const failed = await cli(["run", file]);
+  expect(failed).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("can't open '/absent'"),
+  });
+  expect(await said(["run", "--no-build", file])).toContain("stays at version 1");
+
+  project("shop", "second", services);
+  expect((await cli(["plan", file])).code).toBe(2);
+  expect(await said(["run", file])).toContain("version 2");
+  await expectWord("shop.web", "second");
+
+  const none = `unix://${folder}/none.sock`;
+  expect((await cli(["run", file], none)).stderr).toContain("Cannot build web");
+  expect(await said(["run", "--no-build", file], none)).toContain("stays at version 2");
+});
+
+test("an image that cannot be pulled is built, and an old copy takes nothing back", async () => {
+  const image = `${REGISTRY}/app:1`;
+  const built = { web: { image, build: "." } };
+  await said(["build", "-f", project("app", "older", built)]);
+  run("docker", "-H", laptop(), "tag", image, "older");
+  expect(await said(["run", project("app", "newer", built)])).toContain("cannot be pulled");
+  await expectWord("app.web", "newer");
+
+  run("docker", "-H", laptop(), "tag", "older", image);
+  const file = project("app", "unused", { web: { image } });
+  expect(await said(["run", file])).toMatch(/older build.*has not changed/su);
+  await said(["run", "--name", "own", "--image", "older"]);
+  await expectWord("own", "older");
+});
+
+test("a build for another processor is refused before it starts", async () => {
+  const file = project("far", "far", { web: { build: { platforms: ["linux/s390x"] } } });
+  const { code, stderr } = await cli(["run", file]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining("is built for linux/s390x")]);
+});
