@@ -8,6 +8,7 @@ import { ownArchitecture } from "../../cli/packages/own-copy.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { releaseNumber } from "../../runtime/installation.ts";
 import { BlankLab, PASSWORD } from "../fixtures/blank-lab.ts";
+import { IMAGE } from "../fixtures/machine-image.ts";
 import { need } from "../needs/need.ts";
 
 /* From a laptop and three blank machines to a running project. The tests run in order. */
@@ -184,6 +185,8 @@ test("a member of another cluster is refused, also while it is stopped", SLOW, a
 });
 
 test("sudo asks for its password, and apt installs a Debian package", SLOW, async () => {
+  // The lab has no internet, and apt would wait for it.
+  await lab.on(3, "rm -rf /etc/apt/sources.list*");
   const command = `stty cols 100 rows 30; orch node add --package ${DEB} asked@three`;
   const terminal = lab.laptop.spawn(`${lab.user.exports}script -qec '${command}' /dev/null`, 300);
   const answers = ["wrong", PASSWORD];
@@ -223,4 +226,23 @@ test("a machine that has left joins again", SLOW, async () => {
   await expect.poll(() => lab.on(2, "systemctl show"), { timeout: 30_000 }).toContain("MainPID=0");
   const { machines } = JSON.parse(await lab.sh(`${ADD} --json deploy@two`));
   expect(machines).toEqual([{ machine: "deploy@two", outcome: "joined" }]);
+});
+
+test("a project is built on the laptop, and runs on all machines", SLOW, async () => {
+  const web = {
+    build: ".",
+    command: "httpd -f -p 0.0.0.0:80 -h /www",
+    ports: [{ target: 80, published: 8080, mode: "host" }],
+    deploy: { mode: "global" },
+  };
+  await lab.sh(
+    `mkdir shop; cd shop; cat >compose.yaml; echo built here >page
+    printf 'FROM ${IMAGE}\\nCOPY page /www/\\n' >Dockerfile
+    orch run`,
+    JSON.stringify({ services: { web } }),
+  );
+  for (const { host } of lab.machines.all) {
+    const page = (): Promise<string> => lab.laptop.fetch(`${host}:8080/page`).catch(String);
+    await expect.poll(page, { timeout: 30_000 }).toBe("built here");
+  }
 });
