@@ -1,4 +1,6 @@
-const MIN_BYTES = 32 << 10;
+const MIN_BYTES = 64 << 10;
+/** The best of so many pieces counts. A busy processor delays pieces of any size. */
+const PIECES = 4;
 
 /**
  * Chooses the size of each piece of a transfer that has one piece on its way at a time. Other
@@ -10,6 +12,8 @@ export class Pace {
   readonly #maxBytes: number;
   /** The quickest piece so far, which is about the time of the round trips alone. */
   #floorMs = Infinity;
+  /** The size that each of the last pieces has suggested. */
+  #fitting: readonly number[] = [];
 
   /** `delayMs`: how much longer than the round trips a piece should take. */
   constructor(delayMs: number, maxBytes: number) {
@@ -21,6 +25,7 @@ export class Pace {
   took(tookMs: number): void {
     this.#floorMs = Math.min(this.#floorMs, tookMs);
     const factor = Math.min(2, this.#delayMs / (tookMs - this.#floorMs));
-    this.bytes = Math.max(MIN_BYTES, Math.min(this.#maxBytes, Math.floor(this.bytes * factor)));
+    this.#fitting = [...this.#fitting, Math.floor(this.bytes * factor)].slice(-PIECES);
+    this.bytes = Math.min(this.#maxBytes, Math.max(MIN_BYTES, ...this.#fitting));
   }
 }

@@ -90,7 +90,7 @@ async function uploadAll(
   // How well a file compresses is known only afterwards, so the total shrinks.
   let totalBytes = sizes.reduce((sum, bytes) => sum + bytes, 0);
   let doneBytes = 0;
-  const pace = new Pace(PIECE_MS, MAX_PIECE_BYTES);
+  const pace = new Pace(PIECE_MS, MAX_PIECE_BYTES / 4);
   for (const [i, [hash, { path, pack }]] of [...sources].entries()) {
     let offset = 0;
     for await (const piece of piecesOf(pack(path), pace)) {

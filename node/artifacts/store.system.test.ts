@@ -51,7 +51,10 @@ function network(limits: Record<string, number> = {}) {
   }
   const add = (name: string) => {
     const store = newStore();
-    const bytes = (_request: unknown, handle: unknown) => handlers.set(name, handle) && read;
+    const bytes = (_request: unknown, handle: unknown) => {
+      handlers.set(name, handle);
+      return read;
+    };
     return { id: nodeId(name), store, transfers: new Transfers({ bytes }, store) };
   };
   return { a: add("a"), b: add("b"), own: add("own"), sent };

@@ -5,6 +5,7 @@ import { type BlobView, type Manifest, manifestSchema } from "../../contract/art
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { contentOfBlob } from "../../runtime/blobs.ts";
 import { syncFolder, writeSecret } from "../storage/files.ts";
+import { noteGarbage, withGarbage } from "./garbage.ts";
 import { idOf } from "./manifest.ts";
 
 /** Unwritten data of a large file would delay the log's next sync on the same disk. */
@@ -64,10 +65,12 @@ export class ArtifactStore {
   /** Writes a piece of a part. If that fails, the part is deleted, because the disk may be full. */
   async write(part: string, offset: number, chunks: readonly Uint8Array[]): Promise<void> {
     const path = this.partPath(part);
+    const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
+    noteGarbage(bytes);
     try {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });
       await using file = await open(path, constants.O_WRONLY | constants.O_CREAT, 0o600);
-      const end = chunks.reduce((sum, { length }) => sum + length, offset);
+      const end = offset + bytes;
       if (offset + (await file.writev(chunks, offset)).bytesWritten < end)
         throw new Error("the disk is full");
       if (Math.floor(end / SYNC_BYTES) > Math.floor(offset / SYNC_BYTES)) await file.datasync();
@@ -83,7 +86,7 @@ export class ArtifactStore {
     const path = this.partPath(part);
     let bytes = 0;
     try {
-      for await (const chunk of contentOfBlob(path, hash)) bytes += chunk.length;
+      for await (const chunk of withGarbage(contentOfBlob(path, hash))) bytes += chunk.length;
     } catch (error) {
       await rm(path, { force: true });
       throw damaged(hash, error);
@@ -104,12 +107,14 @@ export class ArtifactStore {
     const file = await open(this.#blobPath(hash)).catch((error: unknown) => {
       throw new OrchError(fault("not-found", `The node no longer has ${hash}`, ""), error);
     });
-    yield* file.createReadStream({ start, end: start + bytes - 1, highWaterMark: 256 << 10 });
+    yield* withGarbage(
+      file.createReadStream({ start, end: start + bytes - 1, highWaterMark: 256 << 10 }),
+    );
   }
 
   /** The uncompressed bytes. A damaged blob is deleted, and the error is `data-damaged`. */
   async *content(hash: string): AsyncIterable<Uint8Array> {
-    const chunks = contentOfBlob(this.#blobPath(hash), hash)[Symbol.asyncIterator]();
+    const chunks = withGarbage(contentOfBlob(this.#blobPath(hash), hash))[Symbol.asyncIterator]();
     // A reader that fails says nothing about the blob, so only the errors of `next` count.
     const next = (): Promise<IteratorResult<Uint8Array>> =>
       chunks.next().catch(async (error: unknown) => {

@@ -14,7 +14,7 @@ import type { ArtifactStore } from "./store.ts";
 /** How long a transfer may delay other messages. Heartbeats may be several times later. */
 const DELAY_MS = 50;
 /** A larger piece is no quicker, and is held in memory. */
-const PIECE_BYTES = 4 << 20;
+const PIECE_BYTES = 2 << 20;
 /** If a piece takes this long, the next source is tried. */
 const PIECE_MS = 15_000;
 /** How many pieces a node sends at once, however many nodes ask. */

@@ -7,6 +7,7 @@ import { layerAsBlob } from "../../runtime/blobs.ts";
 import type { ImageLoader, ImageSource, ImageSupply } from "../../runtime/engine.ts";
 import { type Imaged, imageKeyOf, travelName } from "../../state/services/image.ts";
 import type { Artifacts } from "../artifacts/artifacts.ts";
+import { withGarbage } from "../artifacts/garbage.ts";
 import type { Held } from "../artifacts/plan.ts";
 import type { Amount } from "../artifacts/transfers.ts";
 import { architectureOf } from "../artifacts/wants.ts";
@@ -89,7 +90,7 @@ export async function capture(
   try {
     await store.using(found.layers, async () => {
       const known = new Set(found.layers.filter((hash) => store.blob(hash)));
-      const archive = images.loader.save(found.id);
+      const archive = withGarbage(images.loader.save(found.id));
       const saved = await unpackImage(archive, folder, { name, layers: found.layers }, known);
       const blobs: BlobView[] = [];
       await store.using([saved[0]?.hash ?? ""], async () => {
