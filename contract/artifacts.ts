@@ -27,13 +27,16 @@ const aboutSchema = z.object({
   key: keySchema.describe("What jobs call it. The architectures of one image share it"),
   architecture: z.string().max(32).nullable().describe("As Node.js names it, such as x64"),
   createdMs: z.number().nullable().describe("When the image was built"),
+  origin: z.enum(["push", "job"]).describe("push: later jobs find the image by its name"),
 });
 export interface ArtifactAbout extends DataOf<typeof aboutSchema> {}
 
 export const manifestSchema = shape("Manifest", {
   ...aboutSchema.shape,
   blobs: z.array(blobSchema).min(1).max(MAX_BLOBS).describe("An image: configuration, then layers"),
-  isPushed: z.boolean().describe("False if a node has copied it from its engine"),
+  origin: z
+    .enum([...aboutSchema.shape.origin.options, "engine"])
+    .describe("engine: a node has captured it"),
   addedAtMs: z.number(),
 });
 export interface Manifest extends DataOf<typeof manifestSchema> {}

@@ -35,8 +35,11 @@ export function platformFor(architecture: string): string {
   return `linux/${PLATFORMS.get(architecture) ?? architecture}`;
 }
 
-/** Returns Node's name for the architecture of a platform such as `linux/arm/v7` or `amd64`. */
-export function architectureOf(platform: string): string {
-  const [first = "", second = first] = platform.split("/");
-  return nodeArchitecture(second);
+/**
+ * Returns Node's name for the architecture of a platform such as `linux/arm/v7` or `amd64`. `own`
+ * counts if the platform names none.
+ */
+export function architectureOf(platform: string | undefined, own = ""): string {
+  const [first = "", second = first] = platform?.split("/") ?? [];
+  return nodeArchitecture(second === "" || second === "linux" ? own : second);
 }

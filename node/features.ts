@@ -117,7 +117,7 @@ function imageFeatures(
     registries: imageResolver(peers, { ...parts, local, survey: survey.copies, artifacts }),
     uploads: new Uploads(artifacts, peers.self),
     images: keeper,
-    supply: imageSupply(artifacts, (key) => keeper.provide(key)),
+    supply: imageSupply(artifacts, (...asked) => keeper.provide(...asked)),
     start: () => {
       const stops = [artifacts.start(), keeper.start(), folders.start()];
       return () => stops.forEach((stop) => stop());

@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { ArtifactAbout } from "../../contract/artifacts.ts";
 import { nodeArchitecture } from "../../lib/architecture.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { layerAsBlob } from "../../runtime/blobs.ts";
@@ -19,14 +20,19 @@ import { findHeld, type Report, sendArtifact, type Source } from "./send.ts";
  */
 export async function sendImage(
   client: Client,
-  { name, sources }: { readonly name: string; readonly sources: readonly string[] },
+  {
+    name,
+    sources,
+    origin,
+  }: Pick<ArtifactAbout, "name" | "origin"> & { readonly sources: readonly string[] },
   report: Report,
 ): Promise<ImagePin> {
   const images = await Promise.all(sources.map(inspectImage));
   const key = keyOf(images);
   for (const image of images) {
     const architecture = nodeArchitecture(image.architecture);
-    const about = { kind: "image", name, key, architecture, createdMs: image.createdMs } as const;
+    const { createdMs } = image;
+    const about = { kind: "image", name, key, architecture, createdMs, origin } as const;
     const folder = await mkdtemp(join(tmpdir(), "orch-image-"));
     try {
       await sendArtifact(client, about, report, async () => {

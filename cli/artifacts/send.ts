@@ -49,7 +49,7 @@ export async function sendFile(
   report: Report,
 ): Promise<string> {
   const key = await hashOfFile(path);
-  const about = { kind, name, key, architecture: null, createdMs: null };
+  const about = { kind, name, key, architecture: null, createdMs: null, origin: "job" } as const;
   await sendArtifact(client, about, report, async () => {
     const isKnown = (await findHeld(client, [], [key])).blobs.length > 0;
     return { blobs: [key], sources: new Map(isKnown ? [] : [[key, { path, pack: fileAsBlob }]]) };

@@ -181,7 +181,7 @@ async function send(
 ): Promise<ImagePin> {
   const { sendImage } = await import("../artifacts/send-image.ts");
   const ids = sources.flatMap(({ id }) => id ?? []);
-  const pin = await sendImage(client, { name: image, sources: ids }, (line) =>
+  const pin = await sendImage(client, { name: image, sources: ids, origin: "job" }, (line) =>
     progress.set({ ...line, key: service }),
   );
   progress.finish(service, `the cluster has ${image} from this machine`);

@@ -26,7 +26,8 @@ export async function imagePush(context: CommandContext, names: readonly string[
   const pushed: { name: string; key: string }[] = [];
   try {
     for (const name of names) {
-      const key = (await sendImage(client, { name, sources: [name] }, progress.set)).content ?? "";
+      const pin = await sendImage(client, { name, sources: [name], origin: "push" }, progress.set);
+      const key = pin.content ?? "";
       progress.finish(name, `pushed as ${shortKey(key)}`);
       pushed.push({ name, key });
     }

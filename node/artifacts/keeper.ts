@@ -4,6 +4,7 @@ import {
   type ImageRemovalView,
   type ImageView,
 } from "../../contract/artifacts.ts";
+import { architectureOf } from "../../lib/architecture.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import type { NodeId } from "../../state/ids.ts";
@@ -20,7 +21,7 @@ import type { ArtifactParts, Artifacts } from "./artifacts.ts";
 import { imageViews, isCalled } from "./image-list.ts";
 import { idOf } from "./manifest.ts";
 import { type Held, heldOf, type Order, plan } from "./plan.ts";
-import { architectureOf, type Want, type Wants, wantsOf } from "./wants.ts";
+import { type Want, type Wants, wantsOf } from "./wants.ts";
 
 /** Changes are gathered for this long, so that copies do not compete with a deployment. */
 const SETTLE_MS = 5_000;
@@ -34,7 +35,7 @@ const RETRY_MS = { first: 30_000, last: 6 * 3_600_000 } as const;
 const ORDER_MS = 3_600_000;
 const ASK_MS = 20_000;
 
-/** Questions to the manager. `provide` names a key, and `remove` a name. */
+/** Questions to the manager. `provide` names a key and an architecture, and `remove` a name. */
 export const KEEPER = {
   schema: since(
     2,
@@ -92,7 +93,7 @@ export class Keeper {
   readonly #busy = new Set<NodeId>();
   /** By key, and then by node. */
   readonly #failures = new Map<string, Map<NodeId, Failure>>();
-  /** The keys for which the last plan has orders. */
+  /** The keys and architectures for which the last plan has orders. */
   #coming: ReadonlySet<string> = new Set();
   /** The nodes that had an artifact when they were last asked. */
   #having: readonly NodeId[] = [];
@@ -129,8 +130,11 @@ export class Keeper {
   }
 
   /** Asks whether holders are about to get an artifact, or else why not. Throws OrchError. */
-  provide(key: string): Promise<Pick<KeeperAnswer, "isComing" | "message">> {
-    return this.#ask("provide", key);
+  provide(
+    key: string,
+    architecture: string | null = null,
+  ): Promise<Pick<KeeperAnswer, "isComing" | "message">> {
+    return this.#ask("provide", `${key} ${architecture}`);
   }
 
   async list(): Promise<readonly ImageView[]> {
@@ -161,7 +165,11 @@ export class Keeper {
     if (!this.#parts.local.node.isManager) throw noManager();
     if (action === "provide") {
       if (!this.#coming.has(name)) await this.#replan();
-      return { ...NOTHING, isComing: this.#coming.has(name), message: this.#messageOf(name) };
+      return {
+        ...NOTHING,
+        isComing: this.#coming.has(name),
+        message: this.#messageOf(name.split(" ")[0] ?? ""),
+      };
     }
     const wants = await this.#wants();
     const { held } = await this.#inventory(action === "remove");
@@ -180,7 +188,13 @@ export class Keeper {
     );
     for (const each of called.filter(({ manifest }) => !wants.get(manifest.key)?.isNeeded))
       for (const node of each.nodes)
-        await this.#carryOut({ kind: "drop", node, key: each.manifest.key, held: each });
+        await this.#carryOut({
+          kind: "drop",
+          node,
+          held: each,
+          key: each.manifest.key,
+          architecture: null,
+        });
     const all = views(called).filter((view) => isCalled(view, name));
     const { kept = [], removed = [] } = Object.groupBy(all, (v) =>
       v.isNeeded ? "kept" : "removed",
@@ -226,7 +240,11 @@ export class Keeper {
       local.node.replica.state.nodes.get(node)?.liveness === "ready" &&
       nowMs >= (this.#failures.get(key)?.get(node)?.untilMs ?? 0);
     const orders = plan({ wants, held, holders, mayTry, nowMs: Date.now() });
-    this.#coming = new Set(orders.filter(({ kind }) => kind !== "drop").map(({ key }) => key));
+    this.#coming = new Set(
+      orders
+        .filter(({ kind }) => kind !== "drop")
+        .map((each) => `${each.key} ${each.architecture}`),
+    );
     const retries = this.#failures.values().flatMap((each) => each.values());
     const isWhole = holders.length === artifacts.holders.length;
     this.#dueMs = retries

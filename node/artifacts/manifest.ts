@@ -1,11 +1,11 @@
 import { createHash } from "node:crypto";
-import type { ArtifactAbout, BlobView } from "../../contract/artifacts.ts";
+import type { BlobView, Manifest } from "../../contract/artifacts.ts";
 
 /** How many nodes hold each artifact. */
 export const COPIES = 3;
 
 /** An artifact is one architecture of one content under one name. */
-export function idOf({ name, key, architecture }: ArtifactAbout): string {
+export function idOf({ name, key, architecture }: Manifest): string {
   return createHash("sha256").update(`${name}\n${key}\n${architecture}`).digest("hex");
 }
 

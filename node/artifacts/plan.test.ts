@@ -15,7 +15,7 @@ const MANIFEST: Manifest = {
   architecture: "x64",
   createdMs: null,
   blobs: [],
-  isPushed: false,
+  origin: "engine",
   addedAtMs: 0,
 };
 
@@ -66,7 +66,7 @@ test.each([
     ["drop"],
   ],
 ])("what becomes of %s", (_, wants, isPushed, nowMs, kinds) => {
-  const held = heldOf([[A, [{ ...MANIFEST, isPushed }]]]);
+  const held = heldOf([[A, [{ ...MANIFEST, origin: isPushed ? "push" : "engine" }]]]);
   const orders = plan({ wants, held, holders: [A, B], mayTry: () => true, nowMs });
   expect(orders.map(({ kind }) => kind)).toEqual(kinds);
 });

@@ -6,7 +6,7 @@ import type { Want, Wants } from "./wants.ts";
 
 /* Decides which node gets or loses which artifact. See decision 0080. */
 
-/** How long a pushed artifact stays although no job names it. */
+/** How long an artifact from a client stays although no job names it. */
 export const UNUSED_MS: number = 7 * 24 * 3_600_000;
 
 /** An artifact, and the nodes that have it. The manifest is that of the latest push. */
@@ -15,12 +15,12 @@ export interface Held {
   readonly nodes: readonly NodeId[];
 }
 
-export type Order = { readonly node: NodeId; readonly key: string } & (
-  | { readonly kind: "take"; readonly held: Held }
-  | { readonly kind: "drop"; readonly held: Held }
-  /** The node copies the image from its engine. */
-  | { readonly kind: "capture"; readonly service: ServiceSpec }
-);
+export type Order = Pick<Manifest, "key" | "architecture"> & { readonly node: NodeId } & (
+    | { readonly kind: "take"; readonly held: Held }
+    | { readonly kind: "drop"; readonly held: Held }
+    /** The node copies the image from its engine. */
+    | { readonly kind: "capture"; readonly service: ServiceSpec }
+  );
 
 export interface Situation {
   readonly wants: Wants;
@@ -57,11 +57,11 @@ export function plan(situation: Situation): readonly Order[] {
 
 function copyOrders(held: Held, { wants, holders, mayTry, nowMs }: Situation): readonly Order[] {
   const { manifest, nodes } = held;
-  const { key, isPushed, addedAtMs } = manifest;
+  const { key, architecture, origin, addedAtMs } = manifest;
   const want = wants.get(key);
   const isKept = want !== undefined && (want.isNeeded || !want.isPulled);
-  const drop = (node: NodeId): Order => ({ kind: "drop", node, key, held });
-  if (!isKept && !(isPushed && nowMs - addedAtMs < UNUSED_MS)) return nodes.map(drop);
+  const drop = (node: NodeId): Order => ({ kind: "drop", node, key, architecture, held });
+  if (!isKept && !(origin !== "engine" && nowMs - addedAtMs < UNUSED_MS)) return nodes.map(drop);
   const having = holders.filter((node) => nodes.includes(node)).slice(0, COPIES);
   // A copy is surplus only beside a full set, and not because some holders are away.
   if (having.length === COPIES) return nodes.filter((node) => !having.includes(node)).map(drop);
@@ -69,7 +69,7 @@ function copyOrders(held: Held, { wants, holders, mayTry, nowMs }: Situation): r
   return holders
     .filter((node) => !nodes.includes(node) && mayTry(node, key))
     .slice(0, COPIES - having.length)
-    .map((node) => ({ kind: "take", node, key, held }));
+    .map((node) => ({ kind: "take", node, key, architecture, held }));
 }
 
 function captures(want: Want, held: readonly Held[], situation: Situation): readonly Order[] {
@@ -81,6 +81,8 @@ function captures(want: Want, held: readonly Held[], situation: Situation): read
     // A holder saves one transfer.
     const candidates = [...holders.filter((id) => having.has(id)), ...having];
     const node = candidates.find((id) => mayTry(id, key));
-    return node === undefined ? [] : [{ kind: "capture", node, key, service } as const];
+    return node === undefined
+      ? []
+      : [{ kind: "capture", node, key, architecture, service } as const];
   });
 }

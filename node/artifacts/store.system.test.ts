@@ -34,7 +34,7 @@ function manifestOf(name: string, ...blobs: BlobView[]): Manifest {
     key: hashOf(Buffer.from(name)),
     architecture: null,
   } as const;
-  return { ...about, createdMs: null, blobs, isPushed: true, addedAtMs: 1 };
+  return { ...about, createdMs: null, blobs, origin: "push", addedAtMs: 1 };
 }
 
 /** Nodes that are connected in memory. A node sends only `limits[name]` bytes, and then dies. */
@@ -43,8 +43,9 @@ function network(limits: Record<string, number> = {}) {
   const sent: Record<string, number> = {};
   async function* read(node: NodeId, asked: unknown) {
     for await (const chunk of handlers.get(node)(asked)) {
-      sent[node] = (sent[node] ?? 0) + chunk.length;
-      if (sent[node] > (limits[node] ?? Infinity))
+      const bytes = (sent[node] ?? 0) + chunk.length;
+      sent[node] = bytes;
+      if (bytes > (limits[node] ?? Infinity))
         throw new OrchError(fault("unreachable", "The node is gone", ""));
       yield chunk;
     }

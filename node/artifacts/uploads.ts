@@ -65,7 +65,7 @@ export class Uploads {
     const { store, holders } = artifacts;
     for (const hash of hashes)
       if (store.partBytes(`${upload}-${hash}`) > 0) await store.admit(`${upload}-${hash}`, hash);
-    const question = { only: { keys: [], names: [] }, blobs: [...hashes] };
+    const question = { only: { keys: [about.key], names: [] }, blobs: [...hashes] };
     const answers = await artifacts.ask([this.#self, ...holders], question);
     const known = [...answers.values()].flatMap((answer) => answer.blobs);
     const blobs = hashes.map((hash): BlobView => {
@@ -73,7 +73,11 @@ export class Uploads {
       if (blob === undefined) throw lacks(hash);
       return blob;
     });
-    const manifest: Manifest = { ...about, blobs, isPushed: true, addedAtMs: Date.now() };
+    const wasPushed = [...answers.values()]
+      .flatMap(({ manifests }) => manifests)
+      .some((held) => held.name === about.name && held.origin === "push");
+    const origin = wasPushed ? "push" : about.origin;
+    const manifest: Manifest = { ...about, origin, blobs, addedAtMs: Date.now() };
     const failures: Fault[] = [];
     const stored = (): number => [...copies.values()].filter(isStored).length;
     // If a holder fails, the next one steps in.

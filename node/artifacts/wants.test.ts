@@ -47,7 +47,7 @@ test("room is made with unused images, then with pulled ones, and never with a n
     architecture: "x64",
     createdMs: null,
     blobs: [],
-    isPushed: true,
+    origin: "push",
     // Number 8 was pushed a moment ago, and its job is still to come.
     addedAtMs: digit === 8 ? nowMs : i,
   }));

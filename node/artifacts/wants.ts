@@ -1,5 +1,5 @@
 import type { Manifest } from "../../contract/artifacts.ts";
-import { nodeArchitecture } from "../../lib/architecture.ts";
+import { architectureOf } from "../../lib/architecture.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/jobs/job.ts";
@@ -93,12 +93,6 @@ function neededServices(state: ClusterState, job: Job): readonly ServiceSpec[] {
       (now) => byName.get(now.name)?.find((old) => keysOf(old) !== keysOf(now)) ?? [],
     ),
   ];
-}
-
-/** `platform` is a service's option, such as `linux/arm64/v8`. `own` is the node's architecture. */
-export function architectureOf(platform: string | undefined, own: string): string {
-  const [architecture = own] = platform?.split("/").filter((part) => part !== "linux") ?? [];
-  return nodeArchitecture(architecture);
 }
 
 /**

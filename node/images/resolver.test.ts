@@ -85,42 +85,46 @@ const build = (digit: string, createdMs: number) => ({
 });
 
 test.each([
-  ["no image", null, "7"],
-  ["an earlier build", build("6", 1), "7"],
-  ["a later build", build("8", 3), "8"],
-])("a pushed image beats the registry, on a node with %s", async (_, local, expected) => {
-  const about = { kind: "image", name: "docker.io/library/app", architecture: "x64" } as const;
-  const pushed = (digit: string, atMs: number) => ({
-    manifest: {
-      ...about,
-      key: hash(digit),
-      blobs: [],
-      isPushed: true,
-      createdMs: 2,
-      addedAtMs: atMs,
-    },
-    nodes: [],
-  });
-  const resolver = new ImageResolver({
-    local: NodeWorld.founded(2).a,
-    job: () => Promise.resolve(undefined),
-    network: { isConnected: () => false },
-    engines: {
-      images: {
-        ...UNUSED,
-        local: async () => local,
-        pinned: async () => null,
-        remote: async () => hash("9"),
+  ["push", "no image", null, "7"],
+  ["push", "an earlier build", build("6", 1), "7"],
+  ["push", "a later build", build("8", 3), "8"],
+  ["job", "no image", null, "9"],
+] as const)(
+  "the image of a %s, a registry, and a node with %s",
+  async (origin, _, local, expected) => {
+    const about = { kind: "image", name: "docker.io/library/app", architecture: "x64" } as const;
+    const pushed = (digit: string, atMs: number) => ({
+      manifest: {
+        ...about,
+        key: hash(digit),
+        blobs: [],
+        origin,
+        createdMs: 2,
+        addedAtMs: atMs,
       },
-    },
-    vault: { login: () => Promise.resolve(null) },
-    ask: () => expect.unreachable(),
-    survey: async () => [],
-    artifacts: { find: async () => ({ held: [pushed("5", 1), pushed("7", 2)], blobs: [] }) },
-  });
-  const { images } = await resolver.resolve(
-    jobPut("j", serviceSpec("s", { image: "app" })).spec,
-    10_000,
-  );
-  expect(images.map(({ pin }) => pin.content)).toEqual([hash(expected)]);
-});
+      nodes: [],
+    });
+    const resolver = new ImageResolver({
+      local: NodeWorld.founded(2).a,
+      job: () => Promise.resolve(undefined),
+      network: { isConnected: () => false },
+      engines: {
+        images: {
+          ...UNUSED,
+          local: async () => local,
+          pinned: async () => null,
+          remote: async () => hash("9"),
+        },
+      },
+      vault: { login: () => Promise.resolve(null) },
+      ask: () => expect.unreachable(),
+      survey: async () => [],
+      artifacts: { find: async () => ({ held: [pushed("5", 1), pushed("7", 2)], blobs: [] }) },
+    });
+    const { images } = await resolver.resolve(
+      jobPut("j", serviceSpec("s", { image: "app" })).spec,
+      10_000,
+    );
+    expect(images.map(({ pin }) => pin.content ?? pin.digest)).toEqual([hash(expected)]);
+  },
+);

@@ -247,11 +247,16 @@ export class ImageResolver {
     const usesLocal = pull === undefined || pull.kind === "never";
     const lastMs = old?.refreshed?.find((each) => each.service === name)?.atMs ?? -Infinity;
     const own = usesLocal ? await images?.local(image, platform).catch(() => null) : null;
-    const pushed = round.pushed.filter((each) => isSameName(each.name, image)).map(asLocal);
+    const sent = round.pushed.filter((each) => isSameName(each.name, image));
+    // The image of an earlier `orch run` counts only through its pin, so --pull can replace it.
+    const pushed = usesLocal && sent[0]?.origin === "push" ? asLocal(sent[0]) : undefined;
     const presentKey = present && imageKeyOf({ image, imagePin: present });
-    const held = { tagged: null, pinned: pushed.find(({ id }) => id === presentKey) ?? null };
+    const held = {
+      tagged: null,
+      pinned: sent.map(asLocal).find(({ id }) => id === presentKey) ?? null,
+    };
     return {
-      local: laterOf(own ?? null, usesLocal ? pushed[0] : undefined),
+      local: laterOf(own ?? null, pushed),
       present,
       isUnpinned: old?.spec.services.find((each) => each.name === name)?.image === image,
       isFresh: pull?.kind === "refresh" && this.#logTimeMs() - lastMs < pull.afterMs,
@@ -296,7 +301,7 @@ export class ImageResolver {
     );
     return held
       .map(({ manifest }) => manifest)
-      .filter(({ isPushed, kind }) => isPushed && kind === "image")
+      .filter(({ origin, kind }) => origin !== "engine" && kind === "image")
       .toSorted((a, b) => b.addedAtMs - a.addedAtMs);
   }
 

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { mkdir, rm } from "node:fs/promises";
 import type { BlobView, Manifest } from "../../contract/artifacts.ts";
-import { nodeArchitecture } from "../../lib/architecture.ts";
+import { architectureOf, nodeArchitecture } from "../../lib/architecture.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { layerAsBlob } from "../../runtime/blobs.ts";
 import type { ImageLoader, ImageSource, ImageSupply } from "../../runtime/engine.ts";
@@ -10,7 +10,6 @@ import type { Artifacts } from "../artifacts/artifacts.ts";
 import { withGarbage } from "../artifacts/garbage.ts";
 import type { Held } from "../artifacts/plan.ts";
 import type { Amount } from "../artifacts/transfers.ts";
-import { architectureOf } from "../artifacts/wants.ts";
 import { pause } from "../waits.ts";
 
 /* Moves images between a node's engine and the holders. See decision 0080. */
@@ -21,7 +20,10 @@ const POLL_MS = { first: 200, last: 3_000 } as const;
 const SAVE_FACTOR = 2.5;
 
 /** Asks the manager to get an image to its holders. See `Keeper.provide`. */
-type Provide = (key: string) => Promise<{ readonly isComing: boolean; readonly message: string }>;
+type Provide = (
+  key: string,
+  architecture: string,
+) => Promise<{ readonly isComing: boolean; readonly message: string }>;
 
 /** Returns the function with which a driver gets images from the holders. */
 export function imageSupply(artifacts: Artifacts, provide: Provide): ImageSupply {
@@ -41,7 +43,7 @@ export function imageSupply(artifacts: Artifacts, provide: Provide): ImageSupply
       }
       const others = [...new Set(held.map(({ manifest }) => manifest.architecture))].join(" and ");
       if (isLast) return others === "" ? message : `the cluster has it only for ${others}`;
-      const answer = await provide(key);
+      const answer = await provide(key, architecture);
       [isLast, message] = [!answer.isComing, answer.message];
       if (answer.isComing) await pause(Math.min(POLL_MS.last, round * POLL_MS.first), signal);
       signal.throwIfAborted();
@@ -82,6 +84,10 @@ export async function capture(
   const found = await images?.details(service);
   if (images === undefined || !found || key === null)
     throw new OrchError(fault("image-missing", `The engine no longer has ${name}`, ""));
+  const architecture = nodeArchitecture(found.architecture);
+  // Otherwise the manager would ask for the right one again and again.
+  if (architecture !== architectureOf(service.options.platform, process.arch))
+    throw new OrchError(fault("image-missing", `The engine has ${name} for ${architecture}`, ""));
   const { store, room } = artifacts;
   await room.require(found.bytes * SAVE_FACTOR);
   const { unpackImage } = await import("../../runtime/docker/images/archive.ts");
@@ -96,9 +102,8 @@ export async function capture(
       await store.using([saved[0]?.hash ?? ""], async () => {
         for (const { hash, path } of saved)
           blobs.push(store.blob(hash) ?? (await admitLayer(artifacts, hash, path ?? "")));
-        const architecture = nodeArchitecture(found.architecture);
         const about = { kind: "image", name, key, architecture, createdMs: null } as const;
-        const manifest: Manifest = { ...about, blobs, isPushed: false, addedAtMs: Date.now() };
+        const manifest: Manifest = { ...about, blobs, origin: "engine", addedAtMs: Date.now() };
         await artifacts.hold(manifest, () => Promise.resolve());
       });
     });

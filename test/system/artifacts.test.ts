@@ -57,6 +57,7 @@ test("a file above the budget and a file that has changed on the way are refused
     key,
     architecture: null,
     createdMs: null,
+    origin: "job",
   } as const;
   const sources = new Map([[key, { path, pack: fileAsBlob }]]);
   const sent = sendArtifact(
