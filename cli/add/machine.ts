@@ -1,4 +1,4 @@
-import type { DoctorView, Finding } from "../../contract/doctor.ts";
+import type { DoctorView, Finding, FindingView } from "../../contract/doctor.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import { versionFolder } from "../../runtime/layout.ts";
@@ -183,7 +183,7 @@ export class Machine {
     return /^y(es)?$/i.test((await dialog.ask(question, "shown")).trim());
   }
 
-  #unfit(problems: readonly Finding[], lacksDocker: boolean): OrchError {
+  #unfit(problems: readonly FindingView[], lacksDocker: boolean): OrchError {
     const lines = problems.flatMap((finding) => findingLines(finding));
     const message = [`${this.shell.name} is not ready to be a node`, ...lines].join("\n");
     const hint = lacksDocker
