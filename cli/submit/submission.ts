@@ -26,6 +26,7 @@ import { problemText } from "../boundary.ts";
 import { type ImageFlags, prepareImages } from "../build/prepare.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { usageError } from "../errors.ts";
+import { prepareFolders } from "../folders/prepare.ts";
 import { findComposeFiles, MACHINE_FILES, nameOf } from "./compose-files.ts";
 import { fileOrigin } from "./origin.ts";
 import { lookAtPath } from "./travelling-paths.ts";
@@ -219,41 +220,39 @@ function capitalized(sentence: string): string {
  */
 export async function submit(
   client: Client,
-  submission: ComposeSubmission,
+  given: ComposeSubmission,
   quiet: boolean,
   flags: ImageFlags = {},
 ): Promise<JobPutView> {
+  const { submission, tell } = await prepareFolders(client, given, { quiet, sends: true });
   const { path, body } = requestOf(submission);
   const images = await prepareImages(
     client,
     { ...submission, path, body },
     { ...flags, quiet, sends: true },
   );
-  return withWarnings(
-    submission,
-    quiet,
-    await client.write<JobPutView>("PUT", path, { ...body, ...images }),
-  );
+  const answer = await client.write<JobPutView>("PUT", path, { ...body, ...images });
+  await tell();
+  return withWarnings(submission, quiet, answer);
 }
 
 /** Like `submit`, but only asks what would happen. It builds the images, and sends none. */
 export async function submitPlan(
   client: Client,
-  submission: ComposeSubmission,
+  given: ComposeSubmission,
   quiet: boolean,
   flags: ImageFlags,
 ): Promise<PlanView> {
+  const { submission, tell } = await prepareFolders(client, given, { quiet, sends: false });
   const { path, body } = requestOf(submission);
   const images = await prepareImages(
     client,
     { ...submission, path, body },
     { ...flags, quiet, sends: false },
   );
-  return withWarnings(
-    submission,
-    quiet,
-    await client.ask<PlanView>(`${path}/plan`, { ...body, ...images }),
-  );
+  const answer = await client.ask<PlanView>(`${path}/plan`, { ...body, ...images });
+  await tell();
+  return withWarnings(submission, quiet, answer);
 }
 
 /** The path of a job in the API, and the body that describes it. */

@@ -1,0 +1,71 @@
+import { expect, test } from "vitest";
+import { relativeMounts } from "../../compose/document/relative-mounts.ts";
+import { present } from "../../lib/assert.ts";
+import { loadFolder } from "../../test/fixtures/document.ts";
+import { fatesOf, type Situation } from "./fates.ts";
+
+const HOME = "/var/lib/orch-data/shop";
+const LAPTOP = {};
+const NODE = { isNode: true };
+
+/** `./huge` cannot travel, and `./file` is a file. */
+function fates(volumes: string, changes: Partial<Situation>): string {
+  const text = `services: {web: {image: a, volumes: [${volumes}]}}`;
+  const { document } = loadFolder({ "compose.yaml": text });
+  const found = fatesOf(relativeMounts(present(document, "it is YAML")), {
+    job: "shop",
+    folder: "/shop",
+    isNode: false,
+    services: [],
+    recorded: [],
+    list: (path) =>
+      path.endsWith("huge") ? { kind: "obstacle", reason: "no" } : { kind: "entries", entries: [] },
+    isFile: (path) => path.endsWith("file"),
+    ...changes,
+  });
+  return [...found.values()].map((fate) => ("source" in fate ? fate.source : fate.kind)).join(" ");
+}
+
+function marked(source: string, marks: string): string {
+  return `{type: bind, source: ${source}, target: /d, read_only: true, x-orch: {${marks}}}`;
+}
+
+/** The job has the relative path `data` at `source` already. */
+function having(source: string, readOnly: boolean, name = "web"): Partial<Situation> {
+  const bind = { kind: "bind", source, relative: "data", target: "/d", shared: false } as const;
+  return { services: [{ name, volumes: [{ ...bind, readOnly }] }], recorded: [`shop:${source}`] };
+}
+
+test.each([
+  ["./data:/d:ro", "copy", "copy"],
+  ["./huge:/d:ro", "here", "refused"],
+  [marked("huge", "travel: true"), "refused", "refused"],
+  [marked("data", "travel: false"), "here", `${HOME}/data`],
+  [marked("data", "shared: true"), "", ""],
+  ["'./data:/d:ro,rslave'", "here", `${HOME}/data`],
+  ["./data/:/d", "here", `${HOME}/data`],
+  ["./file:/d", "here", "refused"],
+  [".:/src:ro, ./data:/data", "here here", `${HOME} ${HOME}/data`],
+  [`${marked(".", "travel: true")}, ./data:/data`, "copy here", `copy ${HOME}/data`],
+  ["../up:/d, ~/own:/e", "here here", `${HOME}/_parent/up ${HOME}/_home/own`],
+])("in a new job, %s from a node is: %s, and from a laptop: %s", (volumes, node, laptop) => {
+  expect([fates(volumes, NODE), fates(volumes, LAPTOP)]).toEqual([node, laptop]);
+});
+
+test("a path that a job reads on a node begins to travel only if the file says so", () => {
+  const old = having("/root/shop/data", true);
+  expect(fates("./data:/d:ro", { ...old, ...NODE })).toBe("here");
+  expect(fates("./data:/d:ro", old)).toBe("/root/shop/data");
+  expect(fates("./data:/d:ro", having("/root/shop/data", true, "renamed"))).toBe("/root/shop/data");
+  expect(fates(marked("data", "travel: true"), old)).toBe("copy");
+});
+
+test("a writable path travels when the user adds :ro", () => {
+  expect(fates("./data:/d:ro", having(`${HOME}/data`, false))).toBe("copy");
+});
+
+test("a checkout on a node finds the data that came from a laptop, also after a removal", () => {
+  const old = { ...having(`${HOME}/data`, false), ...NODE };
+  expect(fates("./data:/d, ./more:/m", old)).toBe(`${HOME}/data ${HOME}/more`);
+  expect(fates("./data:/d", { ...old, services: [] })).toBe(`${HOME}/data`);
+});

@@ -1,0 +1,85 @@
+import { posix, relative, sep } from "node:path";
+import type { RelativeMount } from "../../compose/document/relative-mounts.ts";
+import type { FolderEntry } from "../../runtime/folder-archive.ts";
+import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
+import { dataHome, isInHome, pathName } from "../../state/tasks/volume.ts";
+import type { Listing } from "./listing.ts";
+
+/* Decides what becomes of each relative path that is too large for the log. See decision 0086. */
+
+export interface Situation {
+  readonly job: string;
+  /** The folder of the Compose file on this machine. */
+  readonly folder: string;
+  /** Whether this machine is that of the node that answers. */
+  readonly isNode: boolean;
+  /** The services that the job has now. */
+  readonly services: readonly Pick<ServiceSpec, "name" | "volumes">[];
+  /** The names of all data whose node the cluster knows. */
+  readonly recorded: readonly string[];
+  readonly list: (path: string) => Listing;
+  readonly isFile: (path: string) => boolean;
+}
+
+export type Fate =
+  | { readonly kind: "copy"; readonly entries: readonly FolderEntry[] }
+  /** It stays this machine's path. `reason` is set if it would otherwise have travelled. */
+  | { readonly kind: "here"; readonly reason: string | null }
+  /** It is a path on a node, which does not get this machine's files. */
+  | { readonly kind: "away"; readonly source: string; readonly isNew: boolean }
+  | { readonly kind: "refused"; readonly message: string; readonly hint: string };
+
+type Bind = Extract<VolumeSpec, { kind: "bind" }>;
+
+const ABSOLUTE = "put it on a node, and mount it by its absolute path there";
+
+export function fatesOf(
+  mounts: readonly RelativeMount[],
+  situation: Situation,
+): ReadonlyMap<RelativeMount, Fate> {
+  const names = new Set(mounts.map(({ service }) => service));
+  const earlier = ({ service, relative: path }: RelativeMount): readonly Bind[] => {
+    const same = situation.services.filter(({ name }) => name === service);
+    // The service may have been renamed. Others may be of an included file, with another folder.
+    return (same.length > 0 ? same : situation.services.filter(({ name }) => !names.has(name)))
+      .flatMap(({ volumes }) => volumes.filter((volume) => volume.kind === "bind"))
+      .filter((volume) => volume.relative === path && !volume.shared);
+  };
+  return new Map(
+    mounts.map((mount) => {
+      const before = mounts.filter(({ path }) => path === mount.path).flatMap(earlier);
+      return [mount, fateOf(mount, before, situation)];
+    }),
+  );
+}
+
+/** `before` are the mounts of the same path in the job's present version. */
+function fateOf(mount: RelativeMount, before: readonly Bind[], situation: Situation): Fate {
+  const { job, isNode, recorded } = situation;
+  // The machine or another job may write to a path that the job reads on a node already.
+  const isLive = before.some(({ readOnly }) => readOnly) && !mount.mustTravel;
+  const listing = mount.stays === null && !isLive ? situation.list(mount.path) : null;
+  if (listing?.kind === "entries") return { kind: "copy", entries: listing.entries };
+  const known = before[0]?.source;
+  const homed = known === undefined ? recorded : [pathName(job, known)];
+  const isHere = isNode && !homed.some((name) => isInHome(job, name));
+  if (listing !== null && (mount.mustTravel || (!isHere && known === undefined))) {
+    const message = `${mount.written} cannot travel to the nodes, because ${listing.reason}`;
+    return { kind: "refused", message, hint: `Correct that, or ${ABSOLUTE}.` };
+  }
+  if (isHere) return { kind: "here", reason: listing?.reason ?? null };
+  const source = known ?? homeOf(mount, situation);
+  const isNew = known === undefined && !recorded.includes(pathName(job, source));
+  if (!isNew || !situation.isFile(mount.path)) return { kind: "away", source, isNew };
+  const message = `${mount.written} is a file that counts as data, and the nodes do not have it`;
+  const hint = `If no service writes to it, mount it with \`:ro\`, and it travels. Otherwise ${ABSOLUTE}.`;
+  return { kind: "refused", message, hint };
+}
+
+/** The same for every checkout of the project, and for every user. */
+function homeOf({ written, path }: RelativeMount, { job, folder }: Situation): string {
+  const parts = written.startsWith("~")
+    ? posix.join("_home", written.slice(1)).split("/")
+    : relative(folder, path).split(sep);
+  return posix.join(dataHome(job), ...parts.map((part) => (part === ".." ? "_parent" : part)), ".");
+}

@@ -1,0 +1,151 @@
+import { statSync } from "node:fs";
+import { dirname, resolve } from "node:path";
+import { type DocumentData, documentData, readDocumentData } from "../../compose/document/data.ts";
+import { invalidFault, type Problem } from "../../compose/document/problem.ts";
+import {
+  type Place,
+  type RelativeMount,
+  relativeMounts,
+  withPlaces,
+} from "../../compose/document/relative-mounts.ts";
+import { textAt, type Tree, valueAt } from "../../compose/document/tree.ts";
+import type { JobSpecView } from "../../contract/jobs.ts";
+import type { MachineView } from "../../contract/local.ts";
+import type { VolumeView } from "../../contract/volumes.ts";
+import { faultOf, OrchError } from "../../lib/errors.ts";
+import { bootId } from "../../runtime/local/boot-id.ts";
+import type { Origin } from "../../state/jobs/job.ts";
+import { jobNameFrom } from "../../state/names.ts";
+import { type Client, pathOf } from "../client/client.ts";
+import { note } from "../output/output.ts";
+import { Progress } from "../output/progress.ts";
+import type { Fate, Situation } from "./fates.ts";
+import { type Listing, listEntries } from "./listing.ts";
+import type { Away } from "./notes.ts";
+
+/* Sends the relative folders of a job, or gives them a home on a node. See decision 0086. */
+
+interface Submission {
+  readonly content: { readonly document: DocumentData } | { readonly compose: string };
+  readonly file: string;
+  readonly name: string | null;
+  readonly defaultName: string;
+  readonly origin: Origin | null;
+  readonly warnings: readonly Problem[];
+}
+
+export interface Placed<S> {
+  readonly submission: S;
+  /** Prints where the data is. Call it when the job was submitted or planned. */
+  readonly tell: () => Promise<void>;
+}
+
+/** `sends` is false for a plan. Throws OrchError `invalid` before anything is sent. */
+export async function prepareFolders<S extends Submission>(
+  client: Client,
+  submission: S,
+  { quiet, sends }: Readonly<Record<"quiet" | "sends", boolean>>,
+): Promise<Placed<S>> {
+  const unchanged = { submission, tell: () => Promise.resolve() };
+  const read = "document" in submission.content && readDocumentData(submission.content.document);
+  if (read === false || read.kind === "invalid") return unchanged;
+  const mounts = relativeMounts(read.document);
+  const situation = mounts.length === 0 ? null : await survey(client, submission, read.document);
+  if (situation === null) return unchanged;
+  const { fatesOf } = await import("./fates.ts");
+  const fates = [...fatesOf(mounts, situation)];
+  const problems = fates.flatMap(([mount, fate]) =>
+    fate.kind === "refused" ? problemOf(mount, fate.message, fate.hint) : [],
+  );
+  if (problems.length > 0) throw new OrchError(invalidFault(submission.file, problems));
+  const progress = new Progress({ json: false, quiet });
+  const places = await placesOf(sends ? client : null, fates, progress).finally(() =>
+    progress.close(),
+  );
+  const away = fates.flatMap(([mount, fate]): Away[] =>
+    fate.kind === "away" ? [[mount, fate]] : [],
+  );
+  // The warning about a mount without `:ro` assumes that it stays on this machine.
+  const isAway = ({ path, line, message }: Problem): boolean =>
+    away.some(([mount]) => {
+      const own = problemOf(mount, "", "");
+      return own.path === path && own.line === line && message.startsWith(mount.written);
+    });
+  const warnings = [
+    ...submission.warnings.filter((each) => !isAway(each)),
+    ...fates.flatMap(stayWarning),
+  ];
+  const content = { document: documentData(withPlaces(read.document, places)) };
+  const tell = async (): Promise<void> => {
+    if (quiet || away.length === 0) return;
+    const { awayNotes, readRecords } = await import("./notes.ts");
+    const records = await readRecords(client, situation.job, sends ? away : []);
+    for (const each of new Map(away.map((one) => [one[1].source, one])).values())
+      for (const line of awayNotes(situation.job, each, records)) note(line);
+  };
+  return { submission: { ...submission, content, warnings }, tell };
+}
+
+/** Returns null below feature level 2, where each such path stays on the caller's node. */
+async function survey(
+  client: Client,
+  { name, defaultName, origin, file }: Submission,
+  document: Tree,
+): Promise<Situation | null> {
+  const job = name ?? jobNameFrom(textAt(document, "name") ?? defaultName);
+  const machine = await client.get<MachineView>("/v1/machine").catch(unlessMissing);
+  if (machine === null || machine.featureLevel < 2 || job === "") return null;
+  const [present, records] = await Promise.all([
+    client.get<JobSpecView>(pathOf("jobs", job, "/spec")).catch(unlessMissing),
+    client.get<readonly VolumeView[]>("/v1/volumes"),
+  ]);
+  const listings = new Map<string, Listing>();
+  return {
+    job,
+    folder: origin === null ? process.cwd() : dirname(resolve(file)),
+    isNode: machine.bootId === bootId(),
+    services: present?.spec.services ?? [],
+    recorded: records.map((record) => record.name),
+    list: (path) => {
+      const listing = listings.get(path) ?? listEntries(path);
+      listings.set(path, listing);
+      return listing;
+    },
+    isFile: (path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true,
+  };
+}
+
+function unlessMissing(error: unknown): null {
+  if (faultOf(error).code === "not-found") return null;
+  throw error;
+}
+
+async function placesOf(
+  client: Client | null,
+  fates: readonly (readonly [RelativeMount, Fate])[],
+  progress: Progress,
+): Promise<ReadonlyMap<RelativeMount, Place>> {
+  const places = new Map<RelativeMount, Place>();
+  const keys = new Map<string, string>();
+  for (const [mount, fate] of fates) {
+    if (fate.kind === "away") places.set(mount, { source: fate.source });
+    if (fate.kind !== "copy") continue;
+    const { sendFolder } = await import("./send.ts");
+    const content =
+      keys.get(mount.path) ?? (await sendFolder(client, mount, fate.entries, progress));
+    keys.set(mount.path, content);
+    places.set(mount, { content });
+  }
+  return places;
+}
+
+function stayWarning([mount, fate]: readonly [RelativeMount, Fate]): readonly Problem[] {
+  if (fate.kind !== "here" || fate.reason === null) return [];
+  const message = `${mount.written} and its service stay on this machine, because ${fate.reason}`;
+  return [problemOf(mount, message, "")];
+}
+
+function problemOf({ service, tree }: RelativeMount, message: string, hint: string): Problem {
+  const { at } = valueAt(tree, "source") ?? tree;
+  return { path: `services.${service}.volumes`, ...at, message, hint };
+}

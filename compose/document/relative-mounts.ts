@@ -1,0 +1,104 @@
+import { posix } from "node:path";
+import { mapTree, staysBecause, travelMark, writtenPaths } from "./travelling-files.ts";
+import { textAt, textTree, type Tree, valueAt, withEntries } from "./tree.ts";
+
+/* Finds the relative paths that are still mounts of a document, and gives them their place. */
+
+export interface RelativeMount {
+  readonly service: string;
+  readonly target: string;
+  /** As the file has it. */
+  readonly written: string;
+  /** Like `relative` in a job's spec. */
+  readonly relative: string;
+  /** The absolute path on this machine. */
+  readonly path: string;
+  /** Why a copy would not do. Null if it would. */
+  readonly stays: ReturnType<typeof staysBecause>;
+  /** Whether the file says `x-orch: {travel: true}`. */
+  readonly mustTravel: boolean;
+  readonly tree: Tree;
+}
+
+/** `content` is the key of an artifact, and `source` a path on a node. */
+export type Place = { readonly content: string } | { readonly source: string };
+
+/** Leaves out shared mounts, whose path all nodes have. */
+export function relativeMounts(root: Tree): readonly RelativeMount[] {
+  const services = valueAt(root, "services");
+  const writes = writtenPaths(root);
+  return [...(services?.kind === "map" ? services.entries : [])].flatMap(([service, { value }]) =>
+    itemsAt(value, "volumes").flatMap((tree) => {
+      const [source, target] = [valueAt(tree, "source"), textAt(tree, "target")];
+      if (source?.kind !== "scalar" || source.relative === undefined || target === null) return [];
+      const shared = valueAt(valueAt(tree, "x-orch") ?? source, "shared");
+      if (shared?.kind === "scalar" && String(shared.value) === "true") return [];
+      const mustTravel = travelMark(tree) === true;
+      // Such a mount expects disks to appear below it.
+      const spreads = /slave|shared/.test(
+        textAt(valueAt(tree, "bind") ?? source, "propagation") ?? "",
+      );
+      const stays =
+        staysBecause(tree, source.source, writes) ?? (spreads && !mustTravel ? "changes" : null);
+      return {
+        service,
+        target,
+        written: source.relative,
+        relative: posix.join(source.relative, "."),
+        path: source.source,
+        stays,
+        mustTravel,
+        tree,
+      };
+    }),
+  );
+}
+
+/** Moves the mounts that have a content to `x-orch.folders`, and gives others their new source. */
+export function withPlaces(root: Tree, places: ReadonlyMap<RelativeMount, Place>): Tree {
+  const change = (name: string, service: Tree): Tree => {
+    const own = [...places].filter(([mount]) => mount.service === name);
+    if (own.length === 0) return service;
+    const folders = new Map<string, Tree>();
+    const items = itemsAt(service, "volumes").flatMap((tree) => {
+      const [mount, place] = own.find(([each]) => each.tree === tree) ?? [];
+      if (mount === undefined || place === undefined) return tree;
+      const text = (value: string): Tree => textTree(value, tree.at);
+      if ("source" in place) {
+        const source = { ...textTree(place.source, tree.at), relative: mount.written };
+        return withEntries(tree, (key, value) => (key === "source" ? source : value));
+      }
+      const [source, target] = [text(mount.written), text(mount.target)];
+      const folder = mapTree(tree.at, { source, target, content: text(place.content) });
+      folders.set(`${mount.path}\0${mount.target}`, folder);
+      return [];
+    });
+    const { at } = service;
+    const rest = withEntries(service, (key, value) => {
+      if (key !== "volumes") return value;
+      return items.length === 0 ? null : { kind: "list", items, at: value.at };
+    });
+    if (folders.size === 0) return rest;
+    const given = valueAt(service, "x-orch");
+    const orch = given?.kind === "map" ? given : mapTree(at, {});
+    const list: Tree = {
+      kind: "list",
+      items: [...itemsAt(orch, "folders"), ...folders.values()],
+      at,
+    };
+    return withEntry(rest, "x-orch", withEntry(orch, "folders", list));
+  };
+  return withEntries(root, (key, value) =>
+    key === "services" ? withEntries(value, change) : value,
+  );
+}
+
+function itemsAt(tree: Tree, key: string): readonly Tree[] {
+  const list = valueAt(tree, key);
+  return list?.kind === "list" ? list.items : [];
+}
+
+function withEntry(tree: Tree, key: string, value: Tree): Tree {
+  if (tree.kind !== "map") return tree;
+  return { ...tree, entries: new Map([...tree.entries, [key, { keyAt: value.at, value }]]) };
+}
