@@ -1,7 +1,5 @@
 import { createHash } from "node:crypto";
-import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
 import type { ArtifactAbout } from "../../contract/artifacts.ts";
 import { nodeArchitecture } from "../../lib/architecture.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
@@ -11,6 +9,7 @@ import { detailsOf, inspectionSchema } from "../../runtime/docker/images/inspect
 import type { ImageDetails } from "../../runtime/engine.ts";
 import type { ImagePin } from "../../state/services/image.ts";
 import type { Client } from "../client/client.ts";
+import { withTemporaryFolder } from "../temporary-folder.ts";
 import { dockerOutput } from "./docker.ts";
 import { findHeld, type Report, sendArtifact, type Source } from "./send.ts";
 
@@ -33,9 +32,8 @@ export async function sendImage(
     const architecture = nodeArchitecture(image.architecture);
     const { createdMs } = image;
     const about = { kind: "image", name, key, architecture, createdMs, origin } as const;
-    const folder = await mkdtemp(join(tmpdir(), "orch-image-"));
-    try {
-      await sendArtifact(client, about, report, async () => {
+    await withTemporaryFolder((folder) =>
+      sendArtifact(client, about, report, async () => {
         const held = await findHeld(client, [key], image.layers);
         const same = held.manifests.find((each) => each.architecture === architecture);
         if (same) return { blobs: same.blobs.map(({ hash }) => hash), sources: new Map() };
@@ -46,10 +44,8 @@ export async function sendImage(
           path === null ? [] : [[hash, { path, pack: layerAsBlob }]],
         );
         return { blobs: saved.map(({ hash }) => hash), sources: new Map(files) };
-      });
-    } finally {
-      await rm(folder, { recursive: true, force: true });
-    }
+      }),
+    );
   }
   return { digest: null, id: key, content: key };
 }

@@ -1,0 +1,23 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { expect, test } from "vitest";
+
+test.each(["SIGINT", "SIGTERM"] as const)(
+  "%s removes the folders, and ends the command",
+  async (signal) => {
+    const script = `import { withTemporaryFolder as within } from "${import.meta.dirname}/temporary-folder.ts";
+    await within((a) => within((b) => new Promise(() => {
+      console.log(a, b);
+      process.stdin.resume();
+    })));`;
+    const child = spawn(process.execPath, ["--input-type=module", "--eval", script]);
+    const folders = String(await once(child.stdout, "data"))
+      .trim()
+      .split(" ");
+    expect(folders.map(existsSync)).toEqual([true, true]);
+    child.kill(signal);
+    expect(await once(child, "exit")).toEqual([null, signal]);
+    expect(folders.map(existsSync)).toEqual([false, false]);
+  },
+);
