@@ -35,7 +35,14 @@ export async function sendFolder(
   if (client === null) return key;
   if ((await findHeld(client, [], [key])).blobs.length > 0) {
     // This keeps the holders from deleting it before the job arrives.
-    const about = { kind: "folder", name, key, architecture: null, createdMs: null } as const;
+    const about = {
+      kind: "folder",
+      name,
+      key,
+      architecture: null,
+      createdMs: null,
+      origin: "job",
+    } as const;
     await sendArtifact(client, about, progress.set, async () => ({
       blobs: [key],
       sources: new Map(),

@@ -17,7 +17,7 @@ const MANIFEST: Manifest = {
   architecture: null,
   createdMs: null,
   blobs: [{ hash: FOLDER.content, bytes: 2_048, storedBytes: 100 }],
-  isPushed: true,
+  origin: "job",
   addedAtMs: 0,
 };
 

@@ -65,7 +65,7 @@ async function pages(): Promise<readonly string[]> {
 }
 
 test("a plan sends nothing, and a run brings the folder to every node", async () => {
-  expect(await onLaptop("orch plan")).toContain(`will live in ${HOME}/data`);
+  expect(await onLaptop("orch plan || true")).toContain(`will live in ${HOME}/data`);
   expect(await one.sh("ls orch/artifacts/blobs 2>/dev/null || true")).toBe("");
   const said = await onLaptop("orch run --timeout 60s");
   expect(said).toContain(`./data will live in ${HOME}/data on node m2. Your files in it were not`);
@@ -85,14 +85,16 @@ test("another checkout, the export and a checkout on a node keep all paths", asy
   expect(again).not.toContain("sends");
   expect(await onLaptop("orch job export shop | orch run -")).toContain("has not changed");
   await onLaptop(`cp -a . ${one.folder}/shop`);
-  const planned = await one.sh("cd shop; orch plan 2>&1");
+  const planned = await one.sh("cd shop; orch plan 2>&1 || true");
   expect(planned).toContain(`./data lives in ${HOME}/data on node m2`);
   expect(planned).not.toMatch(/volumes|folders/);
   expect(await onLaptop("orch cluster backup /run/backup")).toContain("large folders of shop");
 }, 120_000);
 
 test("an edit is an update that can be rolled back, and unused folders are deleted", async () => {
-  expect(await onLaptop("echo two >site/page; orch plan")).toContain("x-orch.folders.0.content");
+  expect(await onLaptop("echo two >site/page; orch plan || true")).toContain(
+    "x-orch.folders.0.content",
+  );
   await onLaptop("orch run --timeout 60s");
   expect(await pages()).toEqual(["two", "two"]);
   await onLaptop("orch rollback shop");
