@@ -6,7 +6,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { every } from "../../test/fixtures/calendar.ts";
 import { serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { schedule } from "../schedule.ts";
-import { MAX_OPEN_RUNS } from "./timetable.ts";
+import { MAX_OPEN_RUNS } from "../../state/services/timetable.ts";
 
 function work(changes: Partial<ServiceSpec>): ServiceSpec {
   const restart = { condition: "none", delayMs: 0, maxAttempts: null, windowMs: 5000 } as const;

@@ -201,9 +201,22 @@ describe("a one-off command", () => {
     expect([...shop.state.jobs.keys()]).toEqual(["shop"]);
     expect(shop.state.tasksOfJob("once")).toEqual([]);
   });
+
+  test("is removed without a change to the events of the plan's other actions", () => {
+    const shop = new Shop();
+    shop.create();
+    shop.now += HOUR_S * 1000;
+    shop.apply({ kind: "job-scale", job: "shop", replicas: { app: 2 }, ifVersion: null });
+    const before = shop.events.length;
+    const { actions } = shop.plan();
+    const order = ({ kind }: { readonly kind: string }): number => Number(kind === "expire");
+    shop.apply({ kind: "plan", actions: actions.toSorted((a, b) => order(a) - order(b)) });
+    const blanked = shop.events.slice(before).filter(({ swarm }) => swarm?.length === 0);
+    expect(new Set(blanked.map(({ job }) => job))).toEqual(new Set(["once"]));
+  });
 });
 
-const scheduled = (overlap: "skip" | "wait"): Shop =>
+const scheduled = (overlap: "skip" | "wait" | "allow"): Shop =>
   new Shop({
     type: "batch",
     restart: { condition: "none", delayMs: 0, maxAttempts: null, windowMs: 0 },
@@ -228,6 +241,12 @@ describe("a trigger", () => {
     shop.report(shop.task("shop", "app", 1), "complete");
     shop.after(0);
     expect(shop.runs).toEqual(["complete", "running"]);
+  });
+
+  test("is refused if the scheduler would skip the run, because too many are open", () => {
+    const shop = scheduled("allow");
+    for (let run = 1; run <= 10; run++) expect(shop.trigger()).toMatchObject({ version: run });
+    expect(shop.trigger()).toMatchObject({ fault: { code: "conflict" } });
   });
 
   test("is refused for a service that is stopped or has no schedule", () => {

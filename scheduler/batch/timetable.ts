@@ -8,6 +8,7 @@ import {
   type CronSchedule,
   openRuns,
   type Run,
+  skipsRun,
   type Timetable,
   timingOf,
 } from "../../state/services/timetable.ts";
@@ -26,8 +27,6 @@ export type Calendar = (
 
 /** A run that is later than this counts as missed. A change of the manager takes far less time. */
 const MISSED_MS = 60_000;
-/** With the overlap rule `allow`, runs that hang would otherwise fill the cluster. */
-export const MAX_OPEN_RUNS = 10;
 /** A schedule is looked at this often, because the cluster's date may have been corrected. */
 const DATE_CHECK_MS = 30_000;
 
@@ -154,8 +153,7 @@ function beginRun(scheduled: Scheduled, old: Timetable): Step | null {
   ];
   if (missed === "skip" && dateMs - dueDateMs > MISSED_MS && !hasWaited)
     return skip(dateMs - MISSED_MS, "the cluster had no manager then");
-  if (overlap !== "replace" && open.length >= (overlap === "allow" ? MAX_OPEN_RUNS : 1))
-    return skip(dateMs, `run ${open[0]?.number} has not ended`);
+  if (skipsRun(schedule, open)) return skip(dateMs, `run ${open[0]?.number} has not ended`);
   const busy = overlap === "allow" ? old.runs.filter((run) => isOpen(scheduled, run)) : [];
   const firstSlot = firstFree(busy, service.replicas);
   const run: Run = {

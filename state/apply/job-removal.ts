@@ -24,10 +24,12 @@ export function applyJobRemove(
       const hint = `Run \`orch stop ${name}\` first, or \`orch job rm --force ${name}\` to do both.`;
       return refused(fault("conflict", message, hint, { job: name }));
     }
+    // A plan may have events of other jobs already.
+    const first = change.events.length;
     applyJobStop(tables, { kind: "job-stop", job: name, service: null }, change);
     // For the clients of the Docker API, the services are not scaled to 0 first.
-    const [stop] = change.events;
-    if (stop !== undefined) change.events[0] = { ...stop, swarm: [] };
+    const stop = change.events[first];
+    if (stop !== undefined) change.events[first] = { ...stop, swarm: [] };
   }
   const stopped = tables.jobs.rows.get(name) ?? job;
   const next = { ...stopped, removing: true, updatedAtMs: change.timeMs };

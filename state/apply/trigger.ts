@@ -1,7 +1,7 @@
 import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { type Outcome, refused } from "../outcome.ts";
-import { openRuns, timetableKey, timingOf } from "../services/timetable.ts";
+import { openRuns, skipsRun, timetableKey, timingOf } from "../services/timetable.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { find } from "./jobs.ts";
 
@@ -26,9 +26,12 @@ export function applyJobTrigger(
   if (spec.replicas === 0) return refusal("it has no replicas", `Run \`orch scale ${target}=1\`.`);
   if (timing === null) return refusal("it is stopped", `Run \`orch start ${target}\`.`);
   const old = tables.timetables.rows.get(timetableKey(name, service));
-  const [open] = openRuns(old);
-  if (open !== undefined && spec.schedule.overlap === "skip")
-    return refusal(`run ${open.number} has not ended`, `\`orch logs -f ${target}\` follows it.`);
+  const open = openRuns(old);
+  if (skipsRun(spec.schedule, open))
+    return refusal(
+      `run ${open[0]?.number} has not ended`,
+      `\`orch logs -f ${target}\` follows it.`,
+    );
   const { revision = 0, skipped = 0, runs = [] } = old ?? {};
   const nextDateMs = change.timeMs + tables.cluster.dateOffsetMs;
   const next = { job: name, service, revision: revision + 1, timing, nextDateMs, skipped, runs };

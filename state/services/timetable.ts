@@ -28,6 +28,14 @@ export function timingOf(
   return `${schedule.cron} ${schedule.timeZone}`;
 }
 
+/** With the overlap rule `allow`, runs that hang would otherwise fill the cluster. */
+export const MAX_OPEN_RUNS = 10;
+
+/** Whether a run that is due is left out, because these runs have not ended. */
+export function skipsRun({ overlap }: CronSchedule, open: readonly Run[]): boolean {
+  return overlap === "allow" ? open.length >= MAX_OPEN_RUNS : overlap === "skip" && open.length > 0;
+}
+
 /** Returns the runs that have not ended. */
 export function openRuns(timetable: Timetable | undefined): readonly Run[] {
   return timetable?.runs.filter(({ state }) => state === "running") ?? [];
