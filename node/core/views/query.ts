@@ -29,7 +29,6 @@ import { slotOf, whyView } from "./why.ts";
 import { volumeUsers } from "./volume-users.ts";
 
 /** Answers a query from this node's state. Lists are sorted by name, and tasks by slot and age. */
-// oxlint-disable-next-line max-lines-per-function -- one switch lists every query
 export function answerQuery(
   state: ClusterState,
   query: Exclude<Query, { kind: "token" }>,
@@ -82,6 +81,27 @@ export function answerQuery(
       return findPath(state, query);
     case "proxied":
       return listProxied(state, query.task);
+    case "configs":
+      return listConfigs("config", state);
+    case "config":
+      return showConfig("config", state, query.config);
+    case "secrets":
+      return listConfigs("secret", state);
+    case "secret":
+      return showConfig("secret", state, query.secret);
+    case "cluster":
+      return ok(clusterView(state, context));
+    default:
+      return answerForSpec(state, query);
+  }
+}
+
+/** Answers the questions about a job or service that has not been submitted yet. */
+function answerForSpec(
+  state: ClusterState,
+  query: Extract<Query, { kind: "new-ports" | "eligible-nodes" | "architectures" | "path-search" }>,
+): QueryResult {
+  switch (query.kind) {
     case "new-ports":
       return ok(newPorts(state, query.spec));
     case "eligible-nodes":
@@ -90,15 +110,6 @@ export function answerQuery(
       return ok(query.spec.services.map((service) => architecturesFor(state, service)));
     case "path-search":
       return ok(pathSearch(state, query.spec));
-    case "configs":
-    case "secrets":
-      return listConfigs(query.kind === "configs" ? "config" : "secret", state);
-    case "config":
-      return showConfig("config", state, query.config);
-    case "secret":
-      return showConfig("secret", state, query.secret);
-    case "cluster":
-      return ok(clusterView(state, context));
     default:
       return unreachable(query);
   }
