@@ -208,9 +208,9 @@ describe("a one-off command", () => {
     shop.now += HOUR_S * 1000;
     shop.apply({ kind: "job-scale", job: "shop", replicas: { app: 2 }, ifVersion: null });
     const before = shop.events.length;
-    const { actions } = shop.plan();
-    const order = ({ kind }: { readonly kind: string }): number => Number(kind === "expire");
-    shop.apply({ kind: "plan", actions: actions.toSorted((a, b) => order(a) - order(b)) });
+    const { actions } = shop.plan(10);
+    const last = actions.filter(({ kind }) => kind === "expire");
+    shop.apply({ kind: "plan", actions: [...actions.filter((a) => !last.includes(a)), ...last] });
     const blanked = shop.events.slice(before).filter(({ swarm }) => swarm?.length === 0);
     expect(new Set(blanked.map(({ job }) => job))).toEqual(new Set(["once"]));
   });

@@ -63,10 +63,8 @@ export function answerQuery(
       return answerPlan(state, query.command, context);
     case "tasks":
       return listTasks(state, query);
-    case "task": {
-      const task = state.tasks.get(taskId(query.task)) ?? newestOfSlot(state, query.task);
-      return task === undefined ? noSuchTask(query.task) : ok(taskView(state, task));
-    }
+    case "task":
+      return showTask(state, query.task);
     case "why":
       return explain(state, query, context);
     case "volumes":
@@ -91,8 +89,13 @@ export function answerQuery(
       return showConfig("secret", state, query.secret);
     case "cluster":
       return ok(clusterView(state, context));
-    default:
+    case "new-ports":
+    case "eligible-nodes":
+    case "architectures":
+    case "path-search":
       return answerForSpec(state, query);
+    default:
+      return unreachable(query);
   }
 }
 
@@ -113,6 +116,11 @@ function answerForSpec(
     default:
       return unreachable(query);
   }
+}
+
+function showTask(state: ClusterState, name: string): QueryResult {
+  const task = state.tasks.get(taskId(name)) ?? newestOfSlot(state, name);
+  return task === undefined ? noSuchTask(name) : ok(taskView(state, task));
 }
 
 function explain(
