@@ -102,13 +102,17 @@ async function run(
   return stop.aborted ? 1 : exitCodeOf(ended);
 }
 
-function exitCodeOf({ state, exitCode, message, nodeName, startedAt }: TaskView): number {
+type Ended = Pick<TaskView, "state" | "exitCode" | "message" | "nodeName" | "startedAt">;
+
+/** Throws OrchError if the command has not ended by itself. */
+export function exitCodeOf({ state, exitCode, message, nodeName, startedAt }: Ended): number {
   // A command that was stopped may end with 0, although its work is not done.
-  if (exitCode !== null && (state === "complete" || state === "failed")) {
+  if (exitCode !== null && state === (exitCode === 0 ? "complete" : "failed")) {
     if (message.includes("out of memory")) note("The command ran out of memory.");
     return exitCode;
   }
-  const how = startedAt === null ? "did not start" : `was ${state}`;
+  const end = state === "failed" ? "stopped" : state;
+  const how = startedAt === null ? "did not start" : `was ${end}`;
   const why = message === "" ? "" : `: ${message}`;
   throw new OrchError(fault("conflict", `The command ${how} on ${nodeName}${why}`, ""));
 }
