@@ -32,7 +32,9 @@ export async function down(
   const jobs = all.flatMap((each) => (each === job || each.oneOff?.job === name ? each.name : []));
   const survey =
     flags.volumes === true ? await client.get<VolumeSurveyView>("/v1/engine-volumes") : null;
-  const { doomed, kept } = sortVolumes(name, survey?.volumes ?? [], project?.externalVolumes ?? []);
+  const external =
+    project?.externalVolumes ?? (survey === null ? [] : await declaredExternal(name));
+  const { doomed, kept } = sortVolumes(name, survey?.volumes ?? [], external);
   const silent = survey?.silent ?? [];
   // Only a name that the user has typed can be a mistake. The cluster suggests a better one.
   if (project === null && jobs.length + doomed.length + silent.length === 0)
@@ -50,6 +52,12 @@ export async function down(
     for (const line of [...jobs.map((each) => `Job ${each} was removed.`), ...kept]) note(line);
   if (isTold) noteFolders(name, await client.get<readonly VolumeView[]>("/v1/volumes"));
   await deleteVolumes(context, doomed, silent);
+}
+
+/** Once a job is gone, only its file says which of the volumes that it has created are external. */
+export async function declaredExternal(job: string): Promise<readonly string[]> {
+  const project = await readProject().catch(() => null);
+  return project?.name === job ? project.externalVolumes : [];
 }
 
 function noteFolders(job: string, records: readonly VolumeView[]): void {
