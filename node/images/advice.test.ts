@@ -89,6 +89,7 @@ test.each<[string, Case, string]>([
   ],
   ["--no-build on another machine", { build: "skipped", present: SENT }, "pin"],
   ["--no-build without any build", { build: "skipped", isListed: true }, "image-missing"],
+  ["--no-build with pull_policy: never", { build: "skipped", policy: { kind: "never" } }, "leave"],
   ["a new local image", { local: NEW, present: SENT }, "send"],
   ["an old local image", { local: OLD, present: SENT }, "pin, and say why"],
   ["an old local image of a pulled service", { local: OLD, present: PULLED }, "leave"],

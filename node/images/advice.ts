@@ -138,6 +138,8 @@ async function withoutBuilding(situation: Situation): Promise<Verdict> {
     return unlessStale({ ...offer.local, digest: null }, situation);
   if (sources.present !== undefined) return verdict("pin", sources.present);
   if (offer.local !== null) return misfit(offer.local, situation);
+  // The nodes may have the image, and never ask a registry for it.
+  if (service.pull?.kind === "never") return verdict("leave");
   const message = `The image ${service.image} of ${service.name} has not been built`;
   const hint = "Run `orch build`, or leave out --no-build.";
   return fault("image-missing", message, hint, { service: service.name });
