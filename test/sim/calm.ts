@@ -20,6 +20,7 @@ export const CALM = {
   hasData: false,
   hasOldData: false,
   hasPaths: false,
+  hasCommands: false,
   hasOperator: false,
   hasPickyEngines: false,
   hasFiles: false,

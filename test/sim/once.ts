@@ -1,5 +1,6 @@
 import { Prng } from "../../lib/prng.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
+import { MANUAL } from "./commands.ts";
 import type { SimHost } from "./host.ts";
 import { BILLING, KINDS, withBilling } from "./kinds.ts";
 import { Violation } from "./violation.ts";
@@ -70,12 +71,14 @@ export class StartCount {
   #learn({ node }: SimHost): void {
     if (node?.isManager !== true) return;
     const { state } = node.replica;
-    const tasks = [KINDS, BILLING].flatMap((job) => state.tasksOfJob(job));
+    const manual = [...state.jobs.keys()].filter((job) => job.startsWith(MANUAL));
+    const tasks = [KINDS, BILLING, ...manual].flatMap((job) => state.tasksOfJob(job));
     for (const { id, spec, job, service, slot, run, version } of tasks) {
       if (this.#works.has(id) || spec.restart.condition !== "none") continue;
       // Runs count from 1 again in a job that was removed.
       const since = state.jobs.get(job)?.createdAtMs;
-      const which = run === undefined ? `version ${version}` : `run ${run} since ${since}`;
+      const batch = spec.oneOff === undefined ? `version ${version}` : "any version";
+      const which = run === undefined ? batch : `run ${run} since ${since}`;
       // At feature level 1, workers are not told which tasks start once.
       this.#works.set(id, state.featureLevel < 2 ? null : `${job}.${service}.${slot} of ${which}`);
     }

@@ -75,6 +75,8 @@ export interface SimOptions {
   readonly hasOldData: boolean;
   /** Whether a user runs jobs with paths that only one machine has. */
   readonly hasPaths: boolean;
+  /** Whether a user runs one-off commands, and triggers a schedule. */
+  readonly hasCommands: boolean;
   /** Whether an operator drains, cordons and labels nodes, and rebalances tasks. */
   readonly hasOperator: boolean;
   /** Whether some engines cannot create or start the new containers of some jobs. */
@@ -233,6 +235,7 @@ export function drawOptions(seed: number): SimOptions {
     hasOperator: seed % 5 === 2,
     hasPickyEngines: seed % 10 === 2,
     hasPaths: new Prng(seed ^ 0x9a74).chance(200),
+    hasCommands: new Prng(seed ^ 0xc0de).chance(200),
     hasOldData: seed % 4 === 3,
     editsServices: new Prng(seed ^ 0x5e7c).chance(200),
     usesVerbs: new Prng(seed ^ 0x7e4b).chance(400),

@@ -5,6 +5,7 @@ import type { NodeMessage } from "../../node/core/message.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
 import { Directory } from "../../state/overlay/directory.ts";
+import { ownerOf } from "../../state/services/owner.ts";
 import { isTerminal, type Task } from "../../state/tasks/task.ts";
 import type { HostWorld } from "./host-world.ts";
 import type { SimHost } from "./host.ts";
@@ -130,8 +131,12 @@ export class SimOverlay {
     const live = [...state.tasks.values()].filter(
       (task) => task.address !== null && !isTerminal(task.state),
     );
-    const jobs = new Set(live.filter(({ node }) => node === id).map(({ job }) => job));
-    const needed = live.filter(({ job, ports }) => jobs.has(job) || ports.length > 0);
+    const jobs = new Set(
+      live.filter(({ node }) => node === id).map(({ job, spec }) => ownerOf(job, spec)),
+    );
+    const needed = live.filter(
+      ({ job, spec, ports }) => jobs.has(ownerOf(job, spec)) || ports.length > 0,
+    );
     const wrong = needed.find((task) => {
       const row = endpoints.get(task.id);
       return row?.address !== task.address || (isSteady(task) && row.state !== "serving");

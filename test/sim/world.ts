@@ -23,6 +23,7 @@ import { NO_WRITE } from "../../node/core/ports/disk.ts";
 import { SimNetwork } from "./network.ts";
 import type { SimOptions } from "./options.ts";
 import { convergence } from "./convergence.ts";
+import { runCommands } from "./commands.ts";
 import { checkOnce, StartCount, submitBilling } from "./once.ts";
 import { DataCheck, oldData } from "./data-check.ts";
 import { checkPaths, submitPaths } from "./paths.ts";
@@ -105,6 +106,7 @@ export class SimWorld implements HostWorld {
     troubleEngines(this);
     submitBilling(this);
     submitPaths(this);
+    runCommands(this);
     this.#askLater();
     this.until(START_MS + this.options.safetyMs);
     this.#heal();
