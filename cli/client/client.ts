@@ -253,11 +253,13 @@ export class Client {
 
   async #read(call: Call): Promise<string> {
     for (let broken = 1; ; broken++) {
-      const response = await this.#send(call);
+      const response = await this.#send(call, broken > 1);
       try {
         return await response.body.text();
       } catch (error) {
-        if (broken >= MAX_BROKEN_ANSWERS) throw lostFault(this.#endpoints[0], reasonOf(error));
+        if (broken < MAX_BROKEN_ANSWERS) continue;
+        if (!isWrite(call)) throw lostFault(this.#endpoints[0], reasonOf(error));
+        throw uncertainFault(this.timeoutMs, { [this.endpoint.host]: reasonOf(error) });
       }
     }
   }
@@ -266,19 +268,25 @@ export class Client {
    * Tries all endpoints in turn until one answers or the time is up. Gives up early if no endpoint
    * was reachable in the first round, or if all nodes reached in a round have left the cluster.
    */
-  async #send(call: Call): Promise<Dispatcher.ResponseData> {
+  async #send(call: Call, wasAnswered: boolean = false): Promise<Dispatcher.ResponseData> {
     const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
     const deadlineMs = performance.now() + timeoutMs;
     let waitMs: number = ROUND_WAIT_MS.first;
     let seen = this.#connected;
-    const isWrite = call.headers["idempotency-key"] !== undefined;
-    let mayBeDone = false;
+    let mayBeDone = isWrite(call) && wasAnswered;
+    let latest: Fault | null = null;
     for (;;) {
       const failures: Record<string, string> = {};
-      let latest: Fault | null = null;
       let left: Fault | null = null;
       let mayAnswer = false;
-      for (const endpoint of this.#endpoints) {
+      const round = this.#endpoints;
+      for (const [at, endpoint] of round.entries()) {
+        if (at > 0 && performance.now() >= deadlineMs) {
+          // Otherwise one slow node would keep every short call from the others.
+          this.#endpoints = [...round.slice(at), ...round.slice(0, at)];
+          mayAnswer = true;
+          break;
+        }
         const attempt = await this.#attempt(endpoint, call, deadlineMs - performance.now());
         if (attempt.kind === "answered") {
           this.#promote(endpoint);
@@ -298,9 +306,8 @@ export class Client {
           failures[endpoint.host] = attempt.reason;
         }
         mayAnswer ||= attempt.kind === "unavailable" || attempt.kind === "lost";
-        mayBeDone ||= isWrite && isUncertain(attempt);
+        mayBeDone ||= isWrite(call) && isUncertain(attempt);
         seen ||= attempt.kind !== "unreachable";
-        if (performance.now() >= deadlineMs) break;
       }
       if (!seen) throw nobodyFault(failures, this.#tunnels.faults);
       if (left !== null && !mayAnswer)
@@ -372,6 +379,10 @@ export class Client {
     this.#pools.set(endpoint, pool);
     return pool;
   }
+}
+
+function isWrite({ headers }: Call): boolean {
+  return headers["idempotency-key"] !== undefined;
 }
 
 /**

@@ -1,4 +1,13 @@
-import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  lchownSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { homedir } from "node:os";
 import { dirname, isAbsolute, join } from "node:path";
 import { messageOf } from "../../lib/errors.ts";
@@ -40,7 +49,7 @@ export function readContexts(): Contexts {
     throw new Error("it has the wrong form");
   } catch (error) {
     // A user may have a home folder that is not theirs, as after `su` or `setpriv`.
-    if (["ENOENT", "ENOTDIR", "EACCES"].includes(codeOf(error) ?? ""))
+    if (["ENOENT", "ENOTDIR", "EACCES"].includes(codeOf(error) ?? "") && !existsSync(path))
       return { current: null, contexts: [] };
     const message = `Cannot read the contexts in ${path}: ${messageOf(error)}`;
     throw usageError(message, "Correct the file, or remove it.", error);
@@ -59,6 +68,9 @@ export function changeContexts(change: (contexts: Contexts) => Contexts): Contex
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     try {
       writeFileSync(draft, `${JSON.stringify(changed, null, 2)}\n`, { mode: 0o600, flush: true });
+      // sudo may keep the user's home folder, and the user must still be able to read the file.
+      const { uid, gid } = statSync(dirname(path));
+      if (process.geteuid?.() === 0 && uid !== 0) lchownSync(draft, uid, gid);
       renameSync(draft, path);
     } finally {
       rmSync(draft, { force: true });

@@ -1,0 +1,61 @@
+import { afterEach, expect, test, vi } from "vitest";
+import { type ApiHandler, sendJson, TestApi } from "../../test/fixtures/api.ts";
+import { Client } from "./client.ts";
+import { parseHost } from "./endpoint.ts";
+
+const TIMEOUT_MS = 30_000;
+const ends: (() => Promise<void>)[] = [];
+
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await Promise.all(ends.splice(0).map((end) => end()));
+});
+
+async function clientOf(...answers: readonly ApiHandler[]): Promise<Client> {
+  const apis = await Promise.all(answers.map((answer) => TestApi.start({ "*": answer })));
+  const endpoints = apis.map(({ host }) => parseHost(host, null));
+  const client = new Client({ endpoints, timeoutMs: TIMEOUT_MS, onConnected: () => undefined });
+  ends.push(() => client.close(), ...apis.map((api) => () => api.stop()));
+  return client;
+}
+
+function refusal(code: string, status: number): ApiHandler {
+  return sendJson({ code, message: code, details: {}, hint: "" }, status);
+}
+
+/** Answers only when the time of the call is over. */
+function late(answer: ApiHandler): ApiHandler {
+  return (...request) => {
+    const endMs = performance.now() + TIMEOUT_MS;
+    vi.spyOn(performance, "now").mockReturnValue(endMs);
+    return answer(...request);
+  };
+}
+
+function inTurn(...answers: ApiHandler[]): ApiHandler {
+  return (...request) => (answers.length > 1 ? answers.shift() : answers[0])?.(...request);
+}
+
+test("a node that has left does not speak for one that there was no time to ask again", async () => {
+  const left = refusal("removed", 403);
+  const client = await clientOf(inTurn(left, late(left)), refusal("no-manager", 503));
+  await expect(client.remove("/x")).rejects.toMatchObject({ fault: { message: "no-manager" } });
+});
+
+test("if one node takes the whole time of a call, the next call begins with another", async () => {
+  const client = await clientOf(late(refusal("no-manager", 503)), sendJson("second"));
+  await expect(client.get("/x")).rejects.toMatchObject({ fault: { code: "no-manager" } });
+  expect(await client.get("/x")).toBe("second");
+});
+
+const broken: ApiHandler = (_seen, response) => {
+  response.writeHead(200).write("{", () => response.socket?.end());
+};
+
+test.each([
+  ["all its answers break", broken],
+  ["the node has left after a broken answer", inTurn(broken, refusal("removed", 403))],
+])("a write does not count as undone if %s", async (_, answer) => {
+  const client = await clientOf(answer);
+  await expect(client.remove("/x")).rejects.toMatchObject({ fault: { code: "unknown" } });
+});
