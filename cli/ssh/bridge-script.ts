@@ -32,12 +32,13 @@ export function bridgeScript({ path }: SshTarget): string {
 }
 
 /** Says why ssh has ended before the bridge greeted. */
-export function bridgeFault(target: SshTarget, end: SshEnd): Fault {
+export function bridgeFault(target: SshTarget, end: SshEnd, stdout: string): Fault {
   const own = sshFault(target, end);
   if (own !== null) return own;
   const url = sshUrl(target);
   const login = loginCommand(target);
-  const reason = lastLine(end.stderr);
+  // Many images of cloud providers say on stdout that root may not log in.
+  const reason = lastLine(end.stderr) || lastLine(stdout);
   const details = { host: url, ssh: end.stderr.slice(-2_000) };
   if (end.exit === NO_ORCH) {
     const hint = `Install it with \`orch node add ${sshUrl({ ...target, path: null })}\`. If it is in another folder, link it to /usr/local/bin/orch.`;

@@ -105,6 +105,12 @@ test("a machine without orch, with an old orch or without a node, and a user wit
   ]);
 });
 
+test("a machine that sends the user away is quoted", async () => {
+  const cloud = await laptop.startSshd();
+  writeFileSync(join(cloud.folder, "guest/.bashrc"), "echo Log in as ubuntu.; echo; exit 142\n");
+  expect(await failure(`ssh://${cloud.address("guest")}`)).toContain("answered: Log in as ubuntu");
+});
+
 test("if ssh drops during a write or its answer, the write is sent again with its key", async () => {
   const cables: Socket[] = [];
   const host = await listen((socket) => {

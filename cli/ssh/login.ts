@@ -98,8 +98,10 @@ function greeting(
   ssh.stderr.setEncoding("utf8").on("data", (text: string) => {
     stderr = (stderr + text).slice(-KEPT_CHARACTERS);
   });
-  const fail = (exit: number | string | null): void =>
-    reject(new OrchError(bridgeFault(target, { exit: exit === NO_SSH ? "ENOENT" : exit, stderr })));
+  const fail = (exit: number | string | null): void => {
+    const end = { exit: exit === NO_SSH ? "ENOENT" : exit, stderr };
+    reject(new OrchError(bridgeFault(target, end, stdout)));
+  };
   ssh.on("error", (error) => fail(codeOf(error))).once("close", fail);
   ssh.once("exit", (exit) => setTimeout(() => fail(exit), LAST_WORDS_MS).unref());
   const giveUp = (): void => {
