@@ -18,6 +18,10 @@ export const nodeUpgradeSchema = shape("NodeUpgrade", {
       reason: z.string().describe("Why orch cannot replace this installation"),
       dataDir: z.string(),
       canBeService: z.boolean(),
+      optedOut: z
+        .enum(["deb", "archive"])
+        .nullable()
+        .describe("The kind of installation, if only the masked unit prevents the upgrade"),
     }),
   ]),
   phase: z

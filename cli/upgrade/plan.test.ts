@@ -1,7 +1,14 @@
 import { expect, test } from "vitest";
 import type { NodeUpgradeView } from "../../contract/upgrade.ts";
 import type { PackageFile } from "../packages/package-file.ts";
-import { type Member, nextStep, planUpgrade, type Surveyed, unfitCluster } from "./plan.ts";
+import {
+  lostNodes,
+  type Member,
+  nextStep,
+  planUpgrade,
+  type Surveyed,
+  unfitCluster,
+} from "./plan.ts";
 
 const [OLD, NEW] = ["0.2.0+old", "0.2.0+new"];
 const DEB: PackageFile = {
@@ -65,6 +72,7 @@ test("a node that cannot upgrade itself gets a command that fits its machine", (
     reason: "why",
     dataDir: "/a b",
     canBeService: false,
+    optedOut: null,
   } as const;
   const surveyed = [
     asked("a", { architecture: "arm64", installation }),
@@ -75,12 +83,27 @@ test("a node that cannot upgrade itself gets a command that fits its machine", (
     manual: [
       {
         advice: expect.stringContaining(
-          `tar -xf './my orch.tar.gz' -C /opt/orch --strip-components 1 && ${orch} node stop --for-restart --data-dir '/a b' && ${orch} node start --detach`,
+          `tar -xf './my orch.tar.gz' -C /opt/orch --strip-components 1 && ln -sf ${orch} /usr/local/bin/orch && ${orch} node stop --for-restart --data-dir '/a b' && ${orch} node start --detach`,
         ),
       },
       { advice: expect.stringMatching(/^Node b .* too old.*\n +apt install .\/PACKAGE.deb/) },
     ],
   });
+});
+
+test("a machine that has opted out keeps its kind of installation, and is restarted", () => {
+  const site = { kind: "manual", reason: "masked", dataDir: "/var/lib/orch" } as const;
+  const installation = { ...site, canBeService: true, optedOut: "archive" } as const;
+  const files = [DEB, { ...ARCHIVE, architecture: "amd64" } as const];
+  expect(planUpgrade([asked("a", { installation })], files, NEW)).toMatchObject({
+    manual: [{ advice: expect.stringMatching(/tar -xf .* && systemctl restart orch$/) }],
+  });
+});
+
+test("a node that goes down with the new version stops the upgrade", () => {
+  const down = { ...member("b", NEW), status: "down" } as const;
+  expect(lostNodes([member("a", NEW), down], OLD)).toBeNull();
+  expect(lostNodes([member("a", NEW), down], NEW)?.message).toMatch(/b went down with/);
 });
 
 test("nodes of 0.1.0 are named, whichever version the manager has", () => {

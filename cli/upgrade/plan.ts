@@ -118,26 +118,43 @@ export function nextStep(steps: readonly Step[], manager: string | null): Step |
   return steps.find(({ node }) => node.id !== manager) ?? steps[0];
 }
 
+/** A version may fail after its machine has stopped watching it. Null if no such node is down. */
+export function lostNodes(nodes: readonly Member[], version: string): Fault | null {
+  const down = nodes
+    .filter((node) => node.status === "down" && node.version === version)
+    .map(({ name }) => name);
+  if (down.length === 0) return null;
+  const message = `The upgrade stopped, because ${someInWords(down)} went down with version ${version}`;
+  const hint = "`journalctl -u orch` there says why. When all nodes are up, run the command again.";
+  return fault("rollout-failed", message, hint, { down });
+}
+
 /** The shell command that installs one of the packages on a machine, and restarts its node. */
 function commandByHand(files: readonly PackageFile[], view: NodeUpgradeView | null): string {
-  const fitting = files.filter((file) => file.architecture === (view ?? file).architecture);
-  const file = fitting.find(({ kind }) => kind === "deb") ?? fitting[0];
+  const site = view?.installation.kind === "manual" ? view.installation : null;
+  const optedOut = site?.optedOut ?? null;
+  const fitting = files.filter(
+    (file) =>
+      file.architecture === (view ?? file).architecture && file.kind === (optedOut ?? file.kind),
+  );
+  const file = fitting.find((each) => each.kind === "deb") ?? fitting[0];
+  const kind = file?.kind ?? optedOut ?? "deb";
   const isKnown =
     file !== undefined && fitting.every((each) => each.architecture === file.architecture);
-  const name = isKnown
-    ? word(`./${basename(file.path)}`)
-    : `./PACKAGE${KINDS[file?.kind ?? "deb"]}`;
+  const name = isKnown ? word(`./${basename(file.path)}`) : `./PACKAGE${KINDS[kind]}`;
   const [install, orch] =
-    file?.kind === "archive"
+    kind === "archive"
       ? [
-          `mkdir -p /opt/orch && tar -xf ${name} -C /opt/orch --strip-components 1`,
+          `mkdir -p /opt/orch && tar -xf ${name} -C /opt/orch --strip-components 1 && ln -sf /opt/orch/bin/orch /usr/local/bin/orch`,
           "/opt/orch/bin/orch",
         ]
       : [`apt install ${name}`, "/usr/bin/orch"];
-  const site = view?.installation.kind === "manual" ? view.installation : null;
   const isUsual = site === null || site.dataDir === "/var/lib/orch";
   const folder = isUsual ? "" : ` --data-dir ${word(site.dataDir)}`;
-  if (site?.canBeService !== false) return `${install} && ${orch} node start --service${folder}`;
+  // `--service` leaves a node alone whose unit stays the same.
+  const restart = optedOut === "archive" ? " && systemctl restart orch" : "";
+  if (site?.canBeService !== false)
+    return `${install} && ${orch} node start --service${folder}${restart}`;
   return `${install} && ${orch} node stop --for-restart${folder} && ${orch} node start --detach${folder}`;
 }
 

@@ -14,6 +14,7 @@ import { Progress } from "../output/progress.ts";
 import { type PackageFile, readPackage } from "../packages/package-file.ts";
 import { NodeSteps } from "./node-steps.ts";
 import {
+  lostNodes,
   type Member,
   mixedFiles,
   nextStep,
@@ -117,6 +118,7 @@ async function carryOut(run: Run, plan: Plan): Promise<void> {
   await forAll(plan.steps, (step) => nodeSteps.prepare(step, artifactOf(step)));
   let left = plan.steps;
   for (;;) {
+    refuse(lostNodes(await members(client), version));
     const step = nextStep(left, (await client.get<ClusterView>("/v1/cluster")).manager);
     if (step === undefined) return;
     await upgradeOne(run, step.node, nodeSteps.install(step, artifactOf(step)));

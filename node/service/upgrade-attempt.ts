@@ -97,7 +97,8 @@ export async function startInstaller(): Promise<void> {
   await run("systemctl", "daemon-reload");
   await run("systemctl", "enable", INSTALLER);
   await runScript('sync -f "$1"', dirname(INSTALLER_FILE));
-  await run("systemctl", "start", "--no-block", INSTALLER);
+  // With --no-block, nobody would learn of a program that systemd cannot run.
+  await run("systemctl", "start", INSTALLER);
 }
 
 /** Removes the files and the unit of an attempt. Its record stays. */

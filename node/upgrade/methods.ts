@@ -106,9 +106,16 @@ const deb: Method = {
   tidy: () => Promise.resolve(),
 };
 
-/** Names the folder that was current before the switch. */
+/** Names the folder of the version that ran before the switch. */
 const PREVIOUS = `${FILES}/previous`;
+const KEEP_SCRIPT = `set -eu
+mkdir ${OLD_COPY}
+cd "$1"
+cp -a bin dist libexec ${OLD_COPY}
+case $1 in ${VERSIONS_FOLDER}/*) echo "$1" >${PREVIOUS} ;; esac`;
+/** An archive that ran in /opt/orch itself has a folder only after `ADOPT_SCRIPT`. */
 const NOTE_PREVIOUS_SCRIPT = `set -eu
+[ ! -e ${PREVIOUS} ] || exit 0
 readlink -e ${CURRENT_LINK} >${PREVIOUS}.new
 sync ${PREVIOUS}.new
 mv ${PREVIOUS}.new ${PREVIOUS}
@@ -125,8 +132,7 @@ const archive: Method = {
     await runScript(UNPACK_SCRIPT, NEW_PACKAGE, staged);
     return { staged, build: await buildOf(`${staged}/bin/orch`) };
   },
-  keepOld: (root) =>
-    runScript('mkdir "$2" && cd "$1" && cp -a bin dist libexec "$2"', root, OLD_COPY),
+  keepOld: (root) => runScript(KEEP_SCRIPT, root),
   install: async (staged) => {
     await runScript(ADOPT_SCRIPT);
     await runScript(NOTE_PREVIOUS_SCRIPT);

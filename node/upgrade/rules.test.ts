@@ -6,7 +6,6 @@ const DEB: Site = {
   root: "/usr/lib/orch",
   form: "package",
   launcher: "/usr/bin/orch",
-  isMasked: false,
 };
 const VERSION = "/opt/orch/versions/0.2.0-abc";
 
@@ -20,7 +19,6 @@ test.each<[Partial<Site>, RegExp]>([
   [{ form: "checkout" }, /checkout/],
   [{ form: "npm" }, /npm/],
   [{ launcher: null }, /systemd/],
-  [{ isMasked: true }, /masked/],
 ])("the installation %j is judged as %s", (change, expected) => {
   const found = kindOf({ ...DEB, ...change });
   expect("kind" in found ? found.kind : found.reason).toMatch(expected);

@@ -13,7 +13,6 @@ export interface Site {
   readonly form: "checkout" | "npm" | "package";
   /** What orch's unit runs; null if that unit has not started this node. */
   readonly launcher: string | null;
-  readonly isMasked: boolean;
 }
 
 /** How the installation can be replaced, or else why it cannot, as the end of a sentence. */
@@ -21,12 +20,10 @@ export function kindOf({
   root,
   form,
   launcher,
-  isMasked,
 }: Site): { readonly kind: "deb" | "archive" } | { readonly reason: string } {
   if (form === "checkout") return { reason: "it runs from a checkout" };
   if (form === "npm") return { reason: "npm has installed it" };
   if (launcher === null) return { reason: "it does not run under orch's systemd unit" };
-  if (isMasked) return { reason: "the unit orch-upgrade is masked there" };
   if (root === "/usr/lib/orch" && ["/usr/bin/orch", `${root}/bin/orch`].includes(launcher))
     return { kind: "deb" };
   const isInOpt = root === "/opt/orch" || dirname(root) === VERSIONS_FOLDER;

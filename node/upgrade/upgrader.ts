@@ -118,11 +118,14 @@ export class Upgrader {
       root: ROOT,
       form: has("cli/main.ts") ? "checkout" : ROOT.includes("/node_modules/") ? "npm" : "package",
       launcher: unitLauncher(),
-      isMasked: isRoot() && installerState() === "masked",
     });
-    if ("kind" in found) return found;
+    if ("kind" in found && installerState() !== "masked") return found;
+    const why =
+      "kind" in found
+        ? { reason: "the unit orch-upgrade is masked there", optedOut: found.kind }
+        : { ...found, optedOut: null };
     const canBeService = hasSystemd() && isRoot();
-    return { kind: "manual", ...found, dataDir: this.#dataDir, canBeService };
+    return { kind: "manual", ...why, dataDir: this.#dataDir, canBeService };
   }
 
   #view(): NodeUpgradeView {

@@ -320,7 +320,7 @@ test("a reboot in the middle goes back, and the command then continues", SLOW, a
   await sh(three, "ln -s /dev/null /etc/systemd/system/orch-upgrade.service");
   const both = await Promise.all([upgrade(one, "old"), upgrade(two, "old")]);
   expect(both.map(({ stderr }) => stderr).join("")).toMatch(
-    /2 of 3 nodes run .*\nNode m3 cannot upgrade itself, because .* masked .*\n +apt install .\/old.deb/,
+    /2 of 3 nodes run .*\nNode m3 cannot upgrade itself, because .* masked .*\n .*tar -xf .*systemctl restart orch/,
   );
   await sh(three, "rm /etc/systemd/system/orch-upgrade.service");
   expect(await upgrade(three, "old")).toMatchObject({ code: 0 });
