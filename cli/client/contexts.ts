@@ -1,5 +1,4 @@
 import {
-  existsSync,
   lchownSync,
   mkdirSync,
   readFileSync,
@@ -43,13 +42,16 @@ export function contextsFile(): string {
  */
 export function readContexts(): Contexts {
   const path = contextsFile();
+  let isThere = false;
   try {
+    statSync(path);
+    isThere = true;
     const value: unknown = JSON.parse(readFileSync(path, "utf8"));
     if (isContexts(value)) return value;
     throw new Error("it has the wrong form");
   } catch (error) {
     // A user may have a home folder that is not theirs, as after `su` or `setpriv`.
-    if (["ENOENT", "ENOTDIR", "EACCES"].includes(codeOf(error) ?? "") && !existsSync(path))
+    if (["ENOENT", "ENOTDIR", "EACCES"].includes(codeOf(error) ?? "") && !isThere)
       return { current: null, contexts: [] };
     const message = `Cannot read the contexts in ${path}: ${messageOf(error)}`;
     throw usageError(message, "Correct the file, or remove it.", error);
