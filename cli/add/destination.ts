@@ -62,7 +62,13 @@ export function findDestination(flags: GlobalFlags, newName: string | undefined)
  */
 export function remember(to: Destination, cluster: string, member: SshTarget): string | null {
   const named = to.kind === "new" ? to.name : to.kind === "context" ? to.context.name : null;
-  const name = named ?? readContexts().contexts.find((each) => each.cluster === cluster)?.name;
+  const known = readContexts().contexts.find((each) => each.cluster === cluster)?.name;
+  if (to.kind === "new" && known !== undefined && known !== to.name) {
+    const message = `${sshUrl(member)} is a member of the cluster of the context ${known}, so it cannot begin a new one`;
+    const hint = `Leave it out. To add machines to that cluster, use --context ${known}.`;
+    throw new OrchError(fault("already-initialized", message, hint, { cluster }));
+  }
+  const name = named ?? known;
   if (name === undefined) return null;
   changeContexts((before) => {
     const all = withHosts(before, name, [sshUrl(member)]);
