@@ -3,8 +3,11 @@ import { z } from "zod";
 import { type Engines, runtimeFolder } from "../runtime/engines.ts";
 import type { Backend } from "./api/backend.ts";
 import { Artifacts } from "./artifacts/artifacts.ts";
+import { Catalog } from "./artifacts/catalog.ts";
 import { Folders } from "./artifacts/folders.ts";
+import { Inventory } from "./artifacts/inventory.ts";
 import { Keeper } from "./artifacts/keeper.ts";
+import { artifactOrders } from "./artifacts/orders.ts";
 import { Uploads } from "./artifacts/uploads.ts";
 import type { Network } from "./core/ports/network.ts";
 import { NodeDoctor } from "./doctor/node-doctor.ts";
@@ -98,13 +101,12 @@ function imageFeatures(
 ): Pick<Features, "registries" | "uploads" | "images" | keyof Supplies | "start"> {
   const { loop: local, peers, engines } = parts;
   const survey = imageSurvey(peers, local, engines);
-  const keeper = new Keeper({
-    ...parts,
-    local,
-    artifacts,
-    capture: (service) => capture(artifacts, engines.images, service),
-    locate: survey.locate,
-  });
+  const inventory = new Inventory(peers.self, local, artifacts);
+  const carryOut = artifactOrders(peers, artifacts, (service) =>
+    capture(artifacts, engines.images, service),
+  );
+  const shared = { peers, artifacts, inventory, carryOut };
+  const keeper = new Keeper({ ...shared, local, log: parts.log, locate: survey.locate });
   const folders = new Folders({
     folder: join(runtimeFolder(parts.settings.dataDir), "folders"),
     artifacts,
@@ -116,7 +118,7 @@ function imageFeatures(
     folders,
     registries: imageResolver(peers, { ...parts, local, survey: survey.copies, artifacts }),
     uploads: new Uploads(artifacts, peers.self),
-    images: keeper,
+    images: new Catalog({ ...shared, keeper }),
     supply: imageSupply(artifacts, (...asked) => keeper.provide(...asked)),
     start: () => {
       const stops = [artifacts.start(), keeper.start(), folders.start()];

@@ -13,7 +13,8 @@ import { bytes } from "../output/stats-table.ts";
 export async function imagePush(context: CommandContext, names: readonly string[]): Promise<void> {
   const { client, json, quiet } = context;
   const { imageSchema } = await import("../../state/schemas/image.ts");
-  const wrong = names.find((name) => !imageSchema.safeParse(name).success);
+  // Jobs find a pushed image by its tag, so one that is named by a digest would become `latest`.
+  const wrong = names.find((name) => name.includes("@") || !imageSchema.safeParse(name).success);
   if (wrong !== undefined)
     throw usageError(`Invalid image "${wrong}"`, "Give a name such as shop:dev.");
   const [{ inspectImage, sendImage }, { Progress }] = await Promise.all([

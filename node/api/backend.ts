@@ -4,7 +4,7 @@ import type { HistogramView } from "../../lib/histogram.ts";
 import type { Request, Response } from "../core/request.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { TaskStatsView, TaskView } from "../../contract/tasks.ts";
-import type { Keeper } from "../artifacts/keeper.ts";
+import type { Catalog } from "../artifacts/catalog.ts";
 import type { Uploads } from "../artifacts/uploads.ts";
 import type { ImageResolver } from "../images/resolver.ts";
 import type { LookAtPaths } from "../machine/path-looks.ts";
@@ -53,7 +53,7 @@ export interface Backend {
   ): AsyncIterable<string>;
   readonly registries: Pick<ImageResolver, "resolve" | "resolveInSeries" | "advise" | "checkLogin">;
   readonly uploads: Pick<Uploads, "find" | "write" | "put">;
-  readonly images: Pick<Keeper, "list" | "remove">;
+  readonly images: Pick<Catalog, "list" | "remove">;
   readonly inspector: Inspector;
   local(): LocalView;
   counters(): Readonly<Record<string, number>>;

@@ -82,7 +82,7 @@ export class Artifacts {
     this.#parts = parts;
     this.store = new ArtifactStore(join(settings.dataDir, "artifacts"));
     this.room = new Room(this.store, settings);
-    this.#transfers = new Transfers(peers, this.store);
+    this.#transfers = new Transfers(peers, this.store, (id) => this.named(id).name);
     this.#asker = peers.question(HOLDINGS, async ({ only, blobs }) => ({
       manifests: this.store.manifests(
         ({ key, name }) =>
@@ -238,8 +238,9 @@ export class Artifacts {
     const { node } = this.#parts.local;
     if (!node.holdsLog || node.manager === null) return [];
     const wants = wantsOf(node.replica.state);
-    const isForPulled = wants.get(key ?? "")?.isPulled ?? false;
-    return spareOf(this.store.manifests(), wants, isForPulled, Date.now());
+    // Without a budget, a node has a pulled image only because the holders are about to fetch it.
+    const keepsPulled = !this.room.mayHold || wants.get(key ?? "")?.isPulled === true;
+    return spareOf(this.store.manifests(), wants, keepsPulled, Date.now());
   }
 }
 

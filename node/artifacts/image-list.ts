@@ -2,7 +2,7 @@ import type { ImageView } from "../../contract/artifacts.ts";
 import { isoTime } from "../../lib/time.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { isSameName } from "../../state/services/image.ts";
-import { storedBytesOf } from "./manifest.ts";
+import { COPIES, storedBytesOf } from "./manifest.ts";
 import type { Held } from "./plan.ts";
 import type { Wants } from "./wants.ts";
 
@@ -26,7 +26,8 @@ export function imageViews(
     holders: own?.nodes.map(nameOf).toSorted() ?? [],
     storedBytes: storedBytesOf(own?.manifest.blobs ?? []),
     addedAt: own === undefined ? null : isoTime(own.manifest.addedAtMs),
-    message: messageOf(key),
+    // Another node may have stepped in for one that has failed.
+    message: (own?.nodes.length ?? 0) < COPIES ? messageOf(key) : "",
   });
   const images = held.filter(({ manifest }) => manifest.kind === "image");
   const keys = new Set(images.map(({ manifest }) => manifest.key));

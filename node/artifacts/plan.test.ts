@@ -1,8 +1,9 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import type { Manifest } from "../../contract/artifacts.ts";
 import { type NodeId, nodeId } from "../../state/ids.ts";
 import { serviceSpec } from "../../test/fixtures/cluster.ts";
+import { imageViews } from "./image-list.ts";
 import { heldOf, plan, UNUSED_MS } from "./plan.ts";
 import type { Want } from "./wants.ts";
 
@@ -18,6 +19,8 @@ const MANIFEST: Manifest = {
   origin: "engine",
   addedAtMs: 0,
 };
+
+const CALM = { unwilling: [], failures: () => 0, mayTry: () => true, nowMs: 0 };
 
 function want(changes: Partial<Want> = {}): Map<string, Want> {
   const plain = { key: "k", name: "app", service: serviceSpec("s"), isPulled: false };
@@ -35,7 +38,7 @@ test("a needed image ends on three holders, and no order leaves it with fewer", 
       const mayTry = (node: NodeId) => !broken.includes(node);
       const next = () => {
         const held = heldOf([...having].map((node) => [node, [MANIFEST]]));
-        return plan({ wants, held, holders, mayTry, nowMs: 2 * UNUSED_MS });
+        return plan({ ...CALM, wants, held, holders, mayTry, nowMs: 2 * UNUSED_MS });
       };
       const copies = () => holders.filter((node) => having.has(node)).length;
       for (let round = 0; round < 3; round++)
@@ -67,7 +70,7 @@ test.each([
   ],
 ])("what becomes of %s", (_, wants, isPushed, nowMs, kinds) => {
   const held = heldOf([[A, [{ ...MANIFEST, origin: isPushed ? "push" : "engine" }]]]);
-  const orders = plan({ wants, held, holders: [A, B], mayTry: () => true, nowMs });
+  const orders = plan({ ...CALM, wants, held, holders: [A, B], nowMs });
   expect(orders.map(({ kind }) => kind)).toEqual(kinds);
 });
 
@@ -77,6 +80,32 @@ test("each architecture that runs is copied from its own engine", () => {
     ["arm64", new Set([D, C])],
   ]);
   const held = heldOf([A, B, C].map((node) => [node, [MANIFEST]]));
-  const situation = { wants: want({ nodes }), held, holders: [A, B, C], nowMs: 0 };
-  expect(plan({ ...situation, mayTry: () => true })).toMatchObject([{ kind: "capture", node: C }]);
+  const situation = { ...CALM, wants: want({ nodes }), held, holders: [A, B, C] };
+  expect(plan(situation)).toMatchObject([{ kind: "capture", node: C }]);
+});
+
+test.each([
+  [true, 2, 1],
+  [true, 3, 0],
+  [false, 3, 1],
+])("an image (pulled: %s) at which %i nodes have failed gets %i orders", (isPulled, n, orders) => {
+  const wants = want({ isPulled, nodes: new Map([["x64", new Set(NODES)]]) });
+  expect(plan({ ...CALM, wants, held: [], holders: [A], failures: () => n })).toHaveLength(orders);
+});
+
+test.each([
+  [[C], [A], { kind: "take", node: A }],
+  [[C, A], [A, B], { kind: "take", node: B }],
+  [[C, A, B], [A, B], { kind: "drop", node: C }],
+])("a node without a budget keeps an image only until the holders have it", (on, holders, next) => {
+  const held = heldOf(on.map((node) => [node, [MANIFEST]]));
+  expect(plan({ ...CALM, wants: want(), held, holders, unwilling: [C] })).toMatchObject([next]);
+});
+
+test.each([
+  [[A, B], "d is full"],
+  [[A, B, C], ""],
+])("a failure is shown only while an image has too few holders", (nodes, message) => {
+  const views = imageViews([{ manifest: MANIFEST, nodes }], want(), String, () => "d is full");
+  expect(views).toMatchObject([{ message }]);
 });

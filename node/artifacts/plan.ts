@@ -9,6 +9,9 @@ import type { Want, Wants } from "./wants.ts";
 /** How long an artifact from a client stays although no job names it. */
 export const UNUSED_MS: number = 7 * 24 * 3_600_000;
 
+/** If so many nodes cannot save a pulled image, the hundreds that also run it need not try. */
+const MAX_FAILURES = 3;
+
 /** An artifact, and the nodes that have it. The manifest is that of the latest push. */
 export interface Held {
   readonly manifest: Manifest;
@@ -27,6 +30,10 @@ export interface Situation {
   readonly held: readonly Held[];
   /** The nodes that may hold artifacts and have answered, in the order in which they are chosen. */
   readonly holders: readonly NodeId[];
+  /** The nodes whose budget is 0. They have an image only to pass it on. */
+  readonly unwilling: readonly NodeId[];
+  /** How many nodes have just failed at this key. */
+  readonly failures: (key: string) => number;
   /** False if the node is down, or has just failed at this key. */
   readonly mayTry: (node: NodeId, key: string) => boolean;
   readonly nowMs: number;
@@ -55,7 +62,8 @@ export function plan(situation: Situation): readonly Order[] {
   ].toSorted((a, b) => rank(a) - rank(b));
 }
 
-function copyOrders(held: Held, { wants, holders, mayTry, nowMs }: Situation): readonly Order[] {
+function copyOrders(held: Held, situation: Situation): readonly Order[] {
+  const { wants, holders, unwilling, mayTry, nowMs } = situation;
   const { manifest, nodes } = held;
   const { key, architecture, origin, addedAtMs } = manifest;
   const want = wants.get(key);
@@ -65,6 +73,8 @@ function copyOrders(held: Held, { wants, holders, mayTry, nowMs }: Situation): r
   const having = holders.filter((node) => nodes.includes(node)).slice(0, COPIES);
   // A copy is surplus only beside a full set, and not because some holders are away.
   if (having.length === COPIES) return nodes.filter((node) => !having.includes(node)).map(drop);
+  if (having.length > 0 && having.length === holders.length)
+    return nodes.filter((node) => unwilling.includes(node)).map(drop);
   if (want?.isNeeded !== true) return [];
   return holders
     .filter((node) => !nodes.includes(node) && mayTry(node, key))
@@ -73,9 +83,10 @@ function copyOrders(held: Held, { wants, holders, mayTry, nowMs }: Situation): r
 }
 
 function captures(want: Want, held: readonly Held[], situation: Situation): readonly Order[] {
-  const { key, service, isNeeded, nodes } = want;
-  const { holders, mayTry } = situation;
+  const { key, service, isNeeded, isPulled, nodes } = want;
+  const { holders, mayTry, failures } = situation;
   if (service === null || !isNeeded || holders.length === 0) return [];
+  if (isPulled && failures(key) >= MAX_FAILURES) return [];
   return [...nodes].flatMap(([architecture, having]) => {
     if (held.some(({ manifest }) => manifest.architecture === architecture)) return [];
     // A holder saves one transfer.

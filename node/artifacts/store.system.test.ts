@@ -1,17 +1,28 @@
-import { createHash, randomBytes } from "node:crypto";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { createHash, randomBytes, randomUUID } from "node:crypto";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { gzipSync, zstdCompressSync } from "node:zlib";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, expect, test, vi } from "vitest";
 import type { BlobView, Manifest } from "../../contract/artifacts.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
+import { contentOfBlob } from "../../runtime/blobs.ts";
 import { type NodeId, nodeId } from "../../state/ids.ts";
 import { idOf } from "./manifest.ts";
 import { Room } from "./room.ts";
 import { ArtifactStore } from "./store.ts";
 import { Transfers } from "./transfers.ts";
+
+vi.mock("../../runtime/blobs.ts", { spy: true });
 
 const root = mkdtempSync(join(tmpdir(), "orch-artifacts-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -56,7 +67,7 @@ function network(limits: Record<string, number> = {}) {
       handlers.set(name, handle);
       return read;
     };
-    return { id: nodeId(name), store, transfers: new Transfers({ bytes }, store) };
+    return { id: nodeId(name), store, transfers: new Transfers({ bytes }, store, String) };
   };
   return { a: add("a"), b: add("b"), own: add("own"), sent };
 }
@@ -73,6 +84,37 @@ test.each([
   await own.transfers.fetch([blob], [a.id, b.id], NEVER);
   expect(hashOf(await buffer(own.store.content(blob.hash)))).toBe(blob.hash);
   expect(sent["b"]).toBeLessThan(mostMib * MIB);
+});
+
+test("a dead source is tried once, and its error counts for more than a lacking copy", async () => {
+  const { a, b, own, sent } = network({ a: 0 });
+  const blobs = [];
+  for (const bytes of [Buffer.from("one"), Buffer.from("two")]) {
+    blobs.push(await put(a.store, bytes));
+    await put(b.store, bytes);
+  }
+  await own.transfers.fetch(blobs, [a.id, b.id], NEVER);
+  expect(sent["a"]).toBe(blobs[0]?.storedBytes);
+  const rare = await put(a.store, Buffer.from("rare"));
+  await expect(own.transfers.fetch([rare], [a.id, b.id], NEVER)).rejects.toThrow("is gone");
+});
+
+test("a blob stays if the node has no file handle to read it", async () => {
+  const store = newStore();
+  const blob = await put(store, Buffer.from("needed"));
+  const shortage = new Error("EMFILE: too many open files");
+  const next = () => Promise.reject(shortage);
+  vi.mocked(contentOfBlob).mockReturnValueOnce({ [Symbol.asyncIterator]: () => ({ next }) });
+  await expect(buffer(store.content(blob.hash))).rejects.toThrow("EMFILE");
+  expect(store.blob(blob.hash)).toEqual(blob);
+});
+
+test("the first layer of a slow upload stays while the last one arrives", async () => {
+  const [store, upload] = [newStore(), randomUUID()];
+  for (const layer of ["first", "last"]) await store.write(`${upload}-${layer}`, 0, [CONTENT]);
+  utimesSync(store.partPath(`${upload}-first`), 0, 0);
+  await store.sweep(Date.now());
+  expect(filesIn(store, "parts")).toHaveLength(2);
 });
 
 test("two fetches of one blob share a transfer", async () => {
@@ -155,7 +197,7 @@ test.each([
       async () => {},
     )
     .then(() => null, String);
-  expect(outcome).toEqual(error === null ? null : expect.stringContaining(error));
+  expect(outcome ?? "accepted").toContain(error ?? "accepted");
   expect(
     store
       .manifests()

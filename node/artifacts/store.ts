@@ -12,6 +12,9 @@ import { idOf } from "./manifest.ts";
 const SYNC_BYTES = 16 << 20;
 /** How long the remains of a broken transfer wait for the next attempt. */
 const REMAINS_MS = 3_600_000;
+const UUID_LENGTH = 36;
+/** The machine is short of file handles or memory, which says nothing about a file. */
+const SHORTAGE = /^(?:EMFILE|ENFILE|ENOMEM):/u;
 
 /**
  * The artifacts on one node's disk. The folder may be deleted at any time.
@@ -118,6 +121,7 @@ export class ArtifactStore {
     // A reader that fails says nothing about the blob, so only the errors of `next` count.
     const next = (): Promise<IteratorResult<Uint8Array>> =>
       chunks.next().catch(async (error: unknown) => {
+        if (SHORTAGE.test(messageOf(error))) throw error;
         await this.#change(() => rm(this.#blobPath(hash), { force: true }));
         throw damaged(hash, error);
       });
@@ -168,8 +172,11 @@ export class ArtifactStore {
     const whole = new Set(this.manifests());
     for (const [id, manifest] of this.#manifests)
       if (!whole.has(manifest)) await this.remove(id, manifest.addedAtMs);
-    for (const path of this.#namesIn("parts").map((name) => this.partPath(name)))
-      if (await isOld(path)) await rm(path, { recursive: true, force: true });
+    // The parts of one upload begin with its id. The first ones must stay while the last arrives.
+    const parts = Map.groupBy(this.#namesIn("parts"), (name) => name.slice(0, UUID_LENGTH));
+    for (const paths of parts.values().map((names) => names.map((name) => this.partPath(name))))
+      if ((await Promise.all(paths.map(isOld))).every(Boolean))
+        for (const path of paths) await rm(path, { recursive: true, force: true });
     const kept = new Set(this.keptBlobs.map(({ hash }) => hash));
     for (const hash of this.#namesIn("blobs").map((name) => `sha256:${name}`))
       if (!kept.has(hash) && (await isOld(this.#blobPath(hash))))

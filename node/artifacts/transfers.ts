@@ -43,10 +43,12 @@ export type Amount = Readonly<Record<"doneBytes" | "totalBytes", number>>;
 export class Transfers {
   readonly #store: ArtifactStore;
   readonly #read: Read<BlobRequest, Uint8Array>;
+  readonly #nameOf: (node: NodeId) => string;
   readonly #running = new Map<string, Promise<void>>();
   #sent = 0;
 
-  constructor(peers: Pick<Peers, "bytes">, store: ArtifactStore) {
+  constructor(peers: Pick<Peers, "bytes">, store: ArtifactStore, nameOf: (node: NodeId) => string) {
+    this.#nameOf = nameOf;
     this.#store = store;
     this.#read = peers.bytes(BLOB, (asked) => this.#serve(asked));
   }
@@ -64,33 +66,36 @@ export class Transfers {
     });
   }
 
-  /** Gets the blobs that this node lacks. Throws the OrchError of the last source. */
+  /** Gets the blobs that this node lacks. Throws the OrchError of the last source that had one. */
   async fetch(
     blobs: readonly BlobView[],
     sources: readonly NodeId[],
     signal: AbortSignal,
   ): Promise<void> {
     const pace = new Pace(DELAY_MS, PIECE_BYTES);
+    const order = new Set(sources);
     for (const blob of blobs) {
       const { hash } = blob;
       // Two writers would mix their bytes.
       while (this.#running.has(hash)) await this.#running.get(hash)?.catch(() => undefined);
       if (this.#store.blob(hash) !== undefined) continue;
-      const fetched = this.#fetch(blob, sources, pace, signal);
+      const fetched = this.#fetch(blob, order, pace, signal);
       this.#running.set(hash, fetched);
       await fetched.finally(() => this.#running.delete(hash));
     }
   }
 
+  /** Moves a source that does not answer to the end, so that the next blob does not wait for it. */
   async #fetch(
     blob: BlobView,
-    sources: readonly NodeId[],
+    sources: Set<NodeId>,
     pace: Pace,
     signal: AbortSignal,
   ): Promise<void> {
     const { hash } = blob;
     const queue = [...sources];
-    let failure: unknown = new OrchError(fault("unreachable", `No node has ${hash}`, ""));
+    const message = `No other node has the file ${hash.slice(0, 19)} any longer`;
+    let failure: unknown = new OrchError(fault("not-found", message, "", { hash }));
     for (let source = queue.shift(); source !== undefined; source = queue.shift()) {
       const isResumed = this.#store.partBytes(hash) > 0;
       try {
@@ -105,7 +110,8 @@ export class Transfers {
         // The first bytes may have come from a source that has compressed the blob differently.
         if (code === "overloaded" || (code === "data-damaged" && isResumed)) queue.push(source);
         else if (code === "data-damaged") this.#suspect(source, hash);
-        failure = error;
+        if (code === "unreachable" && sources.delete(source)) sources.add(source);
+        if (code !== "not-found") failure = error;
       }
     }
     throw failure;
@@ -129,7 +135,7 @@ export class Transfers {
         }
       } catch (error) {
         if (!late.aborted) throw error;
-        const message = `Node ${source} has sent nothing for ${PIECE_MS / 1000} s`;
+        const message = `Node ${this.#nameOf(source)} has sent nothing for ${PIECE_MS / 1000} s`;
         throw new OrchError(fault("unreachable", message, ""), error);
       }
       if (got === bytes) pace.took(performance.now() - beginMs);

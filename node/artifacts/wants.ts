@@ -71,16 +71,18 @@ function namedBy(service: ServiceSpec): readonly Omit<Want, "isNeeded" | "jobs" 
   return [{ key, name: service.image ?? "", service, isPulled: isPulled(service) }, ...folders];
 }
 
+function keysOf(service: ServiceSpec): string {
+  return namedBy(service)
+    .map(({ key }) => key)
+    .join();
+}
+
 /** The services as they are, and as a rollback of the job or of one service would make them. */
 function neededServices(state: ClusterState, job: Job): readonly ServiceSpec[] {
   const earlier = state
     .versionsOf(job.name)
     .filter(({ hasFailed, version }) => !hasFailed && version < job.version)
     .toReversed();
-  const keysOf = (service: ServiceSpec): string =>
-    namedBy(service)
-      .map(({ key }) => key)
-      .join();
   const byName = Map.groupBy(
     new Set(earlier.flatMap(({ services }) => services)),
     ({ name }) => name,
@@ -102,7 +104,7 @@ function neededServices(state: ClusterState, job: Job): readonly ServiceSpec[] {
 export function spareOf(
   held: readonly Manifest[],
   wants: Wants,
-  isForPulled: boolean,
+  keepsPulled: boolean,
   nowMs: number,
 ): readonly Manifest[] {
   const oldestFirst = held.toSorted((a, b) => a.addedAtMs - b.addedAtMs);
@@ -112,5 +114,5 @@ export function spareOf(
   };
   const unused = oldestFirst.filter(isUnused);
   const pulled = oldestFirst.filter((each) => !isUnused(each) && wants.get(each.key)?.isPulled);
-  return isForPulled ? unused : [...unused, ...pulled];
+  return keepsPulled ? unused : [...unused, ...pulled];
 }

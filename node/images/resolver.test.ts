@@ -85,18 +85,20 @@ const build = (digit: string, createdMs: number) => ({
 });
 
 test.each([
-  ["push", "no image", null, "7"],
-  ["push", "an earlier build", build("6", 1), "7"],
-  ["push", "a later build", build("8", 3), "8"],
-  ["job", "no image", null, "9"],
+  ["push", "no image", null, "7", {}],
+  ["push", "an earlier build", build("6", 1), "7", {}],
+  ["push", "a later build", build("8", 3), "8", {}],
+  ["push", "no image for the service's platform", null, "5", { platform: "linux/arm64" }],
+  ["job", "no image", null, "9", {}],
 ] as const)(
   "the image of a %s, a registry, and a node with %s",
-  async (origin, _, local, expected) => {
-    const about = { kind: "image", name: "docker.io/library/app", architecture: "x64" } as const;
+  async (origin, _, local, expected, options) => {
+    const about = { kind: "image", name: "docker.io/library/app" } as const;
     const pushed = (digit: string, atMs: number) => ({
       manifest: {
         ...about,
         key: hash(digit),
+        architecture: digit === "5" ? "arm64" : "x64",
         blobs: [],
         origin,
         createdMs: 2,
@@ -122,7 +124,7 @@ test.each([
       artifacts: { find: async () => ({ held: [pushed("5", 1), pushed("7", 2)], blobs: [] }) },
     });
     const { images } = await resolver.resolve(
-      jobPut("j", serviceSpec("s", { image: "app" })).spec,
+      jobPut("j", serviceSpec("s", { image: "app", options })).spec,
       10_000,
     );
     expect(images.map(({ pin }) => pin.content ?? pin.digest)).toEqual([hash(expected)]);

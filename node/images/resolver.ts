@@ -1,6 +1,7 @@
 import { z } from "zod";
 import type { Manifest } from "../../contract/artifacts.ts";
 import type { ImageAdvice } from "../../contract/image-advice.ts";
+import { architectureOf } from "../../lib/architecture.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { Engines } from "../../runtime/engines.ts";
 import { presentPin } from "../../state/apply/images.ts";
@@ -247,7 +248,10 @@ export class ImageResolver {
     const usesLocal = pull === undefined || pull.kind === "never";
     const lastMs = old?.refreshed?.find((each) => each.service === name)?.atMs ?? -Infinity;
     const own = usesLocal ? await images?.local(image, platform).catch(() => null) : null;
-    const sent = round.pushed.filter((each) => isSameName(each.name, image));
+    const wanted = architectureOf(platform ?? undefined);
+    const sent = round.pushed.filter(
+      (each) => isSameName(each.name, image) && (wanted === "" || each.architecture === wanted),
+    );
     // The image of an earlier `orch run` counts only through its pin, so --pull can replace it.
     const pushed = usesLocal && sent[0]?.origin === "push" ? asLocal(sent[0]) : undefined;
     const presentKey = present && imageKeyOf({ image, imagePin: present });

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { mkdir, rm } from "node:fs/promises";
-import type { BlobView, Manifest } from "../../contract/artifacts.ts";
+import { type BlobView, type Manifest, MAX_BLOBS } from "../../contract/artifacts.ts";
 import { architectureOf, nodeArchitecture } from "../../lib/architecture.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { layerAsBlob } from "../../runtime/blobs.ts";
@@ -9,6 +9,7 @@ import { type Imaged, imageKeyOf, travelName } from "../../state/services/image.
 import type { Artifacts } from "../artifacts/artifacts.ts";
 import { withGarbage } from "../artifacts/garbage.ts";
 import type { Held } from "../artifacts/plan.ts";
+import type { ArtifactStore } from "../artifacts/store.ts";
 import type { Amount } from "../artifacts/transfers.ts";
 import { pause } from "../waits.ts";
 
@@ -75,8 +76,10 @@ async function load(
 
 /** Copies an image from the engine into this node's store. Throws if that is not possible. */
 export async function capture(
-  artifacts: Artifacts,
-  images: ImageSource | undefined,
+  artifacts: Pick<Artifacts, "store" | "room" | "hold">,
+  images:
+    | (Pick<ImageSource, "details"> & { readonly loader: Pick<ImageLoader, "save"> })
+    | undefined,
   service: Imaged,
 ): Promise<void> {
   const { image: name } = service;
@@ -88,6 +91,9 @@ export async function capture(
   // Otherwise the manager would ask for the right one again and again.
   if (architecture !== architectureOf(service.options.platform, process.arch))
     throw new OrchError(fault("image-missing", `The engine has ${name} for ${architecture}`, ""));
+  // Other nodes would refuse each answer that has such a manifest.
+  if (found.layers.length >= MAX_BLOBS)
+    throw new OrchError(fault("too-large", `${name} has over ${MAX_BLOBS - 1} layers`, ""));
   const { store, room } = artifacts;
   await room.require(found.bytes * SAVE_FACTOR);
   const { unpackImage } = await import("../../runtime/docker/images/archive.ts");
@@ -101,10 +107,11 @@ export async function capture(
       const blobs: BlobView[] = [];
       await store.using([saved[0]?.hash ?? ""], async () => {
         for (const { hash, path } of saved)
-          blobs.push(store.blob(hash) ?? (await admitLayer(artifacts, hash, path ?? "")));
+          blobs.push(store.blob(hash) ?? (await admitLayer(store, hash, path ?? "")));
         const about = { kind: "image", name, key, architecture, createdMs: null } as const;
         const manifest: Manifest = { ...about, blobs, origin: "engine", addedAtMs: Date.now() };
-        await artifacts.hold(manifest, () => Promise.resolve());
+        // Only this engine may have the image, so a node without a budget must still pass it on.
+        await (room.mayHold ? artifacts.hold(manifest, async () => {}) : store.keep(manifest));
       });
     });
   } finally {
@@ -112,7 +119,7 @@ export async function capture(
   }
 }
 
-async function admitLayer({ store }: Artifacts, hash: string, path: string): Promise<BlobView> {
+async function admitLayer(store: ArtifactStore, hash: string, path: string): Promise<BlobView> {
   const part = randomUUID();
   let offset = 0;
   for await (const chunk of layerAsBlob(path)) {

@@ -35,7 +35,9 @@ const SHARED: Readonly<Record<string, readonly string[]>> = {
 /** The questions between nodes (node/peers/request.ts), by the file that exports them. */
 const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/artifacts/artifacts.ts": ["HOLDINGS", "TAKE"],
-  "node/artifacts/keeper.ts": ["KEEPER", "ORDER"],
+  "node/artifacts/catalog.ts": ["CATALOG"],
+  "node/artifacts/keeper.ts": ["PROVIDE"],
+  "node/artifacts/orders.ts": ["ORDER"],
   "node/artifacts/transfers.ts": ["BLOB"],
   "node/doctor/node-doctor.ts": ["CHECKUP"],
   "node/images/survey.ts": ["IMAGE"],

@@ -1,10 +1,11 @@
 import { randomBytes } from "node:crypto";
-import { existsSync, readdirSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, rmSync, watch, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { sendArtifact, sendFile } from "../../cli/artifacts/send.ts";
 import { Client } from "../../cli/client/client.ts";
 import { parseHost } from "../../cli/client/endpoint.ts";
+import { present } from "../../lib/assert.ts";
 import { fileAsBlob, hashOfFile } from "../../runtime/blobs.ts";
 import { patient, RealCluster, type RealNode } from "../fixtures/real-cluster.ts";
 
@@ -42,9 +43,27 @@ function holdersOf(hash: string): RealNode[] {
 const send = (path: string, report = () => {}) =>
   sendFile(client, { kind: "package", name: "file", path }, report);
 
+/** Sends a file that a job needs, and returns its key when three nodes have stored it. */
+async function needed(job: string, sizeMib: number): Promise<string> {
+  const content = await send(fileOf(sizeMib));
+  const folders = [{ source: "./data", target: "/data", content }];
+  const web = { command: ["true"], deploy: { replicas: 0 }, "x-orch": { folders } };
+  const answer = await cluster.put(cluster.node(1), job, JSON.stringify({ services: { web } }));
+  expect(answer.text).toContain(job);
+  expect(answer.status).toBeLessThan(300);
+  await expect.poll(() => holdersOf(content).length, patient).toBe(3);
+  return content;
+}
+
+/** A listing makes the manager look at the holders, which it otherwise does every ten minutes. */
+async function copiesAfterLook(key: string): Promise<number> {
+  await cluster.running[0]?.request("/v1/images");
+  return holdersOf(key).length;
+}
+
 test("two clients send one file at once, and three of four nodes keep it", async () => {
   const path = fileOf(2);
-  const [key = ""] = await Promise.all([send(path), send(path)]);
+  const [key] = await Promise.all([send(path), send(path)]);
   await expect.poll(() => holdersOf(key).length, patient).toBe(3);
 });
 
@@ -70,11 +89,35 @@ test("a file above the budget and a file that has changed on the way are refused
   expect(holdersOf(key)).toEqual([]);
 });
 
+test("a lost copy of a needed file is replaced", async () => {
+  const key = await needed("small", 1);
+  rmSync(join(present(holdersOf(key)[0], "it is held").dataDir, "artifacts/blobs", key.slice(7)));
+  await expect.poll(() => copiesAfterLook(key), patient).toBe(3);
+});
+
 test("the node that takes an upload dies, and the others get the file", async () => {
   const first = cluster.nodes.find(({ socketPath }) => socketPath === client.endpoint.socketPath);
-  let killed;
+  let killed: Promise<unknown> | undefined;
   const key = await send(fileOf(8), () => void (killed ??= first?.end("SIGKILL")));
   await killed;
   expect(readdirSync(join(first?.dataDir ?? "", "artifacts/parts"))).toHaveLength(1);
   await expect.poll(() => holdersOf(key).length, patient).toBe(3);
+});
+
+test("a holder dies while another node copies from it, and the next one continues", async () => {
+  const key = await needed("large", 16);
+  // The manager is the last source, so the copy begins with the other node.
+  const manager = await cluster.manager();
+  const [taker, source] = cluster.running.filter((node) => node !== manager);
+  const folder = join(present(taker, "three nodes run").dataDir, "artifacts");
+  mkdirSync(join(folder, "parts"), { recursive: true });
+  let killed: Promise<unknown> | undefined;
+  const watcher = watch(join(folder, "parts"), () => void (killed ??= source?.end("SIGKILL")));
+  onTestFinished(() => watcher.close());
+  rmSync(join(folder, "blobs", key.slice(7)));
+  await manager.get("/v1/images");
+  await expect.poll(() => holdersOf(key).includes(present(taker, "it runs")), patient).toBe(true);
+  await killed;
+  expect(source?.isRunning).toBe(false);
+  expect(manager.logEnd()).not.toContain(`Cannot take ${key.slice(0, 19)}`);
 });
