@@ -1,7 +1,10 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
+import { existsSync, mkdtempSync, utimesSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { expect, test } from "vitest";
+import { withTemporaryFolder } from "./temporary-folder.ts";
 
 test.each(["SIGINT", "SIGTERM"] as const)(
   "%s removes the folders, and ends the command",
@@ -21,3 +24,12 @@ test.each(["SIGINT", "SIGTERM"] as const)(
     expect(folders.map(existsSync)).toEqual([false, false]);
   },
 );
+
+test("the folder of a command that was killed long ago is removed, and a running one's stays", async () => {
+  const left = mkdtempSync(join(tmpdir(), "orch-sending-"));
+  utimesSync(left, 0, 0);
+  const seen = await withTemporaryFolder((running) =>
+    withTemporaryFolder(async () => [left, running].map(existsSync)),
+  );
+  expect(seen).toEqual([false, true]);
+});

@@ -18,11 +18,12 @@ export async function confirmsDeletion(
   { yes }: { readonly yes?: boolean },
 ): Promise<boolean> {
   if (yes === true) return true;
-  note("These volumes would be deleted with their data:");
+  if (volumes.length > 0) note("These volumes would be deleted with their data:");
   for (const volume of volumes) note(`  ${placeOf(volume)}`);
   if (silent.length > 0) note(`No answer from ${listInWords(silent)}. Volumes there would stay.`);
   if (!canAsk())
     throw usageError("Nothing was changed, because there is no terminal to ask at", "Add --yes.");
+  if (volumes.length === 0) return job === null || confirms(`Remove job ${job}?`);
   const count = volumes.length === 1 ? "this volume" : `these ${volumes.length} volumes`;
   return confirms(job === null ? `Delete ${count}?` : `Remove job ${job} and delete ${count}?`);
 }

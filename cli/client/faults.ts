@@ -64,7 +64,7 @@ export function nobodyFault(
     fault(
       "unreachable",
       `No node can be reached: ${where}`,
-      "Start this machine's node with `orch node start`. If it has none, run `orch node init`, or `orch dev` for a test. To use a node that runs elsewhere, name it with `--host ssh://user@node`.",
+      "Start this machine's node with `orch node start`. If it has none, run `orch node init`, or `orch dev` for a test. To use a node that runs elsewhere, name it with `--host ssh://user@node`. `orch node add user@host` makes a new cluster there.",
       { failures },
     ),
   );

@@ -40,7 +40,7 @@ export async function down(
   if (project === null && jobs.length + doomed.length + silent.length === 0)
     await client.get(pathOf("jobs", name));
   const isSure =
-    doomed.length > 0
+    doomed.length + silent.length > 0
       ? await confirmsDeletion(doomed, silent, job?.name ?? null, flags)
       : job === undefined || flags.yes === true || (await confirmsStop(client, name, "Remove"));
   if (!isSure) return note("Nothing was removed.");

@@ -71,6 +71,7 @@ export async function imageRm(
   { client, json, quiet }: CommandContext,
   names: readonly string[],
 ): Promise<void> {
+  if (names.includes("")) throw usageError('Invalid image ""', "`orch image ls` shows the images.");
   const results: ImageRemovalView[] = [];
   for (const name of names) {
     const result = await client.remove<ImageRemovalView>(
@@ -78,14 +79,20 @@ export async function imageRm(
     );
     results.push(result);
     if (json) continue;
-    for (const { name: own, key } of result.removed)
+    for (const { name: own, key, jobs } of result.removed)
       if (quiet) print(shortKey(key));
-      else note(`Image ${own} (${shortKey(key)}) was removed.`);
+      else note(`Image ${own} (${shortKey(key)}) was removed.${lostRollback(jobs)}`);
     for (const { name: own, key, jobs } of quiet ? [] : result.kept)
       note(`Image ${own} (${shortKey(key)}) stays, because it is needed by ${listInWords(jobs)}.`);
   }
   const all = (part: keyof ImageRemovalView): ImageView[] => results.flatMap((each) => each[part]);
   if (json) printJson({ removed: all("removed"), kept: all("kept") });
+}
+
+function lostRollback(jobs: readonly string[]): string {
+  return jobs.length === 0
+    ? ""
+    : ` An older version of ${listInWords(jobs)} cannot run without it.`;
 }
 
 function shortKey(key: string): string {

@@ -1,6 +1,5 @@
 import { createHash } from "node:crypto";
 import { createWriteStream } from "node:fs";
-import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
@@ -11,6 +10,7 @@ import { findHeld, sendArtifact, sendFile } from "../artifacts/send.ts";
 import type { Client } from "../client/client.ts";
 import type { Progress } from "../output/progress.ts";
 import { bytes } from "../output/stats-table.ts";
+import { withTemporaryFolder } from "../temporary-folder.ts";
 
 /** The longest name of an artifact. */
 const MAX_NAME = 512;
@@ -50,8 +50,7 @@ export async function sendFolder(
     progress.finish(name);
     return key;
   }
-  const folder = await mkdtemp(join(tmpdir(), "orch-folder-")).catch(unpackable);
-  try {
+  return withTemporaryFolder(async (folder) => {
     const archive = join(folder, "archive");
     await pipeline(packEntries(path, entries), createWriteStream(archive)).catch(unpackable);
     const sent = await sendFile(client, { kind: "folder", name, path: archive }, progress.set);
@@ -63,7 +62,5 @@ export async function sendFolder(
         `Warning: not everybody may read ${join(path, closed.path)}, but nodes keep its copy without encryption (Use \`secrets\` for keys and passwords.)`,
       );
     return sent;
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+  });
 }

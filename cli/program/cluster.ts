@@ -33,6 +33,11 @@ export function addCluster(program: Command): void {
       const { clusterRelease } = await import("../commands/cluster.ts");
       await withContext(command, clusterRelease);
     });
+  addUpgrades(cluster);
+  addRecovery(cluster);
+}
+
+function addUpgrades(cluster: Command): void {
   cluster
     .command("upgrade")
     .description("install another version of orch on all nodes, one after the other")
@@ -53,6 +58,9 @@ export function addCluster(program: Command): void {
       const { clusterFinalize } = await import("../commands/cluster.ts");
       await withContext(command, clusterFinalize);
     });
+}
+
+function addRecovery(cluster: Command): void {
   cluster
     .command("backup")
     .description("write all current jobs, configs and tasks to a file")

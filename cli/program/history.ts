@@ -59,12 +59,14 @@ export function addJobHistory(job: Command): void {
   const diff = job
     .command("diff")
     .description("compare two versions of a job")
-    .argument("<job>")
+    .argument("[job]", "the job (default: this folder's job)")
     .argument("[from]", "a version (default: the one before the present version)")
     .argument("[to]", "a version (default: the present version)")
-    .action(async (name: string, from?: string, to?: string) => {
+    .action(async (name?: string, from?: string, to?: string) => {
       const { jobDiff } = await import("../commands/job-history.ts");
-      await withContext(diff, (context) => jobDiff(context, name, { from, to }));
+      await withTarget(diff, name, "reads", (context, full) =>
+        jobDiff(context, full, { from, to }),
+      );
     });
 }
 

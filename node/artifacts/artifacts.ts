@@ -60,6 +60,13 @@ export const TAKE = {
   relayed: null,
 } as const;
 
+interface Found {
+  readonly held: readonly Held[];
+  readonly blobs: HoldingsView["blobs"];
+  /** Whether so many holders were silent that they may have all copies of something. */
+  readonly isDoubtful?: boolean;
+}
+
 export interface ArtifactParts {
   readonly peers: Peers;
   readonly local: LocalNode;
@@ -155,12 +162,15 @@ export class Artifacts {
   async find(
     { keys = [], names = [], blobs = [] }: Partial<Record<"keys" | "names" | "blobs", string[]>>,
     limitMs?: number,
-  ): Promise<{ readonly held: readonly Held[]; readonly blobs: HoldingsView["blobs"] }> {
-    const nodes = [...this.holders, this.#parts.peers.self];
+  ): Promise<Found> {
+    const { holders } = this;
+    const nodes = [...holders, this.#parts.peers.self];
     const answers = await this.ask(nodes, { only: { keys, names }, blobs }, limitMs);
+    const silent = holders.filter((id) => !answers.has(id));
     const found = answers.values().flatMap((each) => each.blobs);
     return {
       held: heldOf(answers.entries().map(([node, { manifests }]) => [node, manifests])),
+      isDoubtful: silent.length >= Math.min(2, holders.length),
       blobs: [...new Map(found.map((blob) => [blob.hash, blob])).values()],
     };
   }

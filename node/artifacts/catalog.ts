@@ -40,7 +40,8 @@ export class Catalog {
     const { removed, kept } = await this.#ask(name);
     if (removed.length > 0) return { removed, kept };
     const jobs = [...new Set(kept.flatMap((each) => each.jobs))];
-    const hint = "An image stays while a job runs it, or would after a rollback.";
+    const hint =
+      "An image stays while a job runs it, or would after a rollback, also under another name.";
     throw new OrchError(
       jobs.length === 0
         ? fault("not-found", `No node holds an image "${name}"`, "`orch image ls` shows them.")

@@ -130,3 +130,19 @@ test.each([
     expect(images.map(({ pin }) => pin.content ?? pin.digest)).toEqual([hash(expected)]);
   },
 );
+
+test.each([false, true])("silent holders (%s) may have a pushed image", async (isDoubtful) => {
+  const images = { local: async () => null, pinned: async () => null };
+  const resolver = new ImageResolver({
+    local: NodeWorld.founded(2).a,
+    job: () => Promise.resolve(undefined),
+    network: { isConnected: () => false },
+    engines: { images: { ...UNUSED, ...images, remote: async () => hash("9") } },
+    vault: { login: () => Promise.resolve(null) },
+    ask: () => expect.unreachable(),
+    survey: async () => [],
+    artifacts: { find: async () => ({ held: [], blobs: [], isDoubtful }) },
+  });
+  const { remarks } = await resolver.resolve(jobPut("j", serviceSpec("s")).spec, 10_000);
+  expect(remarks).toHaveLength(Number(isDoubtful));
+});

@@ -82,7 +82,8 @@ type KnownJob = Pick<Job, "spec" | "refreshed">;
 /** What the services of one request share. */
 interface Round {
   readonly old: KnownJob | undefined;
-  readonly pushed: readonly Manifest[];
+  /** Null if the holders have not answered. */
+  readonly pushed: readonly Manifest[] | null;
   /** When the time for all questions to other nodes is up, by `performance.now()`. */
   readonly endMs: number;
   readonly ask: (image: string) => Promise<Answer>;
@@ -227,6 +228,8 @@ export class ImageResolver {
           : Promise.race([this.#choose(service, round), tooLate]));
         if (choice?.kind === "failed") failures.push({ ...choice, service: name, image });
         if (choice?.kind !== "found") continue;
+        if (round.pushed === null && choice.source === "registry")
+          remarks.push(doubtRemark(service));
         if (choice.hasOlder) remarks.push(olderRemark(service));
         images.push({ service: name, source: choice.source, pin: this.#pinOf(choice.pin) });
       }
@@ -249,7 +252,7 @@ export class ImageResolver {
     const lastMs = old?.refreshed?.find((each) => each.service === name)?.atMs ?? -Infinity;
     const own = usesLocal ? await images?.local(image, platform).catch(() => null) : null;
     const wanted = architectureOf(platform ?? undefined);
-    const sent = round.pushed.filter(
+    const sent = (round.pushed ?? []).filter(
       (each) => isSameName(each.name, image) && (wanted === "" || each.architecture === wanted),
     );
     // The image of an earlier `orch run` counts only through its pin, so --pull can replace it.
@@ -296,13 +299,14 @@ export class ImageResolver {
   }
 
   /** The images that clients have sent under the job's names, the latest first. */
-  async #pushed({ services }: JobSpec, leftMs: number): Promise<readonly Manifest[]> {
+  async #pushed({ services }: JobSpec, leftMs: number): Promise<readonly Manifest[] | null> {
     const names = services.flatMap(({ image }) => image ?? []);
     if (this.#parts.local.node.featureLevel < 2 || names.length === 0) return [];
-    const { held } = await this.#parts.artifacts.find(
+    const { held, isDoubtful } = await this.#parts.artifacts.find(
       { names },
       Math.ceil(Math.min(PUSHED_MS, leftMs / 8)),
     );
+    if (isDoubtful === true && held.length === 0) return null;
     return held
       .map(({ manifest }) => manifest)
       .filter(({ origin, kind }) => origin !== "engine" && kind === "image")
@@ -365,6 +369,14 @@ function asLocal({ key, createdMs }: Manifest): LocalImage {
 function laterOf(own: LocalImage | null, pushed: LocalImage | undefined): LocalImage | null {
   if (own === null || pushed === undefined) return own ?? pushed ?? null;
   return (own.createdMs ?? 0) > (pushed.createdMs ?? Infinity) ? own : pushed;
+}
+
+function doubtRemark({ name, image }: Tagged): Remark {
+  return {
+    service: name,
+    message: `the holders of images did not answer in time, so ${image} is taken from its registry`,
+    hint: "If you have sent it with `orch image push`, run the job again.",
+  };
 }
 
 function olderRemark({ name, image }: Tagged): Remark {

@@ -32,7 +32,7 @@ export function imageSupply(artifacts: Artifacts, provide: Provide): ImageSupply
     if (!artifacts.areKnown) return "";
     const architecture = architectureOf(spec.options.platform, process.arch);
     for (let isLast = !mayWait, message = "", round = 1; ; round++) {
-      const { held } = await artifacts.find({ keys: [key] });
+      const { held, isDoubtful } = await artifacts.find({ keys: [key] });
       const fitting = held.filter(({ manifest }) => manifest.architecture === architecture);
       if (fitting[0] !== undefined) {
         const found = {
@@ -43,6 +43,8 @@ export function imageSupply(artifacts: Artifacts, provide: Provide): ImageSupply
         return null;
       }
       const others = [...new Set(held.map(({ manifest }) => manifest.architecture))].join(" and ");
+      if (isLast && mayWait && isDoubtful === true)
+        throw new OrchError(fault("unreachable", "The holders of images do not answer", ""));
       if (isLast) return others === "" ? message : `the cluster has it only for ${others}`;
       const answer = await provide(key, architecture);
       [isLast, message] = [!answer.isComing, answer.message];

@@ -8,6 +8,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { packImage, unpackImage } from "./archive.ts";
 
 const hashOf = (text: string) => `sha256:${createHash("sha256").update(text).digest("hex")}`;
+const blobOf = (text: string) => ({ hash: hashOf(text), bytes: text.length });
 const TEXTS = ["base", "x".repeat(512), "base"];
 const LAYERS = TEXTS.map(hashOf);
 const CONFIG = JSON.stringify({ rootfs: { diff_ids: LAYERS } });
@@ -20,7 +21,6 @@ async function unpack(archive: AsyncIterable<Uint8Array>, known: string[] = []) 
 }
 
 function packed(omitted: number) {
-  const blobOf = (text: string) => ({ hash: hashOf(text), bytes: text.length });
   const content = (hash: string) =>
     Readable.from([CONFIG, ...TEXTS].filter((text) => hashOf(text) === hash).slice(0, 1));
   return packImage(

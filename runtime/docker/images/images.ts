@@ -246,7 +246,7 @@ function notPulled(spec: ContainerSpec, { reason, hint, isPassing }: PullFailure
 
 function notFetched(spec: ContainerSpec, { reason, hint, isPassing }: PullFailure): OrchError {
   const why = reason === "" ? "no node holds it" : `cannot be fetched from others: ${reason}`;
-  const again = "Send it again with `orch run --build` or `orch image push`.";
+  const again = "Build this version again, and send it with `orch run --build`.";
   return missing(spec, `is not on this node, and ${why}`, hint || again, isPassing);
 }
 
