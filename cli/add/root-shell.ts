@@ -63,6 +63,8 @@ export class RootShell {
   readonly #lines: AsyncIterator<string>;
   readonly #ended: Promise<SshEnd["exit"]>;
   #stderr = "";
+  /** Many images of cloud providers say on stdout that root may not log in. */
+  #lastSaid = "";
   #hasAsked = false;
 
   /**
@@ -92,7 +94,7 @@ export class RootShell {
     const isUnanswered = shell.#hasAsked && askPassword === null;
     const why = isUnanswered
       ? "sudo needs a password, and there is no terminal to ask for it"
-      : lastLine(shell.#stderr);
+      : lastLine(shell.#stderr) || shell.#lastSaid;
     const hint = "Log in as root, or as a user who may run every command with sudo.";
     throw new OrchError(
       failure ?? fault("forbidden", `Cannot become root on ${name}: ${why}`, hint),
@@ -163,6 +165,7 @@ export class RootShell {
       const { done, value } = await this.#lines.next();
       if (done === true) return null;
       if (value.startsWith(`${this.#mark} `)) return value.split(" ").slice(1);
+      this.#lastSaid = value.trim().slice(0, 200) || this.#lastSaid;
     }
   }
 }

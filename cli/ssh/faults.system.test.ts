@@ -109,6 +109,8 @@ test("a machine that sends the user away is quoted", async () => {
   const cloud = await laptop.startSshd();
   writeFileSync(join(cloud.folder, "guest/.bashrc"), "echo Log in as ubuntu.; echo; exit 142\n");
   expect(await failure(`ssh://${cloud.address("guest")}`)).toContain("answered: Log in as ubuntu");
+  const added = await run(`node add --new-cluster cloud ${cloud.address("guest")}`);
+  expect(added.stderr).toContain("Log in as ubuntu");
 });
 
 test("if ssh drops during a write or its answer, the write is sent again with its key", async () => {
