@@ -87,8 +87,8 @@ describe("a Compose file", () => {
     ],
     [
       "what is not supported",
-      service("build: .", "healthcheck: {test: x}"),
-      /:3:12: .*build/u,
+      service("provider: {type: x}", "healthcheck: {test: x}"),
+      /:3:5: .*provider/u,
       /\S/u,
     ],
     ["no services", "name: x\n", /services/u, /services/u],

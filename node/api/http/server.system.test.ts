@@ -1,3 +1,4 @@
+import { createHash, randomUUID } from "node:crypto";
 import { stat } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -14,6 +15,7 @@ import { ROUTES } from "../routes/all.ts";
 import { faultSchema } from "../../../contract/common.ts";
 import { jobPutSchema } from "../../../contract/jobs.ts";
 import { localSchema } from "../../../contract/local.ts";
+import { oneOffSchema } from "../../../contract/one-off.ts";
 import { taskSchema } from "../../../contract/tasks.ts";
 import { type Api, startApi } from "./server.ts";
 import { SEALED } from "../../../test/fixtures/secrets.ts";
@@ -100,11 +102,63 @@ async function submit(): Promise<string> {
   return taskSchema.parse((await call("GET", "/v1/tasks/shop.web.1")).body).id;
 }
 
+type Example = Readonly<{ path: string; body?: unknown; headers?: Record<string, string> }>;
+
+/** A node in memory has no installation, so only a drill sees this route succeed. */
+const NEED_A_MACHINE: Record<string, ErrorCode> = {
+  upgradeNode: "conflict",
+};
+
+const HASH = `sha256:${createHash("sha256").update("blob").digest("hex")}`;
+const UPLOAD = randomUUID();
+const ABOUT = { kind: "image", name: "app", key: HASH, architecture: "x64", createdMs: null };
+const ARTIFACT_EXAMPLES: Record<string, Example> = {
+  adviseOnImages: {
+    path: "/v1/jobs/shop/images",
+    body: { job: { compose: COMPOSE }, offers: [], pull: false },
+  },
+  findArtifacts: { path: "/v1/artifacts/find", body: { keys: [HASH], blobs: [HASH] } },
+  uploadBlob: { path: `/v1/uploads/${UPLOAD}/${HASH}?offset=0`, body: "blob", headers: OCTETS },
+  putArtifact: {
+    path: "/v1/artifacts",
+    body: { ...ABOUT, origin: "push", blobs: [HASH], upload: UPLOAD },
+  },
+  deleteImage: { path: "/v1/images?name=app" },
+  upgradeNode: {
+    path: "/v1/nodes/a/upgrade",
+    body: { step: "install", artifact: HASH, version: "1+a", startMs: 1 },
+  },
+};
+
+async function commandExamples(): Promise<Record<string, Example>> {
+  const services = {
+    s: { image: "nginx", "x-orch": { schedule: "0 0 1 1 *" } },
+    web: { image: "nginx", deploy: { placement: { constraints: ["node.name == a"] } } },
+  };
+  await call("PUT", "/v1/jobs/yearly", { compose: JSON.stringify({ services }) });
+  const wish = { entrypoint: null, command: null, environment: {}, workingDir: null, user: null };
+  const createOneOff = {
+    path: "/v1/jobs/yearly/one-off",
+    body: { service: "web", ...wish, hasTerminal: false },
+  };
+  const { name } = oneOffSchema.parse(
+    (await call("POST", createOneOff.path, createOneOff.body)).body,
+  );
+  const { id } = taskSchema.parse((await call("GET", `/v1/tasks/${name}.one-off.1`)).body);
+  return {
+    createOneOff,
+    startOneOff: { path: `/v1/tasks/${id}/start` },
+    triggerJob: { path: "/v1/jobs/yearly/trigger", body: { service: "s" } },
+    removeVolume: { path: "/v1/nodes/a/volumes/old" },
+  };
+}
+
 test("every answer matches its schema in the document", async () => {
   for (const name of ["b", "c", "d"]) server.world.join(name, server.machine);
   const id = await submit();
-  type Example = Readonly<{ path: string; body?: unknown; headers?: Record<string, string> }>;
   const paths: Record<string, Example> = {
+    ...ARTIFACT_EXAMPLES,
+    ...(await commandExamples()),
     getNetwork: { path: "/v1/networks/shop_default" },
     labelNode: { path: "/v1/nodes/a/labels", body: { labels: { disk: "ssd", old: null } } },
     renameNode: { path: "/v1/nodes/a/rename", body: { name: "a" } },
@@ -146,9 +200,11 @@ test("every answer matches its schema in the document", async () => {
     const named = route.path.replace(/(nodes|why-not).{\w+}/, "$1/a").replace("{name}", "shop");
     const { path, body, headers } = paths[route.id] ?? { path: named.replace("{id}", id) };
     const reply = await call(route.method, path, body, headers);
-    expect([route.id, reply.status]).toEqual([route.id, 200]);
+    const { code } = reply.status === 200 ? {} : faultSchema.parse(reply.body);
+    expect([route.id, code]).toEqual([route.id, NEED_A_MACHINE[route.id]]);
     expect(reply.headers["cache-control"]).toBe("no-store");
-    expect(declared(route.answer, reply)).toEqual(said(route.answer, reply));
+    const answer = code === undefined ? route.answer : { kind: "text" as const };
+    expect(declared(answer, reply)).toEqual(said(answer, reply));
   }
 });
 
