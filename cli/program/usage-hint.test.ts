@@ -41,7 +41,7 @@ test.each([
   ["run --nmae x", "Did you mean `--name`?"],
   ["ps --jsno", "Did you mean `--json`?"],
   ["ps --frobnicate", "Run `orch ps --help` to see the arguments and options."],
-  ["job diff", "Run `orch job diff --help` to see the arguments and options."],
+  ["node drain", "Run `orch node drain --help` to see the arguments and options."],
   ["ps a b", "Run `orch ps --help` to see the arguments and options."],
 ])("orch %s is refused with a useful hint", async (line, hint) => {
   expect(await refusal(line)).toMatchObject({ code: "usage", hint });

@@ -76,7 +76,7 @@ export async function sealContents(
   );
 }
 
-/** Warnings for a job's image tags that have no digest, or whose image may not be the expected one. */
+/** Warnings for a job's image tags that have no digest, or whose image may surprise. */
 function imageWarnings({ failures, remarks = [] }: Resolution): readonly ProblemView[] {
   const unresolved = failures.map(({ service, image, reason, hint }) => ({
     service,
