@@ -19,7 +19,7 @@ export class Supply {
   readonly #named: readonly Parcel[];
   #copy: Promise<Parcel> | null = null;
 
-  /** Throws OrchError if a file is no package of orch. */
+  /** Throws OrchError if a file is not an orch package. */
   static async of(paths: readonly string[]): Promise<Supply> {
     const named: Parcel[] = [];
     for (const path of paths) named.push(await parcelOf(await readPackage(path)));

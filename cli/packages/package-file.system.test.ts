@@ -34,7 +34,7 @@ test.each([
     const changed = bytes.map((byte, at) => (at === bytes.length - 3 ? byte ^ 1 : byte));
     for (const damaged of [bytes.subarray(0, -20), changed, Buffer.alloc(0)]) {
       writeFileSync(path, damaged);
-      await expect(readPackage(path)).rejects.toThrow(/is damaged, or is no package of orch/);
+      await expect(readPackage(path)).rejects.toThrow(/is damaged, or is not an orch package/);
     }
   },
 );

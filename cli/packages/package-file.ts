@@ -47,7 +47,7 @@ export async function readPackage(path: string): Promise<PackageFile> {
     const version = `${release}+${build}`;
     return { path, kind, version, architecture, sha256, sizeBytes: bytes.length };
   } catch (error) {
-    const message = `${path} is damaged, or is no package of orch: ${messageOf(error)}`;
+    const message = `${path} is damaged, or is not an orch package: ${messageOf(error)}`;
     const hint = "Copy it again, or make a .deb or a .tar.gz with `npm run package` in a checkout.";
     throw new OrchError(fault("invalid", message, hint, { path }), error);
   }

@@ -77,7 +77,7 @@ function field(name: string): Promise<string> {
 }
 
 async function refuseUninstallable(): Promise<void> {
-  if ((await field("Package")) !== "orch") throw new Error("it is no package of orch");
+  if ((await field("Package")) !== "orch") throw new Error("it is not an orch package");
   if ((await run("dpkg-query", "--show", "--showformat=${db:Status-Want}", "orch")) === "hold") {
     const hint = "Run `apt-mark unhold orch` there.";
     throw new OrchError(fault("conflict", "The package orch is on hold", hint));
