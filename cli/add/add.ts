@@ -2,6 +2,7 @@ import type { DoctorView } from "../../contract/doctor.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { findingLines } from "../../runtime/local/doctor-report.ts";
+import { parseAnswer } from "../boundary.ts";
 import { Client } from "../client/client.ts";
 import { chooseEndpoints } from "../client/endpoint.ts";
 import { findEndpointSources } from "../client/endpoint-sources.ts";
@@ -78,7 +79,12 @@ export class Addition {
 
   /** The nodes of the cluster. Null if no machine was added, or if it does not answer now. */
   async nodes(): Promise<readonly NodeView[] | null> {
-    return (await this.#added[0]?.ask<NodeView[]>("node", "ls").catch(() => null)) ?? null;
+    return (
+      (await this.#added[0]
+        ?.ask("node", "ls")
+        .then(parseAnswer<NodeView[]>)
+        .catch(() => null)) ?? null
+    );
   }
 
   close(): void {
@@ -160,7 +166,10 @@ export class Addition {
   async #checkPorts(): Promise<void> {
     const { dialog } = this.#wishes;
     dialog.set({ key: "cluster", text: "checking that the nodes reach each other" });
-    const view = await this.#added[0]?.ask<DoctorView>("doctor").catch(() => null);
+    const view = await this.#added[0]
+      ?.ask("doctor")
+      .then(parseAnswer<DoctorView>)
+      .catch(() => null);
     dialog.finish("cluster");
     // The tunnels, which use UDP, may still be starting.
     const closed = (view?.findings ?? []).filter(

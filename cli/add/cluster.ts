@@ -1,6 +1,7 @@
 import { execFile } from "node:child_process";
 import type { ClusterView } from "../../contract/cluster.ts";
 import type { NodeView, TokenView } from "../../contract/nodes.ts";
+import { parseAnswer } from "../boundary.ts";
 import type { Client } from "../client/client.ts";
 import { destinationArguments, type SshTarget } from "../ssh/target.ts";
 
@@ -15,7 +16,7 @@ export interface Cluster {
 
 /** A member on which commands can be run. */
 interface Member {
-  ask<Result>(...words: readonly string[]): Promise<Result>;
+  ask(...words: readonly string[]): Promise<string>;
 }
 
 const MAX_SSH_HOSTS = 5;
@@ -31,9 +32,9 @@ export async function askCluster(client: Client, known: readonly SshTarget[]): P
 
 /** Asks as root on a member, which also works if sudo needs a password. Throws OrchError. */
 export async function askMember(member: Member, known: readonly SshTarget[]): Promise<Cluster> {
-  const { id } = await member.ask<ClusterView>("cluster", "status");
-  const { token } = await member.ask<TokenView>("node", "token");
-  const nodes = await member.ask<readonly NodeView[]>("node", "ls");
+  const { id } = parseAnswer<ClusterView>(await member.ask("cluster", "status"));
+  const { token } = parseAnswer<TokenView>(await member.ask("node", "token"));
+  const nodes = parseAnswer<readonly NodeView[]>(await member.ask("node", "ls"));
   return { id, token, nodes, sshHosts: await hostsOf(known) };
 }
 

@@ -51,11 +51,10 @@ export class Machine {
     return this.#facts.has("node");
   }
 
-  /** Runs a command of orch on the machine with `--json`, and returns its result. */
-  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the command decides the type
-  async ask<Result>(...words: readonly string[]): Promise<Result> {
+  /** Runs a command of orch on the machine with `--json`, and returns its result as JSON. */
+  async ask(...words: readonly string[]): Promise<string> {
     const done = await this.shell.run('exec "$@"', [this.#orch || "orch", "--json", ...words]);
-    if (/^[[{]/.test(done.stdout)) return parseAnswer<Result>(done.stdout);
+    if (/^[[{]/.test(done.stdout)) return done.stdout;
     throw this.#failure(`run \`orch ${words.slice(0, 2).join(" ")}\``, done);
   }
 
@@ -126,7 +125,9 @@ export class Machine {
       );
     const isOnPath = this.#orch !== "";
     this.#orch = LAUNCHERS[kind];
-    const found = await this.ask<{ version: string; build: string }>("version").catch(() => null);
+    const found = await this.ask("version")
+      .then(parseAnswer<{ version: string; build: string }>)
+      .catch(() => null);
     if (isOnPath && `${found?.version}+${found?.build}` === version) return;
     const onSent = (doneBytes: number): void => {
       if (doneBytes === bytes.length) return this.#show(`installing orch ${version}`);
