@@ -1,11 +1,9 @@
-import { mkdtempSync, rmSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import { ownArchitecture, packOwnCopy } from "../packages/own-copy.ts";
 import { type Architecture, type PackageFile, readPackage } from "../packages/package-file.ts";
+import { withTemporaryFolder } from "../temporary-folder.ts";
 
 /** By the output of `uname -m`. */
 const ARCHITECTURES: Readonly<Record<string, Architecture>> = { x86_64: "amd64", aarch64: "arm64" };
@@ -60,11 +58,6 @@ async function parcelOf(file: PackageFile): Promise<Parcel> {
   return { ...file, bytes: await readFile(file.path) };
 }
 
-async function copy(): Promise<Parcel> {
-  const work = mkdtempSync(join(tmpdir(), "orch-copy-"));
-  try {
-    return await parcelOf(await packOwnCopy(work));
-  } finally {
-    rmSync(work, { recursive: true, force: true });
-  }
+function copy(): Promise<Parcel> {
+  return withTemporaryFolder(async (work) => parcelOf(await packOwnCopy(work)));
 }
