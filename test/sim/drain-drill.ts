@@ -11,6 +11,7 @@ import type { SimWorld } from "./world.ts";
 
 const WAIT_MS = 60_000;
 const SETTLE_MS = 6_000;
+const RETRY_MS = 200;
 const REFUSALS = ["start", "create", null] as const;
 const INVARIANT = "success means that it works";
 
@@ -21,7 +22,11 @@ const INVARIANT = "success means that it works";
  */
 export function drainOnPickyEngines(world: SimWorld): void {
   const write = (key: string, command: UserCommand): void =>
-    managerBut(world, null)?.request({ kind: "write", key, command }, WAIT_MS, () => {});
+    managerBut(world, null)?.request({ kind: "write", key, command }, WAIT_MS, (response) => {
+      // Some runs let only a few bytes wait for a quorum. A user is then told to try again.
+      if (response.kind === "refused" && response.fault.code === "overloaded")
+        world.queue.after(RETRY_MS, () => write(key, command));
+    });
   const put = jobPut(MOVER, "at-least-one", false);
   const changes = { replicas: 1, update: { order: "stop-first" } } as const;
   const services = put.spec.services.map((service) => Object.assign({}, service, changes));

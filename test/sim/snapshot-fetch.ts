@@ -10,6 +10,11 @@ import type { SimHost } from "./host.ts";
  * interrupted.
  */
 const PIECE_BYTES = 700;
+/**
+ * How many pieces arrive at once after the faults have ended. A real transfer is a stream, which
+ * does not wait for the network after each piece.
+ */
+const STREAMED_PIECES = 64;
 
 export interface FetchContext {
   readonly world: HostWorld;
@@ -55,7 +60,7 @@ export class SnapshotFetch {
         this.#isFetching = false;
         return;
       }
-      const held = disk.held(id) + 1;
+      const held = disk.held(id) + (world.faultsOn ? 1 : STREAMED_PIECES);
       const pieces = Math.ceil(
         snapshot.chunks.reduce((sum, { length }) => sum + length, 0) / PIECE_BYTES,
       );
