@@ -140,6 +140,7 @@ export class NodeLoop implements LocalNode, Inbox {
     this.#steps = new EngineSteps({
       ...parts,
       containers: () => this.containers(),
+      knowsTasks: () => this.node.worker.hasFullSet,
       folders: {
         provide: (...call) =>
           present(this.#supplies, "a node with tasks has supplies").folders.provide(...call),
@@ -159,7 +160,6 @@ export class NodeLoop implements LocalNode, Inbox {
     this.#admit();
     const { engines, measure } = this.#parts;
     engines.watch((status) => this.deliver({ kind: "container", status }));
-    this.#steps.sweep();
     this.#lists.now();
     this.#lastTickMs = epochMs();
     this.#timers.push(
@@ -309,7 +309,9 @@ export class NodeLoop implements LocalNode, Inbox {
     this.counts.inputs += inputs.length;
     this.counts.turns += 1;
     try {
+      const knewTasks = this.node.worker.hasFullSet;
       for (const effect of this.node.handle(inputs, epochMs())) this.#perform(effect);
+      if (!knewTasks) this.#steps.sweep();
       this.#countLeader();
     } catch (error) {
       // An assertion failed, so anything that this node does next may be wrong.

@@ -112,6 +112,7 @@ function imageFeatures(
     artifacts,
     keeper,
     containers: () => local.node.worker.unfinished.map(({ container }) => container),
+    knowsTasks: () => local.node.worker.hasFullSet,
     log: parts.log,
   });
   return {

@@ -56,6 +56,7 @@ beforeEach(() => {
     },
     keeper: { provide: async () => ({ isComing: false, message: "" }) },
     containers: () => (world.isUsed ? [{ folders: [FOLDER] }] : []),
+    knowsTasks: () => true,
     log: () => undefined,
   });
 });

@@ -26,6 +26,8 @@ export interface FolderParts {
   readonly keeper: Pick<Keeper, "provide">;
   /** The containers that run on this node, or may still start. */
   readonly containers: () => readonly Pick<ContainerSpec, "folders">[];
+  /** False while tasks may run that `containers` leaves out. */
+  readonly knowsTasks: () => boolean;
   readonly log: (line: string) => void;
 }
 
@@ -72,7 +74,8 @@ export class Folders {
 
   /** Deletes the folders that no task needs, and what a crash has left. */
   async sweep(): Promise<void> {
-    const { folder, containers } = this.#parts;
+    const { folder, containers, knowsTasks } = this.#parts;
+    if (!knowsTasks()) return;
     for (const name of existsSync(folder) ? await readdir(folder) : []) {
       const isUsed = containers().some(({ folders = [] }) => folders.map(nameOf).includes(name));
       const path = join(folder, name);

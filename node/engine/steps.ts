@@ -26,6 +26,8 @@ export interface EngineStepsParts {
   };
   /** The containers of all tasks that are assigned to the node now. */
   readonly containers: () => readonly ContainerSpec[];
+  /** False while tasks may run that `containers` leaves out. */
+  readonly knowsTasks: () => boolean;
 }
 
 /**
@@ -83,7 +85,8 @@ export class EngineSteps {
 
   /** Deletes the files that no task of this node needs any longer. */
   sweep(): void {
-    this.#parts.files.sweep(this.#parts.containers());
+    const { files, containers, knowsTasks } = this.#parts;
+    if (knowsTasks()) files.sweep(containers());
   }
 
   /**

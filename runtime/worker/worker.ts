@@ -280,6 +280,14 @@ export class Worker {
     return this.#assigned().flatMap((task) => task.assignment ?? []);
   }
 
+  /**
+   * Whether a manager has sent this process all its assignments. Until then, tasks may run that the
+   * disk does not name, for example after `orch node rejoin`.
+   */
+  get hasFullSet(): boolean {
+    return this.#hasFullSet;
+  }
+
   /** The assignments of the tasks that have not ended, or whose container still runs. */
   get unfinished(): readonly Assignment[] {
     return this.#assigned()

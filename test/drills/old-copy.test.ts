@@ -1,4 +1,5 @@
-import { cpSync, rmSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { present } from "../../lib/assert.ts";
 import type { LocalView } from "../../contract/local.ts";
@@ -65,6 +66,41 @@ test("a voter whose folder is an older copy refuses to take part, and rejoins wi
   expect(healthy).toMatchObject({ code: 1 });
   expect(healthy.stderr).toContain("is healthy, so it need not join again");
   await voter.restart();
+});
+
+test("the tasks of a node that rejoins keep their folders and configs", async () => {
+  const made = await RealCluster.start({ nodes: 3, isEphemeral: false });
+  onTestFinished(() => made.stop());
+  const voter = await otherThanManager(made);
+  const file = join(made.folder, "compose.yaml");
+  const web = {
+    command: "sleep 3600",
+    volumes: ["./site:/site:ro"],
+    configs: [{ source: "app", target: "/app" }],
+    deploy: { placement: { constraints: [`node.hostname == ${voter.name}`] } },
+  };
+  writeFileSync(file, JSON.stringify({ services: { web }, configs: { app: { content: "x" } } }));
+  mkdirSync(join(made.folder, "site"));
+  writeFileSync(join(made.folder, "site", "large"), Buffer.alloc(3 << 20));
+  expect(await voter.orch("run", "--name", "shop", file)).toMatchObject({ code: 0 });
+  const [task] = await made.settled("shop", 1);
+  const { token } = await voter.get<{ token: string }>("/v1/nodes/token");
+  const manager = await made.manager();
+  // After a kill, the cluster would replace the task.
+  await voter.orch("node", "stop", "--for-restart", "--data-dir", voter.dataDir);
+  await voter.ended();
+  rmSync(join(voter.dataDir, "log"), { recursive: true });
+  const unused = join(voter.dataDir, "runtime", "configs", "unused");
+  writeFileSync(unused, "");
+
+  voter.spawn("rejoin", manager.listen, "--token", token);
+  await voter.ready();
+  await vi.waitFor(() => expect(existsSync(unused)).toBe(false), patient);
+  expect(await made.settled("shop", 1)).toMatchObject([{ id: task?.id }]);
+  const script = "cd $ORCH_FILES; ls -L app site/large";
+  expect(await voter.orch("exec", "shop.web", "--", "sh", "-c", script)).toMatchObject({
+    stdout: "app\nsite/large\n",
+  });
 });
 
 test("a clone that runs beside its original ends, and joins as a node of its own", async () => {

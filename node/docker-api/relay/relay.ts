@@ -87,7 +87,7 @@ export class SocketRelay {
 
   async #check({ loop, engines, log }: Followed): Promise<void> {
     const users = loop.node.worker.assignments.filter(({ container }) => container.dockerApi);
-    if (users.length === 0) return this.remove();
+    if (users.length === 0) return loop.node.worker.hasFullSet ? this.remove() : undefined;
     this.#keepMarks(new Set(users.map(({ task }) => task)));
     const wanted = users.flatMap(({ task, desired }) => (desired === "running" ? task : []));
     if (wanted.length === 0) return;
