@@ -6,7 +6,7 @@ import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, paint, print, printJson } from "../output/output.ts";
 import { overlayWarnings } from "../output/overlay-warnings.ts";
-import { printNodes } from "../output/views.ts";
+import { nodeTable, printNodes } from "../output/views.ts";
 import { managerOrLocal } from "./no-manager.ts";
 
 const SECRET_BYTES = 32;
@@ -18,13 +18,32 @@ export async function nodeLs(context: CommandContext): Promise<void> {
   const { json, quiet } = context;
   const nodes = await managerOrLocal<readonly NodeView[]>(context, "/v1/nodes");
   if (json) return printJson(nodes);
-  const sorted = nodes.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const sorted = nodes.toSorted(byName);
   if (quiet) {
     for (const node of sorted) print(node.id);
     return;
   }
   printNodes(sorted);
   for (const line of overlayWarnings(sorted)) note(paint("yellow", "Warning:"), ` ${line}`);
+}
+
+/** `orch node ls --watch` */
+export async function watchNodes(context: CommandContext): Promise<void> {
+  const { watchList } = await import("../watch/watch-list.ts");
+  return watchList<NodeView>(context, {
+    path: "/v1/nodes",
+    noun: "nodes",
+    eventTypes: ["node", "task", "cluster"],
+    isKnownLocally: true,
+    compare: byName,
+    steady: (node) => ({ ...node, usage: null, rttMs: null, suspectedBy: [] }),
+    table: nodeTable,
+    warnings: overlayWarnings,
+  });
+}
+
+function byName(a: NodeView, b: NodeView): number {
+  return a.name < b.name ? -1 : 1;
 }
 
 /** `orch node inspect NODE` */

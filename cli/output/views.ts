@@ -11,23 +11,23 @@ import { portsText } from "./port-views.ts";
 
 /** The tables of nodes, jobs, configs and tasks, which several commands share. */
 
+export interface Table {
+  readonly header: readonly string[];
+  readonly rows: readonly (readonly string[])[];
+  /** One for each row. Red and yellow mark a problem. */
+  readonly styles: readonly ("red" | "yellow" | "dim" | null)[];
+}
+
 export function printNodes(nodes: readonly NodeView[]): void {
-  const { header, rows } = nodeTable(nodes);
-  printTable(header, rows, (row) => {
-    const node = nodes[row];
-    const isWell = node?.status === "ready" && node.engineLostAt === null;
-    return isWell && node.diskPressure === null ? null : "yellow";
-  });
+  const { header, rows, styles } = nodeTable(nodes);
+  printTable(header, rows, (row) => styles[row] ?? null);
 }
 
 /**
  * CPU and MEM MIB show the reserved and the total amount. USED CPU and USED MIB show the measured
  * amounts, and AGE shows how long ago they were measured.
  */
-export function nodeTable(nodes: readonly NodeView[]): {
-  readonly header: readonly string[];
-  readonly rows: readonly (readonly string[])[];
-} {
+export function nodeTable(nodes: readonly NodeView[]): Table {
   const hasGpus = nodes.some(({ resources }) => (resources?.gpus ?? 0) > 0);
   return {
     header: [
@@ -56,6 +56,9 @@ export function nodeTable(nodes: readonly NodeView[]): {
       driverText(node),
       node.datacenter ?? "-",
     ]),
+    styles: nodes.map(({ status, engineLostAt, diskPressure }) =>
+      status === "ready" && engineLostAt === null && diskPressure === null ? null : "yellow",
+    ),
   };
 }
 
@@ -158,9 +161,14 @@ function statusOfVolume(volume: VolumeView | undefined): string {
 }
 
 export function printTasks(tasks: readonly TaskView[], nowMs: number): void {
-  printTable(
-    ["TASK", "SLOT", "STATE", "NODE", "AGE", "PORTS", "MESSAGE"],
-    tasks.map((task) => [
+  const { header, rows, styles } = taskTable(tasks, nowMs);
+  printTable(header, rows, (row) => styles[row] ?? null);
+}
+
+export function taskTable(tasks: readonly TaskView[], nowMs: number): Table {
+  return {
+    header: ["TASK", "SLOT", "STATE", "NODE", "AGE", "PORTS", "MESSAGE"],
+    rows: tasks.map((task) => [
       task.id,
       task.slot,
       stateText(task),
@@ -171,12 +179,8 @@ export function printTasks(tasks: readonly TaskView[], nowMs: number): void {
       ),
       task.message,
     ]),
-    (row) => {
-      const task = tasks[row];
-      if (task === undefined) return null;
-      return task.healthy === false ? "yellow" : taskStyle(stateWord(task));
-    },
-  );
+    styles: tasks.map((task) => (task.healthy === false ? "yellow" : taskStyle(stateWord(task)))),
+  };
 }
 
 /** Formats a task's state with its health, its number of starts and its exit code. */

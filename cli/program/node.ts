@@ -37,9 +37,10 @@ export function addNode(program: Command): void {
   node
     .command("ls")
     .description("list nodes")
-    .action(async (_flags: unknown, command: Command) => {
-      const { nodeLs } = await import("../commands/node.ts");
-      await withContext(command, nodeLs);
+    .option("-w, --watch", "keep the list up to date until Ctrl-C")
+    .action(async (flags: { watch?: boolean }, command: Command) => {
+      const { nodeLs, watchNodes } = await import("../commands/node.ts");
+      await withContext(command, flags.watch === true ? watchNodes : nodeLs);
     });
   node
     .command("inspect")

@@ -189,15 +189,16 @@ function addPs(program: Command): void {
     .argument("[job]", "list only the tasks of this JOB or JOB.SERVICE")
     .option("-a, --all", "include tasks that have ended")
     .option("--node <node>", "list only the tasks on this node (name or id)")
+    .option("-w, --watch", "keep the list up to date until Ctrl-C")
     .action(
       async (
         job: string | undefined,
-        flags: { all?: boolean; node?: string },
+        { all = false, node, watch = false }: { all?: boolean; node?: string; watch?: boolean },
         command: Command,
       ) => {
         const { ps } = await import("../commands/ps.ts");
         await withContext(command, (context) =>
-          ps(context, { job: job ?? null, all: flags.all ?? false, node: flags.node ?? null }),
+          ps(context, { job: job ?? null, all, node: node ?? null, watch }),
         );
       },
     );
