@@ -117,6 +117,13 @@ export const CLUSTER_ROUTES = {
     summary: "Returns the state of the cluster as a whole",
     answer: one(clusterSchema),
   }),
+  getClusterMetrics: route({
+    path: "/metrics/cluster",
+    summary: "Returns the metrics of all services and nodes for Prometheus",
+    headers: ["orch-timeout"],
+    answer: { kind: "text" },
+    faults: ["no-manager", "unreachable", "too-old"],
+  }),
   watchEvents: route({
     path: "/v1/events",
     summary: "Sends past events and then new ones, as server-sent events",

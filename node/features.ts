@@ -17,6 +17,7 @@ import { imageSurvey } from "./images/survey.ts";
 import { capture, imageSupply } from "./images/travel.ts";
 import type { LocalNode } from "./local-node.ts";
 import { pathLooks } from "./machine/path-looks.ts";
+import { clusterMetrics } from "./metrics/cluster-metrics.ts";
 import { formatToken } from "./network/libp2p/token.ts";
 import { overlayInspector } from "./overlay/inspection/inspector.ts";
 import type { Overlay } from "./overlay/overlay.ts";
@@ -83,6 +84,7 @@ export function buildFeatures(parts: FeatureParts): Features {
       volumes: nodeVolumes(peers, engines),
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },
+    clusterMetrics: clusterMetrics(peers, loop),
     local: () => loop.node.local(),
     counters: () => ({
       ...network.counters(),

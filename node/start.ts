@@ -23,6 +23,8 @@ import { createNetwork } from "./network/libp2p/libp2p.ts";
 import { LIMITS } from "./network/libp2p/network-limits.ts";
 import { followAddresses, ownAddresses } from "./machine/machine.ts";
 import { orchVersion } from "../runtime/installation.ts";
+import { metricsPage } from "./metrics/page.ts";
+import { TaskServer } from "./overlay/task-server.ts";
 import { TraefikProvider } from "./overlay/traefik-provider.ts";
 import { Closers, type Parts, prepare, type RunOptions } from "./prepare.ts";
 
@@ -151,8 +153,9 @@ async function start(
   closers.add(followDisks(settings, parts));
   await writeSecret(join(dataDir.path, SETTINGS_FILE), `${JSON.stringify(settings.explicit)}\n`);
   await overlayBuilt;
-  const provider = new TraefikProvider(loop, overlay, log);
-  closers.add(() => provider.close());
+  const traefik = new TraefikProvider(loop, overlay, log);
+  const pages = new TaskServer([traefik, metricsPage(loop, backend.clusterMetrics)], overlay, log);
+  closers.add(() => pages.close());
   return { ...api, dockerPath };
 }
 

@@ -35,7 +35,8 @@ const fileNames = new Set(files.map((file) => basename(file)));
 const sources = files
   .filter((file) => file.endsWith(".ts") && file !== "test/documents.test.ts")
   .map((file) => read(file).replaceAll(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, ""));
-const words = new Set(sources.flatMap((text) => text.match(/\w+/g) ?? []));
+const alerts = read("examples/monitoring/alerts.yml");
+const words = new Set([...sources, alerts].flatMap((text) => text.match(/\w+/g) ?? []));
 
 /** The anchor that GitHub makes for a heading. */
 function anchorOf(heading: string): string {

@@ -8,6 +8,7 @@ import type { Catalog } from "../artifacts/catalog.ts";
 import type { Uploads } from "../artifacts/uploads.ts";
 import type { ImageResolver } from "../images/resolver.ts";
 import type { LookAtPaths } from "../machine/path-looks.ts";
+import type { ClusterMetrics } from "../metrics/cluster-metrics.ts";
 import type { OverlayInspector } from "../overlay/inspection/inspector.ts";
 import type { NamedNode } from "../peers/request.ts";
 import type { BackupSecrets } from "../streams/backup.ts";
@@ -55,6 +56,7 @@ export interface Backend {
   readonly uploads: Pick<Uploads, "find" | "write" | "put">;
   readonly images: Pick<Catalog, "list" | "remove">;
   readonly inspector: Inspector;
+  readonly clusterMetrics: ClusterMetrics;
   local(): LocalView;
   counters(): Readonly<Record<string, number>>;
   /** How long the node's operations take, such as disk writes, by the name of the operation. */

@@ -12,6 +12,7 @@ import { type ErrorCode, fault, OrchError } from "../../lib/errors.ts";
 import { withOldFields } from "../../lib/old-names.ts";
 import { boundMessage } from "../../state/schemas/data.ts";
 import type { Query, UserCommand } from "../core/request.ts";
+import { METRICS_TYPE } from "../metrics/cluster-metrics.ts";
 import type { Backend } from "./backend.ts";
 import { within } from "../waits.ts";
 
@@ -317,4 +318,9 @@ export function json(
     text: JSON.stringify(body),
     headers,
   };
+}
+
+/** Builds an answer in the text format of Prometheus. */
+export function metricsAnswer(text: string): HttpResult {
+  return { kind: "whole", status: 200, contentType: METRICS_TYPE, text, headers: {} };
 }

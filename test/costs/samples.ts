@@ -36,6 +36,7 @@ export const EVERYTHING: readonly string[] = [
   "checkMachines",
   "watchEvents",
   "getMetrics",
+  "getClusterMetrics",
   "rebalance",
   "transferManager",
   "finalizeUpgrade",

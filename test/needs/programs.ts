@@ -17,6 +17,8 @@ const USUAL = {
   setpriv: "util-linux",
   unshare: "util-linux",
   ip: "iproute2",
+  prometheus: "prometheus",
+  promtool: "prometheus",
 } as const;
 
 /** `npm test` installs these too, unless it may not make the namespaces in which they run. */
@@ -41,7 +43,6 @@ const RARE = {
   tcpdump: "tcpdump",
   jq: "jq",
   "docker-registry": "docker-registry",
-  prometheus: "prometheus",
   "/usr/lib/python3/dist-packages/docker/client.py": "python3-docker",
   nginx: "nginx-light",
   "redis-server": "redis-server",
@@ -87,7 +88,8 @@ export function install(packages: readonly string[]): void {
   const names = [...new Set(packages)];
   process.stderr.write(`Installing Debian packages for the tests: ${names.join(" ")}\n`);
   // A new machine may have no package lists, or outdated ones.
-  const script = 'apt-get update; apt-get install -y --no-install-recommends "$@"';
+  const apt = 'apt-get update; apt-get install -y --no-install-recommends "$@"';
+  const script = names.includes("prometheus") ? withoutService("prometheus", apt) : apt;
   // Several test files may do this at the same time.
   const done = spawnSync("flock", ["/run/orch-test-apt.lock", "sh", "-c", script, "sh", ...names], {
     env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" },
@@ -96,4 +98,11 @@ export function install(packages: readonly string[]): void {
   if (done.status === 0) return;
   process.env[APT_FAILED] = "true";
   process.stderr.write(`apt failed:\n${done.error?.message ?? done.stdout + done.stderr}\n`);
+}
+
+/** Debian starts and enables the service of a new package. This one would open a port to all. */
+function withoutService(unit: string, script: string): string {
+  if (!existsSync("/run/systemd/system") || pathOf(unit) !== null) return script;
+  const after = `systemctl unmask --runtime ${unit}; systemctl disable --now ${unit}`;
+  return `systemctl mask --runtime ${unit}; ${script}; code=$?; ${after}; exit $code`;
 }

@@ -44,6 +44,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/machine/path-looks.ts": ["PATHS"],
   "node/volumes/node-volumes.ts": ["VOLUME_LIST", "VOLUME_REMOVAL"],
   "node/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
+  "node/metrics/cluster-metrics.ts": ["CENSUS"],
   "node/streams/task-ports.ts": ["PROBE"],
   "node/upgrade/upgrader.ts": ["UPGRADE"],
 };

@@ -1,5 +1,5 @@
 import { beforeAll, expect, test } from "vitest";
-import { server } from "../fixtures/machine-image.ts";
+import { on, server } from "../fixtures/machine-image.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 
 /* The essentials of the overlay. Its faults are in test/drills/. Later tests use earlier jobs. */
@@ -51,4 +51,15 @@ test("two jobs with the same names meet neither by name nor by address", async (
   for (const address of addresses) await expect.poll(() => web.fetch(address)).toContain("shop.");
   const answers = addresses.map((address) => blog.fetch(address).catch(() => null));
   expect(await Promise.all(answers)).toEqual([null, null, null]);
+});
+
+test("only a service with the label reads the metrics of the cluster", async () => {
+  const deploy = { ...on(two), labels: { "orch.metrics": "read" } };
+  await one.put("watch", { services: { reader: server(two, { deploy }) } });
+  const url = "orch.internal:7355/metrics/cluster";
+  const reader = await machines.container("watch.reader");
+  await expect
+    .poll(() => reader.fetch(url))
+    .toContain('orch_service_healthy_tasks{job_name="shop",service="db",kind="service"} 1');
+  await expect((await machines.container("shop.db")).fetch(url)).rejects.toThrow("403");
 });

@@ -2,7 +2,8 @@ import { z } from "zod";
 import { CLUSTER_ROUTES, clusterSchema } from "../../../contract/cluster.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { momentMs } from "../../../lib/moment.ts";
-import { handlersOf, json, reads, writes } from "../call.ts";
+import { SCRAPE_MS } from "../../metrics/cluster-metrics.ts";
+import { handlersOf, json, metricsAnswer, reads, writes } from "../call.ts";
 import { idOf } from "./nodes.ts";
 import { backupStream, eventStream } from "./streams.ts";
 
@@ -16,6 +17,8 @@ const BEGIN_GRACE_MS = 1_000;
 
 export const CLUSTER_HANDLERS = handlersOf(CLUSTER_ROUTES, {
   getCluster: reads(() => ({ kind: "cluster" })),
+  getClusterMetrics: async ({ cluster }, { backend }) =>
+    metricsAnswer(await backend.clusterMetrics(Math.min(cluster.left(), SCRAPE_MS))),
   watchEvents: ({ query, lastEventId }, { backend }) => {
     const local = backend.local();
     const headers = { "orch-index": String(local.appliedIndex), "orch-date": local.date };

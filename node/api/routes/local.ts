@@ -1,6 +1,6 @@
 import { LOCAL_ROUTES } from "../../../contract/local.ts";
 import { bootId } from "../../../runtime/local/boot-id.ts";
-import { handlersOf, json } from "../call.ts";
+import { handlersOf, json, metricsAnswer } from "../call.ts";
 
 export const LOCAL_HANDLERS = handlersOf(LOCAL_ROUTES, {
   getHealth: (_call, { backend }) => {
@@ -14,13 +14,7 @@ export const LOCAL_HANDLERS = handlersOf(LOCAL_ROUTES, {
   getMachine: (_call, { backend }) =>
     json({ bootId: bootId(), featureLevel: backend.featureLevel }),
   getRaft: (_call, { backend }) => json(backend.local()),
-  getMetrics: async (_call, { metrics }) => ({
-    kind: "whole",
-    status: 200,
-    contentType: "text/plain; version=0.0.4; charset=utf-8",
-    text: await metrics(),
-    headers: {},
-  }),
+  getMetrics: async (_call, { metrics }) => metricsAnswer(await metrics()),
   getOpenapi: (_call, { document }) => ({
     kind: "whole",
     status: 200,

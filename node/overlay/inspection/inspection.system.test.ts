@@ -14,6 +14,7 @@ import { ClusterRows } from "../../core/overlay/cluster-rows.ts";
 import type { Response } from "../../core/request.ts";
 import { listProxied } from "../../core/views/overlay.ts";
 import { PROVIDER_PORT } from "../site.ts";
+import { TaskServer } from "../task-server.ts";
 import { TraefikProvider } from "../traefik-provider.ts";
 import { type TrialOverlay, tryPath } from "./trial.ts";
 
@@ -84,8 +85,9 @@ test("without a manager, a proxy keeps its routes and still avoids a dead machin
     hasManager
       ? { ...position, ...listProxied(cluster.state, proxy.task) }
       : { kind: "refused", fault: fault("no-manager", "No manager", "") };
-  const provider = new TraefikProvider({ request }, { site, directory, silent }, () => {});
-  onTestFinished(() => provider.close());
+  const provider = new TraefikProvider({ request }, { directory, silent }, () => {});
+  const server = new TaskServer([provider], { site, directory }, () => {});
+  onTestFinished(() => server.close());
   const ask = (localAddress = proxy.address): Promise<string> =>
     new Promise((resolve, reject) => {
       get(`http://${net}.2:${PROVIDER_PORT}/traefik`, { localAddress, agent: false }, (reply) =>

@@ -1,0 +1,97 @@
+# Every node gives the same figures. `max without (instance)` makes one alert of them, however many
+# nodes are scraped. To test a change, run `promtool test rules alerts.test.yml`.
+groups:
+  - name: orch
+    rules:
+      - alert: OrchNoMetrics
+        expr: max without (instance) (up{job="orch"}) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster has no manager, or no scraped node answers. All other alerts are blind."
+          command: "orch cluster status"
+
+      - alert: OrchServiceDown
+        expr: |
+          max without (instance) (orch_service_healthy_tasks{kind="service"}) == 0
+          and max without (instance) (orch_service_wanted_tasks) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job_name }}.{{ $labels.service }} has no healthy task."
+          command: "orch ps {{ $labels.job_name }}.{{ $labels.service }}"
+
+      - alert: OrchServiceDegraded
+        expr: |
+          max without (instance) (orch_service_healthy_tasks{kind="service"}) > 0
+          < max without (instance) (orch_service_wanted_tasks)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job_name }}.{{ $labels.service }} has fewer healthy tasks than it should."
+          command: "orch ps {{ $labels.job_name }}.{{ $labels.service }}"
+
+      # A task in a crash loop may run at each scrape, so the two alerts above can miss it.
+      - alert: OrchServiceRestarting
+        expr: max without (instance) (increase(orch_service_restarts_total[10m])) > 4
+        labels: { severity: warning }
+        annotations:
+          summary: "The tasks of {{ $labels.job_name }}.{{ $labels.service }} keep restarting."
+          command: "orch logs {{ $labels.job_name }}.{{ $labels.service }}"
+
+      - alert: OrchTasksPending
+        expr: max without (instance) (orch_service_pending_tasks) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Tasks of {{ $labels.job_name }}.{{ $labels.service }} find no node."
+          command: "orch why {{ $labels.job_name }}.{{ $labels.service }}"
+
+      # After a rollback the service works again, so that alert ends after an hour.
+      - alert: OrchRolloutFailed
+        expr: |
+          max without (instance) (orch_service_rollout{state=~"paused|failed"}) == 1
+          unless max without (instance) (min_over_time(orch_service_rollout{state="failed"}[1h])) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The last update of {{ $labels.job_name }}.{{ $labels.service }} has failed."
+          command: "orch job status {{ $labels.job_name }}"
+
+      - alert: OrchWorkFailed
+        expr: max without (instance) (orch_cron_last_run_failed or orch_service_failed_tasks) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The last run of {{ $labels.job_name }}.{{ $labels.service }} has failed."
+          command: "orch job status {{ $labels.job_name }}"
+
+      - alert: OrchNodeDown
+        expr: max without (instance) (orch_node_status{state="down"}) == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node_name }} is down."
+          command: "orch node inspect {{ $labels.node_name }}"
+
+      - alert: OrchDiskPressure
+        expr: max without (instance) (orch_node_disk_pressure) == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "A disk of {{ $labels.node_name }} is almost full."
+          command: "orch doctor"
+
+      - alert: OrchEngineLost
+        expr: max without (instance) (orch_node_engine_lost) == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The Docker engine of {{ $labels.node_name }} does not answer."
+          command: "orch doctor"
+
+      - alert: OrchTunnelBroken
+        expr: max without (instance) (orch_node_broken_tunnels) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The tunnel of {{ $labels.node_name }} has no direct path to some nodes."
+          command: "orch doctor"
