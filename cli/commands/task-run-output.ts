@@ -4,7 +4,7 @@ import { isOver } from "../boundary.ts";
 import { Channel } from "../client/channel.ts";
 import type { Client } from "../client/client.ts";
 import { connectTerminal } from "./exec.ts";
-import { taskLines } from "./logs.ts";
+import { taskLines } from "../logs/lines.ts";
 import { ResumePoint } from "../output/log-merge.ts";
 import { note } from "../output/output.ts";
 import { drained } from "../streams.ts";

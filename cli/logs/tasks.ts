@@ -1,0 +1,73 @@
+import type { JobView } from "../../contract/jobs.ts";
+import type { TaskView } from "../../contract/tasks.ts";
+import { isOver } from "../boundary.ts";
+import { type Client, pathOf } from "../client/client.ts";
+import { usageError } from "../errors.ts";
+import { tasksOfBatchRuns } from "../output/batch.ts";
+import { bySlot } from "../output/views.ts";
+import { looksLikeTaskId, requireService, type Target } from "../target.ts";
+import { newestOfSlots } from "../wait/job-progress.ts";
+
+/**
+ * The most tasks whose output can be merged. Each task needs a stream from the node that answers,
+ * and that node allows 128 streams.
+ */
+const MAX_TASKS = 100;
+
+/**
+ * Returns the target's active tasks, and those that have completed or failed. For a slot that waits
+ * for a node, returns its previous task; the output of that task may be on a node that is down. If
+ * all tasks have ended, returns the last task of each slot. Of a batch run, returns every task.
+ */
+export async function tasksOf(client: Client, target: Target): Promise<readonly TaskView[]> {
+  if (target.kind === "slot") return tasksOfSlot(client, target.slot);
+  if (target.kind === "job-or-task") {
+    const task = looksLikeTaskId(target.name)
+      ? await client.find<TaskView>(pathOf("tasks", target.name))
+      : null;
+    if (task !== null) return [task];
+  }
+  const job = target.kind === "service" ? target.job : target.name;
+  const query = new URLSearchParams({
+    job,
+    ...(target.kind === "service" ? { service: target.service } : {}),
+  });
+  // Without this read, an unknown job would have an empty output instead of an error.
+  const view = await client.get<JobView>(pathOf("jobs", job));
+  if (target.kind === "service") requireService(view, target.service);
+  query.set("all", "true");
+  const all = await client.get<readonly TaskView[]>(`/v1/tasks?${query}`);
+  const unended = all.filter((task) => !isOver(task));
+  const live = unended.filter(({ node }) => node !== null);
+  const waiting = new Set(unended.filter(({ node }) => node === null).map(({ slot }) => slot));
+  for (const { slot } of live) waiting.delete(slot);
+  const last = newestOfSlots(
+    all.filter(({ slot, startedAt }) => waiting.has(slot) && startedAt !== null),
+  );
+  // The output of a migration that has completed or failed belongs to its job, too.
+  const wanted = new Set(view.services.map(({ name }) => name));
+  const finished = newestOfSlots(all).filter(
+    ({ service, state }) => wanted.has(service) && (state === "complete" || state === "failed"),
+  );
+  const usual = live.length > 0 ? [...live, ...last, ...finished] : newestOfSlots(all);
+  const tasks = [...new Set([...tasksOfBatchRuns(view, all), ...usual])].toSorted(bySlot);
+  if (tasks.length <= MAX_TASKS) return tasks;
+  throw usageError(
+    `Job ${job} has ${tasks.length} tasks, but \`orch logs\` can merge at most ${MAX_TASKS}`,
+    "Name a service, a slot or a task.",
+  );
+}
+
+/** Returns the slot's current task, after the other tasks of its batch run. */
+async function tasksOfSlot(client: Client, slot: string): Promise<readonly TaskView[]> {
+  const current = await client.get<TaskView>(pathOf("tasks", slot));
+  if (current.previous === null) return [current];
+  const { job, service } = current;
+  const query = new URLSearchParams({ job, service, all: "true" });
+  const [view, all] = await Promise.all([
+    client.get<JobView>(pathOf("jobs", job)),
+    client.get<readonly TaskView[]>(`/v1/tasks?${query}`),
+  ]);
+  const others = tasksOfBatchRuns(view, all).filter(({ id }) => id !== current.id);
+  return [...others.filter((task) => task.slot === slot), current];
+}
