@@ -6,11 +6,13 @@ import { assert } from "../lib/assert.ts";
 import {
   type Build,
   BUNDLE_FOLDER,
+  PAGE_FOLDER,
   PROGRAMS,
   releaseNumber,
   sourceDigest,
 } from "../runtime/installation.ts";
 import { licenceText } from "./licences.ts";
+import { writePage } from "./page.ts";
 import { withSourceNames } from "./source-names.ts";
 
 export const CHECKOUT = join(import.meta.dirname, "..");
@@ -20,8 +22,8 @@ export const LICENCES_FILE = "THIRD-PARTY-LICENSES.txt";
 const OPTIONAL = [/\.node$/, "cpu-features", "bufferutil", "utf-8-validate"];
 
 /**
- * Writes the bundle of this checkout into the installation `root`: one file for each program, and
- * the licences of the libraries in them. See decision 0062.
+ * Writes the bundle of this checkout into the installation `root`: one file for each program, the
+ * page, and the licences of the libraries in them. See decision 0062.
  */
 export async function writeBundle(root: string): Promise<Build> {
   const build = describeBuild();
@@ -34,6 +36,7 @@ export async function writeBundle(root: string): Promise<Build> {
     writeFileSync(join(folder, `${program}.mjs`), code);
     modules.push(...sources);
   }
+  modules.push(...(await writePage(join(root, PAGE_FOLDER))));
   writeFileSync(join(folder, LICENCES_FILE), licenceText(modules));
   return build;
 }

@@ -12,7 +12,14 @@ import { type Architecture, fetchNode } from "./node-binary.ts";
 /* `npm run package` writes an archive and a Debian package for each architecture. */
 
 const ARCHITECTURES: readonly Architecture[] = ["amd64", "arm64"];
-const COPIED = ["bin/orch", "CHANGELOG.md", "LICENSE", "README.md", "docs/**/*.md", "examples/*/*"];
+const COPIED = [
+  "bin/orch",
+  "CHANGELOG.md",
+  "LICENSE",
+  "README.md",
+  "docs/**/*.{md,png}",
+  "examples/*/*",
+];
 const PACKAGE_FILE = /^orch[-_].*\.(deb|tar\.gz)$/;
 
 /** Writes what is the same on all architectures. */

@@ -25,10 +25,12 @@ const SOURCE_FOLDERS = [
   "runtime",
   "scheduler",
   "state",
+  "web",
 ];
 
 /** The folder of an installation that has one file for each program. */
 export const BUNDLE_FOLDER = "dist/bundle";
+export const PAGE_FOLDER: string = `${BUNDLE_FOLDER}/page`;
 
 /** What the bundler knows about a build. */
 export interface Build {
@@ -69,6 +71,12 @@ export function launcherFile(): string {
   return join(ROOT, "bin/orch");
 }
 
+/** The folder with the files of the page. A checkout has a program that builds them instead. */
+export function pageSource(): { readonly folder: string } | { readonly builder: string } {
+  if (BUNDLE === null) return { builder: join(ROOT, "packaging/page.ts") };
+  return { folder: join(ROOT, PAGE_FOLDER) };
+}
+
 /** The Compose file that a new user tries first, as an absolute path. */
 export function exampleFile(): string {
   return join(ROOT, "examples/hello/compose.yaml");
@@ -105,7 +113,7 @@ export function sourceDigest(root: string): string {
   const lists = readdirSync(root).filter((name) => /^package(-lock)?\.json$/.test(name));
   const sources = SOURCE_FOLDERS.flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })
-      .filter((path) => path.endsWith(".ts") && !path.endsWith(".test.ts"))
+      .filter((path) => /\.(tsx?|css|html|svg)$/.test(path) && !path.endsWith(".test.ts"))
       .map((path) => `${folder}/${path}`),
   );
   const hash = createHash("sha256");

@@ -24,6 +24,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   node: [...BASE, "consensus/", "scheduler/", "contract/", "compose/", "runtime/"],
   // The CLI reaches a node over HTTP, and starts the node's own program to run or repair one.
   cli: [...BASE, "contract/", "compose/", "runtime/"],
+  web: ["contract/"],
 };
 
 /** The only files of the core that may name promises. They describe the world around it. */
@@ -85,6 +86,8 @@ function importProblem(file: string, { target, local, typeOnly }: Import): strin
   }
   if (target.endsWith(".test.ts") || !isIn(target, [`${top}/`, ...(LAYERS[top] ?? [])]))
     return `${top}/ may not import ${target}`;
+  // Code from the contract would bring zod and the state's schemas into the page.
+  if (top === "web" && !typeOnly && !isIn(target, ["web/"])) return "web/ may import only types";
   const isShape = typeOnly && target.startsWith("contract/");
   const leavesCore = isIn(file, CORE) && !isIn(target, CORE) && !isShape;
   return leavesCore ? `the core may not import ${target}` : null;

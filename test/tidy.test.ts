@@ -31,7 +31,7 @@ test("what other nodes send is parsed with lib/json.ts, which refuses the key __
 });
 
 test("every file has a name in kebab-case", () => {
-  const named = SOURCES.filter((file) => !/^[a-z0-9-]+(\.[a-z]+)*\.ts$/.test(basename(file)));
+  const named = SOURCES.filter((file) => !/^[a-z0-9-]+(\.[a-z]+)*\.tsx?$/.test(basename(file)));
   expect(named).toEqual([]);
 });
 

@@ -166,14 +166,15 @@ export class Client {
     return parseAnswer<Body>(await this.#read({ method: "POST", path, headers, body }));
   }
 
-  /** Sends a change as JSON. Returns the body of the answer. */
+  /** Sends a change as JSON, and returns the answer. For `ifVersion`, see `writeBytes`. */
   async write<Body>(
     method: "PUT" | "POST",
     path: string,
     body: unknown,
     key: string = randomUUID(),
+    ifVersion: number | null = null,
   ): Promise<Body> {
-    const headers = { "idempotency-key": key, "content-type": "application/json" };
+    const headers = writeHeaders(key, "application/json", ifVersion);
     return parseAnswer<Body>(
       await this.#read({ method, path, headers, body: JSON.stringify(body) }),
     );
@@ -184,11 +185,7 @@ export class Client {
    * the change only if the config has this version. Version 0 means that the config must not exist.
    */
   async writeBytes<Body>(path: string, bytes: Uint8Array, ifVersion: number | null): Promise<Body> {
-    const headers = {
-      "idempotency-key": randomUUID(),
-      "content-type": "application/octet-stream",
-      ...(ifVersion === null ? {} : { "if-match": `"${ifVersion}"` }),
-    };
+    const headers = writeHeaders(randomUUID(), "application/octet-stream", ifVersion);
     return parseAnswer<Body>(await this.#read({ method: "PUT", path, headers, body: bytes }));
   }
 
@@ -379,6 +376,11 @@ export class Client {
     this.#pools.set(endpoint, pool);
     return pool;
   }
+}
+
+function writeHeaders(key: string, type: string, ifVersion: number | null): Call["headers"] {
+  const condition = ifVersion === null ? {} : { "if-match": `"${ifVersion}"` };
+  return { "idempotency-key": key, "content-type": type, ...condition };
 }
 
 function isWrite({ headers }: Call): boolean {

@@ -73,14 +73,34 @@ export async function dev(
       });
     }
     await writeDevPointer(cluster.hosts);
-    await show(cluster, submission, { globals, silent, startedMs, signal: stopping.asked });
-    await untilOver(AbortSignal.any([stopping.asked, dead.signal]));
+    await using page = await startPage(cluster);
+    const signal = stopping.asked;
+    await show(cluster, submission, { globals, silent, startedMs, signal, pageUrl: page.url });
+    await untilOver(AbortSignal.any([signal, dead.signal]));
   } catch (error) {
     // After Ctrl-C, errors are expected, because the nodes end in the middle of their work.
     if (!stopping.asked.aborted) throw error;
   } finally {
     await end(cluster, stopping, silent);
   }
+}
+
+function clientOf({ hosts }: DevCluster): Client {
+  const endpoints = hosts.map((host) => parseHost(host, null));
+  return new Client({ endpoints, timeoutMs: 30_000, onConnected: () => undefined });
+}
+
+async function startPage(cluster: DevCluster): Promise<AsyncDisposable & { readonly url: string }> {
+  const { servePage } = await import("../ui/server.ts");
+  const client = clientOf(cluster);
+  const page = await servePage(client, { port: 0, isReadOnly: false, command: [launcherFile()] });
+  return {
+    url: page.url,
+    [Symbol.asyncDispose]: () => {
+      page.close();
+      return client.close();
+    },
+  };
 }
 
 /**
@@ -150,6 +170,7 @@ interface ShowOptions {
   readonly globals: GlobalFlags;
   readonly silent: boolean;
   readonly startedMs: number;
+  readonly pageUrl: string;
   readonly signal: AbortSignal;
 }
 
@@ -159,12 +180,8 @@ async function show(
   submission: ComposeSubmission | null,
   options: ShowOptions,
 ): Promise<void> {
-  const { globals, silent, startedMs, signal } = options;
-  const client = new Client({
-    endpoints: cluster.hosts.map((host) => parseHost(host, null)),
-    timeoutMs: 30_000,
-    onConnected: () => undefined,
-  });
+  const { globals, silent, startedMs, signal, pageUrl } = options;
+  const client = clientOf(cluster);
   try {
     const count = cluster.nodes.length;
     const ready = count === 1 ? "1 node is ready" : `${count} nodes are ready`;
@@ -181,6 +198,7 @@ async function show(
         driver: nodes[0]?.driver ?? "",
         hosts: cluster.hosts,
         folder: cluster.folder,
+        page: pageUrl,
         nodes,
         tasks,
       });
@@ -207,6 +225,8 @@ async function show(
     for (const { dataDir } of cluster.nodes.slice(0, 1))
       print(`  export DOCKER_HOST=unix://${dataDir}/docker.sock`);
     print(`The logs of the nodes are ${cluster.folder}/*.log`);
+    print("");
+    print("See the cluster in your browser: ", paint("green", pageUrl));
   } finally {
     await client.close();
   }

@@ -20,8 +20,8 @@ interface Reader {
 }
 
 /**
- * Passes on lines as they arrive, including those of tasks that start later. Looks for new tasks after
- * each event about the job, and every few seconds.
+ * Passes on lines as they arrive, including those of tasks that start later. Looks for new tasks
+ * after each event about the job, and every few seconds.
  */
 export async function followLogs(
   client: Client,

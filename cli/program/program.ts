@@ -21,6 +21,7 @@ import { usageFault } from "./usage-hint.ts";
 import { addNetwork } from "./network.ts";
 import { addNode } from "./node.ts";
 import { addImage } from "./image.ts";
+import { addUi } from "./ui.ts";
 import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
 import { addDown, addTrigger, oneOffHint } from "./daily.ts";
@@ -122,6 +123,7 @@ export function buildProgram(): Command {
   addCluster(program);
   addImport(program);
   addEvents(program);
+  addUi(program);
   program.commandsGroup("This machine:");
   addContext(program);
   addDoctor(program);

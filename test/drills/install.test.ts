@@ -122,7 +122,7 @@ test("the archive has a checksum and licences, and runs where it is unpacked", a
   const checked = await inside(`tar -xf out/${name}.tar.gz; cd out; sha256sum -c SHA256SUMS`);
   expect(checked.split("\n")).toHaveLength(2);
   const licences = readFileSync(join(home, name, "THIRD-PARTY-LICENSES.txt"), "utf8");
-  for (const part of ["Node.js", "libp2p", "fastify", "@grpc/grpc-js"])
+  for (const part of ["Node.js", "libp2p", "fastify", "@grpc/grpc-js", "preact", "uplot"])
     expect(licences).toContain(`==== ${part}`);
   await expectExampleToRun(`${home}/${name}/bin/orch`);
 });
@@ -171,6 +171,14 @@ describe("the Debian package", () => {
     expect(await helperFiles()).toEqual(
       ["agent", "relay", "watchdog"].map((name) => `/usr/lib/orch/dist/bundle/${name}.mjs`),
     );
+  });
+
+  test("serves the page", async () => {
+    const script = await inside(`orch ui --no-open >/run/url & pid=$!
+      while kill -0 $pid && [ ! -s /run/url ]; do sleep 0.1; done
+      curl -sf "$(cat /run/url)$(curl -sf "$(cat /run/url)" | grep -o 'index-[^"]*[.]js')"
+      kill $pid`);
+    expect(script).toContain("All is well");
   });
 
   test("reports its build and its data format", async () => {

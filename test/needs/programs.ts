@@ -11,6 +11,7 @@ const USUAL = {
   "dpkg-deb": "dpkg",
   xz: "xz-utils",
   curl: "curl",
+  chromium: "chromium",
   zsh: "zsh",
   fish: "fish",
   script: "bsdutils",

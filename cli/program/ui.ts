@@ -1,0 +1,19 @@
+import type { Command } from "commander";
+import { withContext } from "../context.ts";
+import type { UiFlags } from "../ui/ui.ts";
+
+export function addUi(program: Command): void {
+  program
+    .command("ui")
+    .summary("show the cluster as a live page in your browser")
+    .description(
+      "Serves a live page about the cluster on this machine's loopback, and prints its secret address. It reaches the cluster as any command does.",
+    )
+    .option("--port <n>", "the port on 127.0.0.1 (default: any free one)")
+    .option("--no-open", "do not open a browser")
+    .option("--read-only", "turn off the actions: scale, restart, roll back and drain")
+    .action(async (_flags: unknown, command: Command) => {
+      const { ui } = await import("../ui/ui.ts");
+      await withContext(command, (context) => ui(context, command.optsWithGlobals<UiFlags>()));
+    });
+}

@@ -1,0 +1,161 @@
+import type { JobDiffView, VersionView } from "../../contract/history.ts";
+import type { JobView, ServiceView } from "../../contract/jobs.ts";
+import type { DrainTaskView, DrainView } from "../../contract/maintenance.ts";
+import type { Action, Preview } from "../../contract/page.ts";
+import { present } from "../../lib/assert.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { listInWords, someInWords } from "../../lib/words.ts";
+import { type Client, pathOf } from "../client/client.ts";
+import { requireService } from "../target.ts";
+import { withoutEnvironments } from "./hidden.ts";
+import { counted, type Orch, sentences } from "./words.ts";
+
+/** What an action would do, and the request that does exactly that. */
+export interface Proposal {
+  readonly preview: Preview;
+  readonly path: string;
+  readonly body: object;
+  /** The cluster refuses the request if the job has changed since the preview. */
+  readonly ifVersion: number | null;
+}
+
+type Reader = Pick<Client, "get">;
+type Parts = Partial<Omit<Preview, "command">> & {
+  readonly words: readonly string[];
+  readonly body: object;
+};
+
+/** Changes nothing. Throws OrchError if the action makes no sense. */
+export async function propose(client: Reader, action: Action, orch: Orch): Promise<Proposal> {
+  const whole = (
+    { words, body, ...parts }: Parts,
+    path: string,
+    ifVersion: number | null,
+  ): Proposal => ({
+    preview: { effects: [], warnings: [], diff: null, ...parts, command: orch(...words) },
+    path,
+    body,
+    ifVersion,
+  });
+  if ("node" in action) {
+    const view = await client.get<DrainView>(pathOf("nodes", action.node, "/drain"));
+    return action.kind === "drain"
+      ? whole(drain(view), pathOf("nodes", view.node, "/drain"), null)
+      : whole(undrain(view), pathOf("nodes", view.node, "/uncordon"), null);
+  }
+  const job = await client.get<JobView>(pathOf("jobs", action.job));
+  const parts =
+    action.kind === "rollback"
+      ? await rollback(client, job, action.to)
+      : action.kind === "scale"
+        ? scale(job, serviceOf(job, action.service), action.replicas)
+        : restart(job, action.service);
+  const stopped = job.status === "stopped" ? [`${job.name} is stopped, and stays so.`] : [];
+  const warnings = [...(parts.warnings ?? []), ...stopped];
+  return whole({ ...parts, warnings }, pathOf("jobs", job.name, `/${action.kind}`), job.version);
+}
+
+function serviceOf(job: JobView, name: string): ServiceView {
+  requireService(job, name);
+  return present(
+    job.services.find((each) => each.name === name),
+    "the job has the service",
+  );
+}
+
+function scale(job: JobView, { name, type, replicas: before }: ServiceView, after: number): Parts {
+  const target = `${job.name}.${name}`;
+  if (type === "system" || type === "system-batch")
+    throw refusal(`${target} is global, so it has one task on each node`);
+  const change =
+    after > before
+      ? `${counted(after - before, "new task")} will start. The present ones keep running.`
+      : `${counted(before - after, "task")} will stop, beginning with ${target}.${before}.`;
+  return {
+    effects:
+      after === before
+        ? [`Nothing changes, because ${target} has ${counted(after, "replica")}.`]
+        : [`${target} goes from ${before} to ${counted(after, "replica")}.`, change],
+    warnings: after === 0 && before > 0 ? [`${target} will answer no requests.`] : [],
+    words: ["scale", `${target}=${after}`],
+    body: { replicas: { [name]: after } },
+  };
+}
+
+function restart(job: JobView, service: string | null): Parts {
+  const target = service === null ? job.name : `${job.name}.${service}`;
+  const named = service === null ? job.services : [serviceOf(job, service)];
+  const restarted = named.filter(({ schedule }) => schedule === undefined);
+  if (restarted.length === 0) throw refusal(`${target} runs only on its schedule`);
+  return {
+    effects: [
+      ...restarted.map(
+        ({ name, desired }) => `${job.name}.${name} gets ${counted(desired, "new task")}.`,
+      ),
+      "They replace the old ones as in an update. A task that must stop first leaves a short gap.",
+    ],
+    words: ["restart", target],
+    body: { service },
+  };
+}
+
+async function rollback(client: Reader, job: JobView, wanted: number | null): Promise<Parts> {
+  const versions = await client.get<readonly VersionView[]>(pathOf("jobs", job.name, "/history"));
+  const target = versions.find((each) =>
+    wanted === null ? each.isRollbackTarget : each.version === wanted,
+  );
+  if (target === undefined)
+    throw refusal(
+      `${job.name} has no ${wanted === null ? "earlier version that has worked" : `version ${wanted}`}`,
+    );
+  const { version, status } = target;
+  const diff = await client.get<JobDiffView>(
+    pathOf("jobs", job.name, `/diff?from=${job.version}&to=${version}`),
+  );
+  return {
+    effects: [
+      `${job.name} gets a new version with the services, configs and secrets of version ${version}.`,
+      diff.services.length === 0
+        ? "No service differs from the present version."
+        : `This changes ${someInWords(diff.services.map(({ service }) => service))}. Data in volumes stays as it is.`,
+    ],
+    warnings: status === "failed" ? [`Version ${version} has failed before.`] : [],
+    diff: withoutEnvironments(diff),
+    words: ["rollback", job.name, "--to", String(version)],
+    body: { to: version },
+  };
+}
+
+const STEPS: Readonly<Record<Exclude<DrainTaskView["step"], "stays">, string>> = {
+  moves: "will move to other nodes",
+  stops: "will stop",
+  finishes: "will run to the end",
+  last: "will stop last",
+};
+
+function drain({ name, tasks, leftBehind = [] }: DrainView): Parts {
+  const effects = Object.entries(STEPS).flatMap(([step, text]) => {
+    const slots = tasks.filter((task) => task.step === step).map(({ slot }) => slot);
+    return slots.length === 0 ? [] : `${someInWords(slots)} ${text}.`;
+  });
+  return {
+    effects: [`${name} takes no new tasks.`, ...effects],
+    warnings: [
+      ...tasks
+        .filter(({ step }) => step === "stays")
+        .map(({ slot, message }) => sentences(`${slot} cannot move, and stays: ${message}`)),
+      ...leftBehind.map(({ slot, data }) => `${slot} moves without ${listInWords(data)}.`),
+    ],
+    words: ["node", "drain", name],
+    body: {},
+  };
+}
+
+function undrain({ name }: DrainView): Parts {
+  const effects = [`${name} takes new tasks again.`, "Tasks that have moved stay where they are."];
+  return { effects, words: ["node", "undrain", name], body: {} };
+}
+
+function refusal(message: string): OrchError {
+  return new OrchError(fault("conflict", message, ""));
+}

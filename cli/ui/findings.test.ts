@@ -1,0 +1,142 @@
+import { expect, test } from "vitest";
+import type { ServiceView } from "../../contract/jobs.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { TaskView } from "../../contract/tasks.ts";
+import { clusterView, jobView, nodeView, taskView } from "../../test/fixtures/views.ts";
+import { findingsOf } from "./findings.ts";
+import { orchWith } from "./words.ts";
+
+const NOW_MS = Date.parse("2026-01-31T13:00:00.000Z");
+const NO_NODE = { code: "no-node-fits", nodes: 1, excluded: [] } as const;
+
+interface Scene {
+  nodes?: Partial<NodeView>[];
+  web?: Partial<ServiceView>;
+  job?: Parameters<typeof jobView>[0];
+  task?: Partial<TaskView>;
+  quorum?: boolean;
+}
+
+/** Each finding as "tone: title", with its commands. */
+function findings({ nodes = [{}], web = {}, job = {}, task = {}, quorum = true }: Scene): string[] {
+  const all = nodes.map((over, at) => nodeView({ id: `id${at}`, name: `n${at}`, ...over }));
+  const cluster = { ...clusterView(), quorum, voters: all.map(({ id }) => id) };
+  const snapshot = {
+    cluster,
+    nodes: all,
+    jobs: [jobView(job, web)],
+    tasks: new Map([["hello", [taskView(task)]]]),
+  };
+  return findingsOf(snapshot, NOW_MS, orchWith(["orch"])).map(({ tone, title, commands }) =>
+    [`${tone}: ${title}`, ...commands.map(({ command }) => command)].join(" | "),
+  );
+}
+
+const rollout = (over: Partial<NonNullable<ServiceView["rollout"]>>): Partial<ServiceView> => ({
+  rollout: {
+    kind: "update",
+    state: "running",
+    version: 2,
+    updated: 0,
+    message: "m",
+    failure: null,
+    ...over,
+  },
+});
+const cron = (state: "failed" | "complete"): Partial<ServiceView> => {
+  const at = "2026-01-31T12:00:00.000Z";
+  const runs = [{ number: 1, state, dueAt: at, startedAt: at, finishedAt: at, tasks: [] }];
+  const timing = { cron: "* * * * *", timeZone: "UTC", overlap: "skip", missed: "skip" } as const;
+  return {
+    type: "batch",
+    running: 0,
+    desired: 0,
+    schedule: { ...timing, nextAt: at, skipped: 0, runs },
+  };
+};
+const LOGS = "orch logs --tail 50 hello.web";
+
+test.each<[string, Scene]>([
+  ["a running service", {}],
+  [
+    "a stopped service",
+    { job: { status: "stopped" }, web: { running: 0, desired: 0 }, task: { state: "stopped" } },
+  ],
+  [
+    "completed work",
+    { web: { type: "batch", running: 0, complete: 1 }, task: { state: "complete" } },
+  ],
+  ["a schedule between its runs", { web: cron("complete"), task: { state: "complete" } }],
+  ["a finished update", { web: rollout({ state: "done" }) }],
+  [
+    "a failed one-off command",
+    { job: { oneOff: { job: "a", service: "b" } }, web: { running: 0 }, task: { state: "failed" } },
+  ],
+  [
+    "an old automatic rollback",
+    {
+      job: { updatedAt: "2026-01-01T00:00:00.000Z" },
+      web: rollout({ kind: "rollback", state: "done", failure: "f" }),
+    },
+  ],
+])("%s is no finding", (_, scene) => {
+  expect(findings(scene)).toEqual([]);
+});
+
+test.each<[Scene, string]>([
+  [{ web: { running: 0 }, task: { state: "preparing" } }, "busy: hello.web is starting"],
+  [{ web: { running: 0 }, task: { state: "pending" } }, "busy: hello.web is starting"],
+  [{ web: rollout({}) }, "busy: hello.web gets version 2"],
+  [
+    { web: { running: 0 }, task: { state: "pending", reason: NO_NODE } },
+    "bad: hello.web is down | orch why hello.web.1",
+  ],
+  [{ web: { running: 0 }, task: { pause: "restart" } }, `bad: hello.web is down | ${LOGS}`],
+  [{ web: { running: 0 }, task: { state: "rejected" } }, `bad: hello.web is down | ${LOGS}`],
+  [
+    { web: { running: 0, complete: 1, ended: 1 }, task: { state: "complete" } },
+    `bad: hello.web is down | ${LOGS}`,
+  ],
+  [{ web: { desired: 2 }, task: { healthy: false } }, `warn: hello.web has 1 of 2 tasks | ${LOGS}`],
+  [
+    { job: { status: "degraded" }, web: { message: "m" }, task: { attempts: 5 } },
+    `warn: hello.web keeps failing | ${LOGS}`,
+  ],
+  [
+    { web: cron("failed") },
+    `warn: The last run of hello.web has failed | ${LOGS} | orch job trigger hello.web`,
+  ],
+  [
+    { web: rollout({ state: "paused" }) },
+    `bad: The update of hello.web has failed | ${LOGS} | orch rollback hello`,
+  ],
+  [
+    { web: rollout({ kind: "rollback", state: "done", failure: "f" }) },
+    "warn: The update of hello.web has failed, and was rolled back | orch job history hello",
+  ],
+  [
+    { nodes: [{ engineLostAt: "2026-01-31T12:00:00.000Z" }] },
+    "bad: Node n0 has lost Docker | orch doctor",
+  ],
+  [
+    { nodes: [{ diskPressure: { disk: "data", lacks: "bytes" } }] },
+    "warn: Node n0 is short of disk space | orch doctor",
+  ],
+  [
+    { nodes: [{ status: "draining", name: "a b;" }] },
+    "idle: Node a b; is draining | orch node undrain 'a b;'",
+  ],
+  [{ quorum: false }, "bad: The cluster has no quorum | orch cluster status"],
+])("case %#", (scene, expected) => {
+  expect(findings(scene)).toEqual([expected]);
+});
+
+test("the worst comes first, and a lost voter warns of the quorum only if it is at stake", () => {
+  const down = "bad: Node n0 is down | orch node rm n0";
+  expect(findings({ nodes: [{ status: "down" }, {}, {}], web: rollout({}) })).toEqual([
+    down,
+    "warn: One more lost voter ends the quorum | orch cluster status",
+    "busy: hello.web gets version 2",
+  ]);
+  expect(findings({ nodes: [{ status: "down" }, {}, {}, {}, {}] })).toEqual([down]);
+});

@@ -1,0 +1,179 @@
+import type { ClusterView } from "../../contract/cluster.ts";
+import type { JobView, ServiceView } from "../../contract/jobs.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { Finding, Tone } from "../../contract/page.ts";
+import type { TaskView } from "../../contract/tasks.ts";
+import { someInWords } from "../../lib/words.ts";
+import { overlayTroubles } from "../output/overlay-warnings.ts";
+import { isAway, isTrouble, taskBadge, worstFirst } from "./badges.ts";
+import type { Snapshot } from "./snapshot.ts";
+import { counted, type Orch, sentences } from "./words.ts";
+
+/* Answers "is anything wrong, and why?" from a snapshot. No I/O. */
+
+/** An update that went back by itself is a problem for this long. */
+const ROLLED_BACK_MS = 24 * 3_600_000;
+
+/** What to do: a purpose, and the words of the command. */
+type Remedy = readonly [purpose: string, ...words: string[]];
+type Draft = readonly [tone: Tone, title: string, reason: string, ...remedies: Remedy[]];
+
+/** The worst come first. Among equals, nodes come before jobs, because they are often the cause. */
+export function findingsOf(snapshot: Snapshot, dateMs: number, orch: Orch): readonly Finding[] {
+  const { cluster, nodes, jobs, tasks } = snapshot;
+  const about =
+    (subject: Finding["about"]) =>
+    ([tone, title, reason, ...remedies]: Draft): Finding => ({
+      tone,
+      title,
+      reason: sentences(reason),
+      about: subject,
+      commands: remedies.map(([purpose, ...words]) => ({ purpose, command: orch(...words) })),
+    });
+  const ofJob = (job: JobView): readonly Finding[] => {
+    const byService = Map.groupBy(tasks.get(job.name) ?? [], ({ service }) => service);
+    return job.services
+      .flatMap((service) => ofService(job, service, byService.get(service.name) ?? [], dateMs))
+      .map(about({ kind: "job", name: job.name }));
+  };
+  return [
+    ...(cluster === null ? [] : ofCluster(cluster, nodes)).map(about(null)),
+    ...nodes.flatMap((node) => ofNode(node).map(about({ kind: "node", name: node.name }))),
+    ...ofOverlay(nodes).map(about(null)),
+    ...jobs.filter(({ oneOff }) => oneOff === undefined).flatMap(ofJob),
+  ].toSorted((a, b) => worstFirst(a.tone, b.tone));
+}
+
+const STATUS: Remedy = ["See the voters", "cluster", "status"];
+const DOCTOR: Remedy = ["Check the machines", "doctor"];
+
+function ofCluster(cluster: ClusterView, nodes: readonly NodeView[]): readonly Draft[] {
+  const drafts: Draft[] = [];
+  const { voters, quorum, massFailureHold: hold, upgrade } = cluster;
+  const away = nodes.filter((node) => voters.includes(node.id) && isAway(node));
+  const needed = Math.floor(voters.length / 2) + 1;
+  const reason = `The cluster needs ${needed} of its ${counted(voters.length, "voter")}`;
+  const silent =
+    away.length > 0 ? `No answer from ${someInWords(away.map(({ name }) => name))}` : "";
+  if (!quorum) {
+    const effect = "Tasks keep running, but nothing is changed or replaced";
+    drafts.push(["bad", "The cluster has no quorum", sentences(reason, silent, effect), STATUS]);
+  } else if (away.length > 0 && voters.length - away.length <= needed)
+    drafts.push(["warn", "One more lost voter ends the quorum", sentences(reason, silent), STATUS]);
+  if (hold !== null)
+    drafts.push([
+      "bad",
+      `${counted(hold.held, "lost task")} will not be replaced yet`,
+      `${hold.down} of ${hold.nodes} nodes went down together, so the cluster waits for their return`,
+      ["Replace the tasks now", "cluster", "release"],
+    ]);
+  if (upgrade)
+    drafts.push(["idle", "An upgrade is not finalized", "Its new features are still off", STATUS]);
+  return drafts;
+}
+
+function ofNode(node: NodeView): readonly Draft[] {
+  const { name, status, suspectedBy, diskPressure, engineLostAt } = node;
+  const observers = someInWords(suspectedBy.map((each) => each.name));
+  const seen =
+    observers === "" ? "The manager has lost it" : `It cannot be reached from ${observers}`;
+  if (status === "down") {
+    const reason = sentences(seen, "If its machine runs, `orch node start` there brings it back");
+    return [
+      ["bad", `Node ${name} is down`, reason, ["If it is gone for good", "node", "rm", name]],
+    ];
+  }
+  if (isAway(node)) return [["warn", `Node ${name} does not answer`, seen, DOCTOR]];
+  const drafts: Draft[] = [];
+  if (engineLostAt !== null) {
+    const reason = "Its engine has stopped answering, so the node starts no containers";
+    drafts.push(["bad", `Node ${name} has lost Docker`, reason, DOCTOR]);
+  }
+  if (diskPressure !== null) {
+    const disk = diskPressure.disk === "engine" ? "Docker" : "its data folder";
+    const reason = `The disk of ${disk} has few free ${diskPressure.lacks}`;
+    drafts.push(["warn", `Node ${name} is short of disk space`, reason, DOCTOR]);
+  }
+  if (status === "draining" || status === "cordoned") {
+    const reason = `It takes no new tasks, and has ${counted(node.tasks ?? 0, "task")}`;
+    const undo: Remedy = ["Let it take tasks again", "node", "undrain", name];
+    drafts.push(["idle", `Node ${name} is ${status}`, reason, undo]);
+  }
+  return drafts;
+}
+
+function ofOverlay(nodes: readonly NodeView[]): readonly Draft[] {
+  const [first, ...others] = overlayTroubles(nodes);
+  if (first === undefined) return [];
+  const more = others.length > 0 ? `This affects ${counted(others.length, "more node")}` : "";
+  return [["warn", "The network between the nodes has a fault", sentences(first, more), DOCTOR]];
+}
+
+function ofService(
+  job: JobView,
+  service: ServiceView,
+  tasks: readonly TaskView[],
+  dateMs: number,
+): readonly Draft[] {
+  const name = `${job.name}.${service.name}`;
+  const { schedule, desired, healthy, complete, ended = 0, rollout, message } = service;
+  const logs: Remedy = ["Read its output", "logs", "--tail", "50", name];
+  const stuck = tasks.find((task) => isTrouble(taskBadge(task, false).tone));
+  const look: Remedy =
+    stuck?.state === "pending" ? ["See why no node takes it", "why", stuck.slot] : logs;
+  if (schedule !== undefined) {
+    const last = schedule.runs.find(({ state }) => state !== "running");
+    if (desired > 0 && stuck?.state === "pending")
+      return [["warn", `The run of ${name} cannot begin`, stuck.message, look]];
+    if (last?.state !== "failed" || job.status === "stopped") return [];
+    const again: Remedy = ["Run it again", "job", "trigger", name];
+    return [["warn", `The last run of ${name} has failed`, message, logs, again]];
+  }
+  const drafts = [...ofRollout(job, name, rollout, dateMs, logs)];
+  const working = healthy + complete - ended;
+  if (working < desired && (stuck !== undefined || ended > 0 || (service.unknown ?? 0) > 0)) {
+    const isBatch = service.type === "batch" || service.type === "system-batch";
+    const title = isBatch
+      ? `${name} cannot finish its work`
+      : working === 0
+        ? `${name} is down`
+        : `${name} has ${working} of ${desired} tasks`;
+    drafts.push([working === 0 ? "bad" : "warn", title, message, look]);
+  } else if (working < desired && rollout?.state !== "running")
+    drafts.push([
+      "busy",
+      `${name} is ${service.running > healthy ? "not healthy yet" : "starting"}`,
+      message,
+    ]);
+  else if (job.status === "degraded" && tasks.some(keepsFailing) && message !== "")
+    drafts.push(["warn", `${name} keeps failing`, message, logs]);
+  return drafts;
+}
+
+function keepsFailing({ attempts }: TaskView): boolean {
+  return attempts > 2;
+}
+
+function ofRollout(
+  job: JobView,
+  name: string,
+  rollout: ServiceView["rollout"],
+  dateMs: number,
+  logs: Remedy,
+): readonly Draft[] {
+  if (rollout === undefined) return [];
+  const { kind, state, message, failure } = rollout;
+  const reason = sentences(failure, message);
+  if (state === "paused")
+    return [
+      ["bad", `The ${kind} of ${name} has failed`, reason, logs, ["Go back", "rollback", job.name]],
+    ];
+  if (state === "running")
+    return failure === null
+      ? [["busy", `${name} gets version ${rollout.version}`, message]]
+      : [["warn", `The update of ${name} is failing`, reason, logs]];
+  const isRecent = dateMs - Date.parse(job.updatedAt) < ROLLED_BACK_MS;
+  if (kind !== "rollback" || failure === null || !isRecent) return [];
+  const versions: Remedy = ["See its versions", "job", "history", job.name];
+  return [["warn", `The update of ${name} has failed, and was rolled back`, failure, versions]];
+}

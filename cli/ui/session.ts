@@ -1,0 +1,154 @@
+import { randomUUID } from "node:crypto";
+import type { WebSocket } from "ws";
+import {
+  type Action,
+  type Answer,
+  type PageMessage,
+  type PageRequest,
+  pageRequestSchema,
+  type Subject,
+  type View,
+} from "../../contract/page.ts";
+import { fault, faultOf, OrchError } from "../../lib/errors.ts";
+import type { Client } from "../client/client.ts";
+import { propose, type Proposal } from "./actions.ts";
+import { isTrouble } from "./badges.ts";
+import { LogFeed } from "./log-feed.ts";
+import type { Views } from "./views.ts";
+import type { Watcher } from "./watcher.ts";
+import type { Orch } from "./words.ts";
+
+const STATUS_MS = 1_000;
+/** A page that has this much unread gets nothing more until it has caught up. */
+const MAX_UNREAD_BYTES = 4 << 20;
+const POLICY_VIOLATION = 1008;
+
+/** What all pages of one `orch ui` share. */
+export interface Shared {
+  readonly client: Client;
+  readonly watcher: Watcher;
+  readonly views: Views;
+  readonly orch: Orch;
+  readonly isReadOnly: boolean;
+}
+
+interface Showing {
+  readonly id: number;
+  readonly subject: Subject;
+  readonly ended: AbortController;
+  /** The last view that the page has got, as JSON. */
+  sent: string;
+  isBusy: boolean;
+  isDue: boolean;
+}
+
+/** Serves one open page. The page can ask only for views and actions, and never reaches the API. */
+export class Session {
+  readonly #socket: WebSocket;
+  readonly #shared: Shared;
+  #showing: Showing | null = null;
+  /** The last preview. Its key makes a second confirmation harmless. */
+  #proposed: (Proposal & { readonly id: number; readonly key: string }) | null = null;
+
+  constructor(socket: WebSocket, shared: Shared) {
+    this.#socket = socket;
+    this.#shared = shared;
+  }
+
+  start(): void {
+    const unsubscribe = this.#shared.watcher.subscribe(() => void this.#refresh());
+    const statuses = setInterval(() => this.#sendStatus(), STATUS_MS);
+    this.#socket
+      .on("message", (data: Buffer) => this.#receive(data.toString()))
+      .on("error", () => this.#socket.terminate())
+      .once("close", () => {
+        unsubscribe();
+        clearInterval(statuses);
+        this.#showing?.ended.abort();
+      });
+    this.#sendStatus();
+  }
+
+  #receive(text: string): void {
+    let request: PageRequest;
+    try {
+      request = pageRequestSchema.parse(JSON.parse(text));
+    } catch {
+      return this.#socket.close(POLICY_VIOLATION, "This is not a request of the page");
+    }
+    if (request.kind === "show") return this.#show(request.id, request.subject);
+    const { id } = request;
+    void (
+      request.kind === "preview"
+        ? this.#preview(id, request.action)
+        : this.#confirm(request.preview)
+    )
+      .catch((error: unknown): Answer => ({ kind: "refused", fault: faultOf(error) }))
+      .then((answer) => this.#socket.send(JSON.stringify({ kind: "answer", id, answer })));
+  }
+
+  #show(id: number, subject: Subject): void {
+    const { client, watcher } = this.#shared;
+    const ended = new AbortController();
+    this.#showing?.ended.abort();
+    this.#showing = { id, subject, ended, sent: "", isBusy: false, isDue: false };
+    void this.#refresh();
+    if (subject.kind !== "logs" || subject.name === null) return;
+    const feed = new LogFeed(client, subject.name);
+    void feed.run(watcher, (batch) => this.#send({ kind: "lines", id, ...batch }), ended.signal);
+  }
+
+  /** Sends the view if it has changed, and then the status that it belongs to. */
+  async #refresh(): Promise<void> {
+    const showing = this.#showing;
+    if (showing === null || this.#shared.watcher.link.kind === "connecting") return;
+    showing.isDue = true;
+    if (showing.isBusy) return;
+    showing.isBusy = true;
+    while (showing.isDue && !showing.ended.signal.aborted) {
+      showing.isDue = false;
+      const view = await this.#shared.views
+        .of(showing.subject)
+        .catch((error: unknown): View => ({ kind: "fault", fault: faultOf(error) }));
+      const text = JSON.stringify(view);
+      if (text !== showing.sent && this.#send({ kind: "view", id: showing.id, view }))
+        showing.sent = text;
+      this.#sendStatus();
+    }
+    showing.isBusy = false;
+  }
+
+  async #preview(id: number, action: Action): Promise<Answer> {
+    const { client, orch, isReadOnly } = this.#shared;
+    if (isReadOnly)
+      throw new OrchError(fault("forbidden", "This page is read-only", "Leave out --read-only."));
+    const proposal = await propose(client, action, orch);
+    if (id > (this.#proposed?.id ?? -1)) this.#proposed = { ...proposal, id, key: randomUUID() };
+    return { kind: "preview", preview: proposal.preview };
+  }
+
+  async #confirm(preview: number): Promise<Answer> {
+    if (this.#proposed?.id !== preview)
+      throw new OrchError(fault("conflict", "This preview is out of date", "Begin again."));
+    const { path, body, key, ifVersion } = this.#proposed;
+    await this.#shared.client.write("POST", path, body, key, ifVersion);
+    return { kind: "done" };
+  }
+
+  #sendStatus(): void {
+    const { client, watcher, views, isReadOnly } = this.#shared;
+    const { link, ageMs } = watcher;
+    const problems = views.findings.filter(({ tone }) => isTrouble(tone)).length;
+    const { endpoint, dateMs } = client;
+    this.#send({
+      kind: "status",
+      status: { link, ageMs, host: endpoint.host, dateMs, isReadOnly, problems },
+    });
+  }
+
+  #send(message: PageMessage): boolean {
+    if (this.#socket.bufferedAmount > MAX_UNREAD_BYTES) return false;
+    this.#socket.send(JSON.stringify(message));
+    return true;
+  }
+}

@@ -1,0 +1,222 @@
+import type { ImageView } from "../../contract/artifacts.ts";
+import type { EventView } from "../../contract/cluster.ts";
+import type { JobDiffView, VersionView } from "../../contract/history.ts";
+import type { JobSpecView, JobView } from "../../contract/jobs.ts";
+import type { Badged, EventRow, Finding, Sample, Subject, View } from "../../contract/page.ts";
+import type { TaskStatsView, TaskView, WhyView } from "../../contract/tasks.ts";
+import type { VolumeView } from "../../contract/volumes.ts";
+import { unreachable } from "../../lib/assert.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { type Client, pathOf } from "../client/client.ts";
+import { isAway, jobBadge, nodeBadge, taskBadge } from "./badges.ts";
+import { findingsOf } from "./findings.ts";
+import { withoutEnvironments } from "./hidden.ts";
+import { pictureOf, rowsOf } from "./picture.ts";
+import type { Snapshot } from "./snapshot.ts";
+import { CLUSTER, STEP_MS, SURVEY_MS, UsageHistory } from "./usage.ts";
+import type { Watcher } from "./watcher.ts";
+import type { Orch } from "./words.ts";
+
+const READ_MS = 4_000;
+/** For a list of images, the manager asks the holders. */
+const IMAGES_MS = 10_000;
+/** Each measurement costs an engine some work. */
+const MAX_MEASURED_TASKS = 100;
+const RECENT_EVENTS = 12;
+
+/** Makes the views for all pages, from the watcher's snapshot and a few small reads. */
+export class Views {
+  readonly #client: Client;
+  readonly #watcher: Watcher;
+  readonly #orch: Orch;
+  readonly #usage = new UsageHistory();
+  /** The paths that are being measured, or have just been. */
+  readonly #measuring = new Set<string>();
+  readonly #findings = new WeakMap<Snapshot, readonly Finding[]>();
+  #images: { readonly atMs: number; readonly list: Promise<readonly ImageView[] | null> } | null =
+    null;
+
+  constructor(client: Client, watcher: Watcher, orch: Orch) {
+    this.#client = client;
+    this.#watcher = watcher;
+    this.#orch = orch;
+  }
+
+  get findings(): readonly Finding[] {
+    const { snapshot } = this.#watcher;
+    const findings =
+      this.#findings.get(snapshot) ?? findingsOf(snapshot, this.#client.dateMs, this.#orch);
+    this.#findings.set(snapshot, findings);
+    return findings;
+  }
+
+  /** Throws OrchError `not-found`. */
+  async of(subject: Subject): Promise<View> {
+    const { snapshot } = this.#watcher;
+    const { kind } = subject;
+    this.#usage.addNodes(snapshot.nodes, this.#client.dateMs);
+    if ((snapshot.cluster?.tasksRunning ?? Infinity) <= MAX_MEASURED_TASKS)
+      this.#measure("/v1/stats", SURVEY_MS);
+    switch (kind) {
+      case "overview": {
+        const recent = { usage: this.#samples(CLUSTER), events: this.#recent(() => true) };
+        return { kind, findings: this.findings, ...pictureOf(snapshot), ...recent };
+      }
+      case "jobs":
+        return { kind, jobs: snapshot.jobs.map((job) => ({ ...job, badge: jobBadge(job) })) };
+      case "nodes":
+        return { kind, nodes: snapshot.nodes.map((node) => ({ ...node, badge: nodeBadge(node) })) };
+      case "events":
+        return { kind, events: this.#recent(() => true, Infinity) };
+      case "logs": {
+        const targets = snapshot.jobs.flatMap(({ name, services }) => [
+          name,
+          ...(services.length > 1 ? services.map((each) => `${name}.${each.name}`) : []),
+        ]);
+        return { kind, targets };
+      }
+      case "storage":
+        return this.#storage();
+      case "job":
+        return this.#job(subject);
+      case "history":
+        return this.#history(subject);
+      case "task":
+        return this.#task(subject.name);
+      case "node":
+        return this.#node(subject.name);
+      default:
+        return unreachable(kind);
+    }
+  }
+
+  async #storage(): Promise<View> {
+    if (this.#images === null || performance.now() - this.#images.atMs > IMAGES_MS) {
+      const list = this.#client
+        .get<readonly ImageView[]>("/v1/images", IMAGES_MS)
+        .catch(() => null);
+      this.#images = { atMs: performance.now(), list };
+    }
+    const volumes = await this.#read<readonly VolumeView[]>("/v1/volumes");
+    const images = this.#watcher.link.kind === "live" ? await this.#images.list : null;
+    return { kind: "storage", volumes, images };
+  }
+
+  async #job({ name, reveals }: Extract<Subject, { kind: "job" }>): Promise<View> {
+    const job = this.#jobNamed(name);
+    const { nodes, tasks } = this.#watcher.snapshot;
+    const own = tasks.get(name) ?? [];
+    const isMeasured = own.length <= MAX_MEASURED_TASKS;
+    if (isMeasured) this.#measure(`/v1/stats?job=${name}`, STEP_MS);
+    const whole = reveals ? await this.#read<JobSpecView>(pathOf("jobs", name, "/spec")) : null;
+    const environments = whole?.spec.services.map((each) => [each.name, each.environment] as const);
+    return {
+      kind: "job",
+      job,
+      findings: this.#findingsAbout("job", name),
+      tasks: rowsOf(own, nodes),
+      usage: isMeasured ? this.#samples(`job ${name}`) : null,
+      events: this.#recent((event) => event.job === name),
+      environments: environments === undefined ? null : Object.fromEntries(environments),
+    };
+  }
+
+  async #history({ name, version, reveals }: Extract<Subject, { kind: "history" }>): Promise<View> {
+    const job = this.#jobNamed(name);
+    const [versions, diff] = await Promise.all([
+      this.#read<readonly VersionView[]>(pathOf("jobs", name, "/history")),
+      this.#read<JobDiffView>(pathOf("jobs", name, `/diff?to=${version ?? job.version}`)),
+    ]);
+    const shown = diff === null || reveals ? diff : withoutEnvironments(diff);
+    return { kind: "history", job, versions, diff: shown };
+  }
+
+  async #task(id: string): Promise<View> {
+    const { nodes, tasks } = this.#watcher.snapshot;
+    const task =
+      [...tasks.values()].flat().find((each) => each.id === id) ??
+      (await this.#read<TaskView>(pathOf("tasks", id)));
+    if (task === null) throw this.#missing(`task ${id}`);
+    const { job, service, slot } = task;
+    const isLost = nodes.some((node) => node.id === task.node && isAway(node));
+    if (task.state === "running" && !isLost)
+      this.#measure(pathOf("tasks", task.id, "/stats"), STEP_MS);
+    const why = await this.#read<WhyView>(pathOf("tasks", task.id, "/why"));
+    const isSmall = (tasks.get(job) ?? []).length <= MAX_MEASURED_TASKS;
+    const query = new URLSearchParams({ job, service, all: "true" });
+    const all = isSmall ? await this.#read<readonly TaskView[]>(`/v1/tasks?${query}`) : null;
+    const others = (all ?? tasks.get(job) ?? []).filter(
+      (each) => each.slot === slot && each.id !== task.id,
+    );
+    return {
+      kind: "task",
+      task: { ...task, badge: taskBadge(task, isLost) },
+      why,
+      others: rowsOf(others, nodes).toSorted((a, b) => b.since.localeCompare(a.since)),
+      usage: this.#samples(`task ${task.id}`),
+      events: this.#recent((event) => event.task === task.id),
+    };
+  }
+
+  #node(name: string): View {
+    const { nodes, tasks } = this.#watcher.snapshot;
+    const node = nodes.find((each) => each.name === name || each.id === name);
+    if (node === undefined) throw this.#missing(`node ${name}`);
+    const own = [...tasks.values()].flat().filter((task) => task.node === node.id);
+    return {
+      kind: "node",
+      node: { ...node, badge: nodeBadge(node) },
+      findings: this.#findingsAbout("node", node.name),
+      tasks: rowsOf(own, nodes),
+      usage: this.#samples(`node ${node.name}`),
+      events: this.#recent((event) => event.node === node.id),
+    };
+  }
+
+  #jobNamed(name: string): Badged<JobView> {
+    const job = this.#watcher.snapshot.jobs.find((each) => each.name === name);
+    if (job === undefined) throw this.#missing(`job ${name}`);
+    return { ...job, badge: jobBadge(job) };
+  }
+
+  #missing(what: string): OrchError {
+    return new OrchError(
+      this.#watcher.link.kind === "live"
+        ? fault("not-found", `There is no ${what}`, "It may have been removed.")
+        : fault("not-found", `Nothing is known about ${what}`, "No manager answers now."),
+    );
+  }
+
+  #findingsAbout(kind: "job" | "node", name: string): readonly Finding[] {
+    return this.findings.filter(({ about }) => about?.kind === kind && about.name === name);
+  }
+
+  #recent(concerns: (event: EventView) => boolean, count = RECENT_EVENTS): readonly EventRow[] {
+    const { events, snapshot } = this.#watcher;
+    const names = new Map<string | null, string>(snapshot.nodes.map(({ id, name }) => [id, name]));
+    const newest = events.filter(concerns).slice(-count).toReversed();
+    return newest.map((event) => ({ ...event, nodeName: names.get(event.node) ?? null }));
+  }
+
+  #samples(key: string): readonly Sample[] {
+    return this.#usage.of(key, this.#client.dateMs);
+  }
+
+  /** Null if the read fails. Without a manager, the answering node says what it knows. */
+  async #read<Body>(path: string): Promise<Body | null> {
+    const { kind } = this.#watcher.link;
+    if (kind === "unreachable") return null;
+    const stale = kind === "live" ? "" : `${path.includes("?") ? "&" : "?"}consistency=stale`;
+    return this.#client.get<Body>(path + stale, READ_MS).catch(() => null);
+  }
+
+  /** Nobody waits for the result, because a node that hangs would hold up the whole view. */
+  #measure(path: string, everyMs: number): void {
+    if (this.#measuring.has(path)) return;
+    this.#measuring.add(path);
+    void this.#read<readonly TaskStatsView[]>(path).then((stats) => {
+      this.#usage.addTasks(stats ?? [], path.startsWith("/v1/stats"), this.#client.dateMs);
+      setTimeout(() => this.#measuring.delete(path), everyMs).unref();
+    });
+  }
+}

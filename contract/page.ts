@@ -1,0 +1,189 @@
+import { z } from "zod";
+import type { Fault } from "../lib/errors.ts";
+import type { DataOf } from "../state/schemas/data.ts";
+import type { ImageView } from "./artifacts.ts";
+import type { EventView } from "./cluster.ts";
+import { count } from "./common.ts";
+import type { JobDiffView, VersionView } from "./history.ts";
+import type { JobView } from "./jobs.ts";
+import type { NodeView } from "./nodes.ts";
+import type { LogLineView, TaskView, WhyView } from "./tasks.ts";
+import type { VolumeView } from "./volumes.ts";
+
+/*
+ * What the page and `orch ui` say to each other over one WebSocket. Both come from one build, so
+ * these shapes may change freely. See decision 0087.
+ */
+
+const name = z.string().min(1).max(1_000);
+
+/** What the page wants to show. `reveals` asks for the values of environments. */
+const subjectSchema = z.discriminatedUnion("kind", [
+  z.object({ kind: z.enum(["overview", "jobs", "nodes", "events", "storage"]) }),
+  z.object({ kind: z.enum(["task", "node"]), name }),
+  z.object({ kind: z.literal("job"), name, reveals: z.boolean() }),
+  z.object({ kind: z.literal("history"), name, version: count.nullable(), reveals: z.boolean() }),
+  z.object({ kind: z.literal("logs"), name: name.nullable() }),
+]);
+export type Subject = DataOf<typeof subjectSchema>;
+
+const actionSchema = z.discriminatedUnion("kind", [
+  z.object({ kind: z.literal("scale"), job: name, service: name, replicas: count }),
+  z.object({ kind: z.literal("restart"), job: name, service: name.nullable() }),
+  z.object({ kind: z.literal("rollback"), job: name, to: count.nullable() }),
+  z.object({ kind: z.enum(["drain", "undrain"]), node: name }),
+]);
+export type Action = DataOf<typeof actionSchema>;
+
+/** Every message about a request repeats its `id`. `confirm` names the request for its preview. */
+export const pageRequestSchema = z.discriminatedUnion("kind", [
+  z.object({ kind: z.literal("show"), id: count, subject: subjectSchema }),
+  z.object({ kind: z.literal("preview"), id: count, action: actionSchema }),
+  z.object({ kind: z.literal("confirm"), id: count, preview: count }),
+]);
+export type PageRequest = DataOf<typeof pageRequestSchema>;
+
+export type PageMessage =
+  | { readonly kind: "status"; readonly status: Status }
+  | { readonly kind: "view"; readonly id: number; readonly view: View }
+  | ({ readonly kind: "lines"; readonly id: number } & LogBatch)
+  | { readonly kind: "answer"; readonly id: number; readonly answer: Answer };
+
+/** How `orch ui` stands to the cluster. */
+export type Link =
+  | { readonly kind: "connecting" }
+  | { readonly kind: "live" }
+  /** The views have what one node knows. `managerAgeMs` is null if it has never heard of one. */
+  | { readonly kind: "no-manager"; readonly node: string; readonly managerAgeMs: number | null }
+  | { readonly kind: "unreachable"; readonly fault: Fault };
+
+/** Is sent every second, so that silence shows a frozen `orch ui`. */
+export interface Status {
+  readonly link: Link;
+  /** How long ago a manager confirmed the data; null if none has yet. */
+  readonly ageMs: number | null;
+  /** The address of the node that answers. */
+  readonly host: string;
+  /** The cluster's date. */
+  readonly dateMs: number;
+  readonly isReadOnly: boolean;
+  readonly problems: number;
+}
+
+/** `busy` will pass by itself, and `idle` has ended as it should. */
+export type Tone = "bad" | "warn" | "busy" | "good" | "idle";
+
+export interface Badge {
+  readonly text: string;
+  readonly tone: Tone;
+}
+
+export interface Finding {
+  /** Only `bad` and `warn` are problems. */
+  readonly tone: Tone;
+  readonly title: string;
+  readonly reason: string;
+  readonly about: { readonly kind: "job" | "node"; readonly name: string } | null;
+  readonly commands: readonly { readonly purpose: string; readonly command: string }[];
+}
+
+export type TaskRow = Pick<TaskView, "id" | "slot" | "nodeName" | "version" | "message"> & {
+  readonly badge: Badge;
+  readonly since: string;
+};
+
+export type EventRow = EventView & { readonly nodeName: string | null };
+
+export interface NodeCard extends Pick<NodeView, "name" | "role" | "manager"> {
+  readonly badge: Badge;
+  /** The used shares, from 0 to 1. Null if there is no recent measurement. */
+  readonly load: { readonly cpu: number; readonly memory: number } | null;
+  readonly tones: Partial<Record<Tone, number>>;
+  /** The first tasks, those in trouble before the others. Null in a large cluster. */
+  readonly tasks: readonly Pick<TaskRow, "id" | "slot" | "badge">[] | null;
+}
+
+/** A point of a plot. Null values are a gap. */
+export type Sample = readonly [dateMs: number, cpuMilli: number | null, memoryMib: number | null];
+
+export type Badged<T> = T & { readonly badge: Badge };
+
+/** A part that is null could not be read. */
+export type View =
+  | { readonly kind: "fault"; readonly fault: Fault }
+  | {
+      readonly kind: "overview";
+      readonly findings: readonly Finding[];
+      readonly nodes: readonly NodeCard[];
+      /** The tasks that have no node. */
+      readonly waiting: Pick<NodeCard, "tones" | "tasks">;
+      /** Null if the answering node knows only the nodes. */
+      readonly counts: Readonly<Record<"jobs" | "running" | "wanted", number>> | null;
+      readonly usage: readonly Sample[];
+      readonly events: readonly EventRow[];
+    }
+  | { readonly kind: "jobs"; readonly jobs: readonly Badged<JobView>[] }
+  | { readonly kind: "nodes"; readonly nodes: readonly Badged<NodeView>[] }
+  | { readonly kind: "events"; readonly events: readonly EventRow[] }
+  | {
+      readonly kind: "storage";
+      readonly volumes: readonly VolumeView[] | null;
+      readonly images: readonly ImageView[] | null;
+    }
+  | {
+      readonly kind: "job";
+      readonly job: Badged<JobView>;
+      readonly findings: readonly Finding[];
+      readonly tasks: readonly TaskRow[];
+      /** Null if the job has too many tasks to measure them all. */
+      readonly usage: readonly Sample[] | null;
+      readonly events: readonly EventRow[];
+      /** By service. Null unless the page has asked for them. */
+      readonly environments: Readonly<Record<string, Readonly<Record<string, string>>>> | null;
+    }
+  | {
+      readonly kind: "history";
+      readonly job: Badged<JobView>;
+      readonly versions: readonly VersionView[] | null;
+      readonly diff: JobDiffView | null;
+    }
+  | {
+      readonly kind: "task";
+      readonly task: Badged<TaskView>;
+      readonly why: WhyView | null;
+      /** The other tasks of its slot, the newest first. */
+      readonly others: readonly TaskRow[];
+      readonly usage: readonly Sample[];
+      readonly events: readonly EventRow[];
+    }
+  | {
+      readonly kind: "node";
+      readonly node: Badged<NodeView>;
+      readonly findings: readonly Finding[];
+      readonly tasks: readonly TaskRow[];
+      readonly usage: readonly Sample[];
+      readonly events: readonly EventRow[];
+    }
+  | { readonly kind: "logs"; readonly targets: readonly string[] };
+
+export interface LogBatch {
+  /** Whether the earlier lines must go, because the output is read anew. */
+  readonly isFirst: boolean;
+  readonly lines: readonly (LogLineView & { readonly slot: string })[];
+  /** How many lines were left out, because they came too fast. */
+  readonly dropped: number;
+  /** Why some output is missing. */
+  readonly notes: readonly string[];
+}
+
+export interface Preview {
+  readonly effects: readonly string[];
+  readonly warnings: readonly string[];
+  readonly diff: JobDiffView | null;
+  readonly command: string;
+}
+
+export type Answer =
+  | { readonly kind: "preview"; readonly preview: Preview }
+  | { readonly kind: "done" }
+  | { readonly kind: "refused"; readonly fault: Fault };

@@ -1,0 +1,32 @@
+const UNITS = [
+  ["d", 86_400, 2],
+  ["h", 3_600, 1],
+  ["min", 60, 1],
+] as const;
+
+export function duration(ms: number): string {
+  const seconds = Math.max(0, Math.floor(ms / 1_000));
+  const [unit, size] = UNITS.find(([, each, least]) => seconds >= each * least) ?? ["s", 1];
+  return `${Math.floor(seconds / size)} ${unit}`;
+}
+
+const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const NUMBER = new Intl.NumberFormat("en-GB", { maximumSignificantDigits: 3 });
+
+/** The time of day in the user's zone. */
+export function clock(time: string | number): string {
+  return CLOCK.format(new Date(time));
+}
+
+export function number(value: number): string {
+  return value.toLocaleString("en-GB");
+}
+
+export function memory(mib: number): string {
+  if (mib >= 2 ** 20) return `${NUMBER.format(mib / 2 ** 20)} TiB`;
+  return mib >= 1_024 ? `${NUMBER.format(mib / 1_024)} GiB` : `${NUMBER.format(mib)} MiB`;
+}
+
+export function cores(cpuMilli: number): string {
+  return `${NUMBER.format(cpuMilli / 1_000)} ${cpuMilli === 1_000 ? "core" : "cores"}`;
+}

@@ -1,0 +1,142 @@
+import { useLayoutEffect, useState } from "preact/hooks";
+import type {
+  Action,
+  Answer,
+  PageMessage,
+  PageRequest,
+  Status,
+  Subject,
+  View,
+} from "../contract/page.ts";
+import { subjectAt } from "./address.ts";
+import { type LogBuffer, NO_LOG, withBatch } from "./log-buffer.ts";
+
+/* The page's only connection, and all that has arrived on it. */
+
+const RETRY_MS = 1_000;
+const TICK_MS = 1_000;
+/** `orch ui` sends a status every second, and reads the cluster at least every few seconds. */
+const OLD_MS = 5_000;
+
+interface Live {
+  readonly subject: Subject;
+  readonly view: View | null;
+  readonly log: LogBuffer;
+  readonly status: Status | null;
+  /** How long `orch ui` has been silent. Null while it speaks. */
+  readonly silentMs: number | null;
+}
+
+let live: Live = {
+  subject: subjectAt(location.hash),
+  view: null,
+  log: NO_LOG,
+  status: null,
+  silentMs: null,
+};
+let socket: WebSocket | null = null;
+let heardMs = Date.now();
+let lastId = 0;
+let shownId = 0;
+const listeners = new Set<() => void>();
+const waiting = new Map<number, (answer: Answer) => void>();
+
+function change(parts: Partial<Live>): void {
+  live = { ...live, ...parts };
+  for (const listener of listeners) listener();
+}
+
+/** Renders the component again when the picked value changes. */
+export function useLive<T>(pick: (now: Live) => T): T {
+  const [, setValue] = useState(() => pick(live));
+  useLayoutEffect(() => {
+    const listener = (): void => setValue(() => pick(live));
+    listeners.add(listener);
+    return () => void listeners.delete(listener);
+  });
+  return pick(live);
+}
+
+/** Whether a manager has confirmed the data within the last seconds. */
+export function isCurrent({ status, silentMs }: Live): boolean {
+  return silentMs === null && status?.link.kind === "live" && (status.ageMs ?? OLD_MS) < OLD_MS;
+}
+
+export function connect(): void {
+  addEventListener("hashchange", () => {
+    change({ view: null, log: NO_LOG });
+    show(subjectAt(location.hash));
+  });
+  const tick = (): void => {
+    const silentMs = Math.abs(Date.now() - heardMs);
+    if (silentMs > OLD_MS - 2 * TICK_MS || live.silentMs !== null) change({ silentMs });
+  };
+  setInterval(tick, TICK_MS);
+  // A browser slows the timers of a hidden page.
+  document.addEventListener("visibilitychange", tick);
+  open();
+}
+
+function open(): void {
+  const url = new URL("live", location.href);
+  url.protocol = "ws:";
+  socket = new WebSocket(url);
+  socket.addEventListener("open", () => show(live.subject));
+  socket.addEventListener("message", ({ data }) => receive(JSON.parse(String(data))));
+  socket.addEventListener("close", () => {
+    change({ silentMs: Math.abs(Date.now() - heardMs) });
+    for (const resolve of waiting.values()) resolve(LOST);
+    waiting.clear();
+    setTimeout(open, RETRY_MS);
+  });
+}
+
+function receive(message: PageMessage): void {
+  if (message.kind === "status") {
+    heardMs = Date.now();
+    change({ status: message.status, silentMs: null });
+  } else if (message.kind === "answer") {
+    waiting.get(message.id)?.(message.answer);
+    waiting.delete(message.id);
+  } else if (message.id === shownId)
+    change(
+      message.kind === "view" ? { view: message.view } : { log: withBatch(live.log, message) },
+    );
+}
+
+function send(request: PageRequest): boolean {
+  if (socket?.readyState !== WebSocket.OPEN) return false;
+  socket.send(JSON.stringify(request));
+  return true;
+}
+
+export function show(subject: Subject): void {
+  shownId = ++lastId;
+  change({ subject });
+  send({ kind: "show", id: shownId, subject });
+}
+
+const LOST: Answer = {
+  kind: "refused",
+  fault: {
+    code: "unknown",
+    message: "The connection to `orch ui` has ended",
+    hint: "A change that you have confirmed may have been made.",
+    details: {},
+  },
+};
+
+function ask(request: PageRequest): Promise<Answer> {
+  return new Promise((resolve) =>
+    send(request) ? waiting.set(request.id, resolve) : resolve(LOST),
+  );
+}
+
+/** `confirm` does exactly what the answer describes. */
+export async function preview(
+  action: Action,
+): Promise<{ answer: Answer; confirm: () => Promise<Answer> }> {
+  const id = ++lastId;
+  const answer = await ask({ kind: "preview", id, action });
+  return { answer, confirm: () => ask({ kind: "confirm", id: ++lastId, preview: id }) };
+}

@@ -1,0 +1,63 @@
+import type { VNode } from "preact";
+import type { Tone } from "../../contract/page.ts";
+import { number } from "../format.ts";
+import { isCurrent, useLive } from "../live.ts";
+import { EventTable, Findings } from "../parts/lists.tsx";
+import { Picture } from "../parts/picture.tsx";
+import { Usage } from "../parts/plot.tsx";
+import { Command, Section } from "../parts/text.tsx";
+import type { ViewOf } from "./view.ts";
+
+export function Overview(view: ViewOf<"overview">): VNode {
+  const { findings, nodes, counts } = view;
+  const [tone, verdict] = verdictOf(view, useLive(isCurrent));
+  const ready = nodes.filter(({ badge }) => badge.text === "ready").length;
+  return (
+    <>
+      <div class="head">
+        <h1 class={`verdict ${tone}`}>{verdict}</h1>
+        <p class="figures">
+          <span>
+            <strong>{number(ready)}</strong> of {number(nodes.length)} nodes ready
+          </span>
+          {counts !== null && counts.jobs > 0 && (
+            <span>
+              <strong>{number(counts.running)}</strong> of {number(counts.wanted)} tasks running
+            </span>
+          )}
+          {counts && (
+            <span>
+              <strong>{number(counts.jobs)}</strong> {counts.jobs === 1 ? "job" : "jobs"}
+            </span>
+          )}
+        </p>
+      </div>
+      <Findings findings={findings} />
+      {counts?.jobs === 0 && (
+        <p class="empty">
+          Nothing runs yet. In the folder of a Compose file, run <Command command="orch run" />
+        </p>
+      )}
+      <Section title="Cluster">
+        <Picture {...view} />
+      </Section>
+      <Section title="Usage of all machines">
+        <Usage samples={view.usage} />
+      </Section>
+      <Section title="Latest events">
+        <EventTable events={view.events} />
+      </Section>
+    </>
+  );
+}
+
+function verdictOf({ findings }: ViewOf<"overview">, isLive: boolean): readonly [Tone, string] {
+  const problems = findings.filter(({ tone }) => tone === "bad" || tone === "warn");
+  if (!isLive) return ["warn", "The present state is unknown"];
+  if (problems[0] !== undefined)
+    return [
+      problems[0].tone,
+      `${number(problems.length)} ${problems.length === 1 ? "problem" : "problems"}`,
+    ];
+  return findings[0]?.tone === "busy" ? ["busy", "Changes are under way"] : ["good", "All is well"];
+}

@@ -1,0 +1,58 @@
+import type { VNode } from "preact";
+import { href } from "../address.ts";
+import { memory } from "../format.ts";
+import { Table } from "../parts/table.tsx";
+import { Ago, Badge, NodeLink, Section } from "../parts/text.tsx";
+import type { ViewOf } from "./view.ts";
+
+export function Storage({ volumes, images }: ViewOf<"storage">): VNode {
+  return (
+    <>
+      <h1>Storage</h1>
+      <Section title="Volumes">
+        <Table
+          of="volumes"
+          rows={volumes}
+          empty="No service has data yet."
+          keyOf={({ name, slot }) => `${name} ${slot}`}
+          textOf={({ name, nodeName }) => `${name} ${nodeName}`}
+          columns={{
+            Volume: ({ name }) => <strong>{name}</strong>,
+            Job: ({ job }) => <a href={href("jobs", job)}>{job}</a>,
+            Replica: ({ slot }) => String(slot),
+            Node: ({ nodeName }) => <NodeLink name={nodeName} />,
+            Status: ({ isMissing, nodeStatus, tasks }) =>
+              isMissing === true || nodeStatus !== "ready" ? (
+                <Badge tone="bad" text={isMissing === true ? "missing" : `node ${nodeStatus}`} />
+              ) : (
+                <Badge
+                  tone={tasks.length > 0 ? "good" : "idle"}
+                  text={tasks.length > 0 ? "in use" : "unused"}
+                />
+              ),
+            Created: ({ createdAt }) => <Ago time={createdAt} />,
+          }}
+        />
+      </Section>
+      <Section title="Images">
+        <Table
+          of="images"
+          rows={images}
+          empty="The nodes hold no images yet."
+          keyOf={({ name, key, architecture }) => `${name} ${key} ${architecture}`}
+          textOf={({ name, jobs, holders }) => [name, ...jobs, ...holders].join(" ")}
+          columns={{
+            Image: ({ name }) => <strong>{name}</strong>,
+            Key: ({ key }) => <code class="bare">{key.slice("sha256:".length).slice(0, 12)}</code>,
+            Size: ({ addedAt, storedBytes }) => addedAt && memory(storedBytes / 2 ** 20),
+            Jobs: ({ jobs, isNeeded }) =>
+              jobs.map((job) => (isNeeded ? job : `${job} (earlier)`)).join(", "),
+            Holders: ({ holders, isPulled }) =>
+              holders.join(", ") || (isPulled ? "only the registry" : "none"),
+            Message: ({ message }) => message,
+          }}
+        />
+      </Section>
+    </>
+  );
+}
