@@ -48,6 +48,15 @@ test("if one node takes the whole time of a call, the next call begins with anot
   expect(await client.get("/x")).toBe("second");
 });
 
+test("closing ends a call that waits, so that it does not keep the process alive", async () => {
+  const asked = Promise.withResolvers<void>();
+  const client = await clientOf(() => asked.resolve(), sendJson("second"));
+  const call = client.get("/x").catch((error: unknown) => error);
+  await asked.promise;
+  await client.close();
+  expect(await call).toMatchObject({ fault: { code: "unreachable" } });
+});
+
 const broken: ApiHandler = (_seen, response) => {
   response.writeHead(200).write("{", () => response.socket?.end());
 };

@@ -98,6 +98,7 @@ export class Client {
   /** The endpoint that answered last comes first. */
   #endpoints: readonly Endpoint[];
   #connected = false;
+  #isClosed = false;
   #index = 0;
   #dateMs: number | null = null;
 
@@ -242,8 +243,9 @@ export class Client {
     }
   }
 
-  /** Closes all connections. */
+  /** Closes all connections. Calls that are under way fail within a second. */
   async close(): Promise<void> {
+    this.#isClosed = true;
     await Promise.all([...this.#pools.values()].map((pool) => pool.destroy()));
     this.#tunnels.close();
   }
@@ -278,6 +280,7 @@ export class Client {
       let mayAnswer = false;
       const round = this.#endpoints;
       for (const [at, endpoint] of round.entries()) {
+        if (this.#isClosed) throw lostFault(endpoint, "the command has ended");
         if (at > 0 && performance.now() >= deadlineMs) {
           // Otherwise one slow node would keep every short call from the others.
           this.#endpoints = [...round.slice(at), ...round.slice(0, at)];
