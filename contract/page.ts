@@ -60,7 +60,7 @@ export type Link =
 /** Is sent every second, so that silence shows a frozen `orch ui`. */
 export interface Status {
   readonly link: Link;
-  /** How long ago a manager confirmed the data; null if none has yet. */
+  /** How long ago a manager confirmed the data of the last view; null if none has yet. */
   readonly ageMs: number | null;
   /** The address of the node that answers. */
   readonly host: string;

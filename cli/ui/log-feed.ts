@@ -25,7 +25,8 @@ export class LogFeed {
   #isFirst = true;
   #lines: LogBatch["lines"][number][] = [];
   #dropped = 0;
-  #notes: readonly string[] = [];
+  /** By the id of their task. A note goes when its task has output again. */
+  #notes = new Map<string | null, string>();
   #hasNews = false;
 
   constructor(client: Client, target: string) {
@@ -46,7 +47,8 @@ export class LogFeed {
         await this.#follow(until);
       } catch (error) {
         const { message, hint } = faultOf(error);
-        if (!until.aborted) [this.#notes, this.#hasNews] = [[sentences(message, hint)], true];
+        if (!until.aborted)
+          [this.#notes, this.#hasNews] = [new Map([[null, sentences(message, hint)]]), true];
         await delay(RETRY_MS, null, { signal: until }).catch(() => null);
       }
     }
@@ -56,7 +58,8 @@ export class LogFeed {
   async #follow(until: AbortSignal): Promise<void> {
     const target = await findTarget(this.#client, this.#target);
     const tasks = await tasksOf(this.#client, target);
-    [this.#isFirst, this.#lines, this.#dropped, this.#notes] = [true, [], 0, []];
+    until.throwIfAborted();
+    [this.#isFirst, this.#lines, this.#dropped, this.#notes] = [true, [], 0, new Map()];
     this.#hasNews = true;
     const tail = String(Math.floor(MAX_BATCH_LINES / 2 / Math.max(1, tasks.length)));
     await followLogs(
@@ -70,7 +73,7 @@ export class LogFeed {
         },
         onMissing: ({ task, why }) => {
           const note = sentences(`The output of ${task.slot} (task ${task.id}) is missing: ${why}`);
-          this.#notes = [...new Set([...this.#notes, note])].slice(-MAX_NOTES);
+          this.#notes = new Map([...this.#notes.set(task.id, note)].slice(-MAX_NOTES));
           this.#hasNews = true;
         },
         until,
@@ -80,10 +83,11 @@ export class LogFeed {
     if (!until.aborted) await once(until, "abort");
   }
 
-  #add({ source: { slot }, stream, time, text: whole }: TaskLine): void {
+  #add({ source: { id, slot }, stream, time, text: whole }: TaskLine): void {
     const cut =
       whole.length > MAX_LINE_CHARACTERS ? `${whole.slice(0, MAX_LINE_CHARACTERS)}…` : whole;
     this.#hasNews = true;
+    this.#notes.delete(id);
     if (
       this.#lines.push({ slot, stream, time, text: stripVTControlCharacters(cut) }) >
       MAX_BATCH_LINES
@@ -96,7 +100,7 @@ export class LogFeed {
       isFirst: this.#isFirst,
       lines: this.#lines,
       dropped: this.#dropped,
-      notes: this.#notes,
+      notes: [...this.#notes.values()],
     };
     if (!this.#hasNews || !send(batch)) return;
     [this.#isFirst, this.#lines, this.#dropped, this.#hasNews] = [false, [], 0, false];

@@ -47,6 +47,11 @@ export class Session {
   readonly #socket: WebSocket;
   readonly #shared: Shared;
   #showing: Showing | null = null;
+  /** What the last view that the page has got was made from. The watcher may be ahead of it. */
+  #basis: Pick<Watcher, "link" | "confirmedMs"> = {
+    link: { kind: "connecting" },
+    confirmedMs: null,
+  };
   /** The last preview. Its key makes a second confirmation harmless. */
   #proposed: (Proposal & { readonly id: number; readonly key: string }) | null = null;
 
@@ -107,12 +112,15 @@ export class Session {
     showing.isBusy = true;
     while (showing.isDue && !showing.ended.signal.aborted) {
       showing.isDue = false;
+      const { link, confirmedMs } = this.#shared.watcher;
       const view = await this.#shared.views
         .of(showing.subject)
         .catch((error: unknown): View => ({ kind: "fault", fault: faultOf(error) }));
+      if (showing.ended.signal.aborted) break;
       const text = JSON.stringify(view);
       if (text !== showing.sent && this.#send({ kind: "view", id: showing.id, view }))
         showing.sent = text;
+      if (text === showing.sent) this.#basis = { link, confirmedMs };
       this.#sendStatus();
     }
     showing.isBusy = false;
@@ -137,7 +145,9 @@ export class Session {
 
   #sendStatus(): void {
     const { client, watcher, views, isReadOnly } = this.#shared;
-    const { link, ageMs } = watcher;
+    const { link } = watcher.link.kind === "live" ? this.#basis : watcher;
+    const { confirmedMs } = this.#basis;
+    const ageMs = confirmedMs === null ? null : Math.abs(Date.now() - confirmedMs);
     const problems = views.findings.filter(({ tone }) => isTrouble(tone)).length;
     const { endpoint, dateMs } = client;
     this.#send({

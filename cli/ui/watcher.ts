@@ -21,6 +21,11 @@ const LOCAL_MS = 3_000;
 export class Watcher {
   link: Link = { kind: "connecting" };
   snapshot: Snapshot = EMPTY;
+  /**
+   * When a manager last confirmed a snapshot; null if none has yet. It is by the machine's date,
+   * because other clocks stand still while a laptop sleeps.
+   */
+  confirmedMs: number | null = null;
   /** The oldest comes first. */
   readonly events: EventView[] = [];
   readonly #client: Client;
@@ -30,17 +35,10 @@ export class Watcher {
   #wake = new AbortController();
   #connection = new AbortController();
   #host: string | null = null;
-  /** By the machine's date, because other clocks stand still while a laptop sleeps. */
-  #confirmedMs: number | null = null;
   #swept = { atMs: 0, index: 0 };
 
   constructor(client: Client) {
     this.#client = client;
-  }
-
-  /** How long ago a manager confirmed the snapshot. Null if none has yet. */
-  get ageMs(): number | null {
-    return this.#confirmedMs === null ? null : Math.abs(Date.now() - this.#confirmedMs);
   }
 
   /** Aborts when another node answers. A stream from a dead machine would hang in silence. */
@@ -85,7 +83,7 @@ export class Watcher {
       this.snapshot = await readSnapshot(this.#client, this.snapshot, changed);
       if (changed === "all") this.#swept = { atMs: askedMs, index };
       this.link = { kind: "live" };
-      this.#confirmedMs = askedMs;
+      this.confirmedMs = askedMs;
     } catch (error) {
       this.#changed = "all";
       this.link = await this.#withoutManager(faultOf(error));

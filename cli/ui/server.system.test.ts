@@ -1,0 +1,62 @@
+import { once } from "node:events";
+import { expect, onTestFinished, test } from "vitest";
+import { WebSocket } from "ws";
+import type { PageMessage, Status, Subject } from "../../contract/page.ts";
+import { type ApiHandler, sendEvents, sendJson, TestApi } from "../../test/fixtures/api.ts";
+import { clusterView } from "../../test/fixtures/views.ts";
+import { parseAnswer } from "../boundary.ts";
+import { Client } from "../client/client.ts";
+import { parseHost } from "../client/endpoint.ts";
+import { servePage } from "./server.ts";
+
+interface Tab {
+  readonly statuses: readonly Status[];
+  readonly show: (subject: Subject) => void;
+}
+
+/** Serves the page of an empty cluster. Returns a function that opens a tab. */
+async function serve(volumes: ApiHandler): Promise<() => Promise<Tab>> {
+  const api = await TestApi.start({
+    "GET /v1/cluster": sendJson(clusterView()),
+    "GET /v1/events": sendEvents("none"),
+    "GET /v1/volumes": volumes,
+    "*": sendJson([]),
+  });
+  const endpoints = [parseHost(api.host, null)];
+  const client = new Client({ endpoints, timeoutMs: 30_000, onConnected: () => undefined });
+  const page = await servePage(client, { port: 0, isReadOnly: true, command: ["orch"] });
+  onTestFinished(async () => {
+    page.close();
+    await client.close();
+    await api.stop();
+  });
+  return async () => {
+    const socket = new WebSocket(`${page.url}live`);
+    const statuses: Status[] = [];
+    socket.on("message", (data: Buffer) => {
+      const message = parseAnswer<PageMessage>(data.toString());
+      if (message.kind === "status") statuses.push(message.status);
+    });
+    await once(socket, "open");
+    return {
+      statuses,
+      show: (subject) => socket.send(JSON.stringify({ kind: "show", id: 1, subject })),
+    };
+  };
+}
+
+test("a tab that connects again is not live before its view has arrived", async () => {
+  const open = await serve(sendJson([]));
+  const first = await open();
+  first.show({ kind: "jobs" });
+  await expect.poll(() => first.statuses.at(-1)?.link.kind).toBe("live");
+  const second = await open();
+  await expect.poll(() => second.statuses[0]).toMatchObject({ link: { kind: "connecting" } });
+});
+
+test("a view grows old while a read for it hangs, although the manager answers", async () => {
+  const answers = [sendJson([])];
+  const tab = await (await serve((...request) => answers.pop()?.(...request)))();
+  tab.show({ kind: "storage" });
+  await expect.poll(() => tab.statuses.at(-1)?.ageMs).toBeGreaterThan(3_000);
+});
