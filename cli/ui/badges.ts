@@ -8,6 +8,9 @@ import { isOver, stateWord } from "../boundary.ts";
 
 const ORDER: readonly Tone[] = ["bad", "warn", "busy", "good", "idle"];
 
+/** What a worker reports until the first health check has passed. */
+export const NOT_YET = "its health check has not passed yet";
+
 export function worstFirst(a: Tone, b: Tone): number {
   return ORDER.indexOf(a) - ORDER.indexOf(b);
 }
@@ -22,6 +25,8 @@ export function taskBadge(task: TaskView, isUnseen: boolean): Badge {
   if (isOver(task)) return { text, tone: ["complete", "stopped"].includes(text) ? "idle" : "bad" };
   if (isUnseen || text === "unknown") return { text: "unknown", tone: "warn" };
   if (task.desired === "stopped") return { text: "stopping", tone: "busy" };
+  if (text === "running" && task.message === NOT_YET && task.attempts <= 1)
+    return { text: "not healthy yet", tone: "busy" };
   if (text === "running")
     return task.healthy === false ? { text: "unhealthy", tone: "warn" } : { text, tone: "good" };
   const { reason } = task;

@@ -1,8 +1,9 @@
 import { expect, test } from "vitest";
-import type { ServiceView } from "../../contract/jobs.ts";
+import type { RunView, ServiceView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { clusterView, jobView, nodeView, taskView } from "../../test/fixtures/views.ts";
+import { NOT_YET } from "./badges.ts";
 import { findingsOf } from "./findings.ts";
 import { orchWith } from "./words.ts";
 
@@ -19,7 +20,7 @@ interface Scene {
 
 /** Each finding as "tone: title", with its commands. */
 function findings({ nodes = [{}], web = {}, job = {}, task = {}, quorum = true }: Scene): string[] {
-  const all = nodes.map((over, at) => nodeView({ id: `id${at}`, name: `n${at}`, ...over }));
+  const all = nodes.map((over, n) => nodeView({ id: `id${n}`, name: `n${n}`, ...over }));
   const cluster = { ...clusterView(), quorum, voters: all.map(({ id }) => id) };
   const snapshot = {
     cluster,
@@ -43,15 +44,19 @@ const rollout = (over: Partial<NonNullable<ServiceView["rollout"]>>): Partial<Se
     ...over,
   },
 });
-const cron = (state: "failed" | "complete"): Partial<ServiceView> => {
-  const at = "2026-01-31T12:00:00.000Z";
-  const runs = [{ number: 1, state, dueAt: at, startedAt: at, finishedAt: at, tasks: [] }];
+const at = "2026-01-31T12:00:00.000Z";
+const cron = (
+  state: "failed" | "complete",
+  nextAt: string | null = at,
+  over: Partial<RunView> = {},
+): Partial<ServiceView> => {
+  const runs = [{ number: 1, state, dueAt: at, startedAt: at, finishedAt: at, tasks: [], ...over }];
   const timing = { cron: "* * * * *", timeZone: "UTC", overlap: "skip", missed: "skip" } as const;
   return {
     type: "batch",
     running: 0,
     desired: 0,
-    schedule: { ...timing, nextAt: at, skipped: 0, runs },
+    schedule: { ...timing, nextAt, skipped: 0, runs },
   };
 };
 const LOGS = "orch logs --tail 50 hello.web";
@@ -67,6 +72,11 @@ test.each<[string, Scene]>([
     { web: { type: "batch", running: 0, complete: 1 }, task: { state: "complete" } },
   ],
   ["a schedule between its runs", { web: cron("complete"), task: { state: "complete" } }],
+  ["a stopped schedule in a running job", { web: cron("failed", null) }],
+  [
+    "old restarts in a job that is degraded for another reason",
+    { job: { status: "degraded" }, web: { message: "m" }, task: { attempts: 5 } },
+  ],
   ["a finished update", { web: rollout({ state: "done" }) }],
   [
     "a failed one-off command",
@@ -94,12 +104,40 @@ test.each<[Scene, string]>([
   [{ web: { running: 0 }, task: { pause: "restart" } }, `bad: hello.web is down | ${LOGS}`],
   [{ web: { running: 0 }, task: { state: "rejected" } }, `bad: hello.web is down | ${LOGS}`],
   [
-    { web: { running: 0, complete: 1, ended: 1 }, task: { state: "complete" } },
+    {
+      job: { status: "degraded" },
+      web: { running: 0, complete: 1, ended: 1 },
+      task: { state: "complete" },
+    },
     `bad: hello.web is down | ${LOGS}`,
+  ],
+  [
+    { web: { running: 0, complete: 1, ended: 1 }, task: { state: "complete" } },
+    `idle: hello.web has ended | ${LOGS}`,
+  ],
+  [
+    { web: { healthy: 0 }, task: { healthy: false, message: NOT_YET } },
+    "busy: hello.web is not healthy yet",
+  ],
+  [
+    { web: { healthy: 0 }, task: { healthy: false, message: NOT_YET, attempts: 2 } },
+    `bad: hello.web is down | ${LOGS}`,
+  ],
+  [
+    { web: { type: "system", running: 0, desired: 0, message: "no ready node matches it" } },
+    "warn: hello.web runs on no node | orch node ls",
+  ],
+  [
+    { web: cron("failed", at, { isUnknown: true }) },
+    `warn: The last run of hello.web has an unknown outcome | ${LOGS}`,
   ],
   [{ web: { desired: 2 }, task: { healthy: false } }, `warn: hello.web has 1 of 2 tasks | ${LOGS}`],
   [
-    { job: { status: "degraded" }, web: { message: "m" }, task: { attempts: 5 } },
+    {
+      job: { status: "degraded" },
+      web: { message: "m" },
+      task: { attempts: 5, startedAt: "2026-01-31T12:59:55.000Z" },
+    },
     `warn: hello.web keeps failing | ${LOGS}`,
   ],
   [

@@ -14,6 +14,9 @@ import { counted, type Orch, sentences } from "./words.ts";
 /** An update that went back by itself is a problem for this long. */
 const ROLLED_BACK_MS = 24 * 3_600_000;
 
+/** A task that has failed several times counts as well again when it has run for this long. */
+const STEADY_MS = 30_000;
+
 /** What to do: a purpose, and the words of the command. */
 type Remedy = readonly [purpose: string, ...words: string[]];
 type Draft = readonly [tone: Tone, title: string, reason: string, ...remedies: Remedy[]];
@@ -125,13 +128,20 @@ function ofService(
     const last = schedule.runs.find(({ state }) => state !== "running");
     if (desired > 0 && stuck?.state === "pending")
       return [["warn", `The run of ${name} cannot begin`, stuck.message, look]];
-    if (last?.state !== "failed" || job.status === "stopped") return [];
+    if (last?.state !== "failed" || schedule.nextAt === null) return [];
+    if (last.isUnknown === true)
+      return [["warn", `The last run of ${name} has an unknown outcome`, message, logs]];
     const again: Remedy = ["Run it again", "job", "trigger", name];
     return [["warn", `The last run of ${name} has failed`, message, logs, again]];
   }
   const drafts = [...ofRollout(job, name, rollout, dateMs, logs)];
   const working = healthy + complete - ended;
-  if (working < desired && (stuck !== undefined || ended > 0 || (service.unknown ?? 0) > 0)) {
+  if (service.type === "system" && message.startsWith("no ready node"))
+    drafts.push(["warn", `${name} runs on no node`, message, ["See the nodes", "node", "ls"]]);
+  // A job counts as running despite an ended service only if that is meant to run once.
+  else if (ended > 0 && job.status === "running")
+    drafts.push(["idle", `${name} has ended`, message, logs]);
+  else if (working < desired && (stuck !== undefined || ended > 0 || (service.unknown ?? 0) > 0)) {
     const isBatch = service.type === "batch" || service.type === "system-batch";
     const title = isBatch
       ? `${name} cannot finish its work`
@@ -145,13 +155,17 @@ function ofService(
       `${name} is ${service.running > healthy ? "not healthy yet" : "starting"}`,
       message,
     ]);
-  else if (job.status === "degraded" && tasks.some(keepsFailing) && message !== "")
+  else if (
+    job.status === "degraded" &&
+    tasks.some((task) => keepsFailing(task, dateMs)) &&
+    message !== ""
+  )
     drafts.push(["warn", `${name} keeps failing`, message, logs]);
   return drafts;
 }
 
-function keepsFailing({ attempts }: TaskView): boolean {
-  return attempts > 2;
+function keepsFailing({ attempts, startedAt }: TaskView, dateMs: number): boolean {
+  return attempts > 2 && startedAt !== null && dateMs - Date.parse(startedAt) < STEADY_MS;
 }
 
 function ofRollout(
