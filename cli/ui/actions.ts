@@ -1,5 +1,5 @@
 import type { JobDiffView, VersionView } from "../../contract/history.ts";
-import type { JobView, ServiceView } from "../../contract/jobs.ts";
+import type { JobSpecView, JobView, ServiceView } from "../../contract/jobs.ts";
 import type { DrainTaskView, DrainView } from "../../contract/maintenance.ts";
 import type { Action, Preview } from "../../contract/page.ts";
 import { present } from "../../lib/assert.ts";
@@ -43,16 +43,14 @@ export async function propose(client: Reader, action: Action, orch: Orch): Promi
       ? whole(drain(view), pathOf("nodes", view.node, "/drain"), null)
       : whole(undrain(view), pathOf("nodes", view.node, "/uncordon"), null);
   }
-  const job = await client.get<JobView>(pathOf("jobs", action.job));
+  const job = await client.get<JobSpecView>(pathOf("jobs", action.job, "/spec"));
   const parts =
     action.kind === "rollback"
       ? await rollback(client, job, action.to)
       : action.kind === "scale"
         ? scale(job, serviceOf(job, action.service), action.replicas)
         : restart(job, action.service);
-  const stopped = job.status === "stopped" ? [`${job.name} is stopped, and stays so.`] : [];
-  const warnings = [...(parts.warnings ?? []), ...stopped];
-  return whole({ ...parts, warnings }, pathOf("jobs", job.name, `/${action.kind}`), job.version);
+  return whole(parts, pathOf("jobs", job.name, `/${action.kind}`), job.version);
 }
 
 function serviceOf(job: JobView, name: string): ServiceView {
@@ -63,30 +61,55 @@ function serviceOf(job: JobView, name: string): ServiceView {
   );
 }
 
-function scale(job: JobView, { name, type, replicas: before }: ServiceView, after: number): Parts {
+function scale(job: JobSpecView, service: ServiceView, after: number): Parts {
+  const { name, type, replicas: before } = service;
   const target = `${job.name}.${name}`;
   if (type === "system" || type === "system-batch")
     throw refusal(`${target} is global, so it has one task on each node`);
-  const change =
-    after > before
-      ? `${counted(after - before, "new task")} will start. The present ones keep running.`
-      : `${counted(before - after, "task")} will stop, beginning with ${target}.${before}.`;
+  const request = { words: ["scale", `${target}=${after}`], body: { replicas: { [name]: after } } };
+  if (after === before)
+    return {
+      ...request,
+      effects: [`Nothing changes, because ${target} has ${counted(after, "replica")}.`],
+    };
+  const change = job.stopped.includes(name)
+    ? "It is stopped, and stays so."
+    : service.schedule !== undefined
+      ? "That is the number of tasks in each later run."
+      : after > before
+        ? `${counted(after - before, "new task")} will start. The present ones keep running.`
+        : `${counted(before - after, "task")} with the highest slot numbers will stop.`;
   return {
-    effects:
-      after === before
-        ? [`Nothing changes, because ${target} has ${counted(after, "replica")}.`]
-        : [`${target} goes from ${before} to ${counted(after, "replica")}.`, change],
-    warnings: after === 0 && before > 0 ? [`${target} will answer no requests.`] : [],
-    words: ["scale", `${target}=${after}`],
-    body: { replicas: { [name]: after } },
+    ...request,
+    effects: [`${target} goes from ${before} to ${counted(after, "replica")}.`, change],
+    warnings: [...(after === 0 ? [`${target} will no longer run.`] : []), ...retries(job)],
   };
 }
 
-function restart(job: JobView, service: string | null): Parts {
+/** Every new version of a job gives its failed batch work another try. */
+function retries({ name: job, services }: JobView): readonly string[] {
+  return services
+    .filter(({ failed = 0, schedule }) => failed > 0 && schedule === undefined)
+    .map(({ name }) => `The failed work of ${job}.${name} is tried again.`);
+}
+
+function restart(job: JobSpecView, service: string | null): Parts {
   const target = service === null ? job.name : `${job.name}.${service}`;
   const named = service === null ? job.services : [serviceOf(job, service)];
-  const restarted = named.filter(({ schedule }) => schedule === undefined);
+  const names = new Set(named.map(({ name }) => name)).difference(new Set(job.stopped));
+  if (names.size === 0) throw refusal(`${target} is stopped`);
+  // `depends_on` with `restart: true` takes others along. A set also visits what is added here.
+  for (const name of names)
+    for (const { name: other, dependsOn } of job.spec.services)
+      if (dependsOn.some((each) => each.restarts && each.service === name)) names.add(other);
+  const restarted = job.services.filter(
+    ({ name, schedule }) =>
+      names.has(name) && !job.stopped.includes(name) && schedule === undefined,
+  );
   if (restarted.length === 0) throw refusal(`${target} runs only on its schedule`);
+  const repeated = restarted
+    .filter(({ complete }) => complete > 0)
+    .map(({ name }) => `${job.name}.${name} has completed, and runs again.`);
   return {
     effects: [
       ...restarted.map(
@@ -94,6 +117,7 @@ function restart(job: JobView, service: string | null): Parts {
       ),
       "They replace the old ones as in an update. A task that must stop first leaves a short gap.",
     ],
+    warnings: [...repeated, ...retries(job)],
     words: ["restart", target],
     body: { service },
   };
@@ -114,12 +138,16 @@ async function rollback(client: Reader, job: JobView, wanted: number | null): Pr
   );
   return {
     effects: [
-      `${job.name} gets a new version with the services, configs and secrets of version ${version}.`,
+      `${job.name} gets the services, configs and secrets of version ${version}.`,
       diff.services.length === 0
         ? "No service differs from the present version."
         : `This changes ${someInWords(diff.services.map(({ service }) => service))}. Data in volumes stays as it is.`,
     ],
-    warnings: status === "failed" ? [`Version ${version} has failed before.`] : [],
+    warnings: [
+      ...(status === "failed" ? [`Version ${version} has failed before.`] : []),
+      ...(job.status === "stopped" ? [`${job.name} is stopped, and stays so.`] : []),
+      ...(diff.services.length > 0 ? retries(job) : []),
+    ],
     diff: withoutEnvironments(diff),
     words: ["rollback", job.name, "--to", String(version)],
     body: { to: version },

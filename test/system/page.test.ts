@@ -82,6 +82,8 @@ async function deploy(command: string, release: string): Promise<void> {
 
 async function open(path: string, heading: string | RegExp): Promise<void> {
   await page.goto(`${ui.url}#/${path}`);
+  // Otherwise the heading may still be that of the last view.
+  await page.evaluate(() => new Promise(requestAnimationFrame));
   await page.getByRole("heading", { level: 1, name: heading }).waitFor();
 }
 
@@ -98,7 +100,17 @@ async function act(
   command: string,
   replicas?: string,
 ): Promise<void> {
-  await page.getByRole("button", { name: button, exact: true }).press("Enter");
+  // On a busy machine the page may not be live for a moment, and its buttons are off then.
+  await expect
+    .poll(async () => {
+      if (!(await page.locator("dialog form").isVisible()))
+        await page.getByRole("button", { name: button, exact: true }).press("Enter");
+      return page
+        .locator("dialog form")
+        .waitFor({ timeout: 5_000 })
+        .then(() => true);
+    })
+    .toBe(true);
   if (replicas !== undefined) await page.getByLabel("Replicas").fill(replicas);
   await textOf("dialog").toContain(effect);
   await textOf("dialog .command code").toBe(command);
@@ -146,7 +158,7 @@ test("an empty cluster says what to do, and a deployment appears by itself", asy
   await page.locator(".picture").getByRole("link", { name: "shop.web.2" }).click();
   await textOf("main").toMatch(/shop\.web\.2 was placed on n\d/);
   await textOf("figcaption").toMatch(/Memory [\d.]+ MiB/);
-  expect(await page.title()).toMatch(/^\w+-\d+ · orch$/);
+  await expect.poll(() => page.title()).toMatch(/^\w+-\d+ · orch$/);
 });
 
 test("logs are merged and searchable, and markup stays text", async () => {
@@ -206,7 +218,7 @@ test("scale and restart ask first, and are refused if the job has changed meanwh
   await page.keyboard.press("Escape");
   expect(await job()).toMatchObject({ version });
 
-  await act("Scale shop.web", "from 2 to 3 replicas", "orch scale shop.web=3", "3");
+  await act("Scale shop.web", "from 2 to 3 replicas", "orch scale shop.web=3", "0.3e1");
   const before = (await cluster.settled("shop", 3)).map(({ id }) => id);
   await act("Restart shop.web", "gets 3 new tasks", "orch restart shop.web");
   await expect
@@ -248,6 +260,14 @@ test("no view has a barrier, or is wider than a phone", async () => {
     await page.setViewportSize({ width: 1280, height: 800 });
     expect(await barriers()).toEqual([]);
   }
+  const planted = await page.evaluateHandle(() => {
+    const pale = Object.assign(document.createElement("p"), { textContent: "Hard to read" });
+    Object.assign(pale.style, { color: "#999", background: "#aaa" });
+    pale.append(document.createElement("button"));
+    return document.querySelector("main")?.appendChild(pale);
+  });
+  expect((await barriers()).join()).toMatch(/^(?=.*button-name)(?=.*color-contrast)/);
+  await planted.evaluate((element) => element?.remove());
 });
 
 test("only the printed address, from its own site, reaches the page", async () => {

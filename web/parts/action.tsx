@@ -78,18 +78,23 @@ function Question({ action, onChange, onEnd }: Props): VNode {
     void preview(action).then((result) => isWanted && setShown({ action, ...result }));
     return () => void (isWanted = false);
   }, [action]);
-  const isReady = shown?.action === action && shown.answer.kind === "preview" && !isSent;
+  // The answer to a confirmation may come when the dialog already asks something else.
+  const form = useRef<HTMLFormElement>(null);
+  const isLive = useLive(isCurrent);
+  const isReady = isLive && shown?.action === action && shown.answer.kind === "preview" && !isSent;
   const submit = (event: Event): void => {
     event.preventDefault();
     if (!isReady) return;
     setSent(true);
     void shown.confirm().then((answer) => {
+      if (form.current === null) return;
       setSent(false);
-      return answer.kind === "done" ? onEnd() : setShown({ ...shown, answer });
+      if (answer.kind === "done") onEnd();
+      else setShown({ ...shown, answer });
     });
   };
   return (
-    <form onSubmit={submit}>
+    <form ref={form} onSubmit={submit}>
       <h2>{titleOf(action)}</h2>
       {action.kind === "scale" && (
         <label>
@@ -97,10 +102,12 @@ function Question({ action, onChange, onEnd }: Props): VNode {
           <input
             type="number"
             min={0}
+            max={999_999_999}
             required
+            readOnly={isSent}
             defaultValue={action.replicas}
-            onInput={({ currentTarget: { value } }) =>
-              /^\d{1,9}$/.test(value) && onChange({ ...action, replicas: Number(value) })
+            onInput={({ currentTarget: { validity, valueAsNumber } }) =>
+              validity.valid && onChange({ ...action, replicas: valueAsNumber })
             }
           />
         </label>
