@@ -101,9 +101,13 @@ export function install(packages: readonly string[]): void {
   process.stderr.write(`apt failed:\n${done.error?.message ?? done.stdout + done.stderr}\n`);
 }
 
-/** Debian starts and enables the service of a new package. This one would open a port to all. */
+/**
+ * Debian starts and enables the service of a new package. This one would open a port to all. A unit
+ * of that name that exists already is the developer's own, wherever its program is.
+ */
 function withoutService(unit: string, script: string): string {
-  if (!existsSync("/run/systemd/system") || pathOf(unit) !== null) return script;
+  if (!existsSync("/run/systemd/system")) return script;
   const after = `systemctl unmask --runtime ${unit}; systemctl disable --now ${unit}`;
-  return `systemctl mask --runtime ${unit}; ${script}; code=$?; ${after}; exit $code`;
+  const masked = `systemctl mask --runtime ${unit}; ${script}; code=$?; ${after}; exit $code`;
+  return `if systemctl cat ${unit} >/dev/null 2>&1; then ${script}; else ${masked}; fi`;
 }
