@@ -26,6 +26,7 @@ export async function logs(context: CommandContext, text: string, flags: LogFlag
   const printer = new LogPrinter({ ...context, timestamps: flags.timestamps ?? false }, tasks);
   if (selection.follow)
     return followLogs(client, target, tasks, selection, {
+      begun: new Map(),
       take: (lines) => printer.printAll(lines),
       onMissing: noteMissing,
       until: null,

@@ -11,7 +11,15 @@ import { tasksOf } from "./tasks.ts";
 /** After a change, `--follow` waits this long for further changes before it looks for new tasks. */
 const GATHER_MS = 1_000;
 
+/** How far the output of each task has been read, by the id of the task. */
+export type Begun = Map<
+  string,
+  { readonly task: TaskView; readonly from: Selection; readonly resume: ResumePoint }
+>;
+
 interface Reader {
+  /** A later call with the same map continues the output. */
+  readonly begun: Begun;
   /** Is called for each task, and several calls run at once. */
   readonly take: (lines: AsyncIterable<TaskLine>) => Promise<void>;
   readonly onMissing: (missing: Missing) => void;
@@ -28,31 +36,30 @@ export async function followLogs(
   target: Target,
   first: readonly TaskView[],
   selection: Selection,
-  { take, onMissing, until }: Reader,
+  { begun, take, onMissing, until }: Reader,
 ): Promise<void> {
   const abort = new AbortController();
   const signal = until === null ? abort.signal : AbortSignal.any([abort.signal, until]);
-  const linesOf = (task: TaskView, from: Selection, resume: ResumePoint): Promise<void> =>
-    take(orMissing(taskLines(client, task, from, resume, signal), task, onMissing));
+  const linesOf = (task: TaskView, selected: Selection): Promise<void> => {
+    const { from, resume } = begun.get(task.id) ?? { from: selected, resume: new ResumePoint() };
+    begun.set(task.id, { task, from, resume });
+    return take(orMissing(taskLines(client, task, from, resume, signal), task, onMissing));
+  };
   const [only] = first;
-  if (target.kind === "job-or-task" && only?.id === target.name)
-    return linesOf(only, selection, new ResumePoint());
+  if (target.kind === "job-or-task" && only?.id === target.name) return linesOf(only, selection);
   const job = target.kind === "job-or-task" ? target.name : target.job;
   const changes = new ChangeWatch(client, {
     concerns: (event) => event.job === job,
     gatherMs: GATHER_MS,
     signal,
   });
-  const begun = new Map<string, { readonly from: Selection; readonly resume: ResumePoint }>();
   const open = new Set<string>();
   // The output of a task can end before the task does, if the task's node could not be reached for
   // a while. If `start` is called again for such a task, it continues the output.
   const start = (task: TaskView, selected: Selection): void => {
-    if (open.has(task.id)) return;
-    const { from, resume } = begun.get(task.id) ?? { from: selected, resume: new ResumePoint() };
-    begun.set(task.id, { from, resume });
+    if (open.has(task.id) || signal.aborted) return;
     open.add(task.id);
-    void linesOf(task, from, resume).finally(() => {
+    void linesOf(task, selected).finally(() => {
       open.delete(task.id);
       changes.notify();
     });

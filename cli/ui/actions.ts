@@ -5,6 +5,7 @@ import type { Action, Preview } from "../../contract/page.ts";
 import { present } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords, someInWords } from "../../lib/words.ts";
+import { MAX_REPLICAS } from "../../state/schemas/service.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { requireService } from "../target.ts";
 import { withoutEnvironments } from "./hidden.ts";
@@ -66,6 +67,7 @@ function scale(job: JobSpecView, service: ServiceView, after: number): Parts {
   const target = `${job.name}.${name}`;
   if (type === "system" || type === "system-batch")
     throw refusal(`${target} is global, so it has one task on each node`);
+  if (after > MAX_REPLICAS) throw refusal(`A service can have at most ${MAX_REPLICAS} replicas`);
   const request = { words: ["scale", `${target}=${after}`], body: { replicas: { [name]: after } } };
   if (after === before)
     return {
@@ -130,7 +132,7 @@ async function rollback(client: Reader, job: JobView, wanted: number | null): Pr
   );
   if (target === undefined)
     throw refusal(
-      `${job.name} has no ${wanted === null ? "earlier version that has worked" : `version ${wanted}`}`,
+      `${job.name} has no ${wanted === null ? "earlier version that differs and has not failed" : `version ${wanted}`}`,
     );
   const { version, status } = target;
   const diff = await client.get<JobDiffView>(

@@ -27,6 +27,7 @@ function findings({ nodes = [{}], web = {}, job = {}, task = {}, quorum = true }
     nodes: all,
     jobs: [jobView(job, web)],
     tasks: new Map([["hello", [taskView(task)]]]),
+    culprits: new Map([["hello", [taskView({ id: "bad-0", state: "failed" })]]]),
   };
   return findingsOf(snapshot, NOW_MS, orchWith(["orch"])).map(({ tone, title, commands }) =>
     [`${tone}: ${title}`, ...commands.map(({ command }) => command)].join(" | "),
@@ -102,7 +103,10 @@ test.each<[Scene, string]>([
     "bad: hello.web is down | orch why hello.web.1",
   ],
   [{ web: { running: 0 }, task: { pause: "restart" } }, `bad: hello.web is down | ${LOGS}`],
-  [{ web: { running: 0 }, task: { state: "rejected" } }, `bad: hello.web is down | ${LOGS}`],
+  [
+    { web: { running: 0 }, task: { state: "rejected", startedAt: null } },
+    "bad: hello.web is down | orch ps --all hello.web",
+  ],
   [
     {
       job: { status: "degraded" },
@@ -146,11 +150,11 @@ test.each<[Scene, string]>([
   ],
   [
     { web: rollout({ state: "paused" }) },
-    `bad: The update of hello.web has failed | ${LOGS} | orch rollback hello`,
+    `bad: The update of hello.web has failed | orch logs --tail 50 bad-0 | orch rollback hello`,
   ],
   [
     { web: rollout({ kind: "rollback", state: "done", failure: "f" }) },
-    "warn: The update of hello.web has failed, and was rolled back | orch job history hello",
+    "warn: The update of hello.web has failed, and was rolled back | orch logs --tail 50 bad-0 | orch job history hello",
   ],
   [
     { nodes: [{ engineLostAt: "2026-01-31T12:00:00.000Z" }] },
@@ -161,7 +165,7 @@ test.each<[Scene, string]>([
     "warn: Node n0 is short of disk space | orch doctor",
   ],
   [
-    { nodes: [{ status: "draining", name: "a b;" }] },
+    { nodes: [{ status: "draining", name: "a b;", tasks: 0 }] },
     "idle: Node a b; is draining | orch node undrain 'a b;'",
   ],
   [{ quorum: false }, "bad: The cluster has no quorum | orch cluster status"],
@@ -177,4 +181,13 @@ test("the worst comes first, and a lost voter warns of the quorum only if it is 
     "busy: hello.web gets version 2",
   ]);
   expect(findings({ nodes: [{ status: "down" }, {}, {}, {}, {}] })).toEqual([down]);
+});
+
+test("a machine's warning comes before a job's failure, and a slow drain is not yet well", () => {
+  const nodes = [{ status: "draining", diskPressure: { disk: "data", lacks: "bytes" } }] as const;
+  expect(findings({ nodes: [...nodes], web: { running: 0 }, task: { state: "unknown" } })).toEqual([
+    "warn: Node n0 is short of disk space | orch doctor",
+    "bad: hello.web is down | orch doctor",
+    "busy: Node n0 is draining | orch node drain n0 | orch node undrain n0",
+  ]);
 });

@@ -21,9 +21,9 @@ const STEADY_MS = 30_000;
 type Remedy = readonly [purpose: string, ...words: string[]];
 type Draft = readonly [tone: Tone, title: string, reason: string, ...remedies: Remedy[]];
 
-/** The worst come first. Among equals, nodes come before jobs, because they are often the cause. */
+/** Problems come first. Among them, those of machines come before those of jobs, their effects. */
 export function findingsOf(snapshot: Snapshot, dateMs: number, orch: Orch): readonly Finding[] {
-  const { cluster, nodes, jobs, tasks } = snapshot;
+  const { cluster, nodes, jobs, tasks, culprits } = snapshot;
   const about =
     (subject: Finding["about"]) =>
     ([tone, title, reason, ...remedies]: Draft): Finding => ({
@@ -36,15 +36,36 @@ export function findingsOf(snapshot: Snapshot, dateMs: number, orch: Orch): read
   const ofJob = (job: JobView): readonly Finding[] => {
     const byService = Map.groupBy(tasks.get(job.name) ?? [], ({ service }) => service);
     return job.services
-      .flatMap((service) => ofService(job, service, byService.get(service.name) ?? [], dateMs))
+      .flatMap((service) => {
+        const culprit = culprits.get(job.name)?.find((task) => task.service === service.name);
+        return [
+          ...ofRollout(job, service, culprit, dateMs),
+          ...ofService(job, service, byService.get(service.name) ?? [], dateMs),
+        ];
+      })
       .map(about({ kind: "job", name: job.name }));
   };
   return [
     ...(cluster === null ? [] : ofCluster(cluster, nodes)).map(about(null)),
-    ...nodes.flatMap((node) => ofNode(node).map(about({ kind: "node", name: node.name }))),
+    ...nodes.flatMap((node) =>
+      ofNode(node, cluster?.quorum === true).map(about({ kind: "node", name: node.name })),
+    ),
     ...ofOverlay(nodes).map(about(null)),
     ...jobs.filter(({ oneOff }) => oneOff === undefined).flatMap(ofJob),
-  ].toSorted((a, b) => worstFirst(a.tone, b.tone));
+  ].toSorted((a, b) => rankOf(a) - rankOf(b) || worstFirst(a.tone, b.tone));
+}
+
+function rankOf({ tone, about }: Finding): number {
+  return isTrouble(tone) ? Number(about?.kind === "job") : 2;
+}
+
+/** The command that says more about a task in trouble. Only one that has run has output. */
+function lookAt(task: TaskView, target: string): Remedy {
+  if (task.state === "pending") return ["See why no node takes it", "why", task.slot];
+  if (task.state === "unknown") return DOCTOR;
+  if (task.startedAt === null)
+    return ["See its attempts", "ps", "--all", `${task.job}.${task.service}`];
+  return ["Read its output", "logs", "--tail", "50", target];
 }
 
 const STATUS: Remedy = ["See the voters", "cluster", "status"];
@@ -59,7 +80,8 @@ function ofCluster(cluster: ClusterView, nodes: readonly NodeView[]): readonly D
   const silent =
     away.length > 0 ? `No answer from ${someInWords(away.map(({ name }) => name))}` : "";
   if (!quorum) {
-    const effect = "Tasks keep running, but nothing is changed or replaced";
+    const effect =
+      "Tasks keep running, but nothing is changed or replaced. Start the voters again. If they are gone for good, see `orch cluster recover --help`";
     drafts.push(["bad", "The cluster has no quorum", sentences(reason, silent, effect), STATUS]);
   } else if (away.length > 0 && voters.length - away.length <= needed)
     drafts.push(["warn", "One more lost voter ends the quorum", sentences(reason, silent), STATUS]);
@@ -75,16 +97,15 @@ function ofCluster(cluster: ClusterView, nodes: readonly NodeView[]): readonly D
   return drafts;
 }
 
-function ofNode(node: NodeView): readonly Draft[] {
+function ofNode(node: NodeView, hasQuorum: boolean): readonly Draft[] {
   const { name, status, suspectedBy, diskPressure, engineLostAt } = node;
-  const observers = someInWords(suspectedBy.map((each) => each.name));
+  const observers = someInWords(suspectedBy.map((each) => each.name).toSorted());
   const seen =
     observers === "" ? "The manager has lost it" : `It cannot be reached from ${observers}`;
   if (status === "down") {
     const reason = sentences(seen, "If its machine runs, `orch node start` there brings it back");
-    return [
-      ["bad", `Node ${name} is down`, reason, ["If it is gone for good", "node", "rm", name]],
-    ];
+    const removal: Remedy[] = hasQuorum ? [["If it is gone for good", "node", "rm", name]] : [];
+    return [["bad", `Node ${name} is down`, reason, ...removal]];
   }
   if (isAway(node)) return [["warn", `Node ${name} does not answer`, seen, DOCTOR]];
   const drafts: Draft[] = [];
@@ -94,13 +115,17 @@ function ofNode(node: NodeView): readonly Draft[] {
   }
   if (diskPressure !== null) {
     const disk = diskPressure.disk === "engine" ? "Docker" : "its data folder";
-    const reason = `The disk of ${disk} has few free ${diskPressure.lacks}`;
+    const reason = `The disk of ${disk} ${diskPressure.lacks === "bytes" ? "is almost full" : "has few free inodes"}`;
     drafts.push(["warn", `Node ${name} is short of disk space`, reason, DOCTOR]);
   }
   if (status === "draining" || status === "cordoned") {
     const reason = `It takes no new tasks, and has ${counted(node.tasks ?? 0, "task")}`;
     const undo: Remedy = ["Let it take tasks again", "node", "undrain", name];
-    drafts.push(["idle", `Node ${name} is ${status}`, reason, undo]);
+    const isMoving = status === "draining" && (node.tasks ?? 0) > 0;
+    const wait: Remedy[] = isMoving
+      ? [["See which tasks stay, and why", "node", "drain", name]]
+      : [];
+    drafts.push([isMoving ? "busy" : "idle", `Node ${name} is ${status}`, reason, ...wait, undo]);
   }
   return drafts;
 }
@@ -122,8 +147,7 @@ function ofService(
   const { schedule, desired, healthy, complete, ended = 0, rollout, message } = service;
   const logs: Remedy = ["Read its output", "logs", "--tail", "50", name];
   const stuck = tasks.find((task) => isTrouble(taskBadge(task, false).tone));
-  const look: Remedy =
-    stuck?.state === "pending" ? ["See why no node takes it", "why", stuck.slot] : logs;
+  const look = stuck === undefined ? logs : lookAt(stuck, name);
   if (schedule !== undefined) {
     const last = schedule.runs.find(({ state }) => state !== "running");
     if (desired > 0 && stuck?.state === "pending")
@@ -134,12 +158,12 @@ function ofService(
     const again: Remedy = ["Run it again", "job", "trigger", name];
     return [["warn", `The last run of ${name} has failed`, message, logs, again]];
   }
-  const drafts = [...ofRollout(job, name, rollout, dateMs, logs)];
+  const drafts: Draft[] = [];
   const working = healthy + complete - ended;
   if (service.type === "system" && message.startsWith("no ready node"))
     drafts.push(["warn", `${name} runs on no node`, message, ["See the nodes", "node", "ls"]]);
-  // A job counts as running despite an ended service only if that is meant to run once.
-  else if (ended > 0 && job.status === "running")
+  // An ended service that should still run makes its job degraded.
+  else if (ended > 0 && (job.status === "running" || job.status === "complete"))
     drafts.push(["idle", `${name} has ended`, message, logs]);
   else if (working < desired && (stuck !== undefined || ended > 0 || (service.unknown ?? 0) > 0)) {
     const isBatch = service.type === "batch" || service.type === "system-batch";
@@ -170,12 +194,15 @@ function keepsFailing({ attempts, startedAt }: TaskView, dateMs: number): boolea
 
 function ofRollout(
   job: JobView,
-  name: string,
-  rollout: ServiceView["rollout"],
+  { name: service, rollout }: ServiceView,
+  culprit: TaskView | undefined,
   dateMs: number,
-  logs: Remedy,
 ): readonly Draft[] {
   if (rollout === undefined) return [];
+  const name = `${job.name}.${service}`;
+  // The logs of the service would be those of its old tasks.
+  const logs: Remedy =
+    culprit === undefined ? ["See its attempts", "ps", "--all", name] : lookAt(culprit, culprit.id);
   const { kind, state, message, failure } = rollout;
   const reason = sentences(failure, message);
   if (state === "paused")
@@ -189,5 +216,7 @@ function ofRollout(
   const isRecent = dateMs - Date.parse(job.updatedAt) < ROLLED_BACK_MS;
   if (kind !== "rollback" || failure === null || !isRecent) return [];
   const versions: Remedy = ["See its versions", "job", "history", job.name];
-  return [["warn", `The update of ${name} has failed, and was rolled back`, failure, versions]];
+  return [
+    ["warn", `The update of ${name} has failed, and was rolled back`, failure, logs, versions],
+  ];
 }

@@ -5,6 +5,7 @@ import { jobView, taskView } from "../../test/fixtures/views.ts";
 import { Client } from "../client/client.ts";
 import { parseHost } from "../client/endpoint.ts";
 import { LogFeed } from "./log-feed.ts";
+import { EMPTY } from "./snapshot.ts";
 
 test("the note about missing output goes when the output is back", async () => {
   let answer = sendJson({ code: "conflict", message: "away", details: {}, hint: "" }, 409);
@@ -24,7 +25,7 @@ test("the note about missing output goes when the output is back", async () => {
   const batches: LogBatch[] = [];
   const { signal } = ended;
   void new LogFeed(client, "hello").run(
-    { connection: signal },
+    { connection: signal, snapshot: EMPTY },
     (batch) => batches.push(batch) > 0,
     signal,
   );

@@ -1,13 +1,16 @@
 import { once } from "node:events";
-import { setTimeout as delay } from "node:timers/promises";
+
 import { stripVTControlCharacters } from "node:util";
 import type { LogBatch } from "../../contract/page.ts";
 import { faultOf } from "../../lib/errors.ts";
+import { someInWords } from "../../lib/words.ts";
 import type { Client } from "../client/client.ts";
-import { followLogs } from "../logs/follow.ts";
+import { type Begun, followLogs } from "../logs/follow.ts";
 import type { TaskLine } from "../logs/lines.ts";
 import { tasksOf } from "../logs/tasks.ts";
 import { findTarget } from "../target.ts";
+import { isAway } from "./badges.ts";
+import type { Snapshot } from "./snapshot.ts";
 import type { Watcher } from "./watcher.ts";
 import { sentences } from "./words.ts";
 
@@ -22,12 +25,14 @@ const RETRY_MS = 2_000;
 export class LogFeed {
   readonly #client: Client;
   readonly #target: string;
+  readonly #begun: Begun = new Map();
   #isFirst = true;
   #lines: LogBatch["lines"][number][] = [];
   #dropped = 0;
   /** By the id of their task. A note goes when its task has output again. */
   #notes = new Map<string | null, string>();
-  #hasNews = false;
+  /** The notes of the last batch. */
+  #told = "";
 
   constructor(client: Client, target: string) {
     this.#client = client;
@@ -36,21 +41,23 @@ export class LogFeed {
 
   /** Runs until `signal` aborts. `send` returns false if the page cannot take a batch now. */
   async run(
-    watcher: Pick<Watcher, "connection">,
+    watcher: Pick<Watcher, "connection" | "snapshot">,
     send: (batch: LogBatch) => boolean,
     signal: AbortSignal,
   ): Promise<void> {
-    const batches = setInterval(() => this.#flush(send), BATCH_MS);
+    const batches = setInterval(() => this.#flush(send, watcher.snapshot), BATCH_MS);
     while (!signal.aborted) {
-      const until = AbortSignal.any([signal, watcher.connection]);
-      try {
-        await this.#follow(until);
-      } catch (error) {
-        const { message, hint } = faultOf(error);
-        if (!until.aborted)
-          [this.#notes, this.#hasNews] = [new Map([[null, sentences(message, hint)]]), true];
-        await delay(RETRY_MS, null, { signal: until }).catch(() => null);
-      }
+      const failed = new AbortController();
+      const until = AbortSignal.any([signal, watcher.connection, failed.signal]);
+      void this.#follow(until)
+        .catch((error: unknown) => {
+          const { message, hint } = faultOf(error);
+          if (!until.aborted) this.#notes.set(null, sentences(message, hint));
+        })
+        // Without a note, the output of a single task has ended with the task.
+        .then(() => this.#notes.size > 0 && setTimeout(() => failed.abort(), RETRY_MS).unref());
+      // A read on a dead machine may hang for long, so the next attempt does not wait for this one.
+      await once(until, "abort");
     }
     clearInterval(batches);
   }
@@ -59,8 +66,7 @@ export class LogFeed {
     const target = await findTarget(this.#client, this.#target);
     const tasks = await tasksOf(this.#client, target);
     until.throwIfAborted();
-    [this.#isFirst, this.#lines, this.#dropped, this.#notes] = [true, [], 0, new Map()];
-    this.#hasNews = true;
+    this.#notes.delete(null);
     const tail = String(Math.floor(MAX_BATCH_LINES / 2 / Math.max(1, tasks.length)));
     await followLogs(
       this.#client,
@@ -68,25 +74,23 @@ export class LogFeed {
       tasks,
       { follow: true, tail, since: null },
       {
+        begun: this.#begun,
         take: async (lines) => {
           for await (const line of lines) this.#add(line);
         },
         onMissing: ({ task, why }) => {
           const note = sentences(`The output of ${task.slot} (task ${task.id}) is missing: ${why}`);
           this.#notes = new Map([...this.#notes.set(task.id, note)].slice(-MAX_NOTES));
-          this.#hasNews = true;
         },
         until,
       },
     );
-    // The output of a single task has ended with the task.
-    if (!until.aborted) await once(until, "abort");
   }
 
   #add({ source: { id, slot }, stream, time, text: whole }: TaskLine): void {
-    const cut =
-      whole.length > MAX_LINE_CHARACTERS ? `${whole.slice(0, MAX_LINE_CHARACTERS)}…` : whole;
-    this.#hasNews = true;
+    // A progress bar draws each state over the last one.
+    const last = whole.split("\r").findLast((part) => part !== "") ?? "";
+    const cut = last.length > MAX_LINE_CHARACTERS ? `${last.slice(0, MAX_LINE_CHARACTERS)}…` : last;
     this.#notes.delete(id);
     if (
       this.#lines.push({ slot, stream, time, text: stripVTControlCharacters(cut) }) >
@@ -95,14 +99,19 @@ export class LogFeed {
       this.#dropped += this.#lines.splice(0, MAX_BATCH_LINES / 10).length;
   }
 
-  #flush(send: (batch: LogBatch) => boolean): void {
-    const batch = {
-      isFirst: this.#isFirst,
-      lines: this.#lines,
-      dropped: this.#dropped,
-      notes: [...this.#notes.values()],
-    };
-    if (!this.#hasNews || !send(batch)) return;
-    [this.#isFirst, this.#lines, this.#dropped, this.#hasNews] = [false, [], 0, false];
+  #flush(send: (batch: LogBatch) => boolean, { nodes }: Snapshot): void {
+    const sources = new Set(this.#begun.values().map(({ task }) => task.node));
+    const away = nodes
+      .filter((node) => sources.has(node.id) && isAway(node))
+      .map(({ name }) => name);
+    const notes = [...this.#notes.values()];
+    if (away.length > 0)
+      notes.push(
+        `There is no answer from ${someInWords(away)}, so no new output comes from there.`,
+      );
+    if (!this.#isFirst && this.#lines.length === 0 && notes.join() === this.#told) return;
+    if (!send({ isFirst: this.#isFirst, lines: this.#lines, dropped: this.#dropped, notes }))
+      return;
+    [this.#isFirst, this.#lines, this.#dropped, this.#told] = [false, [], 0, notes.join()];
   }
 }

@@ -13,9 +13,17 @@ export interface Snapshot {
   readonly jobs: readonly JobView[];
   /** By job. */
   readonly tasks: ReadonlyMap<string, readonly TaskView[]>;
+  /** The tasks at which updates have failed, by job. They have often ended, and left `tasks`. */
+  readonly culprits: ReadonlyMap<string, readonly TaskView[]>;
 }
 
-export const EMPTY: Snapshot = { cluster: null, nodes: [], jobs: [], tasks: new Map() };
+export const EMPTY: Snapshot = {
+  cluster: null,
+  nodes: [],
+  jobs: [],
+  tasks: new Map(),
+  culprits: new Map(),
+};
 
 /** One read of all tasks is quicker than more reads than this. */
 const MAX_SINGLE_JOBS = 8;
@@ -50,16 +58,22 @@ export async function readSnapshot(
       const old = facts.get(id);
       return old !== undefined && (old.name !== name || old.engineLostAt !== engineLostAt);
     });
-  const due = jobs
-    .filter(
-      (job) => isAll || changed.has(job.name) || earlier.get(job.name) !== JSON.stringify(job),
-    )
-    .map(({ name }) => name);
-  const fresh = await readTasks(client, due, "");
-  const tasks = new Map(
-    jobs.map(({ name }) => [name, fresh.get(name) ?? before.tasks.get(name) ?? []]),
+  const due = jobs.filter(
+    (job) => isAll || changed.has(job.name) || earlier.get(job.name) !== JSON.stringify(job),
   );
-  return { cluster, nodes, jobs, tasks };
+  const culprits = new Map<string, readonly TaskView[]>();
+  for (const job of due) culprits.set(job.name, await readCulprits(client, job));
+  const merged = (fresh: Snapshot["tasks"], old: Snapshot["tasks"]): Snapshot["tasks"] =>
+    new Map(jobs.map(({ name }) => [name, fresh.get(name) ?? old.get(name) ?? []]));
+  const tasks = merged(
+    await readTasks(
+      client,
+      due.map(({ name }) => name),
+      "",
+    ),
+    before.tasks,
+  );
+  return { cluster, nodes, jobs, tasks, culprits: merged(culprits, before.culprits) };
 }
 
 /** Reads what a node knows without a manager. Throws OrchError if none answers. */
@@ -69,7 +83,29 @@ export async function readStale(client: Reader, holdsLog: boolean): Promise<Snap
   const cluster = await client.get<ClusterView>(`/v1/cluster?${STALE}`, MANAGER_MS);
   const jobs = await client.get<readonly JobView[]>(`/v1/jobs?${STALE}`, LIST_MS);
   const names = jobs.map(({ name }) => name);
-  return { cluster, nodes, jobs, tasks: await readTasks(client, names, STALE) };
+  return { ...EMPTY, cluster, nodes, jobs, tasks: await readTasks(client, names, STALE) };
+}
+
+async function readCulprits(
+  client: Reader,
+  { name: job, services }: JobView,
+): Promise<readonly TaskView[]> {
+  const culprits: TaskView[] = [];
+  for (const { name: service, rollout } of services) {
+    // The API names the version and the slot only in this sentence.
+    const [, version, slot] =
+      /^version (\d+) failed, because the new task of (\S+)/.exec(rollout?.failure ?? "") ?? [];
+    if (slot === undefined) continue;
+    const query = new URLSearchParams({ job, service, all: "true" });
+    const all = await client
+      .get<readonly TaskView[]>(`/v1/tasks?${query}`, LIST_MS)
+      .catch(unless("not-found"));
+    const task = all?.findLast(
+      (each) => each.slot === `${job}.${slot}` && each.version === Number(version),
+    );
+    if (task !== undefined) culprits.push(task);
+  }
+  return culprits;
 }
 
 /** The result has an entry for each of the jobs. */

@@ -7,6 +7,7 @@ import type { TaskStatsView, TaskView, WhyView } from "../../contract/tasks.ts";
 import type { VolumeView } from "../../contract/volumes.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
+import { isOver } from "../boundary.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { isAway, jobBadge, nodeBadge, taskBadge } from "./badges.ts";
 import { findingsOf } from "./findings.ts";
@@ -104,8 +105,8 @@ export class Views {
 
   async #job({ name, reveals }: Extract<Subject, { kind: "job" }>): Promise<View> {
     const job = this.#jobNamed(name);
-    const { nodes, tasks } = this.#watcher.snapshot;
-    const own = tasks.get(name) ?? [];
+    const { nodes, tasks, culprits } = this.#watcher.snapshot;
+    const own = [...(culprits.get(name) ?? []).filter(isOver), ...(tasks.get(name) ?? [])];
     const isMeasured = own.length <= MAX_MEASURED_TASKS;
     if (isMeasured) this.#measure(`/v1/stats?job=${name}`, STEP_MS);
     const whole = reveals ? await this.#read<JobSpecView>(pathOf("jobs", name, "/spec")) : null;
@@ -114,7 +115,7 @@ export class Views {
       kind: "job",
       job,
       findings: this.#findingsAbout("job", name),
-      tasks: rowsOf(own, nodes),
+      tasks: rowsOf([...new Map(own.map((task) => [task.id, task])).values()], nodes),
       usage: isMeasured ? this.#samples(`job ${name}`) : null,
       events: this.#recent((event) => event.job === name),
       environments: environments === undefined ? null : Object.fromEntries(environments),

@@ -9,6 +9,7 @@ import { request } from "undici";
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from "vitest";
 import { WebSocket } from "ws";
 import type { JobView } from "../../contract/jobs.ts";
+import type { TaskView } from "../../contract/tasks.ts";
 import { launchBrowser, startUi, type Ui } from "../fixtures/page.ts";
 import { RealCluster } from "../fixtures/real-cluster.ts";
 import { need } from "../needs/need.ts";
@@ -183,11 +184,20 @@ test("logs are merged and searchable, and markup stays text", async () => {
 
 test("a broken update is the first problem, and the page rolls it back", async () => {
   await open("", "All is well");
-  await deploy("exit 3", "2");
+  await deploy("echo bad config; exit 3", "2");
   await textOf(".findings li:first-child").toMatch(
     /The update of shop.web has failed.*code 3.*orch rollback shop/s,
   );
   expect(await barriers()).toEqual([]);
+
+  await expect
+    .poll(async () => {
+      const [, ...words] = (
+        await page.locator(".findings .command code").first().innerText()
+      ).split(" ");
+      return (await cluster.node(1).orch(...words)).stdout;
+    })
+    .toContain("bad config");
 
   await open("jobs/shop/history", "shop");
   await textOf("table[aria-label=differences]").toMatch(
@@ -224,6 +234,36 @@ test("scale and restart ask first, and are refused if the job has changed meanwh
   await expect
     .poll(async () => (await cluster.settled("shop", 3)).filter(({ id }) => before.includes(id)))
     .toEqual([]);
+});
+
+test("a task that waits for its first health check is no problem", async () => {
+  const file = join(cluster.folder, "slow.yaml");
+  const app = { command: "sleep 3600", healthcheck: { test: "false", start_period: "1h" } };
+  writeFileSync(file, JSON.stringify({ name: "slow", services: { app } }));
+  expect(await cluster.node(1).orch("run", "--no-wait", file)).toMatchObject({ code: 0 });
+  await open("", "Changes are under way");
+  await textOf(".picture a.busy").toBe("slow.app.1 not healthy yet");
+  expect(await cluster.node(1).orch("down", "slow")).toMatchObject({ code: 0 });
+});
+
+test("scrolling back pauses the output, and a button follows it again", async () => {
+  const file = join(cluster.folder, "talk.yaml");
+  const app = { command: ["sh", "-c", "seq 200; while sleep 0.1; do echo more; done"] };
+  writeFileSync(file, JSON.stringify({ name: "talk", services: { app } }));
+  expect(await cluster.node(1).orch("run", "--no-wait", file)).toMatchObject({ code: 0 });
+  await open("logs/talk", "Logs of talk");
+  await textOf(".output").toContain("more");
+  await page.getByRole("log").press("Home");
+  await page.getByRole("button", { name: "Paused. Follow again" }).waitFor();
+  const [count, frames] = [await page.locator(".output bdi").count(), received.length];
+  await expect.poll(() => received.slice(frames).split('"more"').length).toBeGreaterThan(5);
+  expect(await page.locator(".output bdi").count()).toBe(count);
+  await page.getByRole("button", { name: "Paused. Follow again" }).click();
+  const hiddenPx = (): Promise<number> =>
+    page.getByRole("log").evaluate((log) => log.scrollHeight - log.scrollTop - log.clientHeight);
+  await expect.poll(hiddenPx).toBeLessThan(2);
+  await page.getByRole("button", { name: "Pause", exact: true }).waitFor();
+  expect(await cluster.node(1).orch("down", "talk")).toMatchObject({ code: 0 });
 });
 
 test("a drain empties a node, and can be undone", async () => {
@@ -333,6 +373,17 @@ test("after a kill of the manager, the page moves on and shows the tasks elsewhe
   const manager = await cluster.manager();
   const card = `.picture li[aria-label=${manager.name}]`;
   await textOf(card).toContain("shop.web");
+  await page.evaluate(`{
+    const { animate } = Element.prototype;
+    Element.prototype.animate = function (...words) {
+      document.body.dataset.flown = this.dataset.slot;
+      return animate.apply(this, words);
+    };
+  }`);
+  const logs = await browser.newPage();
+  await logs.goto(`${ui.url}#/logs/shop`);
+  const lines = (): Promise<number> => logs.locator(".output bdi").count();
+  await expect.poll(lines).toBe(12);
   await manager.end("SIGKILL");
 
   await textOf(".findings").toMatch(
@@ -340,8 +391,15 @@ test("after a kill of the manager, the page moves on and shows the tasks elsewhe
   );
   await textOf(card).toMatch(/down.*No tasks/s);
   await expect.poll(() => page.locator(".picture a.good").count()).toBe(6);
+  expect(await page.locator("body").getAttribute("data-flown")).toContain("shop.web");
   await textOf(".link-state").toBe("Live");
   await textOf("table[aria-label=events]").toContain("starting → running");
+  // The lines of the dead node stay, none comes twice, and those of the new tasks follow.
+  const tasks = await cluster.running[0]?.get<TaskView[]>("/v1/tasks?job=shop&all=true");
+  const lost = tasks?.filter(({ state }) => state === "lost").length ?? 0;
+  await expect.poll(lines).toBe(12 + 2 * lost);
+  await logs.getByText(`There is no answer from ${manager.name}`).waitFor();
+  await logs.close();
 });
 
 test("old data never looks current: without a manager, a node or `orch ui`", async () => {

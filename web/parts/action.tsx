@@ -73,6 +73,7 @@ interface Shown {
 function Question({ action, onChange, onEnd }: Props): VNode {
   const [shown, setShown] = useState<Shown | null>(null);
   const [isSent, setSent] = useState(false);
+  const [isValid, setValid] = useState(true);
   useEffect(() => {
     let isWanted = true;
     void preview(action).then((result) => isWanted && setShown({ action, ...result }));
@@ -81,7 +82,8 @@ function Question({ action, onChange, onEnd }: Props): VNode {
   // The answer to a confirmation may come when the dialog already asks something else.
   const form = useRef<HTMLFormElement>(null);
   const isLive = useLive(isCurrent);
-  const isReady = isLive && shown?.action === action && shown.answer.kind === "preview" && !isSent;
+  const isReady =
+    isLive && isValid && shown?.action === action && shown.answer.kind === "preview" && !isSent;
   const submit = (event: Event): void => {
     event.preventDefault();
     if (!isReady) return;
@@ -106,13 +108,14 @@ function Question({ action, onChange, onEnd }: Props): VNode {
             required
             readOnly={isSent}
             defaultValue={action.replicas}
-            onInput={({ currentTarget: { validity, valueAsNumber } }) =>
-              validity.valid && onChange({ ...action, replicas: valueAsNumber })
-            }
+            onInput={({ currentTarget: { validity, valueAsNumber } }) => {
+              setValid(validity.valid);
+              if (validity.valid) onChange({ ...action, replicas: valueAsNumber });
+            }}
           />
         </label>
       )}
-      <div aria-live="polite">
+      <div aria-live="polite" hidden={!isValid}>
         {shown === null ? (
           <p class="dim">Asking the cluster…</p>
         ) : (
@@ -123,7 +126,7 @@ function Question({ action, onChange, onEnd }: Props): VNode {
         <button type="button" autoFocus={action.kind !== "scale"} onClick={onEnd}>
           {isSent ? "Close" : "Cancel"}
         </button>
-        <button type="submit" class="primary" disabled={!isReady}>
+        <button type="submit" class="primary" aria-disabled={!isReady}>
           {isSent ? "Sending…" : VERBS[action.kind]}
         </button>
       </div>

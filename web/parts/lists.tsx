@@ -7,7 +7,7 @@ import { Ago, Badge, Command, NodeLink, Prose } from "./text.tsx";
 
 /* The lists that several views have. */
 
-const FIRST_FINDINGS = 4;
+const FIRST_FINDINGS = 5;
 
 export function Findings({ findings }: { readonly findings: readonly Finding[] }): VNode | null {
   const [limit, setLimit] = useState(FIRST_FINDINGS);
@@ -37,7 +37,7 @@ export function Findings({ findings }: { readonly findings: readonly Finding[] }
       </ul>
       {findings.length > limit && (
         <button type="button" class="more" onClick={() => setLimit(limit * 8)}>
-          Show more of the {findings.length} findings
+          Show more ({findings.length - limit} left)
         </button>
       )}
     </>

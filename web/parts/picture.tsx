@@ -12,6 +12,7 @@ const TONES: readonly (readonly [Tone, string])[] = [
   ["good", "running"],
 ];
 const MOVE_MS = 700;
+const ABSENT_MS = 60_000;
 const DOTS = { columns: 16, rows: 3, px: 8 } as const;
 
 type Tasks = Pick<NodeCard, "tones" | "tasks">;
@@ -130,23 +131,28 @@ function Dots(own: Tasks): VNode {
   );
 }
 
-/** Where the chip of each slot was, from the corner of the picture. */
-type Places = ReadonlyMap<
-  string,
-  { readonly x: number; readonly y: number; readonly on: ReadonlySet<string> }
->;
+/** Where the chip of a slot was last seen, from the corner of the picture, and on which nodes. */
+interface Place {
+  readonly x: number;
+  readonly y: number;
+  readonly on: readonly string[];
+  readonly atMs: number;
+}
+type Places = ReadonlyMap<string, Place>;
 
 /** Lets a chip that is new on its node fly in from the last place of its slot. */
 function animateMoves(list: HTMLElement, before: Places): Places {
-  const places = new Map<string, { x: number; y: number; on: Set<string> }>();
+  const places = new Map<string, Place>();
+  const atMs = performance.now();
   const isCalm = matchMedia("(prefers-reduced-motion: reduce)").matches;
   for (const chip of list.querySelectorAll<HTMLElement>("[data-slot]")) {
     const { slot = "", on = "" } = chip.dataset;
     const [x, y, old] = [chip.offsetLeft, chip.offsetTop, before.get(slot)];
-    places.set(slot, { x, y, on: (places.get(slot)?.on ?? new Set<string>()).add(on) });
-    if (isCalm || old === undefined || old.on.has(on)) continue;
+    places.set(slot, { x, y, on: [...(places.get(slot)?.on ?? []), on], atMs });
+    if (isCalm || old === undefined || old.on.includes(on)) continue;
     const translate = [`${old.x - x}px ${old.y - y}px`, "0 0"];
     chip.animate({ translate }, { duration: MOVE_MS, easing: "ease-in-out" });
   }
-  return places;
+  // A slot may be without a task for a moment.
+  return new Map([...before.entries().filter(([, old]) => atMs - old.atMs < ABSENT_MS), ...places]);
 }

@@ -45,5 +45,8 @@ export function shareOf(
   format: (value: number) => string,
 ): string {
   if (part === undefined) return "";
-  return whole ? `${Math.round((100 * part) / whole)} % of ${format(whole)}` : format(part);
+  // The whole leaves out what the node keeps free for itself, so the part may be larger.
+  return whole
+    ? `${Math.min(100, Math.round((100 * part) / whole))} % of ${format(whole)}`
+    : format(part);
 }

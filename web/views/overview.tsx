@@ -54,9 +54,9 @@ export function Overview(view: ViewOf<"overview">): VNode {
 function verdictOf({ findings }: ViewOf<"overview">, isLive: boolean): readonly [Tone, string] {
   const problems = findings.filter(({ tone }) => tone === "bad" || tone === "warn");
   if (!isLive) return ["warn", "The present state is unknown"];
-  if (problems[0] !== undefined)
+  if (problems.length > 0)
     return [
-      problems[0].tone,
+      problems.some(({ tone }) => tone === "bad") ? "bad" : "warn",
       `${number(problems.length)} ${problems.length === 1 ? "problem" : "problems"}`,
     ];
   return findings[0]?.tone === "busy" ? ["busy", "Changes are under way"] : ["good", "All is well"];

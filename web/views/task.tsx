@@ -69,9 +69,13 @@ export function Task({ task, why, others, usage, events }: ViewOf<"task">): VNod
   );
 }
 
-function healthOf({ state, healthy }: TaskView): string | null {
-  if (state !== "running") return null;
-  return healthy === null ? "no health check" : healthy ? "its check passes" : "its check fails";
+function healthOf({ state, pause, healthy }: TaskView): string | null {
+  if (state !== "running" || pause !== null) return null;
+  return healthy === null
+    ? "no health check"
+    : healthy
+      ? "its check passes"
+      : "its check has not passed";
 }
 
 function Why({ message, considered, excluded, scores }: WhyView): VNode {
