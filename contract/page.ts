@@ -122,7 +122,7 @@ export type View =
       readonly usage: readonly Sample[];
       readonly events: readonly EventRow[];
     }
-  | { readonly kind: "jobs"; readonly jobs: readonly Badged<JobView>[] }
+  | { readonly kind: "jobs"; readonly jobs: readonly Badged<JobView>[] | null }
   | { readonly kind: "nodes"; readonly nodes: readonly Badged<NodeView>[] }
   | { readonly kind: "events"; readonly events: readonly EventRow[] }
   | {

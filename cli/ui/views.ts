@@ -3,6 +3,7 @@ import type { EventView } from "../../contract/cluster.ts";
 import type { JobDiffView, VersionView } from "../../contract/history.ts";
 import type { JobSpecView, JobView } from "../../contract/jobs.ts";
 import type { Badged, EventRow, Finding, Sample, Subject, View } from "../../contract/page.ts";
+import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskStatsView, TaskView, WhyView } from "../../contract/tasks.ts";
 import type { VolumeView } from "../../contract/volumes.ts";
 import { unreachable } from "../../lib/assert.ts";
@@ -14,7 +15,7 @@ import { findingsOf } from "./findings.ts";
 import { withoutEnvironments } from "./hidden.ts";
 import { pictureOf, rowsOf } from "./picture.ts";
 import type { Snapshot } from "./snapshot.ts";
-import { CLUSTER, STEP_MS, SURVEY_MS, UsageHistory } from "./usage.ts";
+import { CLUSTER, STEP_MS, SURVEY_MS, UsageHistory, usageOf } from "./usage.ts";
 import type { Watcher } from "./watcher.ts";
 import type { Orch } from "./words.ts";
 
@@ -64,9 +65,12 @@ export class Views {
         return { kind, findings: this.findings, ...pictureOf(snapshot), ...recent };
       }
       case "jobs":
-        return { kind, jobs: snapshot.jobs.map((job) => ({ ...job, badge: jobBadge(job) })) };
+        return {
+          kind,
+          jobs: snapshot.cluster && snapshot.jobs.map((job) => ({ ...job, badge: jobBadge(job) })),
+        };
       case "nodes":
-        return { kind, nodes: snapshot.nodes.map((node) => ({ ...node, badge: nodeBadge(node) })) };
+        return { kind, nodes: snapshot.nodes.map(shownNode) };
       case "events":
         return { kind, events: this.#recent(() => true, Infinity) };
       case "logs": {
@@ -166,7 +170,7 @@ export class Views {
     const own = [...tasks.values()].flat().filter((task) => task.node === node.id);
     return {
       kind: "node",
-      node: { ...node, badge: nodeBadge(node) },
+      node: shownNode(node),
       findings: this.#findingsAbout("node", node.name),
       tasks: rowsOf(own, nodes),
       usage: this.#samples(`node ${node.name}`),
@@ -220,4 +224,9 @@ export class Views {
       setTimeout(() => this.#measuring.delete(path), everyMs).unref();
     });
   }
+}
+
+/** The API keeps the last usage of a node that is away. */
+function shownNode(node: NodeView): Badged<NodeView> {
+  return { ...node, usage: usageOf(node), badge: nodeBadge(node) };
 }

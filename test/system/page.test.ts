@@ -400,6 +400,9 @@ test("after a kill of the manager, the page moves on and shows the tasks elsewhe
   await expect.poll(lines).toBe(12 + 2 * lost);
   await logs.getByText(`There is no answer from ${manager.name}`).waitFor();
   await logs.close();
+  await open("nodes", "Nodes");
+  await textOf("tr:has(.badge.bad)").toMatch(/^n\d\s+down[^%]*$/);
+  await open("", /problems/);
 });
 
 test("old data never looks current: without a manager, a node or `orch ui`", async () => {
