@@ -108,7 +108,13 @@ export async function exitCode(command: Docker.Exec, signal: AbortSignal): Promi
 }
 
 async function* attach(container: Docker.Container, input: Input, signal: AbortSignal): Output {
-  const { Config } = await withTimeout(CALL_MS, () => container.inspect());
+  const { Config } = await withTimeout(CALL_MS, () => container.inspect()).catch(
+    (error: unknown) => {
+      // An engine lists a container while it still creates it. `orch task run` then tries again.
+      if (statusOf(error) !== 404) throw error;
+      throw new OrchError(fault("not-found", "The task has no container yet", ""), error);
+    },
+  );
   const all = { stream: true, stdin: Config.OpenStdin, stdout: true, stderr: true };
   const socket = await hijacked(() => container.attach({ ...all, hijack: true }));
   const close = (): void => {
