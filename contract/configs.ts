@@ -3,7 +3,7 @@ import { configLabelsSchema } from "../state/schemas/cluster.ts";
 import { MAX_CONFIG_BYTES } from "../state/config-content.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 import { restoredVersionSchema } from "../state/schemas/job.ts";
-import { configNameSchema } from "../state/schemas/service.ts";
+import { configNameSchema, storedNameSchema } from "../state/schemas/service.ts";
 import { count, shape, time } from "./common.ts";
 import { NAME_SCHEMA } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
@@ -65,7 +65,7 @@ export const CONFIG_ROUTES = {
     method: "POST",
     path: "/v1/configs/{name}/restore",
     summary: "Creates a config from a backup, unless there is a config of this name",
-    params: z.strictObject({ name: configNameSchema }),
+    params: z.strictObject({ name: storedNameSchema }),
     body: z.strictObject({
       data: z.string().describe("The content in base64url without padding"),
       labels: configLabelsSchema.exactOptional(),

@@ -1,5 +1,5 @@
 import { type Fault, fault } from "../lib/errors.ts";
-import { CONFIG_NAME, CONFIG_NAME_RULE, isLoginName } from "./names.ts";
+import { CONFIG_NAME, CONFIG_NAME_RULE, isIngressName, isLoginName } from "./names.ts";
 
 /* What a config or secret may contain. The CLI checks this too, without loading the schemas. */
 
@@ -34,10 +34,20 @@ export function contentBytes(kind: ConfigKind, data: string): number {
   return configBytes(data) - (kind === "secret" ? SEAL_BYTES : 0);
 }
 
-/** Returns why the name or the content is not valid for any config, or null if both are valid. */
-export function checkConfig(kind: ConfigKind, name: string, data: string): Fault | null {
+/**
+ * Returns why the name or the content is not valid for any config, or null if both are valid. From
+ * `featureLevel` 2 on, the names of the ingress are valid too.
+ */
+export function checkConfig(
+  kind: ConfigKind,
+  name: string,
+  data: string,
+  featureLevel = 1,
+): Fault | null {
   const details = { [kind]: name.slice(0, 100) };
-  if (!CONFIG_NAME.test(name) && !(kind === "secret" && isLoginName(name))) {
+  const isReserved =
+    (kind === "secret" && isLoginName(name)) || (featureLevel >= 2 && isIngressName(name));
+  if (!CONFIG_NAME.test(name) && !isReserved) {
     const message = `${titleOf(kind)} "${name.slice(0, 100)}": the name ${CONFIG_NAME_RULE}`;
     return fault("invalid", message, "Choose another name.", details);
   }

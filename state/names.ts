@@ -67,6 +67,20 @@ export function isLoginName(name: string): boolean {
   return name.startsWith(LOGIN_PREFIX) && REGISTRY_HOST.test(host);
 }
 
+const DOMAIN = /^(?:(?!-)[a-z0-9-]{1,63}(?<!-)\.)*(?!-|\d+$)[a-z0-9-]{1,63}(?<!-)$/;
+
+/** Whether a text is a domain in lower case and ASCII. An IP address is none. */
+export function isDomain(text: string): boolean {
+  return text.length <= 253 && DOMAIN.test(text);
+}
+
+/** The configs and secrets of the ingress have names such as `ingress:own:*.example.com`. */
+export const INGRESS_PREFIX = "ingress:";
+
+export function isIngressName(name: string): boolean {
+  return /^ingress:[a-z]{1,16}(?::[a-z0-9.*-]{1,253})?$/.test(name);
+}
+
 /** The name of the engine's driver for a volume. A plugin has a name like that of an image. */
 export const VOLUME_DRIVER: RegExp = /^[A-Za-z0-9][A-Za-z0-9_.:/-]{0,254}$/;
 

@@ -30,7 +30,7 @@ export function applyConfigPut(
 ): Outcome {
   const { name, data, ifVersion, labels } = command;
   const problem =
-    checkConfig(kind, name, data) ??
+    checkConfig(kind, name, data, tables.cluster.featureLevel) ??
     checkVersion(tables, kind, name, ifVersion) ??
     checkSpace(tables, kind, [{ name, data }]);
   if (problem !== null) return refused(problem);
@@ -103,7 +103,7 @@ export function applyConfigRestore(
 ): Outcome {
   const { name, data, labels } = command;
   const problem =
-    checkConfig(kind, name, data) ??
+    checkConfig(kind, name, data, tables.cluster.featureLevel) ??
     checkIsNew(tables, kind, name) ??
     checkSpace(tables, kind, [{ name, data }]);
   if (problem !== null) return refused(problem);

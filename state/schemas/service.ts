@@ -4,6 +4,7 @@ import { countSchema } from "./ids.ts";
 import {
   CONFIG_NAME,
   CONFIG_NAME_RULE,
+  isIngressName,
   isLoginName,
   isPlainServiceName,
   isServiceName,
@@ -15,6 +16,7 @@ import {
   VARIABLE_NAME,
 } from "../names.ts";
 import { pathText } from "./data.ts";
+import { MAX_ROUTES, routeSchema } from "./ingress.ts";
 import { since } from "./levels.ts";
 import { networkSchema } from "./network.ts";
 import { scheduleSchema } from "./batch.ts";
@@ -79,9 +81,13 @@ export const serviceNameSchema = z.union(
 );
 export const configNameSchema = z.string().regex(CONFIG_NAME, CONFIG_NAME_RULE);
 /** The name of a config, secret or login in the state. */
-export const storedNameSchema = z
-  .string()
-  .refine((name) => CONFIG_NAME.test(name) || isLoginName(name), CONFIG_NAME_RULE);
+export const storedNameSchema = z.union(
+  [
+    z.string().refine((name) => CONFIG_NAME.test(name) || isLoginName(name)),
+    since(2, z.string().refine(isIngressName)),
+  ],
+  CONFIG_NAME_RULE,
+);
 export const portNumberSchema = z.int().min(1).max(65_535);
 export const protocolSchema = z.enum(["tcp", "udp"]);
 export const addressSchema = z.string().regex(IP_ADDRESS, "must be an IP address");
@@ -305,6 +311,8 @@ const fields = z.strictObject({
   labels: z.record(keySchema, text).optional(),
   /** The services that must have started, or ended, before this one starts. */
   dependsOn: z.array(dependencySchema).max(MAX_DEPENDENCIES),
+  /** The requests that the ingress sends to the service. */
+  routes: since(2, z.array(routeSchema).min(1).max(MAX_ROUTES).optional()),
 });
 
 type Fields = z.infer<typeof fields>;

@@ -21,6 +21,8 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   // When tasks move to other nodes.
   "replaceAfterMs",
   "rebalance",
+  // Only the ingress reads them.
+  "routes",
   // Metadata for other programs.
   "labels",
   "spelling",

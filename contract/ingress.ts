@@ -1,0 +1,137 @@
+import { z } from "zod";
+import type { DataOf } from "../state/schemas/data.ts";
+import { ingressSettingsSchema } from "../state/schemas/ingress.ts";
+import { count, shape, time, writeSchema } from "./common.ts";
+import { NAME_SCHEMA, WRITE_QUERY } from "./input.ts";
+import { listOf, one, route, write } from "./route.ts";
+
+/** HAProxy takes a key with its chain in one buffer of 32 KiB. */
+export const MAX_PEM_CHARACTERS: number = 28 * 1024;
+
+const problem = z
+  .object({ message: z.string(), hint: z.string().describe("What to do next") })
+  .nullable();
+export type IngressProblem = NonNullable<DataOf<typeof problem>>;
+
+export const proxySchema = shape("Proxy", {
+  node: z.string(),
+  name: z.string(),
+  state: z
+    .enum(["serving", "starting", "failing", "unknown", "off"])
+    .describe("`unknown`: the node is down or did not answer. `off`: it is not to run a proxy"),
+  version: z.string().nullable().describe("Of the HAProxy that runs"),
+  problem,
+});
+export interface ProxyView extends DataOf<typeof proxySchema> {}
+
+export const ingressSchema = shape("Ingress", {
+  settings: ingressSettingsSchema.nullable().describe("Null if it was never enabled"),
+  proxies: z.array(proxySchema).describe("One for each node"),
+});
+export interface IngressView extends DataOf<typeof ingressSchema> {}
+
+export const certificateSchema = shape("Certificate", {
+  name: z.string().describe("The domain, or the first name of a certificate that a user has added"),
+  source: z.enum(["own", "acme", "internal"]),
+  names: z.array(z.string()),
+  issuer: z.string(),
+  serial: z.string(),
+  expiresAt: time,
+  renewsAt: time.nullable().describe("Null if orch does not renew it"),
+});
+export interface CertificateView extends DataOf<typeof certificateSchema> {}
+
+export const domainSchema = shape("Domain", {
+  domain: z.string(),
+  path: z.string(),
+  url: z.string(),
+  job: z.string(),
+  service: z.string(),
+  port: count,
+  healthyTasks: count.describe("How many tasks get its requests"),
+  state: z
+    .enum(["serving", "waiting", "failing", "stopped", "off"])
+    .describe("`waiting`: its first certificate is being ordered. `off`: ingress is not enabled"),
+  certificate: certificateSchema.nullable(),
+  problem: problem.describe("Why it is not served, or why its certificate is not renewed"),
+  nextAttemptAt: time.nullable().describe("When the manager orders again after a failure"),
+});
+export interface DomainView extends DataOf<typeof domainSchema> {}
+
+export const authorityRootSchema = shape("AuthorityRoot", { pem: z.string() });
+export const certificatePutSchema = shape("CertificatePut", {
+  ...writeSchema.shape,
+  certificate: certificateSchema,
+});
+export interface CertificatePutView extends DataOf<typeof certificatePutSchema> {}
+
+const nameParams = z.strictObject({ name: NAME_SCHEMA });
+const pem = z.string().max(4 * MAX_PEM_CHARACTERS);
+/** The manager answers these routes, and never from stale data. */
+const ASKED = {
+  query: WRITE_QUERY,
+  headers: ["orch-timeout"],
+  faults: ["no-manager", "unreachable", "too-old"],
+} as const;
+
+export const INGRESS_ROUTES = {
+  getIngress: route({
+    ...ASKED,
+    path: "/v1/ingress",
+    summary: "Returns the settings of the ingress, and the state of each node's proxy",
+    answer: one(ingressSchema),
+  }),
+  putIngress: write({
+    method: "PUT",
+    path: "/v1/ingress",
+    summary: "Enables, changes or disables the ingress; an ACME authority's terms count as agreed",
+    body: ingressSettingsSchema,
+    faults: ["too-old"],
+  }),
+  getAuthorityRoot: route({
+    ...ASKED,
+    path: "/v1/ingress/root",
+    summary: "Returns the root certificate of the internal authority",
+    answer: one(authorityRootSchema),
+    faults: [...ASKED.faults, "not-found", "key-missing"],
+  }),
+  listDomains: route({
+    ...ASKED,
+    path: "/v1/domains",
+    summary: "Lists all routes with their certificates and problems",
+    answer: listOf(domainSchema),
+  }),
+  listCertificates: route({
+    ...ASKED,
+    path: "/v1/certificates",
+    summary: "Lists all certificates without their keys",
+    answer: listOf(certificateSchema),
+  }),
+  addCertificate: write({
+    method: "POST",
+    path: "/v1/certificates",
+    summary: "Stores a user's certificate, in place of one with the same first name",
+    body: z.strictObject({
+      chain: pem.describe("In PEM: the certificate, followed by those of its issuers"),
+      key: pem.describe("In PEM, without a passphrase"),
+    }),
+    answer: one(certificatePutSchema),
+    faults: ["too-old", "too-large", "key-missing", "unreachable"],
+  }),
+  deleteCertificate: write({
+    method: "DELETE",
+    path: "/v1/certificates/{name}",
+    summary: "Removes a certificate that a user has added",
+    params: nameParams,
+    faults: ["not-found"],
+  }),
+  renewCertificate: route({
+    ...ASKED,
+    method: "POST",
+    path: "/v1/certificates/{name}/renew",
+    summary: "Has the manager order a domain's certificate now, and does not wait for it",
+    params: nameParams,
+    answer: one(writeSchema),
+    faults: [...ASKED.faults, "not-found", "conflict"],
+  }),
+};

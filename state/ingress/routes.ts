@@ -1,0 +1,34 @@
+import type { Job } from "../jobs/job.ts";
+import type { DataOf } from "../schemas/data.ts";
+import type { ingressSettingsSchema, routeSchema } from "../schemas/ingress.ts";
+import type { JobSpec } from "../spec.ts";
+
+export interface Route extends DataOf<typeof routeSchema> {}
+export interface IngressSettings extends DataOf<typeof ingressSettingsSchema> {}
+
+/** Identifies a route, such as `shop.example.com/api`. Only one running service can have it. */
+export function routeKey({ domain, path }: Pick<Route, "domain" | "path">): string {
+  return domain + path;
+}
+
+/** An index of jobs, by `routeKey`. Stopped services count too. */
+export function routesOfJob({ spec }: { readonly spec: JobSpec }): readonly string[] {
+  return spec.services.flatMap(({ routes = [] }) => routes.map(routeKey));
+}
+
+/** The domains of these jobs, sorted. Those of stopped services keep their certificates. */
+export function domainsOf(jobs: Iterable<Job>): readonly string[] {
+  const domains = new Set<string>();
+  for (const { spec } of jobs)
+    for (const { routes = [] } of spec.services)
+      for (const { domain } of routes) domains.add(domain);
+  return [...domains].toSorted();
+}
+
+/** The address of a route for a browser. */
+export function routeUrl(
+  { domain, path }: Pick<Route, "domain" | "path">,
+  httpsPort = 443,
+): string {
+  return `https://${domain}${httpsPort === 443 ? "" : `:${httpsPort}`}${path === "/" ? "" : path}`;
+}
