@@ -28,6 +28,8 @@ export interface RunFlags {
   readonly type?: string;
   readonly replicas?: string;
   readonly publish?: readonly string[];
+  readonly domain?: readonly string[];
+  readonly domainPort?: string;
   readonly env?: readonly string[];
   readonly cpus?: string;
   readonly memory?: string;
@@ -104,6 +106,8 @@ export async function submissionOf(
   const { pull } = flags;
   const words =
     typeof pull === "string" && !PULL_POLICIES.has(pull) ? [pull, ...operands] : operands;
+  if (flags.domainPort !== undefined && flags.domain === undefined)
+    throw usage("--domain-port works only with --domain");
   const alone = fileOnlyFlag(flags);
   if (flags.image !== undefined) {
     if (alone !== null) throw usage(`${alone} does not work with --image`);
@@ -113,6 +117,8 @@ export async function submissionOf(
       type: flags.type,
       replicas: flags.replicas ?? null,
       publish: flags.publish ?? [],
+      domains: flags.domain,
+      domainPort: flags.domainPort,
       env: flags.env ?? [],
       cpus: flags.cpus ?? null,
       memory: flags.memory ?? null,
@@ -146,6 +152,7 @@ function imageOnlyFlag(flags: RunFlags): string | null {
   if (flags.type !== undefined) return "--type";
   if (flags.replicas !== undefined) return "--replicas";
   if (flags.publish !== undefined) return "--publish";
+  if (flags.domain !== undefined) return "--domain";
   if (flags.env !== undefined) return "--env";
   if (flags.cpus !== undefined) return "--cpus";
   if (flags.memory !== undefined) return "--memory";

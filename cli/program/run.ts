@@ -66,6 +66,15 @@ function withJobOptions(command: Command): Command {
     .option("--replicas <n>", "how many tasks to run (with --image)")
     .option("-p, --publish <[host:]port>", "publish a port (with --image, repeatable)", collect)
     .option(
+      "--domain <domain[/path]>",
+      "serve this domain over HTTPS (with --image, repeatable)",
+      collect,
+    )
+    .option(
+      "--domain-port <port>",
+      "the container's port for --domain (default: the published one, or 80)",
+    )
+    .option(
       "-e, --env <key=value>",
       "set an environment variable (with --image, repeatable)",
       collect,

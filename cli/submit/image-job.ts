@@ -10,6 +10,8 @@ export interface ImageJob {
   readonly type?: string | undefined;
   readonly replicas: string | null;
   readonly publish: readonly string[];
+  readonly domains?: readonly string[] | undefined;
+  readonly domainPort?: string | undefined;
   readonly env: readonly string[];
   readonly cpus: string | null;
   readonly memory: string | null;
@@ -31,12 +33,16 @@ export function imageSubmission(job: ImageJob): ComposeSubmission {
     ...(limited ? { resources: { limits: resources } } : {}),
     ...(job.constraints.length === 0 ? {} : { placement: { constraints: job.constraints } }),
   };
+  const orch = {
+    ...(job.type === undefined ? {} : { type: serviceType(job.type) }),
+    ...(job.domains && { domain: job.domains.map((name) => ({ name, port: job.domainPort })) }),
+  };
   const service = {
     image: job.image,
     // Set this explicitly. Otherwise the replicas and limits below would decide whether a finished
     // program is restarted.
     restart: job.type?.endsWith("batch") === true ? "on-failure:2" : "on-failure",
-    ...(job.type === undefined ? {} : { "x-orch": { type: serviceType(job.type) } }),
+    ...(Object.keys(orch).length === 0 ? {} : { "x-orch": orch }),
     ...(job.command.length === 0 ? {} : { command: job.command }),
     ...(job.publish.length === 0 ? {} : { ports: job.publish }),
     ...(job.env.length === 0 ? {} : { environment: job.env.map(withValue) }),

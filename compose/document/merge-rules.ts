@@ -23,6 +23,8 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ["services.*.command", "replace"],
   ["services.*.entrypoint", "replace"],
   ["services.*.healthcheck.test", "replace"],
+  // A file for staging must not also claim the domains of production.
+  ["services.*.x-orch.domain", "replace"],
   ["services.*.environment", "settings"],
   ["services.*.labels", "settings"],
   ["services.*.annotations", "settings"],

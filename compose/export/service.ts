@@ -8,6 +8,7 @@ import type {
   ServiceSpec,
 } from "../../state/spec.ts";
 import { portRanges, rangeText } from "../../lib/port-ranges.ts";
+import { routeName } from "../../state/ingress/routes.ts";
 import { MAX_NARROW_PORTS } from "../../state/schemas/service.ts";
 import { DEFAULTS, MODES } from "../document/limits.ts";
 import { OPTION_KEYS } from "../job/options.ts";
@@ -46,6 +47,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
     ...section({
       deploy: deployEntry(service),
       "x-orch": section({
+        domain: service.routes?.map((route) => ({ name: routeName(route), port: route.port })),
         ...batchEntries(service),
         max_concurrent: service.maxConcurrent,
         driver: image === null ? null : service.driver,

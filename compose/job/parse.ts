@@ -35,6 +35,7 @@ import { readService, type JobScope } from "./service.ts";
 import { readTopVolumes } from "./top-volumes.ts";
 import { quote, type Tree } from "../document/tree.ts";
 import { withPreStart } from "./pre-start.ts";
+import { withRoutes } from "./routes.ts";
 import { settleSidecars } from "./sidecars.ts";
 import { noteStackRestarts } from "./stack-defaults.ts";
 
@@ -153,7 +154,8 @@ function readServices(reading: Reading, field: Field, scope: JobScope): readonly
   checkKinds(reading, linked, fields);
   noteStackRestarts(reading, linked, fields);
   noteSlotNames(reading, field, specs);
-  const services = withPreStart(reading, settleDependencies(reading, linked, fields), fields);
+  const routed = withRoutes(reading, linked, fields);
+  const services = withPreStart(reading, settleDependencies(reading, routed, fields), fields);
   // The functions that read the fields find common mistakes and say how to correct them. The
   // schema is the last check, so that no other part of orch refuses what was accepted here.
   for (const service of services) {

@@ -85,7 +85,7 @@ function readStep(reading: Reading, item: Field, service: ServiceSpec): ServiceS
     without(network, ["aliases", "ipv4Address", "ipv6Address", "linkLocalAddresses", "macAddress"]),
   );
   return {
-    ...without(service, ["genericResources", "gpu", "labels", "schedule"]),
+    ...without(service, ["genericResources", "gpu", "labels", "routes", "schedule"]),
     ...(image === undefined
       ? {}
       : { image: readImage(reading, image), entrypoint: null, driver: null }),

@@ -109,6 +109,7 @@ export const DEPENDENCY: SectionKeys = {
 
 export const SERVICE_X_ORCH: SectionKeys = {
   supported: [
+    "domain",
     "driver",
     "disk",
     "docker_api",
@@ -258,6 +259,9 @@ export const FILE: SectionKeys = {
   supported: ["source", "target", "uid", "gid", "mode"],
   refused: {},
 };
+
+/** An entry of `x-orch.domain`, in the long form. */
+export const ROUTE: SectionKeys = { supported: ["name", "path", "port"], refused: {} };
 
 export const FOLDER: SectionKeys = { supported: ["source", "target", "content"], refused: {} };
 

@@ -11,6 +11,11 @@ export function routeKey({ domain, path }: Pick<Route, "domain" | "path">): stri
   return domain + path;
 }
 
+/** A route as users write it: `shop.example.com` or `shop.example.com/api`. */
+export function routeName({ domain, path }: Pick<Route, "domain" | "path">): string {
+  return path === "/" ? domain : domain + path;
+}
+
 /** An index of jobs, by `routeKey`. Stopped services count too. */
 export function routesOfJob({ spec }: { readonly spec: JobSpec }): readonly string[] {
   return spec.services.flatMap(({ routes = [] }) => routes.map(routeKey));
