@@ -141,6 +141,8 @@ export class NodeLoop implements LocalNode, Inbox {
       ...parts,
       containers: () => this.containers(),
       knowsTasks: () => this.node.worker.hasFullSet,
+      drainable: (task) => this.node.worker.drainable(task),
+      isStopped: () => this.#stopped,
       folders: {
         provide: (...call) =>
           present(this.#supplies, "a node with tasks has supplies").folders.provide(...call),

@@ -10,6 +10,7 @@ import type { Engines } from "../../runtime/engines.ts";
 import type { FileStore } from "../../runtime/file-store.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { WatchdogClient } from "../../runtime/lease-watchdog/client.ts";
+import type { Drainable } from "../../runtime/worker/drain.ts";
 import type { Folders } from "../artifacts/folders.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 
@@ -18,7 +19,7 @@ export interface EngineStepsParts {
   readonly files: Pick<FileStore, "provide" | "sweep">;
   readonly folders: Pick<Folders, "provide">;
   readonly watchdog: WatchdogClient;
-  readonly overlay: Pick<Overlay, "concerns" | "prepare" | "started">;
+  readonly overlay: Pick<Overlay, "concerns" | "prepare" | "started" | "drain">;
   /** Gives a container the socket of the Docker API. */
   readonly relay: {
     prepare(task: TaskId): Promise<void>;
@@ -28,12 +29,15 @@ export interface EngineStepsParts {
   readonly containers: () => readonly ContainerSpec[];
   /** False while tasks may run that `containers` leaves out. */
   readonly knowsTasks: () => boolean;
+  readonly drainable: (task: TaskId) => Drainable | null;
+  /** Whether this process is ending. */
+  readonly isStopped: () => boolean;
 }
 
 /**
  * Passes the worker's steps to the engines. Before a container is created or started, its configs,
  * secrets and folders must be on the machine, and the overlay must know it. Before a leased task
- * starts, the lease watchdog must know it.
+ * starts, the lease watchdog must know it. Before a planned stop, open requests may end.
  */
 export class EngineSteps {
   readonly #parts: EngineStepsParts;
@@ -51,6 +55,12 @@ export class EngineSteps {
 
   perform(step: EngineStep, pulling: PullContext, done: (outcome: StepOutcome) => void): void {
     const { engines, watchdog, overlay, relay } = this.#parts;
+    const draining = step.kind === "stop" ? this.#drain(step.task, step.graceMs) : null;
+    if (draining !== null) {
+      // If this process ends meanwhile, the next one repeats the step and waits again.
+      void draining.then(() => this.#parts.isStopped() || engines.perform(step, done));
+      return;
+    }
     const container = this.#containerOf(step);
     const isGuarded = step.kind === "start" && watchdog.guards(step.task);
     const waits =
@@ -81,6 +91,15 @@ export class EngineSteps {
       },
       (error: unknown) => done({ kind: "failed", fault: faultOf(error) }),
     );
+  }
+
+  /** Null if the stop must not wait. */
+  #drain(task: TaskId, limitMs: number): Promise<void> | null {
+    const { overlay, drainable, isStopped } = this.#parts;
+    const container = drainable(task);
+    if (container === null) return null;
+    const mayWait = (): boolean => !isStopped() && drainable(task) !== null;
+    return overlay.drain(container.id, { task, slot: container.slot, limitMs, mayWait });
   }
 
   /** Deletes the files that no task of this node needs any longer. */

@@ -4,7 +4,7 @@ import { isIP } from "node:net";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
-import type { Bridges } from "../../runtime/docker/bridges.ts";
+import type { Bridges, Member } from "../../runtime/docker/bridges.ts";
 import type { EnginePresence } from "../../runtime/docker/presence.ts";
 import type { Attachment, ContainerSpec } from "../../runtime/engine.ts";
 import { same } from "../../state/equal.ts";
@@ -15,6 +15,8 @@ import type { Effect, NodeInput } from "../core/effect.ts";
 import { Repeated } from "../repeated.ts";
 import { hasProgram } from "./command.ts";
 import { DataPlane } from "./data-plane.ts";
+import { readConnections } from "./drain/connections.ts";
+import { awaitRequests, type Draining } from "./drain/drain.ts";
 import { EngineSettingsReader } from "./engine-settings.ts";
 import { checkFirewall } from "./firewall/firewall.ts";
 import { dismantle, markTunnel, removeLeftovers } from "./leftovers.ts";
@@ -201,6 +203,20 @@ export class Overlay {
   /** Call this after each start of a container. */
   started(container: ContainerSpec): void {
     if (container.address !== undefined) void this.#linking.now();
+  }
+
+  /** Call this before a container is stopped: see `awaitRequests`. */
+  drain(containerId: string, draining: Draining): Promise<void> {
+    const { network } = kernelNames(this.#tag);
+    let member: Member | null = null;
+    return awaitRequests(draining, {
+      directory: this.directory,
+      log: this.#parts.log,
+      connections: async () => {
+        member ??= (await this.#bridges?.inspect(containerId, network)) ?? null;
+        return member === null ? [] : readConnections(member);
+      },
+    });
   }
 
   async status(): Promise<OverlayStatus> {

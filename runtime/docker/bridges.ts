@@ -28,6 +28,7 @@ export interface Bridge {
 export interface Member {
   /** The file that stands for its network namespace. */
   readonly namespace: string;
+  readonly pid: number;
   /** Null if somebody has taken the container off the bridge. */
   readonly mac: string | null;
   /** Whether it is in other networks of the engine too. */
@@ -115,7 +116,8 @@ export class Bridges {
     if (!State.Running) return null;
     const { SandboxKey: namespace, Networks } = NetworkSettings;
     const mac = Networks[network]?.MacAddress.toLowerCase() ?? null;
-    return { namespace, mac, hasOthers: Object.keys(Networks).some((name) => name !== network) };
+    const hasOthers = Object.keys(Networks).some((name) => name !== network);
+    return { namespace, pid: State.Pid, mac, hasOthers };
   }
 
   async connect(id: string, network: string, address: string): Promise<void> {

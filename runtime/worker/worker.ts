@@ -9,6 +9,7 @@ import { StartPlaces } from "./start-places.ts";
 import { type LeaseGuard, WorkerLease } from "./lease.ts";
 import { beginProbe, endProbe, holdsStop, probeAtMs } from "./probes.ts";
 import { type Assignment, withChange, type WorkerCheckpoint } from "./checkpoint.ts";
+import { type Drainable, drainable } from "./drain.ts";
 import type { WorkerTask } from "./task.ts";
 import { onListedAsCreated, onNotListed, onStatus } from "./observation.ts";
 import { applyAssignment, markForRemoval, completeStop, beginStep, endStep } from "./steps.ts";
@@ -223,6 +224,12 @@ export class Worker {
   /** Whether the task is assigned and was not told to stop. */
   wants(id: TaskId): boolean {
     return this.#tasks.get(id)?.assignment?.desired === "running";
+  }
+
+  /** Returns the task's container while its stop may wait for open requests, and otherwise null. */
+  drainable(id: TaskId): Drainable | null {
+    const task = this.#tasks.get(id);
+    return task === undefined ? null : drainable(task);
   }
 
   /** Takes back a start that had to wait. Returns null if the goal and the lease still allow it. */

@@ -1,4 +1,5 @@
 import { beforeAll, expect, test } from "vitest";
+import type { TaskView } from "../../contract/tasks.ts";
 import { idleServices, on, server, serverOnEach } from "../fixtures/machine-image.ts";
 import type { Container } from "../fixtures/machines.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
@@ -224,6 +225,41 @@ test("a sidecar has the network of its service, and a process gets variables", a
   await expect.poll(() => side.fetch("db")).toBe(`mixed.db on m2 to ${address}`);
   await expect.poll(() => store.fetch("app:81")).toContain("mixed.side");
   await expect.poll(() => one.sh("orch logs mixed.script")).toContain("mixed.db on m2");
+});
+
+test("slow requests to a published port outlast an update and a restart of orch", async () => {
+  // The server answers 3 s after /tmp/go appears. Its stop signal is SIGKILL.
+  const script = "echo >>/tmp/asked; until [ -e /tmp/go ]; do sleep 0.1; done; sleep 3; echo; cat";
+  const file = (version: string): object => ({
+    services: {
+      web: server(two, {
+        ports: ["8085:80"],
+        environment: { version },
+        stop_grace_period: "60s",
+        deploy: { ...on(two), update_config: { monitor: "1s" } },
+      }),
+    },
+  });
+  await one.run("slow", file("1"));
+  const old = await machines.container("slow.web");
+  await old.sh(`cd /www/cgi-bin; printf '#!/bin/sh\\n%s' '${script}' >slow; chmod +x slow`);
+  await two.daemon("idle", `socat -u TCP:${two.host}:8085 -`);
+  const hosts = [one.host, two.host, `[${one.host6}]`];
+  const answers = Promise.all(
+    hosts.map((host) => client.attempt(`curl -gsS -m 60 -d order ${host}:8085/cgi-bin/slow`)),
+  );
+  await expect.poll(() => old.sh("cat /tmp/asked | wc -l")).toBe("3");
+  const states = async (): Promise<readonly string[]> =>
+    (await one.get<TaskView[]>("/v1/tasks?job=slow")).map(({ state }) => state);
+  await one.put("slow", file("2"));
+  await expect.poll(states).toContain("stopping");
+  await two.end("node", "USR2");
+  await two.startNode("start");
+  await old.sh("touch /tmp/go");
+  expect(await answers).toEqual(hosts.map(() => ({ code: 0, stdout: "order", stderr: "" })));
+  // The idle connection does not hold the task until the limit.
+  await expect.poll(() => two.sh(`docker ps -qf id=${old.id}`), { timeout: 20_000 }).toBe("");
+  await one.sh("orch stop slow --yes");
 });
 
 test("nothing between the nodes is cleartext", async () => {

@@ -1,0 +1,57 @@
+import { expect, test } from "vitest";
+import { Directory } from "../../../state/overlay/directory.ts";
+import type { EndpointRow } from "../../../state/overlay/rows.ts";
+import { allRows, task } from "../../../test/fixtures/named-rows.ts";
+import type { Connection } from "./connections.ts";
+import { awaitRequests } from "./drain.ts";
+
+const REQUEST: Connection = {
+  key: "a",
+  client: "192.0.2.7",
+  phase: "open",
+  queuedBytes: 0,
+  received: 1,
+  sent: 0,
+  receivedAgoMs: 5_000,
+  sentAgoMs: 5_000,
+};
+const CUT =
+  "shop.web.1 is stopped with 1 open request after a wait of 0 s. To wait longer, raise its stop_grace_period";
+
+/** The log of a wait that ends at its first look. The task's own state comes first. */
+async function logOf(
+  states: readonly EndpointRow["state"][],
+  connections = (): Promise<readonly Connection[]> => Promise.resolve([REQUEST]),
+): Promise<readonly string[]> {
+  const directory = new Directory();
+  const rows = states.map((state, at) => task("shop.web", `10.193.0.${3 + at}`, { state }));
+  directory.apply(allRows(rows), true);
+  const own = task("shop.web", "10.193.0.3").task;
+  const lines: string[] = [];
+  await awaitRequests(
+    { task: own, slot: "shop.web.1", limitMs: 0, mayWait: () => true },
+    { directory, connections, log: (line) => lines.push(line) },
+  );
+  return lines;
+}
+
+test("the log says when the limit cuts a request off", async () => {
+  expect(await logOf(["draining", "serving"])).toEqual([CUT]);
+  expect(await logOf(["draining", "serving"], () => Promise.resolve([]))).toEqual([]);
+});
+
+test("a task does not wait if no other one takes the connections", async () => {
+  expect(await logOf(["draining"])).toEqual([]);
+  expect(await logOf(["draining", "draining", "waiting"])).toEqual([]);
+});
+
+test("a task waits if the rows are older than its stop", async () => {
+  expect(await logOf(["serving"])).toEqual([CUT]);
+  expect(await logOf([])).toEqual([CUT]);
+});
+
+test("the stop goes on if the connections cannot be read", async () => {
+  expect(await logOf(["draining", "serving"], () => Promise.reject(new Error("no ss")))).toEqual([
+    "shop.web.1 is stopped without a wait for its open requests: no ss",
+  ]);
+});

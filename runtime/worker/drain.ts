@@ -1,0 +1,23 @@
+import type { WorkerTask } from "./task.ts";
+
+/** A container whose stop may wait for its open requests. `id`: the engine's id. */
+export interface Drainable {
+  readonly id: string;
+  readonly slot: string;
+}
+
+/**
+ * Only a working task of the overlay that the manager has told to stop may wait. A leased task
+ * never does, because its replacement counts on the stop grace alone.
+ */
+export function drainable(task: WorkerTask): Drainable | null {
+  const { spec, report } = task;
+  if (spec?.address === undefined || report.containerId === undefined) return null;
+  // This state outlasts the assignment, which a node loses if its restart makes it count as down.
+  const isPlanned = report.state === "stopping" && !task.leased && task.graceMs > 0;
+  const works = task.container === "running" && report.healthy !== false;
+  // A stop that is repeated has had its wait.
+  return isPlanned && works && task.retries === 0
+    ? { id: report.containerId, slot: spec.slot }
+    : null;
+}
