@@ -70,6 +70,12 @@ const CONNECT_ERRORS = new Set([
   "UND_ERR_CONNECT_TIMEOUT",
 ]);
 
+/**
+ * How long to wait for a manager before the command shows what the answering node knows itself. An
+ * election takes less time than this.
+ */
+export const MANAGER_MS = 3_000;
+
 const CONNECT_TIMEOUT_MS = 3_000;
 /** If the body of a normal answer pauses for this long, the connection counts as broken. */
 const BODY_TIMEOUT_MS = 10_000;

@@ -12,7 +12,8 @@ import type { NodeView } from "../../contract/nodes.ts";
 import { nextSteps, unfinishedFault, upgradeUnderOldManager } from "../../state/feature-level.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
-import { MANAGER_MS, noManager } from "./no-manager.ts";
+import { MANAGER_MS } from "../client/client.ts";
+import { noManager } from "./no-manager.ts";
 import { note, paint, type Part, print, printJson } from "../output/output.ts";
 
 /** A line of the output: a label and the parts of its value. */

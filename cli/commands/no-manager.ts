@@ -2,19 +2,13 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import type { ClusterView } from "../../contract/cluster.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { NodeView } from "../../contract/nodes.ts";
-import type { Client } from "../client/client.ts";
+import { type Client, MANAGER_MS } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
 import { note, paint, print } from "../output/output.ts";
 
 /** How long to wait for an answer that a node can give without asking other nodes. */
 const LOCAL_MS = 2_000;
-
-/**
- * How long to wait for a manager before the command shows what the answering node knows itself. An
- * election takes less time than this.
- */
-export const MANAGER_MS = 3_000;
 
 const HINT =
   "Try again in a moment. If the problem persists, restart the voters. If most of them are gone for good, see 'The quorum is lost' in docs/guides/recovery.md.";

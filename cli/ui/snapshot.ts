@@ -3,7 +3,7 @@ import type { JobView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { faultOf } from "../../lib/errors.ts";
-import type { Client } from "../client/client.ts";
+import { type Client, MANAGER_MS } from "../client/client.ts";
 
 /** The cluster as `orch ui` has last read it. */
 export interface Snapshot {
@@ -27,8 +27,6 @@ export const EMPTY: Snapshot = {
 
 /** One read of all tasks is quicker than more reads than this. */
 const MAX_SINGLE_JOBS = 8;
-/** An election takes less time than this. */
-const MANAGER_MS = 3_000;
 /** A long list may take this long on a slow link. */
 const LIST_MS = 15_000;
 const STALE = "consistency=stale";
