@@ -124,7 +124,8 @@ export type View =
     }
   | { readonly kind: "jobs"; readonly jobs: readonly Badged<JobView>[] | null }
   | { readonly kind: "nodes"; readonly nodes: readonly Badged<NodeView>[] }
-  | { readonly kind: "events"; readonly events: readonly EventRow[] }
+  /** `isCut`: older events have been dropped. */
+  | { readonly kind: "events"; readonly events: readonly EventRow[]; readonly isCut: boolean }
   | {
       readonly kind: "storage";
       readonly volumes: readonly VolumeView[] | null;

@@ -71,8 +71,10 @@ export class Views {
         };
       case "nodes":
         return { kind, nodes: snapshot.nodes.map(shownNode) };
-      case "events":
-        return { kind, events: this.#recent(() => true, Infinity) };
+      case "events": {
+        const isCut = this.#watcher.hasDroppedEvents;
+        return { kind, events: this.#recent(() => true, Infinity), isCut };
+      }
       case "logs": {
         const targets = snapshot.jobs.flatMap(({ name, services }) => [
           name,

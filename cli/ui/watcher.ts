@@ -28,6 +28,7 @@ export class Watcher {
   confirmedMs: number | null = null;
   /** The oldest comes first. */
   readonly events: EventView[] = [];
+  hasDroppedEvents = false;
   readonly #client: Client;
   readonly #listeners = new Set<() => void>();
   #isRunning = false;
@@ -130,7 +131,10 @@ export class Watcher {
   #note(event: EventView): void {
     const last = this.events.at(-1);
     if (last !== undefined && (event.index - last.index || event.nth - last.nth) <= 0) return;
-    if (this.events.push(event) > MAX_EVENTS) this.events.shift();
+    if (this.events.push(event) > MAX_EVENTS) {
+      this.events.shift();
+      this.hasDroppedEvents = true;
+    }
     if (event.job !== null && this.#changed !== "all") this.#changed.add(event.job);
     this.#wake.abort();
   }

@@ -118,16 +118,20 @@ function Dots(own: Tasks): VNode {
   const words = TONES.flatMap(([tone, word]) =>
     own.tones[tone] ? `${own.tones[tone]} ${word}` : [],
   );
+  const more = countOf(own) - columns * rows;
   return (
-    <svg class="dots" viewBox={`0 0 ${columns * px} ${rows * px}`} role="img">
-      <title>{words.join(", ") || "no tasks"}</title>
-      {TONES.map(([tone]) => {
-        const length = Math.min(own.tones[tone] ?? 0, columns * rows - drawn);
-        return (
-          length > 0 && <path key={tone} class={tone} d={Array.from({ length }, dot).join("")} />
-        );
-      })}
-    </svg>
+    <>
+      <svg class="dots" viewBox={`0 0 ${columns * px} ${rows * px}`} role="img">
+        <title>{words.join(", ") || "no tasks"}</title>
+        {TONES.map(([tone]) => {
+          const length = Math.min(own.tones[tone] ?? 0, columns * rows - drawn);
+          return (
+            length > 0 && <path key={tone} class={tone} d={Array.from({ length }, dot).join("")} />
+          );
+        })}
+      </svg>
+      {more > 0 && <small class="dim">and {number(more)} more</small>}
+    </>
   );
 }
 
