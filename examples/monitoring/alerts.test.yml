@@ -86,7 +86,7 @@ tests:
           - exp_labels: { job_name: shop, service: web, kind: service, severity: warning }
             exp_annotations:
               summary: The tasks of shop.web keep restarting.
-              command: orch logs shop.web
+              command: orch logs --tail 50 shop.web
 
   - name: failed updates and runs
     interval: 1m
@@ -145,7 +145,7 @@ tests:
           - exp_labels: { node_name: n1, state: down, severity: warning }
             exp_annotations:
               summary: Node n1 is down.
-              command: orch node inspect n1
+              command: orch doctor
       - alertname: OrchDiskPressure
         eval_time: 15m
         exp_alerts:
@@ -183,5 +183,19 @@ tests:
         exp_alerts:
           - exp_labels: { job: orch, severity: critical }
             exp_annotations:
-              summary: The cluster has no manager, or no scraped node answers. All other alerts are blind.
+              summary: No metrics of orch arrive, so all other alerts are blind. The targets page of Prometheus says why.
+              command: orch cluster status
+
+  - name: the metrics are missing if the scrape job has another name
+    interval: 1m
+    input_series:
+      - series: 'up{job="cluster",instance="a"}'
+        values: 1x10
+    alert_rule_test:
+      - alertname: OrchNoMetrics
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { job: orch, severity: critical }
+            exp_annotations:
+              summary: No metrics of orch arrive, so all other alerts are blind. The targets page of Prometheus says why.
               command: orch cluster status

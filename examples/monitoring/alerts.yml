@@ -3,12 +3,13 @@
 groups:
   - name: orch
     rules:
+      # If your scrape job has another name than `orch`, change it here.
       - alert: OrchNoMetrics
-        expr: max without (instance) (up{job="orch"}) == 0
+        expr: max without (instance) (up{job="orch"}) == 0 or absent(up{job="orch"})
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The cluster has no manager, or no scraped node answers. All other alerts are blind."
+          summary: "No metrics of orch arrive, so all other alerts are blind. The targets page of Prometheus says why."
           command: "orch cluster status"
 
       - alert: OrchServiceDown
@@ -37,7 +38,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The tasks of {{ $labels.job_name }}.{{ $labels.service }} keep restarting."
-          command: "orch logs {{ $labels.job_name }}.{{ $labels.service }}"
+          command: "orch logs --tail 50 {{ $labels.job_name }}.{{ $labels.service }}"
 
       - alert: OrchTasksPending
         expr: max without (instance) (orch_service_pending_tasks) > 0
@@ -70,7 +71,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Node {{ $labels.node_name }} is down."
-          command: "orch node inspect {{ $labels.node_name }}"
+          command: "orch doctor"
 
       - alert: OrchDiskPressure
         expr: max without (instance) (orch_node_disk_pressure) == 1

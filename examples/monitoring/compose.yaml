@@ -3,6 +3,7 @@
 #   orch run examples/monitoring/compose.yaml
 #   orch port-forward monitoring.prometheus 9090     then open http://localhost:9090/alerts
 #
+# After a change to prometheus.yml or alerts.yml, run the first command again.
 # Prometheus has no login, so this job publishes no port.
 name: monitoring
 

@@ -96,18 +96,21 @@ test.each([
   expect(rollout()).toBeNull();
 });
 
-test("a node that is down has no reports, and breaks no tunnel", () => {
-  const overlay = { status: "on", subnet: "", port: 1, unreachable: ["b", "c"] } as const;
-  const text = clusterMetricsText(
-    [],
-    [
-      nodeView({ id: "1", name: 'a"\\\n', overlay }),
-      nodeView({ id: "2", name: "b", status: "down", overlay }),
-    ],
-  );
-  expect(text.match(/^orch_node_broken_tunnels.*/gm)).toEqual([
-    String.raw`orch_node_broken_tunnels{node="1",node_name="a\"\\\n"} 1`,
-  ]);
-  expect(text).toContain('orch_node_status{node="2",node_name="b",state="down"} 1\n');
-  expect(text).toContain('orch_node_status{node="2",node_name="b",state="ready"} 0\n');
-});
+test.each(["down", "left"] as const)(
+  "a node that is %s has no reports, and breaks no tunnel",
+  (status) => {
+    const overlay = { status: "on", subnet: "", port: 1, unreachable: ["b", "c"] } as const;
+    const text = clusterMetricsText(
+      [],
+      [
+        nodeView({ id: "1", name: 'a"\\\n', overlay }),
+        nodeView({ id: "2", name: "b", status, overlay }),
+      ],
+    );
+    expect(text.match(/^orch_node_broken_tunnels.*/gm)).toEqual([
+      String.raw`orch_node_broken_tunnels{node="1",node_name="a\"\\\n"} 1`,
+    ]);
+    expect(text).toContain(`orch_node_status{node="2",node_name="b",state="${status}"} 1\n`);
+    expect(text).toContain('orch_node_status{node="2",node_name="b",state="ready"} 0\n');
+  },
+);

@@ -68,12 +68,16 @@ const SERVICE_METRICS: Metrics<ServiceFigures> = [
   },
 ];
 
-/** What a node has reported is left out while it is down, because it is no longer current. */
-function ifUp(of: Metric<NodeView>["of"]): Metric<NodeView>["of"] {
-  return (node) => (node.status === "down" ? null : of(node));
+function isGone({ status }: NodeView): boolean {
+  return status === "down" || status === "left";
 }
 
-/** `down`: the names of the nodes that are down. */
+/** What a node has reported is left out while it is gone, because it is no longer current. */
+function ifUp(of: Metric<NodeView>["of"]): Metric<NodeView>["of"] {
+  return (node) => (isGone(node) ? null : of(node));
+}
+
+/** `down`: the names of the nodes that are gone. */
 function nodeMetrics(down: ReadonlySet<string>): Metrics<NodeView> {
   return [
     {
@@ -119,7 +123,7 @@ export function clusterMetricsText(
   services: readonly ServiceFigures[],
   nodes: readonly NodeView[],
 ): string {
-  const down = new Set(nodes.filter(({ status }) => status === "down").map(({ name }) => name));
+  const down = new Set(nodes.filter(isGone).map(({ name }) => name));
   return [
     // Prometheus uses the label `job` itself.
     ...lines(SERVICE_METRICS, services, ({ job, service, kind }) => ({
