@@ -1,0 +1,32 @@
+import type { IngressProblem } from "../../../contract/ingress.ts";
+import { allowedAtMs, attemptsAt, dueAtMs, nextStep, type Situation } from "./plan.ts";
+
+export interface Standing {
+  /** Why the domain does not get the certificate that it needs. */
+  readonly problem: IngressProblem | null;
+  /** Null if nothing has failed, or if only the user can help. */
+  readonly nextAttemptAtMs: number | null;
+}
+
+export const FINE: Standing = { problem: null, nextAttemptAtMs: null };
+
+/** Explains what a domain's certificate waits for. */
+export function standingOf(situation: Situation): Standing {
+  const { authority, record, notes, nowMs } = situation;
+  if (authority === null || !situation.isRouted) return FINE;
+  const attempts = attemptsAt(record, authority.id);
+  const { order, failure } = attempts;
+  if (order === null && dueAtMs(situation) > nowMs) return FINE;
+  const { pause, probed } = notes;
+  if (pause?.problem) return { problem: pause.problem, nextAttemptAtMs: pause.untilMs };
+  if (failure?.kind === "limited" && failure.untilMs > nowMs)
+    return { problem: failure.problem, nextAttemptAtMs: failure.untilMs };
+  const step = nextStep(situation);
+  if (step.kind === "wait" && step.problem !== undefined)
+    return { problem: step.problem, nextAttemptAtMs: step.untilMs };
+  if (order !== null) return FINE;
+  const isNews = failure === null || failure.doubt !== probed?.problem?.message;
+  const problem = (isNews ? probed?.problem : null) ?? failure?.problem ?? null;
+  const atMs = Math.max(nowMs, allowedAtMs(situation, attempts));
+  return { problem, nextAttemptAtMs: problem === null || atMs === Infinity ? null : atMs };
+}
