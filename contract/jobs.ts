@@ -2,6 +2,7 @@ import { z } from "zod";
 import { runSchema, scheduleSchema } from "../state/schemas/batch.ts";
 import { contentSchema } from "../state/schemas/command.ts";
 import type { DataOf } from "../state/schemas/data.ts";
+import { routeSchema } from "../state/schemas/ingress.ts";
 import { jobSpecSchema, originSchema, restoredVersionSchema } from "../state/schemas/job.ts";
 import { nameSchema } from "../state/schemas/service.ts";
 import { volumeRecordSchema } from "../state/schemas/volume.ts";
@@ -73,6 +74,7 @@ export const serviceSchema = shape("Service", {
     .enum(["at-least-one", "at-most-one"])
     .describe("What happens to a task whose node cannot be reached"),
   whenLost: lossRuleSchema,
+  routes: z.array(routeSchema).exactOptional().describe("Absent if it has no domain"),
   replicas: count,
   running: count.describe("How many tasks run, without those that wait for their next attempt"),
   healthy: count.describe("How many of these have passed their last health check, or have none"),
@@ -121,6 +123,7 @@ export interface JobSpecView extends DataOf<typeof jobWithSpecSchema> {}
 export const jobPutSchema = shape("JobPut", {
   ...writeSchema.shape,
   name: z.string(),
+  hasRoutes: z.literal(true).exactOptional().describe("Set if a service has a domain"),
   warnings: z.array(problemSchema).describe("Parts of the file that have no effect"),
 });
 export interface JobPutView extends DataOf<typeof jobPutSchema> {}

@@ -415,6 +415,7 @@ export function pathOf(
     | "volumes"
     | "configs"
     | "secrets"
+    | "certificates"
     | "registries",
   name: string,
   rest: string = "",

@@ -11,6 +11,7 @@ import type { GlobalFlags } from "../context.ts";
 import { type DevCluster, startDevCluster } from "../dev/cluster.ts";
 import { removeDevPointer, writeDevPointer } from "../dev/pointer.ts";
 import { parseHost } from "../client/endpoint.ts";
+import { showRoutes } from "../ingress/job-routes.ts";
 import { note, paint, type Part, print, printJson } from "../output/output.ts";
 import { type ComposeSubmission, readSubmission, submit } from "../submit/submission.ts";
 import { taskUrls } from "../output/port-views.ts";
@@ -186,8 +187,9 @@ async function show(
     const count = cluster.nodes.length;
     const ready = count === 1 ? "1 node is ready" : `${count} nodes are ready`;
     if (!silent) note(`${ready} after ${secondsSince(startedMs)} s`);
-    if (submission !== null) {
-      const { name } = await submit(client, submission, silent);
+    const written = submission && (await submit(client, submission, silent));
+    if (written !== null) {
+      const { name } = written;
       await waitForJob(client, { name, timeoutMs: WAIT_MS, progress: !silent, signal });
     }
     const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
@@ -214,6 +216,8 @@ async function show(
       print("");
       printTasks(tasks, client.dateMs);
       await showAnswers(tasks, signal);
+      if (written?.hasRoutes)
+        await showRoutes({ client, json: false, quiet: false }, written.name, 0);
     }
     print("");
     print(`Ready after ${secondsSince(startedMs)} s. Ctrl-C ends the cluster and its tasks.`);

@@ -4,6 +4,7 @@ import { listInWords } from "../../lib/words.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
+import { showRoutes } from "../ingress/job-routes.ts";
 import { printSchedules } from "../output/batch.ts";
 import { paint, print, printJson } from "../output/output.ts";
 import { bySlot, jobStyle, printJobs, printServices, printTasks } from "../output/views.ts";
@@ -40,6 +41,10 @@ export async function jobStatus(
   printServices(job);
   printRollouts(job);
   printSchedules(job, nowMs);
+  if (job.services.some(({ routes, desired }) => routes !== undefined && desired > 0)) {
+    print("");
+    await showRoutes({ client, json, quiet }, job.name, 0);
+  }
   if (tasks.length === 0) return;
   print("");
   printTasks(tasks.toSorted(bySlot), nowMs);

@@ -1,8 +1,9 @@
 import type { OrchError } from "../../lib/errors.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { ImageFlags } from "../build/prepare.ts";
-import { pathOf } from "../client/client.ts";
+import { type Client, pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
+import { showRoutes } from "../ingress/job-routes.ts";
 import { noteEnded } from "../output/ended.ts";
 import { imageSubmission } from "../submit/image-job.ts";
 import { note, paint, print, printJson } from "../output/output.ts";
@@ -11,7 +12,7 @@ import { reachableUrls, runsText, versionNotes } from "../submit/run-notes.ts";
 import { type ComposeSubmission, readSubmission, submit } from "../submit/submission.ts";
 import { requireName } from "../target.ts";
 import { bySlot } from "../output/views.ts";
-import { waitForJob } from "../wait/job.ts";
+import { type JobSnapshot, waitForJob } from "../wait/job.ts";
 import { usageError } from "../errors.ts";
 
 export interface RunFlags {
@@ -38,6 +39,7 @@ export interface RunFlags {
 
 /** The default timeout. A node may need minutes to pull a large image. */
 const DEFAULT_WAIT_MS = 300_000;
+const CERTIFICATE_WAIT_MS = 60_000;
 
 /** `orch run [FILE|-]` and `orch run --image IMAGE -- command` */
 export async function run(
@@ -58,6 +60,7 @@ export async function run(
     if (json) printJson(await client.get<JobView>(pathOf("jobs", name)));
     else if (quiet) print(name);
     else if (written.changed) note(`Job ${name} was submitted as version ${written.version}.`);
+    if (written.hasRoutes && !silent) await showRoutes(context, name, 0);
     return;
   }
   const { job, tasks } = await waitForJob(client, {
@@ -69,18 +72,29 @@ export async function run(
     progress: !silent,
     signal: null,
   });
-  if (json) return printJson(job);
-  if (quiet) return print(name);
+  if (json) printJson(job);
+  else if (quiet) print(name);
+  else await report(context.client, written.changed, { job, tasks }, startedMs);
+  if (written.hasRoutes)
+    await showRoutes(context, name, Math.min(context.timeoutMs ?? Infinity, CERTIFICATE_WAIT_MS));
+}
+
+async function report(
+  client: Client,
+  hasChanged: boolean,
+  { job, tasks }: JobSnapshot,
+  startedMs: number,
+): Promise<void> {
   const seconds = ((performance.now() - startedMs) / 1_000).toFixed(1);
   const count = `${tasks.length} ${tasks.length === 1 ? "task" : "tasks"}`;
   const outcome =
     job.status === "complete"
       ? `is complete (version ${job.version}`
       : `${runsText(job)} (version ${job.version}, ${count}`;
-  note("Job ", paint("green", name), ` ${outcome}, ${seconds} s).`);
+  note("Job ", paint("green", job.name), ` ${outcome}, ${seconds} s).`);
   noteIdle(job);
   // A new job that is over as a whole was a one-off command.
-  if (!written.changed || job.status !== "complete") noteEnded(job);
+  if (!hasChanged || job.status !== "complete") noteEnded(job);
   for (const line of await reachableUrls(client, tasks.toSorted(bySlot))) print(line);
 }
 

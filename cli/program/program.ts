@@ -21,6 +21,7 @@ import { usageFault } from "./usage-hint.ts";
 import { addNetwork } from "./network.ts";
 import { addNode } from "./node.ts";
 import { addImage } from "./image.ts";
+import { addCert, addDomain, addIngress } from "./ingress.ts";
 import { addUi } from "./ui.ts";
 import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
@@ -124,6 +125,10 @@ export function buildProgram(): Command {
   addImport(program);
   addEvents(program);
   addUi(program);
+  program.commandsGroup("HTTPS:");
+  addIngress(program);
+  addDomain(program);
+  addCert(program);
   program.commandsGroup("This machine:");
   addContext(program);
   addDoctor(program);

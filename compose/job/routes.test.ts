@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { routeName } from "../../state/ingress/routes.ts";
 import { routeSchema } from "../../state/schemas/ingress.ts";
@@ -104,6 +104,7 @@ test.each([
 });
 
 const WEB = "web: {image: a, x-orch: {domain: [a.example]}}";
+const file = (more: string): string => `services: {${WEB}, other: {extends: web, ${more}}}`;
 
 test("a sidecar is told to put the domain on its primary", () => {
   const app = "app: {image: a, network_mode: 'service:vpn', x-orch: {domain: a.example}}";
@@ -111,7 +112,6 @@ test("a sidecar is told to put the domain on its primary", () => {
 });
 
 test("two services cannot have one route, and `extends` replaces the routes", () => {
-  const file = (more: string): string => `services: {${WEB}, other: {extends: web, ${more}}}`;
   expect(refusalOf(file(""))).toContain("already goes to the service web");
   expect(problemsOf(file("x-orch: {domain: []}"))).toEqual([]);
   expect(problemsOf(file("x-orch: {domain: [a.example/api]}"))).toEqual([]);

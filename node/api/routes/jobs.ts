@@ -22,8 +22,10 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
       ...(await enginesWarning(command.spec, cluster)),
       ...(await ignoredOptionsWarning(command.spec, cluster)),
     ];
+    const { name, services } = command.spec;
+    const routed = services.some(({ routes }) => routes !== undefined) && { hasRoutes: true };
     return json(
-      { ...writeSchema.parse(done.body), name: command.spec.name, warnings: all },
+      { ...writeSchema.parse(done.body), name, ...routed, warnings: all },
       { ...done.headers, "idempotency-key": key },
     );
   },

@@ -243,6 +243,7 @@ function serviceView(
     type: service.type,
     image: service.image,
     partition: service.partition,
+    ...(service.routes && { routes: service.routes }),
     replicas: service.replicas,
     running: tally.running,
     healthy: tally.healthy,

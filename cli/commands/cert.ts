@@ -1,0 +1,140 @@
+import { domainToASCII } from "node:url";
+import type { WriteView } from "../../contract/common.ts";
+import type { CertificatePutView, CertificateView, DomainView } from "../../contract/ingress.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { someInWords } from "../../lib/words.ts";
+import { pathOf } from "../client/client.ts";
+import type { CommandContext } from "../context.ts";
+import { usageError } from "../errors.ts";
+import { timeText } from "../ingress/views.ts";
+import { note, print, printJson, printTable } from "../output/output.ts";
+import { readContent } from "../submit/content.ts";
+import { poll } from "../wait/poll.ts";
+
+const DEFAULT_WAIT_MS = 120_000;
+
+/** `orch cert ls` */
+export async function certLs({ client, json, quiet }: CommandContext): Promise<void> {
+  const certificates = await client.get<readonly CertificateView[]>("/v1/certificates");
+  if (json) return printJson(certificates);
+  const rows = certificates.map(({ name, names, source, issuer, expiresAt, renewsAt }) => [
+    name,
+    source,
+    timeText(expiresAt, client.dateMs, "expired"),
+    renewsAt === null ? "never" : timeText(renewsAt, client.dateMs, "due"),
+    issuer,
+    someInWords(names.filter((other) => other !== name)),
+  ]);
+  if (!quiet)
+    return printTable(["NAME", "SOURCE", "EXPIRES", "RENEWS", "ISSUER", "ALSO FOR"], rows);
+  for (const { name } of certificates) print(name);
+}
+
+/** `orch cert add CHAIN KEY` */
+export async function certAdd(
+  { client, json, quiet }: CommandContext,
+  chainFile: string,
+  keyFile: string,
+): Promise<void> {
+  const chain = await readPem(chainFile);
+  const key = keyFile === chainFile ? chain : await readPem(keyFile);
+  if (!chain.includes("CERTIFICATE-----") && key.includes("CERTIFICATE-----"))
+    throw usageError(
+      `${chainFile} has no certificate`,
+      "Name the certificate first, then the key.",
+    );
+  const body = { chain, key };
+  const written = await client.write<CertificatePutView>("POST", "/v1/certificates", body);
+  const { name, names, expiresAt } = written.certificate;
+  if (json) return printJson(written);
+  if (quiet) return print(name);
+  note(`The certificate for ${someInWords(names)} was stored as ${name}.`);
+  const routes = await client.get<readonly DomainView[]>("/v1/domains").catch(() => null);
+  const domains = [...new Set(routes?.map(({ domain }) => domain))].filter(
+    (domain) => names.includes(domain) || names.includes(domain.replace(/^[^.]+/, "*")),
+  );
+  if (domains.length > 0) note(`It serves ${someInWords(domains)}.`);
+  else if (routes !== null) note("No service has a domain that it covers yet.");
+  note(`It expires on ${expiresAt.slice(0, 10)}. orch does not renew it: add a new one in time.`);
+}
+
+async function readPem(file: string): Promise<string> {
+  const text = new TextDecoder().decode(await readContent("secret", file, file));
+  if (text.includes("-----BEGIN ")) return text;
+  const hint =
+    "Such a file has a line that begins with -----BEGIN. `openssl` converts other forms.";
+  throw usageError(`${file} is not in the form PEM`, hint);
+}
+
+/** `orch cert rm NAME` */
+export async function certRm({ client, json, quiet }: CommandContext, text: string): Promise<void> {
+  const name = nameOf(text);
+  const written = await client.remove<WriteView>(pathOf("certificates", name));
+  if (json) return printJson(written);
+  if (quiet) return print(name);
+  note(
+    `The certificate ${name} was removed. \`orch domain ls\` shows what serves its domains now.`,
+  );
+}
+
+/** `orch cert renew DOMAIN` */
+export async function certRenew(context: CommandContext, text: string): Promise<void> {
+  const { client, json, quiet, timeoutMs } = context;
+  const domain = nameOf(text);
+  const routeIn = (routes: readonly DomainView[]): DomainView | undefined =>
+    routes
+      .filter((route) => route.domain === domain)
+      .reduce<DomainView | undefined>(
+        (best, each) => (best?.nextAttemptAt ? best : each),
+        undefined,
+      );
+  const before = routeIn(await client.get("/v1/domains"));
+  await client.ask(pathOf("certificates", domain, "/renew"), {});
+  const routes = await poll<readonly DomainView[]>(
+    context,
+    "/v1/domains",
+    timeoutMs ?? DEFAULT_WAIT_MS,
+    (all) =>
+      renewalOf(before, routeIn(all), client.dateMs) === null
+        ? [{ key: domain, text: "ordering a certificate" }]
+        : [],
+  );
+  const outcome = renewalOf(before, routeIn(routes), client.dateMs);
+  if (outcome === null) {
+    const hint = "The manager keeps trying. `orch domain ls` shows the result.";
+    throw new OrchError(fault("unknown", `${domain} has no new certificate yet`, hint, { domain }));
+  }
+  if ("hint" in outcome) {
+    const message = `${domain} got no new certificate: ${outcome.message}`;
+    throw new OrchError(fault("conflict", message, outcome.hint, { domain }));
+  }
+  if (json) return printJson(outcome);
+  if (quiet) return print(domain);
+  note(`${domain} has a new certificate, which expires on ${outcome.expiresAt.slice(0, 10)}.`);
+}
+
+/** The new certificate, or the problem of a new attempt. Null while the order is under way. */
+function renewalOf(
+  before: DomainView | undefined,
+  now: DomainView | undefined,
+  nowMs: number,
+): CertificateView | DomainView["problem"] {
+  if (now === undefined) return { message: "No service has this domain any more", hint: "" };
+  const { certificate, problem, nextAttemptAt } = now;
+  if (certificate !== null && certificate.serial !== before?.certificate?.serial)
+    return certificate;
+  const isPutOff = nextAttemptAt !== null && Date.parse(nextAttemptAt) > nowMs;
+  return isPutOff && nextAttemptAt !== before?.nextAttemptAt ? problem : null;
+}
+
+/** `orch cert ca` */
+export async function certCa({ client, json }: CommandContext): Promise<void> {
+  const root = await client.get<{ readonly pem: string }>("/v1/ingress/root");
+  if (json) return printJson(root);
+  for (const line of root.pem.trimEnd().split(/\r?\n/)) print(line);
+}
+
+/** Takes a domain as a browser shows it, too. */
+function nameOf(text: string): string {
+  return domainToASCII(text.replace(/^https:\/\//i, "").replace(/\.?(?:[/:].*)?$/, "")) || text;
+}

@@ -1,0 +1,158 @@
+import type { DomainView, IngressView, ProxyView } from "../../contract/ingress.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { someInWords } from "../../lib/words.ts";
+import type { IngressSettings } from "../../state/ingress/routes.ts";
+import type { Client } from "../client/client.ts";
+import { canAsk, confirms } from "../confirm.ts";
+import type { CommandContext } from "../context.ts";
+import { usageError } from "../errors.ts";
+import { authorityName, enabledSettings, type EnableFlags } from "../ingress/settings.ts";
+import { nodesText, printProxies } from "../ingress/views.ts";
+import { note, print, printJson } from "../output/output.ts";
+import { readContent } from "../submit/content.ts";
+import { poll } from "../wait/poll.ts";
+
+const PATH = "/v1/ingress";
+const DEFAULT_WAIT_MS = 60_000;
+const STATUS_HINT = "`orch ingress status` shows the state of each proxy.";
+
+type State = ProxyView["state"];
+
+/** `orch ingress enable` */
+export async function ingressEnable(context: CommandContext, flags: EnableFlags): Promise<void> {
+  const { client, json, quiet } = context;
+  const root = flags.acmeRoot === undefined ? null : await readRoot(flags.acmeRoot);
+  const { settings: old } = await client.get<IngressView>(PATH);
+  const settings = enabledSettings(old, flags, root);
+  if (flags.label !== undefined) await requireLabelled(client, settings);
+  await client.write("PUT", PATH, settings);
+  const view = await waitWhile(context, ["starting"], "its proxy starts");
+  if (json) printJson(view);
+  else if (!quiet) printProxies(view);
+  requireServing(view, settings);
+  if (json || quiet) return;
+  const away = namesOf(view, ["unknown"]);
+  if (away !== "") note(`No answer from ${away}. A node gets the settings when it is back.`);
+  note(`Ingress is enabled, on ports ${settings.httpPort} and ${settings.httpsPort}.`);
+  for (const line of NEXT_STEPS[settings.authority.kind]) note(line);
+}
+
+const NEXT_STEPS = {
+  acme: ["Point your domains at these nodes. `orch domain ls` shows their certificates."],
+  none: ["Add certificates with `orch cert add CHAIN KEY`."],
+  internal: [
+    "Clients must trust the cluster's root. Save it with `orch cert ca > orch-root.crt`.",
+    "Then import that file into your browser or system, or use `curl --cacert orch-root.crt`.",
+  ],
+} as const;
+
+/** Takes only the certificates, because all users of the cluster can read the settings. */
+async function readRoot(file: string): Promise<string> {
+  const text = new TextDecoder().decode(await readContent("config", file, file));
+  const blocks = text.match(/-----BEGIN CERTIFICATE-----[\w\s+/=]+-----END CERTIFICATE-----/g);
+  if (blocks !== null) return `${blocks.join("\n")}\n`;
+  throw usageError(`${file} has no certificate in PEM`, "Give the root of the ACME directory.");
+}
+
+/** A mistyped label would stop all proxies. */
+async function requireLabelled(client: Client, settings: IngressSettings): Promise<void> {
+  const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
+  const fits = ({ labels }: NodeView): boolean =>
+    settings.constraints.every(({ attribute, operator, value }) => {
+      const has = labels?.[attribute.slice("node.labels.".length)]?.toLowerCase();
+      return (operator === "in" ? value.split(",") : [value]).some(
+        (it) => it.toLowerCase() === has,
+      );
+    });
+  if (!nodes.some(fits)) throw noNode(settings, "Nothing was changed");
+}
+
+function noNode(settings: IngressSettings, outcome: string): OrchError {
+  const message = `${outcome}, because no node has ${nodesText(settings)}`;
+  const hint = "Label a node with `orch node label NODE KEY=VALUE`, or use --all-nodes.";
+  return new OrchError(fault("cannot-place", message, hint));
+}
+
+function requireServing(view: IngressView, settings: IngressSettings): void {
+  const late = namesOf(view, ["failing", "starting"]);
+  if (late === "" && namesOf(view, ["serving"]) !== "") return;
+  if (view.proxies.every(({ state }) => state === "off") && settings.constraints.length > 0)
+    throw noNode(settings, "No proxy runs");
+  const what = late === "" ? "no proxy serves" : `the proxy does not serve on ${late}`;
+  const hint = `The nodes keep trying. ${STATUS_HINT}`;
+  throw new OrchError(fault("cannot-place", `Ingress is enabled, but ${what}`, hint));
+}
+
+/** `orch ingress disable` */
+export async function ingressDisable(context: CommandContext, isSure: boolean): Promise<void> {
+  const { client, json, quiet } = context;
+  const { settings } = await client.get<IngressView>(PATH);
+  if (settings?.isEnabled === true) {
+    if (!isSure && !(await confirmsDisable(client))) return note("Nothing was changed.");
+    await client.write("PUT", PATH, { ...settings, isEnabled: false });
+  }
+  const active: readonly State[] = ["serving", "starting", "failing"];
+  const view = await waitWhile(context, active, "its proxy stops");
+  if (json) printJson(view);
+  const late = namesOf(view, active);
+  if (late !== "") {
+    const message = `Ingress is disabled, but the proxy has not stopped yet on ${late}`;
+    throw new OrchError(fault("unknown", message, STATUS_HINT));
+  }
+  if (json || quiet) return;
+  if (settings === null) return note("Ingress was never enabled.");
+  const away = namesOf(view, ["unknown"]);
+  if (away !== "") note(`No answer from ${away}. A proxy there stops when its node is back.`);
+  note("Ingress is disabled. Its settings and certificates stay for `orch ingress enable`.");
+}
+
+async function confirmsDisable(client: Client): Promise<boolean> {
+  const routes = await client.get<readonly DomainView[]>("/v1/domains");
+  const served = routes.filter(({ state, certificate }) => state !== "stopped" && certificate);
+  if (served.length === 0) return true;
+  const domains = someInWords([...new Set(served.map(({ domain }) => domain))]);
+  if (canAsk()) return confirms(`Take ${domains} offline?`);
+  throw usageError(`Nothing was changed, because this would take ${domains} offline`, "Add --yes.");
+}
+
+/** `orch ingress status` */
+export async function ingressStatus({ client, json, quiet }: CommandContext): Promise<void> {
+  const view = await client.get<IngressView>(PATH);
+  const { settings } = view;
+  if (json) return printJson(view);
+  const word = settings?.isEnabled === true ? "enabled" : "disabled";
+  if (quiet) return print(word);
+  if (settings === null) return print("Ingress is not enabled. Run `orch ingress enable`.");
+  const { httpPort, httpsPort, loadBalancers, authority } = settings;
+  print(`Ingress:         ${word}`);
+  print(`Nodes:           ${nodesText(settings)}`);
+  print(`Ports:           ${httpPort} for HTTP, ${httpsPort} for HTTPS`);
+  print(`Certificates:    ${authorityText(authority)}`);
+  if (loadBalancers.length > 0) print(`PROXY protocol:  from ${loadBalancers.join(", ")}`);
+  const port = httpPort === 80 ? "" : `:${httpPort}`;
+  print(`Health address:  http://NODE${port}/.well-known/orch/health`);
+  print("");
+  printProxies(view);
+}
+
+function authorityText(authority: IngressSettings["authority"]): string {
+  if (authority.kind === "internal") return "from the internal authority (`orch cert ca`)";
+  if (authority.kind === "none") return "only your own (`orch cert add`)";
+  return `from ${authorityName(authority.url)}${authority.email ? `, for ${authority.email}` : ""}`;
+}
+
+function waitWhile(
+  context: CommandContext,
+  states: readonly State[],
+  text: string,
+): Promise<IngressView> {
+  return poll<IngressView>(context, PATH, context.timeoutMs ?? DEFAULT_WAIT_MS, ({ proxies }) =>
+    proxies.filter(({ state }) => states.includes(state)).map(({ name }) => ({ key: name, text })),
+  );
+}
+
+/** The nodes whose proxies have one of these states, in words. Empty if there are none. */
+function namesOf({ proxies }: IngressView, states: readonly State[]): string {
+  return someInWords(proxies.flatMap(({ name, state }) => (states.includes(state) ? name : [])));
+}

@@ -1,0 +1,67 @@
+import { expect, test } from "vitest";
+import { enabledSettings, type EnableFlags } from "./settings.ts";
+
+const PRIVATE = "https://ca.example/directory";
+const FIRST = enabledSettings(
+  null,
+  {
+    agreeTos: true,
+    acmeUrl: PRIVATE,
+    email: "ops@example.com",
+    label: ["zone=a", "edge=true", "zone=b"],
+    httpsPort: "8443",
+    loadBalancer: ["10.0.0.0/24"],
+  },
+  "ROOT",
+);
+
+test("the flags become settings", () => {
+  expect(FIRST).toEqual({
+    isEnabled: true,
+    constraints: [
+      { attribute: "node.labels.zone", operator: "in", value: "a,b" },
+      { attribute: "node.labels.edge", operator: "==", value: "true" },
+    ],
+    httpPort: 80,
+    httpsPort: 8443,
+    loadBalancers: ["10.0.0.0/24"],
+    authority: { kind: "acme", url: PRIVATE, email: "ops@example.com", root: "ROOT" },
+  });
+});
+
+test.each<[EnableFlags, object]>([
+  [{}, {}],
+  [{ agreeTos: true }, {}],
+  [{ allNodes: true }, { constraints: [] }],
+  [{ loadBalancer: ["none"] }, { loadBalancers: [] }],
+  [{ email: "" }, { authority: { ...FIRST.authority, email: null } }],
+  [{ internalCa: true }, { authority: { kind: "internal" } }],
+  [{ ownCerts: true }, { authority: { kind: "none" } }],
+  [
+    { agreeTos: true, acmeUrl: "https://other.example" },
+    { authority: { ...FIRST.authority, url: "https://other.example", root: null } },
+  ],
+])("a later run with %j keeps all other settings", (flags, changes) => {
+  const disabled = { ...FIRST, isEnabled: false };
+  expect(enabledSettings(disabled, flags, null)).toEqual({ ...FIRST, ...changes });
+});
+
+test("the first run needs a choice, and a new authority needs an agreement", () => {
+  expect(() => enabledSettings(null, {}, null)).toThrow(/--agree-tos.*--internal-ca.*--own-certs/s);
+  expect(() => enabledSettings(null, { email: "a@b.example" }, null)).toThrow("Let's Encrypt");
+  expect(() => enabledSettings(FIRST, { acmeUrl: "https://b.example" }, null)).toThrow("its terms");
+});
+
+test.each<[EnableFlags, string]>([
+  [{ label: ["edge"] }, "--label"],
+  [{ label: ["edge==true"] }, "--label"],
+  [{ label: [`a=${"b".repeat(300)}`] }, "--label"],
+  [{ httpPort: "eighty" }, "--http-port"],
+  [{ httpsPort: "" }, "--https-port"],
+  [{ httpPort: "8443" }, "both use port 8443"],
+  [{ loadBalancer: ["lb.example"] }, "--load-balancer"],
+  [{ email: "ops" }, "--email"],
+  [{ agreeTos: true, acmeUrl: "http://ca.example" }, "--acme-url"],
+])("%j is refused", (flags, words) => {
+  expect(() => enabledSettings(FIRST, flags, null)).toThrow(words);
+});

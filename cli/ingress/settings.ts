@@ -1,0 +1,112 @@
+import type { IngressSettings } from "../../state/ingress/routes.ts";
+import { LABEL_KEY } from "../../state/names.ts";
+import { ingressSettingsSchema } from "../../state/schemas/ingress.ts";
+import { usageError } from "../errors.ts";
+
+export interface EnableFlags {
+  readonly agreeTos?: boolean;
+  readonly email?: string;
+  readonly acmeUrl?: string;
+  readonly acmeRoot?: string;
+  readonly internalCa?: boolean;
+  readonly ownCerts?: boolean;
+  readonly label?: readonly string[];
+  readonly allNodes?: boolean;
+  readonly httpPort?: string;
+  readonly httpsPort?: string;
+  readonly loadBalancer?: readonly string[];
+}
+
+type Authority = IngressSettings["authority"];
+
+const LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory";
+
+const CHOICES = [
+  "Choose where certificates come from",
+  "  --agree-tos    from Let's Encrypt, for domains that the internet can reach",
+  "  --internal-ca  from the cluster itself, for private networks and for trying it out",
+  "  --own-certs    only from you, with `orch cert add`",
+].join("\n");
+
+/** For each field of the settings: its flag, and what that flag takes. */
+const FLAGS: Readonly<Record<string, readonly [flag: string, hint: string]>> = {
+  constraints: ["--label", "Give up to 16 labels, each with a value of up to 256 characters."],
+  httpPort: ["--http-port", "Give a number from 1 to 65535."],
+  httpsPort: ["--https-port", "Give a number from 1 to 65535."],
+  loadBalancers: ["--load-balancer", "Give up to 32 addresses or subnets, such as 10.0.0.0/24."],
+  url: ["--acme-url", "Give the address of the ACME directory, which begins with https://."],
+  email: ["--email", "Give one address, such as ops@example.com."],
+  root: ["--acme-root", "Give a file with only the root certificate of the ACME directory."],
+};
+
+/**
+ * Returns the settings after `orch ingress enable`. `root` is the content of --acme-root. Throws
+ * OrchError `usage`.
+ */
+export function enabledSettings(
+  old: IngressSettings | null,
+  flags: EnableFlags,
+  root: string | null,
+): IngressSettings {
+  const labels = flags.allNodes === true ? [] : flags.label;
+  const settings: IngressSettings = {
+    isEnabled: true,
+    constraints: labels ? constraintsOf(labels) : (old?.constraints ?? []),
+    httpPort: Number(flags.httpPort ?? old?.httpPort ?? 80),
+    httpsPort: Number(flags.httpsPort ?? old?.httpsPort ?? 443),
+    loadBalancers: (flags.loadBalancer ?? old?.loadBalancers ?? []).filter((it) => it !== "none"),
+    authority: authorityOf(old?.authority, flags, root),
+  };
+  const path = ingressSettingsSchema.safeParse(settings).error?.issues[0]?.path ?? [];
+  const [wrong] = path.flatMap((key) => FLAGS[String(key)]?.[0] ?? []);
+  const [hint] = path.flatMap((key) => FLAGS[String(key)]?.[1] ?? []);
+  if (wrong !== undefined) throw usageError(`The value of ${wrong} is not valid`, hint);
+  if (settings.httpPort === settings.httpsPort) {
+    const message = `HTTP and HTTPS cannot both use port ${settings.httpPort}`;
+    throw usageError(message, "Change --http-port or --https-port.");
+  }
+  return settings;
+}
+
+/** A node needs every key. Of several values for one key, it needs one. */
+function constraintsOf(labels: readonly string[]): IngressSettings["constraints"] {
+  const pairs = [...new Set(labels)].map((label) => {
+    const [, key = "", value = ""] = /^([^=]+)=([^=].*)$/.exec(label) ?? [];
+    if (LABEL_KEY.test(key)) return { key, value };
+    throw usageError(`Invalid --label "${label}"`, "Write KEY=VALUE, such as edge=true.");
+  });
+  return Array.from(
+    Map.groupBy(pairs, ({ key }) => key),
+    ([key, group]) => ({
+      attribute: `node.labels.${key}`,
+      operator: group.length === 1 ? "==" : "in",
+      value: group.map(({ value }) => value).join(","),
+    }),
+  );
+}
+
+function authorityOf(
+  old: Authority | undefined,
+  flags: EnableFlags,
+  root: string | null,
+): Authority {
+  if (flags.internalCa === true) return { kind: "internal" };
+  if (flags.ownCerts === true) return { kind: "none" };
+  if ((flags.agreeTos ?? flags.email ?? flags.acmeUrl ?? root) === null) {
+    if (old !== undefined) return old;
+    throw usageError(CHOICES, "With --agree-tos you accept https://letsencrypt.org/repository/.");
+  }
+  const earlier = old?.kind === "acme" ? old : null;
+  const url = flags.acmeUrl ?? earlier?.url ?? LETS_ENCRYPT;
+  const known = earlier?.url === url ? earlier : null;
+  if (known === null && flags.agreeTos !== true) {
+    const message = `${authorityName(url)} issues certificates only if you agree to its terms`;
+    throw usageError(message, "Read its terms of service, and then add --agree-tos.");
+  }
+  const email = flags.email ?? earlier?.email ?? "";
+  return { kind: "acme", url, email: email || null, root: root ?? known?.root ?? null };
+}
+
+export function authorityName(url: string): string {
+  return url === LETS_ENCRYPT ? "Let's Encrypt" : url;
+}

@@ -1,0 +1,78 @@
+import type { DomainView, IngressProblem, IngressView } from "../../contract/ingress.ts";
+import { someInWords } from "../../lib/words.ts";
+import type { IngressSettings } from "../../state/ingress/routes.ts";
+import { constraintText } from "../../state/services/constraint.ts";
+import { formatAge } from "../duration.ts";
+import { print, printTable } from "../output/output.ts";
+
+export const STATE_STYLES = {
+  serving: null,
+  starting: "yellow",
+  waiting: "yellow",
+  unknown: "yellow",
+  failing: "red",
+  stopped: "dim",
+  off: "dim",
+} as const;
+
+/** Prints the table of the proxies, and their problems below it. */
+export function printProxies({ proxies }: IngressView): void {
+  printTable(
+    ["NODE", "PROXY", "HAPROXY"],
+    proxies.map(({ name, state, version }) => [name, state, version ?? "-"]),
+    (row) => STATE_STYLES[proxies[row]?.state ?? "serving"],
+  );
+  printBelow(
+    grouped(proxies.flatMap(({ name, problem }) => (problem ? [{ name, ...problem }] : []))),
+  );
+}
+
+export function printBelow(lines: readonly string[]): void {
+  if (lines.length > 0) for (const line of ["", ...lines]) print(line);
+}
+
+/** Says why routes are not served or their certificates are not renewed, and what to do. */
+export function routeProblems(routes: readonly DomainView[], nowMs: number): readonly string[] {
+  return grouped(
+    routes.flatMap(({ url, state, problem, nextAttemptAt }) => {
+      const reason = problem ?? REASONS[state];
+      if (reason === undefined) return [];
+      const next =
+        nextAttemptAt && ` The next attempt is ${timeText(nextAttemptAt, nowMs, "due")}.`;
+      return { name: url, message: reason.message, hint: `${reason.hint}${next ?? ""}`.trim() };
+    }),
+  );
+}
+
+/** For the states that need no problem to explain them. */
+const REASONS: Partial<Record<DomainView["state"], IngressProblem>> = {
+  off: { message: "Ingress is not enabled", hint: "Run `orch ingress enable`." },
+  waiting: {
+    message: "The first certificate is still being ordered",
+    hint: "`orch domain ls` shows when it is there.",
+  },
+};
+
+/** Names each problem once, with all that have it. */
+function grouped(
+  problems: readonly { readonly name: string; readonly message: string; readonly hint: string }[],
+): readonly string[] {
+  const groups = Map.groupBy(problems, ({ message, hint }) => `${message}\n${hint}`);
+  return [...groups].flatMap(([text, group]) => {
+    const [message = "", ...hint] = text.split("\n");
+    const names = someInWords(group.map(({ name }) => name));
+    const hints = hint.filter((line) => line !== "").map((line) => `  ${line}`);
+    return [`${names}: ${message.replace(/\.?$/, ".")}`, ...hints];
+  });
+}
+
+/** Formats a time as `in 59d`. A time that has passed is `past`. */
+export function timeText(time: string | null | undefined, nowMs: number, past: string): string {
+  if (time === null || time === undefined) return "-";
+  const leftMs = Date.parse(time) - nowMs;
+  return leftMs > 0 ? `in ${formatAge(leftMs)}` : past;
+}
+
+export function nodesText({ constraints }: IngressSettings): string {
+  return constraints.map(constraintText).join(" and ") || "all";
+}

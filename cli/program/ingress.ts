@@ -1,0 +1,123 @@
+import { type Command, Option } from "commander";
+import { collect, withContext } from "../context.ts";
+import type { EnableFlags } from "../ingress/settings.ts";
+
+export function addIngress(program: Command): void {
+  const ingress = program
+    .command("ingress")
+    .summary("manage the proxies that serve domains over HTTPS")
+    .description("Manages the proxies that serve the domains of `x-orch.domain` over HTTPS.")
+    .commandsGroup("HTTPS:");
+  withSettings(ingress.command("enable"))
+    .summary("start the proxies, or change their settings")
+    .description(
+      "Starts a proxy on each node, and waits until they serve. The nodes need HAProxy. Settings that you do not give stay as they are.",
+    )
+    .action(async (flags: EnableFlags, command: Command) => {
+      const { ingressEnable } = await import("../commands/ingress.ts");
+      await withContext(command, (context) => ingressEnable(context, flags));
+    });
+  ingress
+    .command("disable")
+    .description("stop the proxies; settings and certificates stay")
+    .option("-y, --yes", "do not ask, even if domains are being served")
+    .action(async (flags: { yes?: true }, command: Command) => {
+      const { ingressDisable } = await import("../commands/ingress.ts");
+      await withContext(command, (context) => ingressDisable(context, flags.yes ?? false));
+    });
+  ingress
+    .command("status")
+    .description("show the settings, and the proxy of each node")
+    .action(async (_flags: unknown, command: Command) => {
+      const { ingressStatus } = await import("../commands/ingress.ts");
+      await withContext(command, ingressStatus);
+    });
+}
+
+function withSettings(command: Command): Command {
+  const acme = ["agreeTos", "email", "acmeUrl", "acmeRoot"];
+  return command
+    .option("--agree-tos", "get certificates from an ACME authority, and agree to its terms")
+    .option("--email <address>", "the address to which the ACME authority may write")
+    .option("--acme-url <url>", "the directory of the ACME authority (default: Let's Encrypt)")
+    .option("--acme-root <file>", "the root certificate that a private ACME directory needs")
+    .addOption(
+      new Option("--internal-ca", "let the cluster issue certificates itself").conflicts(acme),
+    )
+    .addOption(
+      new Option("--own-certs", "use only the certificates of `orch cert add`").conflicts([
+        ...acme,
+        "internalCa",
+      ]),
+    )
+    .option("--label <key=value>", "use only the nodes with this label (repeatable)", collect)
+    .addOption(new Option("--all-nodes", "use all nodes again").conflicts("label"))
+    .option("--http-port <port>", "the port for HTTP (default: 80)")
+    .option("--https-port <port>", "the port for HTTPS (default: 443)")
+    .option(
+      "--load-balancer <subnet>",
+      "connections from here begin with the PROXY protocol (repeatable); `none` clears the list",
+      collect,
+    );
+}
+
+export function addDomain(program: Command): void {
+  program
+    .command("domain")
+    .summary("list the domains of all jobs")
+    .description("Lists the domains of all jobs. A service gets one with `x-orch.domain`.")
+    .commandsGroup("HTTPS:")
+    .command("ls")
+    .description("list all routes, and say why one is not served")
+    .action(async (_flags: unknown, command: Command) => {
+      const { domainLs } = await import("../commands/domain.ts");
+      await withContext(command, domainLs);
+    });
+}
+
+export function addCert(program: Command): void {
+  const cert = program
+    .command("cert")
+    .summary("manage the certificates of domains")
+    .description("Manages the certificates of domains. Nobody can read their keys back.")
+    .commandsGroup("HTTPS:");
+  cert
+    .command("ls")
+    .description("list certificates")
+    .action(async (_flags: unknown, command: Command) => {
+      const { certLs } = await import("../commands/cert.ts");
+      await withContext(command, certLs);
+    });
+  cert
+    .command("add")
+    .description("store a certificate of your own, or replace it")
+    .argument("<chain>", "a PEM file with the certificate and those of its issuers, or - for stdin")
+    .argument("<key>", "a PEM file with the private key, or - for stdin")
+    .action(async (chain: string, key: string, _flags: unknown, command: Command) => {
+      const { certAdd } = await import("../commands/cert.ts");
+      await withContext(command, (context) => certAdd(context, chain, key));
+    });
+  cert
+    .command("rm")
+    .description("remove a certificate of your own")
+    .argument("<name>", "its name in `orch cert ls`")
+    .action(async (name: string, _flags: unknown, command: Command) => {
+      const { certRm } = await import("../commands/cert.ts");
+      await withContext(command, (context) => certRm(context, name));
+    });
+  cert
+    .command("renew")
+    .description("order a new certificate now, and wait for it")
+    .argument("<domain>")
+    .action(async (domain: string, _flags: unknown, command: Command) => {
+      const { certRenew } = await import("../commands/cert.ts");
+      await withContext(command, (context) => certRenew(context, domain));
+    });
+  cert
+    .command("ca")
+    .description("print the root certificate of the internal authority")
+    .action(async (_flags: unknown, command: Command) => {
+      const { certCa } = await import("../commands/cert.ts");
+      await withContext(command, certCa);
+    });
+}

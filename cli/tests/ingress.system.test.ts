@@ -1,0 +1,154 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterEach, expect, test } from "vitest";
+import type { CertificateView, DomainView, ProxyView } from "../../contract/ingress.ts";
+import {
+  type ApiHandler,
+  type Finished,
+  orch,
+  sendEvents,
+  sendJson,
+  TestApi,
+} from "../../test/fixtures/api.ts";
+import { jobView, nodeView, taskView } from "../../test/fixtures/views.ts";
+import { enabledSettings } from "../ingress/settings.ts";
+
+/* The real commands against a server that answers as a manager would. */
+
+const SETTINGS = enabledSettings(null, { internalCa: true }, null);
+const WRITTEN = { changed: true, version: 1 };
+const LATER = "2999-01-01T00:00:00.000Z";
+const CERTIFICATE: CertificateView = {
+  name: "*.example.com",
+  source: "own",
+  names: ["*.example.com"],
+  issuer: "Test",
+  serial: "01",
+  expiresAt: LATER,
+  renewsAt: null,
+};
+const SERVED: DomainView = {
+  domain: "shop.example.com",
+  path: "/",
+  url: "https://shop.example.com",
+  job: "hello",
+  service: "web",
+  port: 80,
+  healthyTasks: 2,
+  state: "serving",
+  certificate: CERTIFICATE,
+  problem: null,
+  nextAttemptAt: null,
+};
+const PROBLEM = { message: "The name points to no node", hint: "Correct its DNS record." };
+const FAILED = { ...SERVED, state: "failing", problem: PROBLEM, nextAttemptAt: LATER } as const;
+
+let api: TestApi;
+
+afterEach(() => api.stop());
+
+/** Answers with each value once, and then always with the last one. */
+function inTurn(...values: unknown[]): ApiHandler {
+  return (...call) => sendJson(values.length > 1 ? values.shift() : values[0])(...call);
+}
+
+function ingress(...states: readonly ProxyView["state"][]): object {
+  const proxies = states.map((state, i) => {
+    const problem = state === "failing" ? { message: "Port 80 is taken", hint: "Free it." } : null;
+    return { node: `id${i}`, name: `n${i}`, state, version: null, problem };
+  });
+  return { settings: SETTINGS, proxies };
+}
+
+function run(...words: readonly string[]): Promise<Finished> {
+  return orch(words, { ORCH_HOST: api.host });
+}
+
+function puts(): readonly unknown[] {
+  return api.seen.filter(({ method }) => method === "PUT").map(({ body }) => JSON.parse(body));
+}
+
+test.each([
+  [["serving", "unknown"], 0, "No answer from n1"],
+  [["serving", "failing"], 1, "n1: Port 80 is taken.\n  Free it."],
+  [["unknown", "off"], 1, "no proxy serves"],
+] as const)("`ingress enable` waits, and judges the proxies %j", async (states, code, words) => {
+  const starting = ingress("starting", "starting");
+  api = await TestApi.start({
+    "GET /v1/ingress": inTurn(starting, starting, ingress(...states)),
+    "PUT /v1/ingress": sendJson(WRITTEN),
+  });
+  const done = await run("ingress", "enable");
+  expect([done.code, done.stdout + done.stderr]).toEqual([code, expect.stringContaining(words)]);
+  expect(puts()).toEqual([SETTINGS]);
+});
+
+test("a label that no node has changes nothing", async () => {
+  api = await TestApi.start({
+    "GET /v1/ingress": sendJson(ingress("serving")),
+    "GET /v1/nodes": sendJson([nodeView({ labels: { edge: "true" } })]),
+  });
+  const done = await run("ingress", "enable", "--label", "edge=yes");
+  expect([done.code, done.stderr, puts()]).toEqual([1, expect.stringContaining("no node has"), []]);
+});
+
+test("`ingress disable` needs --yes while a domain is served, and keeps the settings", async () => {
+  const serving = ingress("serving");
+  api = await TestApi.start({
+    "GET /v1/ingress": inTurn(serving, serving, serving, ingress("off")),
+    "GET /v1/domains": sendJson([SERVED]),
+    "PUT /v1/ingress": sendJson(WRITTEN),
+  });
+  expect((await run("ingress", "disable")).stderr).toContain("take shop.example.com offline");
+  expect((await run("ingress", "disable", "--yes")).code).toBe(0);
+  expect(puts()).toEqual([{ ...SETTINGS, isEnabled: false }]);
+});
+
+test("`domain ls` explains each problem once", async () => {
+  const other = { ...FAILED, url: "https://shop.example.com/api" };
+  api = await TestApi.start({ "GET /v1/domains": sendJson([FAILED, other]) });
+  const { stdout } = await run("domain", "ls");
+  expect(stdout).toMatch(/^https:\/\/shop.example.com +hello.web +80 +2 +failing +in \d+d$/m);
+  expect(stdout).toContain(`${FAILED.url} and ${other.url}: ${PROBLEM.message}.\n  Correct its`);
+});
+
+test("`cert add` names the domains that the certificate covers", async () => {
+  api = await TestApi.start({
+    "POST /v1/certificates": sendJson({ ...WRITTEN, certificate: CERTIFICATE }),
+    "GET /v1/domains": sendJson([SERVED, { ...SERVED, domain: "a.b.example.com" }]),
+  });
+  const file = join(api.folder, "both.pem");
+  writeFileSync(file, "-----BEGIN CERTIFICATE-----");
+  const { stderr } = await run("cert", "add", file, file);
+  expect(stderr).toMatch(/It serves shop.example.com.\n.*does not renew it/);
+});
+
+test.each([
+  [{ ...SERVED, certificate: { ...CERTIFICATE, serial: "02" } }, 0, "has a new certificate"],
+  [{ ...FAILED, nextAttemptAt: "2999-02-01T00:00:00.000Z" }, 1, PROBLEM.message],
+])("`cert renew` waits for the result of the new attempt (%#)", async (result, code, words) => {
+  api = await TestApi.start({
+    "GET /v1/domains": inTurn([FAILED], [FAILED], [result]),
+    "POST /v1/certificates/shop.example.com/renew": sendJson(WRITTEN),
+  });
+  const done = await run("cert", "renew", "https://Shop.example.com/");
+  expect(done).toMatchObject({ code, stderr: expect.stringContaining(words) });
+});
+
+test.each([
+  [SERVED, "", "waiting for its certificate"],
+  [{ ...SERVED, state: "off" }, ", not served yet", "Run `orch ingress enable`."],
+])("`run` waits for a certificate, and prints the address (%#)", async (route, mark, words) => {
+  api = await TestApi.start({
+    "GET /v1/jobs/hello": sendJson(jobView()),
+    "GET /v1/tasks": sendJson([taskView({ ports: [] })]),
+    "GET /v1/events": sendEvents("hello"),
+    "GET /v1/domains": inTurn([{ ...SERVED, state: "waiting" }], [route, { ...FAILED, job: "b" }]),
+    "PUT /v1/jobs/hello": sendJson({ ...WRITTEN, name: "hello", hasRoutes: true, warnings: [] }),
+  });
+  expect(await run("run", "--name", "hello", "--image", "a", "--domain", SERVED.domain)).toEqual({
+    code: 0,
+    stdout: `https://shop.example.com  hello.web${mark}\n`,
+    stderr: expect.stringContaining(words),
+  });
+});

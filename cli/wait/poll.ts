@@ -1,0 +1,31 @@
+import { setTimeout as delay } from "node:timers/promises";
+import type { Client } from "../client/client.ts";
+import type { CommandContext } from "../context.ts";
+import { Progress, type ProgressLine } from "../output/progress.ts";
+
+const WAIT_MS = { first: 100, last: 1_000 } as const;
+
+/**
+ * Reads `path` until `awaited` returns no line, and shows those lines meanwhile. It is for what has
+ * no events. Returns the last answer, also when the time is up.
+ */
+export async function poll<View>(
+  context: Pick<CommandContext, "json" | "quiet"> & { readonly client: Pick<Client, "get"> },
+  path: string,
+  timeoutMs: number,
+  awaited: (view: View) => readonly ProgressLine[],
+): Promise<View> {
+  const deadlineMs = performance.now() + timeoutMs;
+  const progress = new Progress(context);
+  try {
+    for (let waitMs: number = WAIT_MS.first; ; waitMs = Math.min(2 * waitMs, WAIT_MS.last)) {
+      const view = await context.client.get<View>(path);
+      const lines = awaited(view);
+      if (lines.length === 0 || performance.now() >= deadlineMs) return view;
+      progress.setAll(lines);
+      await delay(waitMs);
+    }
+  } finally {
+    progress.close();
+  }
+}
