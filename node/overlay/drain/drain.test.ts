@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
 import { Directory } from "../../../state/overlay/directory.ts";
 import type { EndpointRow } from "../../../state/overlay/rows.ts";
-import { allRows, task } from "../../../test/fixtures/named-rows.ts";
+import { allRows, service, task } from "../../../test/fixtures/named-rows.ts";
+import { peerAt } from "../../../test/fixtures/peer-rows.ts";
 import type { Connection } from "./connections.ts";
 import { awaitRequests } from "./drain.ts";
 
@@ -22,10 +23,12 @@ const CUT =
 async function logOf(
   states: readonly EndpointRow["state"][],
   connections = (): Promise<readonly Connection[]> => Promise.resolve([REQUEST]),
+  web = service("shop.web", "10.192.0.1"),
 ): Promise<readonly string[]> {
   const directory = new Directory();
   const rows = states.map((state, at) => task("shop.web", `10.193.0.${3 + at}`, { state }));
-  directory.apply(allRows(rows), true);
+  const peers = { upsert: [peerAt(1, { subnet: "10.193.2.0/23" })], remove: [] };
+  directory.apply({ ...allRows([web, ...rows]), peers }, true);
   const own = task("shop.web", "10.193.0.3").task;
   const lines: string[] = [];
   await awaitRequests(
@@ -54,4 +57,15 @@ test("the stop goes on if the connections cannot be read", async () => {
   expect(await logOf(["draining", "serving"], () => Promise.reject(new Error("no ss")))).toEqual([
     "shop.web.1 is stopped without a wait for its open requests: no ss",
   ]);
+});
+
+test("a silent connection is open only if it comes from a node and the service has routes", async () => {
+  const plain = service("shop.web", "10.192.0.1");
+  const routed = { ...plain, routes: [{ domain: "shop.example.com", path: "/", port: 80 }] };
+  const silent = (client: string, web = plain): Promise<readonly string[]> =>
+    logOf(["draining", "serving"], () => Promise.resolve([{ ...REQUEST, sent: 1, client }]), web);
+  expect(await silent("10.193.2.1", routed)).toEqual([CUT]);
+  expect(await silent("10.193.2.2", routed)).toEqual([CUT]);
+  expect(await silent("10.193.2.3", routed)).toEqual([]);
+  expect(await silent("10.193.2.2")).toEqual([]);
 });
