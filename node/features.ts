@@ -15,6 +15,7 @@ import type { NodeLoop, Supplies } from "./event-loop.ts";
 import { imageResolver } from "./images/resolver.ts";
 import { imageSurvey } from "./images/survey.ts";
 import { capture, imageSupply } from "./images/travel.ts";
+import { Ingress } from "./ingress/ingress.ts";
 import type { LocalNode } from "./local-node.ts";
 import { pathLooks } from "./machine/path-looks.ts";
 import { clusterMetrics } from "./metrics/cluster-metrics.ts";
@@ -48,6 +49,7 @@ export interface FeatureParts {
 export interface Features extends Backend, Supplies {
   /** Begins the work that no request asks for. Returns a function that ends it. */
   start(): () => void;
+  readonly ingress: Ingress;
 }
 
 /** Builds the features behind the APIs. Each registers its requests between nodes with `peers`. */
@@ -58,6 +60,7 @@ export function buildFeatures(parts: FeatureParts): Features {
   const meter = new TaskMeter(peers, engines);
   const doctor = new NodeDoctor(peers, loop, overlay, settings);
   const artifacts = new Artifacts({ ...parts, local: loop });
+  const ingress = new Ingress(parts);
   return {
     ...imageFeatures(parts, artifacts),
     get featureLevel() {
@@ -85,6 +88,7 @@ export function buildFeatures(parts: FeatureParts): Features {
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },
     clusterMetrics: clusterMetrics(peers, loop),
+    ingress,
     local: () => loop.node.local(),
     counters: () => ({
       ...network.counters(),

@@ -138,6 +138,7 @@ async function start(
   const overlayBuilt = overlay.start(loop);
   loop.start(network, backend);
   closers.add(backend.start());
+  closers.add(backend.ingress.start());
   const { worked } = memory.saved;
   const search = { dataDir: dataDir.path, isNew: mode.kind === "join", worked };
   closers.add(followSearch(loop.node, network, search, log));

@@ -62,7 +62,7 @@ Priority: optional
 Installed-Size: ${sizeKib}
 Depends: libc6 (>= 2.28), libgcc-s1, libstdc++6, conntrack, iproute2, iptables, kmod, nftables, wireguard-tools
 Recommends: ca-certificates
-Suggests: docker.io | docker-ce | podman, wireguard-go
+Suggests: docker.io | docker-ce | podman, haproxy, wireguard-go
 Description: container orchestrator with no special machines
  orch runs Compose files on a cluster of machines. Every node runs the same
  program. This package brings its own Node.js.

@@ -223,7 +223,7 @@ function isInMemory(folder: string): boolean {
  * Creates a folder that only this user can read. Refuses one that somebody else has put there,
  * because every user may write to /dev/shm.
  */
-function makeOwnFolder(path: string): void {
+export function makeOwnFolder(path: string): void {
   mkdirSync(path, { recursive: true, mode: 0o700 });
   if (!isOwnFolder(path)) throw new Error(`${path} belongs to another user`);
 }

@@ -7,6 +7,7 @@ import type { TaskStatsView, TaskView } from "../../contract/tasks.ts";
 import type { Catalog } from "../artifacts/catalog.ts";
 import type { Uploads } from "../artifacts/uploads.ts";
 import type { ImageResolver } from "../images/resolver.ts";
+import type { Ingress } from "../ingress/ingress.ts";
 import type { LookAtPaths } from "../machine/path-looks.ts";
 import type { ClusterMetrics } from "../metrics/cluster-metrics.ts";
 import type { OverlayInspector } from "../overlay/inspection/inspector.ts";
@@ -57,6 +58,7 @@ export interface Backend {
   readonly images: Pick<Catalog, "list" | "remove">;
   readonly inspector: Inspector;
   readonly clusterMetrics: ClusterMetrics;
+  readonly ingress: Omit<Ingress, "start">;
   local(): LocalView;
   counters(): Readonly<Record<string, number>>;
   /** How long the node's operations take, such as disk writes, by the name of the operation. */

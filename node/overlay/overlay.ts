@@ -96,6 +96,7 @@ export class Overlay {
   #engine: EnginePresence | null = null;
   #bridges: Bridges | null = null;
   #told: OverlayFacts | null = null;
+  #follower: () => Promise<void> = () => Promise.resolve();
   #received = -1;
   #applied = -1;
   #checkAtMs = 0;
@@ -166,6 +167,14 @@ export class Overlay {
     this.#pending.add(change, full);
     this.#received = revision;
     void this.#rounds.now();
+  }
+
+  /**
+   * `follower` is called whenever the directory or the silent nodes may have changed. The manager
+   * learns that this node has the rows only when it has resolved. It must not throw.
+   */
+  follow(follower: () => Promise<void>): void {
+    this.#follower = follower;
   }
 
   /** Whether `prepare` must be called before this container is created or started. */
@@ -374,7 +383,7 @@ export class Overlay {
   }
 
   async #confirm(plane: DataPlane | null, revision: number): Promise<void> {
-    await plane?.synced();
+    await Promise.all([plane?.synced(), this.#follower()]);
     if (revision <= this.#applied || (plane?.error ?? null) !== null) return;
     this.#applied = revision;
     this.#host?.deliver({ kind: "overlay-applied", revision });

@@ -1,8 +1,7 @@
 import { existsSync, readdirSync, readlinkSync, rmSync } from "node:fs";
-import { readdir, readFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
+import { findProcesses, killProcess } from "../../runtime/daemon/processes.ts";
 import type { EngineAddress } from "../../runtime/docker/address.ts";
 import { Bridges } from "../../runtime/docker/bridges.ts";
 import { CALL_MS, connect, statusOf, withTimeout } from "../../runtime/docker/client.ts";
@@ -15,6 +14,7 @@ import { type Program, PROGRAMS } from "../../runtime/installation.ts";
 import { endOther, findOthers } from "../../runtime/process/others.ts";
 import { removeCopies } from "../../runtime/process/user.ts";
 import type { Identity } from "../core/ports/disk.ts";
+import { endHaproxy, proxyFolder } from "../ingress/haproxy/process.ts";
 import { hasProgram, run } from "../overlay/command.ts";
 import { dismantle, removeLeftovers } from "../overlay/leftovers.ts";
 import { kernelNames, tagOf } from "../overlay/site.ts";
@@ -25,7 +25,7 @@ import { FOLDER as RELAY_FOLDER } from "../docker-api/relay/paths.ts";
  * this works even if the folder is damaged or gone.
  */
 
-/** How long an engine or a killed process may take after the stop grace. */
+/** How long an engine or a process may take after the stop grace. */
 const KILL_MS = 60_000;
 const HELPERS: readonly Program[] = ["relay", "watchdog"];
 
@@ -128,15 +128,16 @@ export async function removeOverlay({ dataDir, identity, engine }: Footprint): P
   rmSync(root, { recursive: true, force: true });
 }
 
-/** Ends the socket relay and the lease watchdog, and removes the node's files from /run. */
+/** Ends the socket relay, the lease watchdog and the proxy, and removes their files from /run. */
 export async function removeHelpers({ dataDir }: Footprint, link: string | null): Promise<void> {
   const folders = new Set([join(dataDir, RELAY_FOLDER), runtimeFolder(dataDir)]);
-  for (const pid of (await readdir("/proc").catch(() => [])).filter((name) => /^\d+$/.test(name))) {
-    const words = (await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "")).split("\0");
+  const helpers = await findProcesses((words) => {
     // A helper may belong to an older installation, whose programs have other paths.
     const at = words.findIndex((word) => HELPERS.some((helper) => isProgram(word, helper)));
-    if (at > 0 && words.slice(at + 1).some((word) => folders.has(word))) await kill(Number(pid));
-  }
+    return at > 0 && words.slice(at + 1).some((word) => folders.has(word));
+  });
+  for (const { pid } of helpers) await killProcess(pid);
+  await endHaproxy(proxyFolder(dataDir), "kill");
   endRecorder(runtimeFolder(dataDir));
   const secrets = secretFolder(runtimeFolder(dataDir));
   if (secrets !== null) rmSync(secrets, { recursive: true, force: true });
@@ -147,20 +148,6 @@ function isProgram(path: string, program: Program): boolean {
   return (
     path.endsWith(PROGRAMS[program]) || /^(\w+)\.[cm]?js$/.exec(basename(path))?.[1] === program
   );
-}
-
-async function kill(pid: number): Promise<void> {
-  const untilMs = performance.now() + KILL_MS;
-  // A process that has ended has no command line, even while it is a zombie.
-  while ((await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "")) !== "") {
-    if (performance.now() > untilMs) throw new Error(`process ${pid} does not end`);
-    try {
-      process.kill(pid, "SIGKILL");
-    } catch {
-      // It has just ended by itself.
-    }
-    await delay(20);
-  }
 }
 
 function leadsInto(link: string, folder: string): boolean {

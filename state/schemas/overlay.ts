@@ -3,6 +3,7 @@ import { blockText, parseBlock } from "../../lib/ip-range.ts";
 import { isLine } from "../names.ts";
 import { changeSchema } from "./data.ts";
 import { countSchema, nodeIdSchema, taskIdSchema } from "./ids.ts";
+import { routeSchema } from "./ingress.ts";
 import { since } from "./levels.ts";
 import { portNumberSchema, protocolSchema } from "./service.ts";
 
@@ -80,6 +81,7 @@ export const serviceRowSchema = z.object({
   networks: z.array(z.object({ key: z.string(), aliases: z.array(z.string()) })),
   ports: z.array(ingressPortSchema),
   takenPorts: z.array(takenPortSchema).optional(),
+  routes: since(2, z.array(routeSchema).optional()),
 });
 
 /** A task that has an address. The row exists from its assignment until it has ended. */
@@ -114,6 +116,11 @@ export const endpointRowSchema = z.object({
   searchDomains: z.array(z.string()).optional(),
   /** Its `external_links`, each as `NAME` or `NAME:ALIAS`. */
   links: z.array(z.string()).optional(),
+  /** Set if its service has routes. It lists those ports that an outdated task has elsewhere. */
+  routePorts: since(
+    2,
+    z.array(z.object({ wanted: portNumberSchema, own: portNumberSchema })).optional(),
+  ),
 });
 
 /** What has changed for one node. */

@@ -11,6 +11,7 @@ const USUAL = {
   "dpkg-deb": "dpkg",
   xz: "xz-utils",
   curl: "curl",
+  openssl: "openssl",
   chromium: "chromium",
   zsh: "zsh",
   fish: "fish",
@@ -35,6 +36,7 @@ const FOR_NAMESPACES = {
   ssh: "openssh-client",
   "/usr/sbin/sshd": "openssh-server",
   sudo: "sudo",
+  haproxy: "haproxy",
 } as const;
 
 /** The first drill or benchmark that needs one of these installs it. */

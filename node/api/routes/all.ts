@@ -5,6 +5,7 @@ import { CLUSTER_HANDLERS } from "./cluster.ts";
 import { CONFIG_HANDLERS } from "./configs.ts";
 import { DOCTOR_HANDLERS } from "./doctor.ts";
 import { HISTORY_HANDLERS } from "./history.ts";
+import { INGRESS_HANDLERS } from "./ingress.ts";
 import { JOB_HANDLERS } from "./jobs.ts";
 import { LOCAL_HANDLERS } from "./local.ts";
 import { MAINTENANCE_HANDLERS } from "./maintenance.ts";
@@ -21,6 +22,7 @@ import { ONE_OFF_HANDLERS } from "./one-off.ts";
 export const ROUTES: readonly Route[] = [
   ...NODE_HANDLERS,
   ...OVERLAY_HANDLERS,
+  ...INGRESS_HANDLERS,
   ...JOB_HANDLERS,
   ...HISTORY_HANDLERS,
   ...TASK_HANDLERS,

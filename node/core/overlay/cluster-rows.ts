@@ -19,7 +19,8 @@ export interface News {
 
 function topicsOf(row: ServiceRow | EndpointRow): readonly string[] {
   const { job, ports, networks } = row;
-  if (ports.length > 0 || "takenPorts" in row) return [EVERYWHERE];
+  const isPublic = "takenPorts" in row || "routes" in row || "routePorts" in row;
+  if (ports.length > 0 || isPublic) return [EVERYWHERE];
   const keys = networks.map((network) => (typeof network === "string" ? network : network.key));
   return [jobTopic(job), ...keys.map(networkTopic)];
 }

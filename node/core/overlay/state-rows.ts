@@ -13,6 +13,9 @@ import { aliasesIn, networkKey, networksOf } from "../../../state/overlay/networ
 import type { EndpointRow, IngressPort, PeerRow, ServiceRow } from "../../../state/overlay/rows.ts";
 import { swarmIdentity, swarmTaskName } from "../../../state/tasks/swarm-identity.ts";
 import { isTerminal, type Task } from "../../../state/tasks/task.ts";
+import { routeKey } from "../../../state/ingress/routes.ts";
+import { hasSameTasks } from "../../../state/services/service-change.ts";
+import type { ServiceSpec } from "../../../state/spec.ts";
 import { ownerOf } from "../../../state/services/owner.ts";
 
 /* Derives the rows of the overlay from the replicated state. */
@@ -54,6 +57,7 @@ export function serviceRows(job: Job | undefined, cluster: ClusterState): readon
       })),
       ports,
       ...(taken !== null && left === null && { takenPorts: taken }),
+      ...(service.routes !== undefined && left === null && { routes: service.routes }),
     };
   });
 }
@@ -111,7 +115,21 @@ export function endpointRow(
     resolvers: spec.options.dns ?? [],
     ...(dnsSearch === undefined ? {} : { searchDomains: dnsSearch }),
     ...(externalLinks === undefined ? {} : { links: externalLinks }),
+    ...routePorts(spec, heir ?? service),
   };
+}
+
+/** An update may change the image and its port together. A port that changes alone is a fix. */
+function routePorts(
+  own: ServiceSpec,
+  service: ServiceSpec | undefined,
+): Pick<EndpointRow, "routePorts"> {
+  if (service?.routes === undefined) return {};
+  const moved = service.routes.flatMap((route) => {
+    const port = own.routes?.find((each) => routeKey(each) === routeKey(route))?.port;
+    return port === undefined || port === route.port ? [] : { wanted: route.port, own: port };
+  });
+  return { routePorts: moved.length === 0 || hasSameTasks(own, service) ? [] : moved };
 }
 
 function stateOf(task: Task, node: NodeRecord, job: Job | undefined): EndpointRow["state"] | null {

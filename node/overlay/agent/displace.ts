@@ -4,7 +4,7 @@ import { nodeAddress } from "../../../state/overlay/addresses.ts";
 import { Gate, removeGate } from "../firewall/gate.ts";
 import { NAME_SERVER_PORT, type Site } from "../site.ts";
 import { FORWARD_MS, type NameServer } from "./name-server.ts";
-import { killAgent } from "./process.ts";
+import { killProcess } from "../../../runtime/daemon/processes.ts";
 import type { Displaced } from "./protocol.ts";
 import { bindUdp } from "./sockets.ts";
 
@@ -42,7 +42,7 @@ export async function displace(
     await gate.hold("tcp", [NAME_SERVER_PORT, ...numbers("tcp")]);
     if (!(await becomesIdle(pid, "tcp", DRAIN_MS))) throw new Error("it has open connections");
     await gate.hold("udp", numbers("udp"));
-    await killAgent(pid);
+    await killProcess(pid);
     await open();
   } finally {
     await gate.open();

@@ -1,8 +1,7 @@
-import { readdir, readFile } from "node:fs/promises";
 import type { Socket } from "node:net";
-import { setTimeout as delay } from "node:timers/promises";
 import { messageOf } from "../../../lib/errors.ts";
 import { startDaemon } from "../../../runtime/daemon/launch.ts";
+import { findProcesses, killProcess } from "../../../runtime/daemon/processes.ts";
 import { dial } from "../../../runtime/daemon/renewal.ts";
 import type { Site } from "../site.ts";
 import { PROTOCOL, SOCKET_NAME } from "./protocol.ts";
@@ -13,8 +12,6 @@ import { PROTOCOL, SOCKET_NAME } from "./protocol.ts";
  */
 
 const MARK = "orch-agent";
-const END_MS = 30_000;
-const LOOK_MS = 10;
 
 interface Running {
   readonly pid: number;
@@ -29,37 +26,13 @@ export interface Connection {
 
 /** The agents that run for a folder, except those that have retired. */
 export async function findAgents(folder: string): Promise<readonly Running[]> {
-  const found: Running[] = [];
-  const pids = (await readdir("/proc").catch(() => [])).filter((name) => /^\d+$/.test(name));
-  const look = async (pid: string): Promise<void> => {
-    const [mark, own, ...identity] = (await readProc(pid, "cmdline")).split("\0").slice(-5, -1);
-    if (mark === MARK && own === folder) found.push({ pid: Number(pid), identity });
-  };
-  while (pids.length > 0) await Promise.all(pids.splice(0, 64).map(look));
-  return found;
-}
-
-function readProc(pid: number | string, file: string): Promise<string> {
-  return readFile(`/proc/${pid}/${file}`, "utf8").catch(() => "");
+  const found = await findProcesses((words) => words.at(-4) === MARK && words.at(-3) === folder);
+  return found.map(({ pid, words }) => ({ pid, identity: words.slice(-2) }));
 }
 
 /** Ends the agents of a folder, and waits until their ports are free. */
 export async function killAgents(folder: string): Promise<void> {
-  for (const { pid } of await findAgents(folder)) await killAgent(pid);
-}
-
-export async function killAgent(pid: number): Promise<void> {
-  const untilMs = performance.now() + END_MS;
-  try {
-    process.kill(pid, "SIGKILL");
-  } catch {
-    return;
-  }
-  // A zombie with one thread counts as ended, because its sockets are closed by then.
-  while (!/^$|State:\tZ.*Threads:\t1\n/s.test(await readProc(pid, "status"))) {
-    if (performance.now() > untilMs) throw new Error(`the agent with pid ${pid} does not end`);
-    await delay(LOOK_MS);
-  }
+  for (const { pid } of await findAgents(folder)) await killProcess(pid);
 }
 
 /** The last arguments of a site's agent. */

@@ -1,0 +1,54 @@
+import { writeSchema } from "../../../contract/common.ts";
+import { INGRESS_ROUTES } from "../../../contract/ingress.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { viewOfOwn } from "../../ingress/certificates/choice.ts";
+import { OWN } from "../../ingress/certificates/kinds.ts";
+import { checkOwn } from "../../ingress/certificates/own.ts";
+import { recordName, SETTINGS_NAME } from "../../ingress/records.ts";
+import { handlersOf, json } from "../call.ts";
+
+export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
+  getIngress: async ({ cluster }, { backend }) =>
+    json(await backend.ingress.status(cluster.left())),
+  putIngress: async ({ cluster, body, key }, { backend }) => {
+    if (body.httpPort === body.httpsPort)
+      throw new OrchError(fault("invalid", "HTTP and HTTPS cannot have the same port", ""));
+    await backend.ingress.requireLevel(cluster.left());
+    const data = Buffer.from(JSON.stringify(body)).toString("base64url");
+    const command = { kind: "config-put", name: SETTINGS_NAME, data, ifVersion: null } as const;
+    const done = await cluster.write(command, key);
+    return json(done.body, { ...done.headers, "idempotency-key": key });
+  },
+  getAuthorityRoot: async ({ cluster }, { backend }) =>
+    json({ pem: await backend.ingress.root(cluster.left()) }),
+  listDomains: async ({ cluster }, { backend }) =>
+    json(await backend.ingress.domains(cluster.left())),
+  listCertificates: async ({ cluster }, { backend }) =>
+    json(await backend.ingress.certificates(cluster.left())),
+  addCertificate: async ({ cluster, body, key }, { backend }) => {
+    const own = checkOwn(body, Date.now());
+    await backend.ingress.requireLevel(cluster.left());
+    const name = recordName(OWN, own.name);
+    const data = await cluster.seal(name, Buffer.from(JSON.stringify(own.pair)));
+    const done = await cluster.write({ kind: "secret-put", name, data, ifVersion: null }, key);
+    return json(
+      { ...writeSchema.parse(done.body), certificate: viewOfOwn(own.name, own.pair) },
+      { ...done.headers, "idempotency-key": key },
+    );
+  },
+  deleteCertificate: async ({ cluster, params, key }) => {
+    const name = recordName(OWN, params.name);
+    const removed = cluster.write({ kind: "secret-remove", name, ifVersion: null }, key);
+    const done = await removed.catch((error: unknown) => {
+      if (faultOf(error).code !== "not-found") throw error;
+      const message = `Nobody has added a certificate with the name "${params.name}"`;
+      const hint = "`orch cert ls` shows all. orch itself removes those that it has ordered.";
+      throw new OrchError(fault("not-found", message, hint, params));
+    });
+    return json(done.body, { ...done.headers, "idempotency-key": key });
+  },
+  renewCertificate: async ({ cluster, params }, { backend }) => {
+    await backend.ingress.renew(params.name, cluster.left());
+    return json({ version: null, changed: true });
+  },
+});

@@ -1,0 +1,164 @@
+import { z } from "zod";
+import type { ProxyView } from "../../contract/ingress.ts";
+import { same } from "../../state/equal.ts";
+import type { NodeId } from "../../state/ids.ts";
+import type { NodeRecord } from "../../state/nodes/node-record.ts";
+import { since } from "../../state/schemas/levels.ts";
+import type { LocalNode } from "../local-node.ts";
+import type { Asker } from "../peers/request.ts";
+import { type Offer, offerOf, runsProxy, whyUnhealthy } from "./plan.ts";
+import { type ProxyReport, proxyReportSchema } from "./proxy.ts";
+import type { IngressRecords } from "./records.ts";
+import { type FleetFacts, proxyView } from "./views.ts";
+
+const RENEW_MS = 30_000;
+const REPORT_MS = 2_000;
+/** A report counts as current for this long for each proxy, so a large cluster is asked rarely. */
+const REPORT_AGE_MS = 20;
+/** The choice of a certificate also changes with the date. */
+const OFFER_AGE_MS = 60_000;
+
+/** Asks a node about its proxy. With `hasNews`, it first fetches its plan and carries it out. */
+export const PROXY = {
+  schema: since(2, z.object({ kind: z.literal("proxy"), hasNews: z.boolean() })),
+  answer: proxyReportSchema,
+  callers: "members",
+} as const;
+
+interface Parts {
+  readonly local: Pick<LocalNode, "node">;
+  readonly records: IngressRecords;
+  readonly ask: Asker<z.infer<typeof PROXY.schema>, ProxyReport>;
+  /** Called when a node has carried out its plan. */
+  readonly onConfirmed: () => void;
+}
+
+/** What a node's plan is made of. Null if the node is not to run a proxy. */
+type Wish = { readonly offer: Offer; readonly rest: unknown } | null;
+
+interface Member {
+  /** Undefined until the node has confirmed a plan to this manager. */
+  confirmed?: Wish;
+  /** Null if the node did not answer the last question. */
+  report?: ProxyReport | null;
+  isAsked: boolean;
+}
+
+/**
+ * On the manager, tells each node when its plan has changed, until it confirms. It stores nothing:
+ * a new manager makes a new fleet, which asks all nodes.
+ */
+export class Fleet {
+  readonly #parts: Parts;
+  readonly #members: Map<NodeId, Member> = new Map();
+  #offer: Offer | null = null;
+  #offerUntilMs = 0;
+  #survey: { readonly done: Promise<void>; untilMs: number } | null = null;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** Call this when a job or a record has changed. */
+  outdate(): void {
+    this.#offerUntilMs = 0;
+  }
+
+  /** Asks the nodes whose plans are outdated. It does not wait, so a slow node delays no other. */
+  tell(): void {
+    const { nodes } = this.#parts.local.node.replica.state;
+    for (const id of this.#members.keys())
+      if (nodes.get(id)?.liveness !== "ready") this.#members.delete(id);
+    for (const node of nodes.values()) {
+      if (node.liveness !== "ready") continue;
+      const [member, wish] = [
+        this.#members.get(node.id) ?? { isAsked: false },
+        this.#wishFor(node),
+      ];
+      this.#members.set(node.id, member);
+      if (!member.isAsked && !isSame(member.confirmed, wish)) void this.#renew(node, member, wish);
+    }
+  }
+
+  /** Asks the proxies how they are, and returns what the manager then knows. */
+  async survey(): Promise<FleetFacts> {
+    this.tell();
+    if (this.#survey === null || performance.now() >= this.#survey.untilMs)
+      this.#survey = { done: this.#askAll(), untilMs: Infinity };
+    await this.#survey.done;
+    return this.#facts();
+  }
+
+  /** Whether every proxy that serves can answer the authority's challenge for a domain. */
+  whyUnready(domain: string): string | null {
+    const { thumbprint } = this.#present();
+    const { proxies, offers } = this.#facts();
+    if (offers.length === 0) return "no proxy serves";
+    const knows = (offer: Offer): boolean =>
+      offer.thumbprint === thumbprint && offer.domains.has(domain);
+    const isStarting = proxies.some(({ state }) => state === "starting");
+    return offers.every(knows) && !isStarting ? null : "not all proxies know the domain yet";
+  }
+
+  #facts(): FleetFacts {
+    const { state } = this.#parts.local.node.replica;
+    const proxies: ProxyView[] = [];
+    const [offers, refused] = [new Set<Offer>(), new Map<string, string>()];
+    for (const node of state.nodes.values()) {
+      const { confirmed, report } = this.#members.get(node.id) ?? {};
+      const wish = this.#wishFor(node);
+      const isSettled = confirmed !== undefined && same(confirmed?.rest, wish?.rest);
+      proxies.push(proxyView(state, node, { isWanted: wish !== null, isSettled, report }));
+      if (!confirmed || !report || report.version === null) continue;
+      offers.add(confirmed.offer);
+      for (const [digest, reason] of report.refused) refused.set(digest, `${node.name}: ${reason}`);
+    }
+    proxies.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
+    return { proxies, offer: this.#present(), offers: [...offers], refused };
+  }
+
+  #wishFor(node: NodeRecord): Wish {
+    const settings = this.#parts.records.settings();
+    if (!runsProxy(settings, node)) return null;
+    const unhealthy = whyUnhealthy(this.#parts.local.node.replica.state, node);
+    return { offer: this.#present(), rest: { settings, unhealthy } };
+  }
+
+  /** Stays the same object as long as its content does. */
+  #present(): Offer {
+    if (this.#offer !== null && performance.now() < this.#offerUntilMs) return this.#offer;
+    const { local, records } = this.#parts;
+    const [old, next] = [this.#offer, offerOf(local.node.replica.state, records, Date.now())];
+    const isKept = old?.thumbprint === next.thumbprint && same([...old.domains], [...next.domains]);
+    this.#offer = isKept ? old : next;
+    this.#offerUntilMs = performance.now() + OFFER_AGE_MS;
+    return this.#offer;
+  }
+
+  async #renew(node: NodeRecord, member: Member, wish: Wish): Promise<void> {
+    member.isAsked = true;
+    const asked = { kind: "proxy", hasNews: true } as const;
+    const signal = AbortSignal.timeout(RENEW_MS);
+    const report = await this.#parts.ask.one(node, asked, signal).catch(() => null);
+    member.isAsked = false;
+    if (report === null) return;
+    Object.assign(member, { report, confirmed: wish });
+    this.#parts.onConfirmed();
+  }
+
+  async #askAll(): Promise<void> {
+    const { nodes } = this.#parts.local.node.replica.state;
+    const asked = [...this.#members].filter(([, { confirmed }]) => confirmed !== null);
+    const named = asked.flatMap(([id]) => nodes.get(id) ?? []);
+    const reports = await this.#parts.ask.all(named, { kind: "proxy", hasNews: false }, REPORT_MS);
+    // A node that is busy with a new plan answers late, but has not failed.
+    for (const [id, member] of asked)
+      if (reports.has(id) || !member.isAsked) member.report = reports.get(id) ?? null;
+    if (this.#survey !== null)
+      this.#survey.untilMs = performance.now() + named.length * REPORT_AGE_MS;
+  }
+}
+
+function isSame(a: Wish | undefined, b: Wish): boolean {
+  return a !== undefined && a?.offer === b?.offer && same(a?.rest, b?.rest);
+}

@@ -1,0 +1,161 @@
+import type { IngressSettings } from "../../../state/ingress/routes.ts";
+
+/*
+ * The configuration of HAProxy. It has no domain, path or task: these are in maps (maps.ts), which
+ * change through the socket. See decision 0089.
+ */
+
+export const SOCKET_NAME = "admin.sock";
+export const CERTIFICATE_LIST = "certificates.list";
+export const HEALTH_PATH = "/.well-known/orch/health";
+const CHALLENGE_PATH = "/.well-known/acme-challenge/";
+
+/** What the configuration depends on. If any of it changes, HAProxy is reloaded. */
+export interface ProxySetup extends Pick<
+  IngressSettings,
+  "httpPort" | "httpsPort" | "loadBalancers"
+> {
+  /** The IP addresses on which it listens. */
+  readonly addresses: readonly string[];
+  /** The id of the user and group that handle the traffic. Null keeps those of the node. */
+  readonly userId: number | null;
+  readonly maxConnections: number;
+}
+
+/** `mark` identifies the setup in a running process. `secret` names its inner socket. */
+export function configText(setup: ProxySetup, mark: string, secret: string): string {
+  const parts = [globals(setup, mark), frontends(setup), backends(secret)];
+  return parts.join("").replaceAll(/^ {4}/gm, "").trimEnd().concat("\n");
+}
+
+function globals({ userId, maxConnections }: ProxySetup, mark: string): string {
+  return `
+    # orch writes this file anew whenever it starts HAProxy.
+    global
+      description ${mark}
+      ${userId === null ? "" : `uid ${userId}\n      gid ${userId}`}
+      maxconn ${maxConnections}
+      # Otherwise it would share a port with another HAProxy without an error.
+      noreuseport
+      hard-stop-after 1h
+      tune.bufsize 32768
+      stats socket unix@${SOCKET_NAME} mode 600 level admin expose-fd listeners
+      stats timeout 1d
+      ssl-default-bind-options ssl-min-ver TLSv1.2
+      ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
+
+    defaults
+      mode http
+      option idle-close-on-response
+      option tcpka
+      timeout connect 2s
+      timeout http-request 30s
+      timeout http-keep-alive 90s
+      timeout client 1h
+      timeout server 1h
+      timeout tunnel 24h
+      timeout client-fin 30s
+      http-error status 503 ${text("The service does not answer on its port.")}
+      # A connection that is idle for long may be closed by the task just when it is used again.
+      default-server pool-purge-delay 250ms
+  `;
+}
+
+const HOST = "req.fhdr(host),field(1,:),rtrim(.),lower";
+/** With a final slash, the route /api matches /api and /api/x, but not /apix. */
+const POOL = "var(txn.host),concat(,txn.path,/),map_beg(routes.map)";
+
+function frontends(setup: ProxySetup): string {
+  const { httpPort, httpsPort, loadBalancers } = setup;
+  const proxyProtocol = `tcp-request connection expect-proxy layer4 if { src ${loadBalancers.join(" ")} }`;
+  const common = `${loadBalancers.length === 0 ? "" : proxyProtocol}
+      http-request set-var(txn.host) ${HOST}
+      http-request set-var(txn.path) path`;
+  const health = `acl health var(txn.path) -m str ${HEALTH_PATH}
+      http-request return status 200 ${text("This node serves.")} if health { str(health),map(node.map) -m str up }
+      http-request return status 503 ${text("This node is not to get requests.")} if health`;
+  const unknown = `http-request return status 404 ${text("No service has this address.")}`;
+  const origin = `https://%[var(txn.host)]${httpsPort === 443 ? "" : `:${httpsPort}`}`;
+  return `
+    frontend http
+      ${binds(setup, httpPort, "")}
+      ${common}
+      ${health}
+      ${unknown} unless { var(txn.host),map(domains.map) -m found }
+      http-request return status 200 content-type text/plain lf-string "%[path,field(4,/)].%[str(thumbprint),map(node.map)]" if { path_reg ^${CHALLENGE_PATH.replace(".", "[.]")}[A-Za-z0-9_-]+$ }
+      http-request return status 503 ${text("This domain has no certificate yet.")} if { var(txn.host),map(domains.map) -m str none }
+      http-request redirect code 308 prefix ${origin}
+
+    frontend https
+      ${binds(setup, httpsPort, ` ssl crt-list ${CERTIFICATE_LIST} strict-sni alpn h2,http/1.1`)}
+      ${common}
+      ${health}
+      # Without this check, a host with a slash would choose the route of another path.
+      http-request set-var(txn.pool) ${POOL} if { var(txn.host),map(domains.map) -m found }
+      ${unknown} unless { var(txn.pool) -m found }
+      # CGI and its heirs read an underscore in a name as a dash.
+      http-request del-header ^(x.forwarded|forwarded$|x.real.ip$) -m reg
+      http-request add-header x-forwarded-for %[src]
+      http-request add-header x-real-ip %[src]
+      http-request add-header x-forwarded-proto https
+      http-request add-header x-forwarded-port ${httpsPort}
+      http-request add-header x-forwarded-host %[req.fhdr(host)]
+      # The maps of a process that was replaced no longer change.
+      use_backend kernel if { stopping }
+      default_backend tasks
+  `;
+}
+
+/**
+ * A request goes to a random task. If that one refuses the connection, the request has not been
+ * sent yet, and the server `again` tries the service's address, at which the kernel picks a task.
+ */
+function backends(secret: string): string {
+  return `
+    backend tasks
+      balance first
+      retries 1
+      option redispatch 1
+      http-request set-var(txn.count) var(txn.pool),map(targets.map,0)
+      http-request return status 503 ${text("The service has no healthy task.")} if { var(txn.count) -m str 0 }
+      http-request set-var(txn.pick) rand,mod(txn.count)
+      http-request set-var(txn.target) var(txn.pool),concat(/,txn.pick),map(targets.map)
+      # The list may have become shorter since its length was read.
+      http-request set-var(txn.target) var(txn.pool),concat(/0),map(targets.map) unless { var(txn.target) -m found }
+      ${destination("txn.target")}
+      server task 0.0.0.0:0
+      server again abns@orch-${secret}
+
+    frontend again
+      bind abns@orch-${secret}
+      http-request set-var(txn.host) ${HOST}
+      http-request set-var(txn.path) path
+      http-request set-var(txn.pool) ${POOL}
+      default_backend kernel
+
+    backend kernel
+      # The kernel picks a task only for a new connection.
+      option http-server-close
+      http-reuse never
+      retries 3
+      http-request deny deny_status 503 unless { var(txn.pool) -m found }
+      ${destination("txn.pool")}
+      server service 0.0.0.0:0
+  `;
+}
+
+function destination(variable: string): string {
+  return `http-request set-dst var(${variable}),field(1,:)
+      http-request set-dst-port var(${variable}),field(2,:)`;
+}
+
+function binds({ addresses }: ProxySetup, port: number, options: string): string {
+  const places = addresses.map((address) =>
+    address.includes(":") ? `[${address}]:${port} v6only` : `${address}:${port}`,
+  );
+  return places.map((place) => `bind ${place}${options}`).join("\n      ");
+}
+
+function text(sentence: string): string {
+  return `content-type text/plain string "${sentence}\\n"`;
+}

@@ -1,0 +1,269 @@
+import { execFile, execFileSync, spawn } from "node:child_process";
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { createServer, type Server } from "node:http";
+import { createServer as createTcpServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { WebSocket, WebSocketServer } from "ws";
+import { Directory } from "../../state/overlay/directory.ts";
+import type { EndpointRow, ServiceRow } from "../../state/overlay/rows.ts";
+import { ownHost } from "../../test/fixtures/loopback.ts";
+import { allRows, service, task } from "../../test/fixtures/named-rows.ts";
+import { until } from "../../test/fixtures/node-process.ts";
+import { need } from "../../test/needs/need.ts";
+import type { KeyPair } from "./certificates/kinds.ts";
+import { Admin } from "./haproxy/admin.ts";
+import { endHaproxy, proxyFolder } from "./haproxy/process.ts";
+import type { Plan } from "./plan.ts";
+import { Proxy } from "./proxy.ts";
+
+const [HOST, NOBODY, API, API_1] = [ownHost(), ownHost(), ownHost(), ownHost()];
+const [WEB, WEB_1, WEB_2] = [ownHost(), ownHost(), ownHost()];
+const [HTTP, HTTPS, PORT] = [18_080, 18_443, 18_000];
+const dataDir = mkdtempSync(join(tmpdir(), "orch-proxy-"));
+const folder = proxyFolder(dataDir);
+const directory = new Directory();
+const servers: Server[] = [];
+const lines: string[] = [];
+let proxy: Proxy;
+let endStream = () => {};
+
+const SHOP = service("shop.web", WEB, { routes: [{ domain: "shop.test", path: "/", port: PORT }] });
+const SHOP_API = service("shop.api", API, {
+  routes: [{ domain: "shop.test", path: "/api", port: PORT }],
+});
+const ROWS = [SHOP, task("shop.web", WEB_1), SHOP_API, task("shop.api", API_1)];
+
+function selfSigned(domain: string): KeyPair {
+  const words = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=${domain}`;
+  const both = execFileSync("openssl", words.split(" "), { encoding: "utf8", stdio: "pipe" });
+  const at = both.indexOf("-----BEGIN CERTIFICATE");
+  return { key: both.slice(0, at), chain: both.slice(at) };
+}
+
+function supply(
+  certificates: Record<string, KeyPair | null>,
+  more: object = {},
+  rest: object = {},
+) {
+  const digest = (pair: KeyPair) =>
+    createHash("sha256").update(JSON.stringify(pair)).digest("hex").slice(0, 16);
+  const entries = Object.entries(certificates);
+  const ports = { httpPort: HTTP, httpsPort: HTTPS, loadBalancers: [] };
+  const plan: Plan = {
+    settings: { isEnabled: true, constraints: [], authority: { kind: "none" }, ...ports, ...more },
+    isHealthy: true,
+    thumbprint: "THUMB-print_1",
+    domains: entries.map(([domain, pair]) => [domain, pair && digest(pair)]),
+    ...rest,
+  };
+  const pairs = new Map(entries.flatMap(([, pair]) => (pair ? [[digest(pair), pair]] : [])));
+  return proxy.supply({ plan, pairs });
+}
+
+function newProxy() {
+  const overlay = { directory, silent: new Set<never>() };
+  return new Proxy({ folder, publish: HOST, overlay, log: (line) => lines.push(line) });
+}
+
+function setRows(rows: readonly (ServiceRow | EndpointRow)[]) {
+  directory.apply(allRows(rows), true);
+  return proxy.followRows();
+}
+
+function curl(url: string, ...words: string[]): Promise<string> {
+  const all = ["-sSk", "-m", "20", "--connect-to", `::${HOST}:`, "-w", " %{http_code}", ...words];
+  return new Promise((resolve) => {
+    execFile("curl", [...all, url], (error, out, complaint) => resolve(error ? complaint : out));
+  });
+}
+
+const shop = (path = "/", ...words: string[]) =>
+  curl(`https://shop.test:${HTTPS}${path}`, ...words);
+const served = (domain: string) => curl(`https://${domain}:${HTTPS}/`, "-w", "%{certs}");
+const pid = async () => (await new Admin(folder).info()).pid;
+const body = (pair: KeyPair) => pair.chain.split("\n")[2];
+
+let first: KeyPair;
+
+beforeAll(async () => {
+  need("haproxy", "curl", "openssl");
+  first = selfSigned("shop.test");
+  for (const [name, host] of Object.entries({ WEB, WEB_1, WEB_2, API_1 })) {
+    const server = createServer(async (request, response) => {
+      if (request.url === "/headers") return response.end(JSON.stringify(request.headers));
+      if (request.url !== "/stream") return response.end(`${name}${await text(request)}`);
+      endStream = () => response.end("last");
+      return response.write("first");
+    });
+    new WebSocketServer({ server }).on("connection", (ws) => ws.on("message", (m) => ws.send(m)));
+    servers.push(server.listen(PORT, host));
+    await once(server, "listening");
+  }
+  proxy = newProxy();
+  await setRows(ROWS);
+  expect(await supply({ "shop.test": first })).toMatchObject({ problem: null, refused: [] });
+});
+
+afterEach(async () => {
+  await setRows(ROWS);
+  expect(await supply({ "shop.test": first })).toMatchObject({ problem: null, refused: [] });
+});
+
+afterAll(async () => {
+  await proxy?.close(false);
+  await endHaproxy(folder, "kill");
+  for (const server of servers) server.close().closeAllConnections();
+  rmSync(dataDir, { recursive: true });
+});
+
+test("the longest path wins, by whole segments, over HTTP/1.1 and HTTP/2", async () => {
+  for (const version of ["--http1.1", "--http2"]) {
+    const paths = ["/", "/api", "/api/", "/api/v1?x=1", "/apix", "/x/api"];
+    const answers = await Promise.all(paths.map((path) => shop(path, version)));
+    expect(answers.join()).toBe("WEB_1 200,API_1 200,API_1 200,API_1 200,WEB_1 200,WEB_1 200");
+  }
+  expect(await shop("/", "-w", " %{http_version}")).toBe("WEB_1 2");
+  expect(await shop("/", "-H", "Host: SHOP.Test.")).toBe("WEB_1 200");
+  for (const host of ["other.test", "shop.test/api", "other.test,shop.test"])
+    expect(await shop("/x", "--http1.1", "-H", `Host: ${host}`)).toMatch(/ 40[04]$/);
+});
+
+test("a client cannot forge its address", async () => {
+  const forged = ["X-Forwarded-For", "X_Forwarded_For", "X-Real-IP", "Forwarded"]
+    .concat("X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Prefix")
+    .flatMap((name) => ["-H", `${name}: forged`]);
+  const answer = await shop("/headers", "--interface", NOBODY, "-w", "", ...forged);
+  expect(answer).not.toContain("forged");
+  expect(JSON.parse(answer)).toMatchObject({
+    "x-forwarded-for": NOBODY,
+    "x-real-ip": NOBODY,
+    "x-forwarded-proto": "https",
+    "x-forwarded-host": `shop.test:${HTTPS}`,
+  });
+});
+
+test("plain HTTP redirects, answers challenges of known domains, and tells the health", async () => {
+  const plain = (domain: string, path: string) =>
+    curl(`http://${domain}:${HTTP}${path}`, "-w", " %{http_code} %{redirect_url}");
+  await supply({ "shop.test": first, "new.test": null });
+  expect(await plain("shop.test", "/a?b=c")).toBe(` 308 https://shop.test:${HTTPS}/a?b=c`);
+  expect(await plain("new.test", "/")).toContain("no certificate yet.\n 503");
+  const challenge = "/.well-known/acme-challenge/";
+  expect(await plain("new.test", `${challenge}a-B_9`)).toBe("a-B_9.THUMB-print_1 200 ");
+  expect(await plain("new.test", `${challenge}<b>`)).not.toContain("THUMB");
+  expect(await plain("other.test", `${challenge}a`)).toContain(" 404");
+  expect(await plain(HOST, "/.well-known/orch/health")).toContain(" 200");
+  await supply({ "shop.test": first }, {}, { isHealthy: false });
+  expect(await plain(HOST, "/.well-known/orch/health")).toContain(" 503");
+});
+
+test("requests follow the rows, and turn to the service's address if a task refuses", async () => {
+  const others = [SHOP_API, task("shop.api", API_1)];
+  await setRows([SHOP, task("shop.web", WEB_1), task("shop.web", WEB_2), ...others]);
+  const many = async () => new Set((await shop("/[1-40]")).match(/WEB_\d/g));
+  expect(await many()).toEqual(new Set(["WEB_1", "WEB_2"]));
+  await setRows([SHOP, task("shop.web", WEB_1, { state: "draining" }), task("shop.web", WEB_2)]);
+  expect(await many()).toEqual(new Set(["WEB_2"]));
+  expect(await shop("/api")).toBe("WEB_2 200");
+  await setRows([SHOP, task("shop.web", NOBODY)]);
+  expect(await shop("/", "-d", " with a body")).toBe("WEB with a body 200");
+  await setRows([SHOP, SHOP_API, task("shop.api", NOBODY)]);
+  expect(await shop()).toBe("The service has no healthy task.\n 503");
+  expect(await shop("/api")).toBe("The service does not answer on its port.\n 503");
+});
+
+test("certificates come, change and go without a reload, and a bad one harms no other", async () => {
+  const [before, second, other] = [await pid(), selfSigned("shop.test"), selfSigned("other.test")];
+  const bad = { key: first.key, chain: other.chain };
+  const report = await supply({ "bad.test": bad, "other.test": other, "shop.test": second });
+  expect(report).toMatchObject({
+    problem: null,
+    refused: [[expect.anything(), expect.anything()]],
+  });
+  expect(await served("shop.test")).toContain(body(second));
+  expect(await served("other.test")).toContain(body(other));
+  await supply({ "shop.test": bad });
+  expect(await served("shop.test")).toContain(body(second));
+  expect(await served("other.test")).toContain("unrecognized name");
+  await supply({ "bad.test": first, "other.test": other, "shop.test": first });
+  expect(await served("other.test")).toContain(body(other));
+  expect(await served("bad.test")).toContain(body(first));
+  expect(await pid()).toBe(before);
+});
+
+test("a WebSocket and a stream stay open through changes and a reload", async () => {
+  const options = { rejectUnauthorized: false, servername: "shop.test" };
+  const ws = new WebSocket(`wss://${HOST}:${HTTPS}/`, {
+    ...options,
+    headers: { host: "shop.test" },
+  });
+  await once(ws, "open");
+  const url = `https://shop.test:${HTTPS}/stream`;
+  const stream = spawn("curl", ["-skN", "--connect-to", `::${HOST}:`, url]).stdout.setEncoding(
+    "utf8",
+  );
+  expect(await once(stream, "data")).toEqual(["first"]);
+  const before = await pid();
+  await setRows([SHOP, task("shop.web", WEB_2)]);
+  await supply({ "shop.test": first }, { loadBalancers: [NOBODY] });
+  expect(await pid()).not.toBe(before);
+  expect(await shop("/", "--interface", NOBODY, "--haproxy-protocol")).toBe("WEB_2 200");
+  expect(await shop("/", "--haproxy-protocol")).not.toContain("200");
+  endStream();
+  expect(await once(stream, "data")).toEqual(["last"]);
+  ws.send("still here");
+  expect(String((await once(ws, "message"))[0])).toBe("still here");
+  ws.close();
+});
+
+test("a taken port is named, and the running HAProxy goes on", async () => {
+  const taker = createTcpServer().listen(HTTP + 1, HOST);
+  await once(taker, "listening");
+  const { problem } = await supply({ "shop.test": first }, { httpPort: HTTP + 1 });
+  expect(problem?.message).toMatch(new RegExp(`^Port ${HTTP + 1} is taken by .*${process.pid}`));
+  expect(await shop()).toBe("WEB_1 200");
+  taker.close();
+});
+
+test("a HAProxy that is killed comes back with its keys, which stay in no file", async () => {
+  const before = await pid();
+  process.kill(before, "SIGKILL");
+  const isBack = async () => ((await pid().catch(() => before)) === before ? null : true);
+  await until(() => lines.join("\n"), isBack, 20_000);
+  await proxy.report();
+  expect(await shop()).toBe("WEB_1 200");
+  const files = readdirSync(folder, { withFileTypes: true }).filter((file) => file.isFile());
+  for (const { name } of files)
+    expect(readFileSync(join(folder, name), "utf8")).not.toContain("KEY");
+});
+
+test("a bad certificate does not keep HAProxy from starting", async () => {
+  await proxy.supply({ plan: null, pairs: new Map() });
+  const isClosed = async () => (await shop()).includes("curl: (7)") || null;
+  await until(() => "The port is still open", isClosed, 20_000);
+  const bad = { key: first.key, chain: selfSigned("bad.test").chain };
+  const report = await supply({ "bad.test": bad, "shop.test": first });
+  expect(report).toMatchObject({
+    problem: null,
+    refused: [[expect.anything(), expect.anything()]],
+  });
+  expect(await shop()).toBe("WEB_1 200");
+});
+
+test("the next process of the node adopts HAProxy, and changes nothing before it knows", async () => {
+  const before = await pid();
+  await proxy.close(false);
+  directory.apply(allRows([]), true);
+  proxy = newProxy();
+  expect((await proxy.report()).version).toMatch(/^\d/);
+  expect(await shop()).toBe("WEB_1 200");
+  await setRows([SHOP, task("shop.web", WEB_2)]);
+  expect(await shop()).toBe("WEB_2 200");
+  await supply({ "shop.test": first });
+  expect(await pid()).toBe(before);
+});
