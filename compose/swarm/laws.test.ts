@@ -98,6 +98,10 @@ test("a stack file gives the same services through each CLI as through the Compo
     expect(comparable(service)).toEqual(comparable(spec));
     const deployed = readSpec(THINGS, request, { job, spec, minor: NEWEST }).service;
     expect(hasSameTasks(spec, deployed)).toBe(true);
+    // Docker's client does not send `x-orch`.
+    const routes = [{ domain: "a.example", path: "/", port: 80 }];
+    const routed = { job, spec: { ...spec, routes }, minor: NEWEST };
+    expect(readSpec(THINGS, request, routed).service.routes).toEqual(routes);
   }
 });
 

@@ -13,6 +13,7 @@ import { isTerminal } from "../tasks/task.ts";
 import type { VolumeRecord } from "../tasks/volume.ts";
 import { serviceAddresses } from "./addresses.ts";
 import { withCreatedNetworks } from "./networks.ts";
+import { routeConflict } from "./job-routes.ts";
 import { checkServiceSizes } from "./job-checks.ts";
 
 /** Where a port without a number is published. Docker Swarm uses the same range. */
@@ -40,8 +41,8 @@ export function joinOverlay(
   { stopped, volumes = [], only, staysOutside = false }: Circumstances,
 ): JobSpec | Fault {
   const bare = withCreatedNetworks(tables, withoutOverlay(submitted, only));
-  const tooLarge = checkServiceSizes(bare);
-  if (tooLarge !== null) return tooLarge;
+  const refusal = checkServiceSizes(bare) ?? routeConflict(tables, bare, stopped);
+  if (refusal !== null) return refusal;
   const settled = only === undefined ? undefined : old?.spec.services.find(mayJoinOverlay);
   const isUsed = settled ? settled.overlay !== undefined : usesOverlay(tables, old, bare, volumes);
   if (!isUsed || staysOutside) return portConflict(tables, bare, stopped) ?? bare;

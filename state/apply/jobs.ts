@@ -16,6 +16,7 @@ import { type NewVersion, pinFiles } from "./pins.ts";
 import { settlePaths } from "./relative-paths.ts";
 import { restoreData } from "./volumes.ts";
 import { joinOverlay, portConflict, withoutOverlay } from "./job-overlay.ts";
+import { routeConflict } from "./job-routes.ts";
 import { checkImages, hasGotImage, pinImages } from "./images.ts";
 import { hasSameTasks } from "../services/service-change.ts";
 import { isBatch } from "../services/slots.ts";
@@ -273,7 +274,8 @@ function start(
   if (stopped.length === job.stopped.length) {
     return { kind: "done", changed: false, version: job.version };
   }
-  const conflict = portConflict(tables, job.spec, stopped);
+  const conflict =
+    portConflict(tables, job.spec, stopped) ?? routeConflict(tables, job.spec, stopped);
   if (conflict !== null) return refused(conflict);
   const version = job.version + 1;
   const next = { ...retryingAll(job), version, stopped, updatedAtMs: change.timeMs };

@@ -9,6 +9,7 @@ import { jobSpecSchema } from "../schemas/job.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { isUp, type Task } from "../tasks/task.ts";
 import { joinOverlay } from "./job-overlay.ts";
+import { withFreeRoutes } from "./job-routes.ts";
 import { stopTask } from "./jobs.ts";
 import { withoutMove } from "./moves.ts";
 import { withoutSecondStarts } from "./one-start.ts";
@@ -122,9 +123,10 @@ function rollBack(
     for (const { name, dependsOn } of job.spec.services)
       if (dependsOn.some(({ service }) => service === failed) && fromOf(name) !== null)
         names.add(name);
-  const services = job.spec.services.map((service) =>
+  const earlier = job.spec.services.map((service) =>
     names.has(service.name) ? (fromOf(service.name)?.spec ?? service) : service,
   );
+  const services = withFreeRoutes(tables, job, earlier);
   // Only `service-remove` makes dependencies optional. An old version cannot work without a service
   // that the failed file has dropped.
   const wanted = {
