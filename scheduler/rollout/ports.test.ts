@@ -20,6 +20,7 @@ interface Case {
   /** The ports of a new task that has run for this long. */
   readonly next: (ranMs: number) => number[] | null;
   readonly isPublished?: boolean;
+  readonly isRouted?: boolean;
   readonly level?: number;
   /** The ports of the old and of the new version, if they differ. */
   readonly published?: readonly [ServiceSpec["ports"], ServiceSpec["ports"]];
@@ -28,11 +29,12 @@ interface Case {
 }
 
 /** Updates two replicas. The workers probe only the tasks whose assignments ask for it. */
-function update({ order, old, next, isPublished, published, level = 2, replicas = 2 }: Case) {
+function update({ order, old, next, published, level = 2, replicas = 2, ...is }: Case) {
   const cluster = clusterAtLevel(level, "a", "b");
   const base = {
     replicas: 2,
-    ports: published?.[0] ?? (isPublished ? [...PUBLISHED] : []),
+    ports: published?.[0] ?? (is.isPublished ? [...PUBLISHED] : []),
+    ...(is.isRouted && { routes: [{ domain: "a.example", path: "/", port: 80 }] }),
     update: { order },
   };
   cluster.put("j", serviceSpec("web", { ...base, image: "v1" }));
@@ -91,8 +93,8 @@ describe.each(["start-first", "stop-first"] as const)(
       expect(tookS).toBeGreaterThanOrEqual(2 * 40);
     });
 
-    test("fails if it never listens on a published port", () => {
-      const outcome = update({ order, old: [80], next: () => [8080], isPublished: true });
+    test.each(["isPublished", "isRouted"])("fails if it never listens on a port that %s", (how) => {
+      const outcome = update({ order, old: [80], next: () => [8080], [how]: true });
       expect(outcome.images).toEqual(["v1", "v1"]);
       expect(outcome.failure).toContain("it does not listen on port 80");
       expect(outcome.tookS).toBeGreaterThanOrEqual(PROGRESS_DEADLINE_MS / 1_000);

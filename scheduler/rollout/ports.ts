@@ -58,6 +58,7 @@ function servedPorts({ spec }: Task, before: Task | undefined): readonly number[
 }
 
 function isDeclared({ spec }: Task, port: number): boolean {
+  if (spec.routes?.some((route) => route.port === port) === true) return true;
   if (spec.options.expose?.includes(`${port}/tcp`) === true) return true;
   return spec.ports.some(({ container, protocol }) => container === port && protocol === "tcp");
 }
