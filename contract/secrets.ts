@@ -4,10 +4,11 @@ import { restoredVersionSchema } from "../state/schemas/job.ts";
 import { configNameSchema, storedNameSchema } from "../state/schemas/service.ts";
 import { MAX_SECRET_BYTES } from "../state/config-content.ts";
 import { configSchema } from "./configs.ts";
-import { backupKeySchema, NAME_SCHEMA } from "./input.ts";
+import { backupKeySchema } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
 
-const secretParams = z.strictObject({ name: NAME_SCHEMA });
+/** The names of logins and of the ingress can be longer than other names. */
+const secretParams = z.strictObject({ name: z.string().min(1).max(512) });
 const newParams = z.strictObject({ name: configNameSchema });
 
 /** These routes are like those of configs, but never return a secret's content. */

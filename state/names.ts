@@ -81,6 +81,11 @@ export function isIngressName(name: string): boolean {
   return /^ingress:[a-z]{1,16}(?::[a-z0-9.*-]{1,253})?$/.test(name);
 }
 
+/** Whether orch itself keeps this config or secret, so that no service can use it. */
+export function isReservedName(name: string): boolean {
+  return isLoginName(name) || isIngressName(name);
+}
+
 /** The name of the engine's driver for a volume. A plugin has a name like that of an image. */
 export const VOLUME_DRIVER: RegExp = /^[A-Za-z0-9][A-Za-z0-9_.:/-]{0,254}$/;
 

@@ -1,5 +1,6 @@
 import type { WriteView } from "../../contract/common.ts";
 import type { ConfigContentView, ConfigView } from "../../contract/configs.ts";
+import { isIngressName } from "../../state/names.ts";
 import { pathOf } from "../client/client.ts";
 import { readContent } from "../submit/content.ts";
 import type { CommandContext } from "../context.ts";
@@ -37,7 +38,8 @@ export async function configGet({ client, json }: CommandContext, name: string):
 
 /** `orch config ls` */
 export async function configLs({ client, json, quiet }: CommandContext): Promise<void> {
-  const configs = await client.get<readonly ConfigView[]>("/v1/configs");
+  const all = await client.get<readonly ConfigView[]>("/v1/configs");
+  const configs = all.filter(({ name }) => !isIngressName(name));
   if (json) return printJson(configs);
   if (!quiet) return printConfigs(configs, client.dateMs);
   for (const config of configs) print(config.name);

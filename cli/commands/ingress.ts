@@ -7,8 +7,8 @@ import type { Client } from "../client/client.ts";
 import { canAsk, confirms } from "../confirm.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../errors.ts";
-import { authorityName, enabledSettings, type EnableFlags } from "../ingress/settings.ts";
-import { nodesText, printProxies } from "../ingress/views.ts";
+import type { EnableFlags } from "../ingress/settings.ts";
+import { authorityName, nodesText, printProxies } from "../ingress/views.ts";
 import { note, print, printJson } from "../output/output.ts";
 import { readContent } from "../submit/content.ts";
 import { poll } from "../wait/poll.ts";
@@ -22,6 +22,8 @@ type State = ProxyView["state"];
 /** `orch ingress enable` */
 export async function ingressEnable(context: CommandContext, flags: EnableFlags): Promise<void> {
   const { client, json, quiet } = context;
+  // It loads zod, which the other commands do not need.
+  const { enabledSettings } = await import("../ingress/settings.ts");
   const root = flags.acmeRoot === undefined ? null : await readRoot(flags.acmeRoot);
   const { settings: old } = await client.get<IngressView>(PATH);
   const settings = enabledSettings(old, flags, root);

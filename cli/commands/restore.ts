@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
 import type { WriteView } from "../../contract/common.ts";
@@ -7,6 +8,7 @@ import type { NodeView } from "../../contract/nodes.ts";
 import type { NetworkView } from "../../contract/overlay.ts";
 import { openBackup } from "../../runtime/local/sealing.ts";
 import { presentData } from "../../state/apply/pins.ts";
+import { isIngressName } from "../../state/names.ts";
 import { type Config, configKey } from "../../state/services/config.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";
 import { dataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
@@ -43,6 +45,9 @@ interface Outcome {
   readonly reason: string;
 }
 
+const NO_CERTIFICATES =
+  "Certificates are secrets, so they will be ordered anew. Add your own again with `orch cert add`. An internal authority gets a new root, which clients must trust again.";
+
 /** `orch cluster restore FILE|- [--dry-run]` */
 export async function clusterRestore(
   { client, json, quiet }: CommandContext,
@@ -72,6 +77,7 @@ export async function clusterRestore(
   const missing = await missingOf(client, itemsOf(backup, key, data.records), outcomes);
   for (const { job, warning } of data.unplaced)
     if (missing.some(({ kind, name }) => kind === "job" && name === job)) note(warning);
+  if (key === null && missing.some(({ name }) => isIngressName(name))) note(NO_CERTIFICATES);
   for (const item of missing) {
     outcomes.push(dryRun ? would(item) : await restore(client, item, backup.sha256));
   }
@@ -157,8 +163,11 @@ function itemsOf({ state }: Backup, key: string | null, records: readonly Volume
     },
     runs: stopped.length < spec.services.length,
   }));
-  // Jobs come last, because they use the others.
-  return [...configs, ...sharedSecrets, ...networks, ...jobs];
+  // Jobs use the others. The settings of the ingress come last, because the manager would make new
+  // keys and order certificates as soon as it has them.
+  const settings = configs.filter(({ name }) => isIngressName(name));
+  const others = configs.filter(({ name }) => !isIngressName(name));
+  return [...others, ...sharedSecrets, ...networks, ...jobs, ...settings];
 }
 
 /** Returns the job's volume records, so that its services do not start without their data. */
@@ -230,7 +239,9 @@ function would({ kind, name, version }: Item): Outcome {
 async function restore(client: Client, item: Item, sha256: string): Promise<Outcome> {
   const { kind, name, version, body, runs } = item;
   const path = pathOf(`${kind}s`, name, "/restore");
-  const key = `restore-${sha256.slice(0, 32)}-${kind}-${name.slice(0, 80)}`;
+  // A key has at most 128 characters, and long names may differ only at their ends.
+  const short = name.length > 80 ? hash("sha256", name) : name;
+  const key = `restore-${sha256.slice(0, 32)}-${kind}-${short}`;
   try {
     let written = await client
       .write<WriteView>("POST", path, body, key)

@@ -2,6 +2,7 @@ import type { IngressSettings } from "../../state/ingress/routes.ts";
 import { LABEL_KEY } from "../../state/names.ts";
 import { ingressSettingsSchema } from "../../state/schemas/ingress.ts";
 import { usageError } from "../errors.ts";
+import { authorityName, LETS_ENCRYPT } from "./views.ts";
 
 export interface EnableFlags {
   readonly agreeTos?: boolean;
@@ -18,8 +19,6 @@ export interface EnableFlags {
 }
 
 type Authority = IngressSettings["authority"];
-
-const LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory";
 
 const CHOICES = [
   "Choose where certificates come from",
@@ -58,8 +57,7 @@ export function enabledSettings(
     authority: authorityOf(old?.authority, flags, root),
   };
   const path = ingressSettingsSchema.safeParse(settings).error?.issues[0]?.path ?? [];
-  const [wrong] = path.flatMap((key) => FLAGS[String(key)]?.[0] ?? []);
-  const [hint] = path.flatMap((key) => FLAGS[String(key)]?.[1] ?? []);
+  const [wrong, hint] = path.flatMap((key) => FLAGS[String(key)] ?? []);
   if (wrong !== undefined) throw usageError(`The value of ${wrong} is not valid`, hint);
   if (settings.httpPort === settings.httpsPort) {
     const message = `HTTP and HTTPS cannot both use port ${settings.httpPort}`;
@@ -105,8 +103,4 @@ function authorityOf(
   }
   const email = flags.email ?? earlier?.email ?? "";
   return { kind: "acme", url, email: email || null, root: root ?? known?.root ?? null };
-}
-
-export function authorityName(url: string): string {
-  return url === LETS_ENCRYPT ? "Let's Encrypt" : url;
 }

@@ -5,6 +5,8 @@ import { constraintText } from "../../state/services/constraint.ts";
 import { formatAge } from "../duration.ts";
 import { print, printTable } from "../output/output.ts";
 
+export const LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory";
+
 export const STATE_STYLES = {
   serving: null,
   starting: "yellow",
@@ -75,4 +77,8 @@ export function timeText(time: string | null | undefined, nowMs: number, past: s
 
 export function nodesText({ constraints }: IngressSettings): string {
   return constraints.map(constraintText).join(" and ") || "all";
+}
+
+export function authorityName(url: string): string {
+  return url === LETS_ENCRYPT ? "Let's Encrypt" : url;
 }

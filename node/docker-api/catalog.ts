@@ -5,7 +5,7 @@ import type { ConfigKind } from "../../state/config-content.ts";
 import type { IndexOf, Rows } from "../../state/collections/indexed-map.ts";
 import { networksOfJob } from "../../state/tables/indexes.ts";
 import type { Job } from "../../state/jobs/job.ts";
-import { isLoginName } from "../../state/names.ts";
+import { isReservedName } from "../../state/names.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { networkKey, type NetworkRecord } from "../../state/overlay/networks.ts";
 import type { ServiceRecord } from "../../state/jobs/service-record.ts";
@@ -151,7 +151,7 @@ export function configEntries(
 ): readonly ConfigEntry[] {
   const rows = state[`${kind}s`];
   const isShown = (config: Config): boolean =>
-    !isLoginName(config.name) && shownData(state, kind, config) !== null;
+    !isReservedName(config.name) && shownData(state, kind, config) !== null;
   const firstWith = (name: string): Config | undefined =>
     rows.get(name) ??
     rows

@@ -1,7 +1,7 @@
 import type { Config } from "../services/config.ts";
 import type { ConfigKind } from "../config-content.ts";
 import type { Job } from "../jobs/job.ts";
-import { isLoginName } from "../names.ts";
+import { isReservedName } from "../names.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import type { Rollout } from "../jobs/rollout.ts";
 import type { ServiceRecord } from "../jobs/service-record.ts";
@@ -82,7 +82,7 @@ export function configEvents(
 ): SwarmEvent[] {
   const [before, after] = [old, next].map((each) => (each?.isRemoved === true ? undefined : each));
   const config = after ?? before;
-  if (config === undefined || isLoginName(config.name)) return [];
+  if (config === undefined || isReservedName(config.name)) return [];
   const action = before === undefined ? "create" : after === undefined ? "remove" : "update";
   const attributes = { name: swarmConfigName(config) };
   return [{ type, action, id: swarmConfigId(type, config), attributes }];

@@ -1,6 +1,7 @@
 import { writeSchema } from "../../../contract/common.ts";
 import { CONFIG_ROUTES, configContentSchema } from "../../../contract/configs.ts";
 import { type ClusterReply, handlersOf, type HttpResult, json, reads, writes } from "../call.ts";
+import { removable } from "./reserved.ts";
 
 export const CONFIG_HANDLERS = handlersOf(CONFIG_ROUTES, {
   listConfigs: reads(() => ({ kind: "configs" })),
@@ -17,7 +18,7 @@ export const CONFIG_HANDLERS = handlersOf(CONFIG_ROUTES, {
   },
   deleteConfig: writes(({ params, ifVersion }) => ({
     kind: "config-remove",
-    name: params.name,
+    name: removable(params.name),
     ifVersion,
   })),
   restoreConfig: writes(({ params, body }) => ({

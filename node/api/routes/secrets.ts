@@ -1,6 +1,7 @@
 import { SECRET_ROUTES } from "../../../contract/secrets.ts";
 import { openBackup } from "../../../runtime/local/sealing.ts";
 import { handlersOf, reads, writes } from "../call.ts";
+import { removable } from "./reserved.ts";
 
 export const SECRET_HANDLERS = handlersOf(SECRET_ROUTES, {
   listSecrets: reads(() => ({ kind: "secrets" })),
@@ -13,7 +14,7 @@ export const SECRET_HANDLERS = handlersOf(SECRET_ROUTES, {
   })),
   deleteSecret: writes(({ params, ifVersion }) => ({
     kind: "secret-remove",
-    name: params.name,
+    name: removable(params.name),
     ifVersion,
   })),
   restoreSecret: writes(async ({ cluster, params: { name }, body: { key, ...body } }) => {
