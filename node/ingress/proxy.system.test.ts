@@ -7,7 +7,7 @@ import { createServer as createTcpServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 import { WebSocket, WebSocketServer } from "ws";
 import { Directory } from "../../state/overlay/directory.ts";
 import type { EndpointRow, ServiceRow } from "../../state/overlay/rows.ts";
@@ -45,13 +45,15 @@ function selfSigned(domain: string): KeyPair {
   return { key: both.slice(0, at), chain: both.slice(at) };
 }
 
+function digest(pair: KeyPair) {
+  return createHash("sha256").update(JSON.stringify(pair)).digest("hex").slice(0, 16);
+}
+
 function supply(
   certificates: Record<string, KeyPair | null>,
   more: object = {},
   rest: object = {},
 ) {
-  const digest = (pair: KeyPair) =>
-    createHash("sha256").update(JSON.stringify(pair)).digest("hex").slice(0, 16);
   const entries = Object.entries(certificates);
   const ports = { httpPort: HTTP, httpsPort: HTTPS, loadBalancers: [] };
   const plan: Plan = {
@@ -84,6 +86,8 @@ function curl(url: string, ...words: string[]): Promise<string> {
 
 const shop = (path = "/", ...words: string[]) =>
   curl(`https://shop.test:${HTTPS}${path}`, ...words);
+const plain = (domain: string, path: string) =>
+  curl(`http://${domain}:${HTTP}${path}`, "-w", " %{http_code} %{redirect_url}");
 const served = (domain: string) => curl(`https://${domain}:${HTTPS}/`, "-w", "%{certs}");
 const pid = async () => (await new Admin(folder).info()).pid;
 const body = (pair: KeyPair) => pair.chain.split("\n")[2];
@@ -94,9 +98,10 @@ beforeAll(async () => {
   need("haproxy", "curl", "openssl");
   first = selfSigned("shop.test");
   for (const [name, host] of Object.entries({ WEB, WEB_1, WEB_2, API_1 })) {
-    const server = createServer(async (request, response) => {
+    const server = createServer((request, response) => {
       if (request.url === "/headers") return response.end(JSON.stringify(request.headers));
-      if (request.url !== "/stream") return response.end(`${name}${await text(request)}`);
+      if (request.url !== "/stream")
+        return void text(request).then((sent) => response.end(name + sent));
       endStream = () => response.end("last");
       return response.write("first");
     });
@@ -105,13 +110,12 @@ beforeAll(async () => {
     await once(server, "listening");
   }
   proxy = newProxy();
-  await setRows(ROWS);
-  expect(await supply({ "shop.test": first })).toMatchObject({ problem: null, refused: [] });
 });
 
-afterEach(async () => {
+beforeEach(async () => {
   await setRows(ROWS);
-  expect(await supply({ "shop.test": first })).toMatchObject({ problem: null, refused: [] });
+  const { problem } = await supply({ "shop.test": first });
+  if (problem !== null) throw new Error(problem.message);
 });
 
 afterAll(async () => {
@@ -148,8 +152,6 @@ test("a client cannot forge its address", async () => {
 });
 
 test("plain HTTP redirects, answers challenges of known domains, and tells the health", async () => {
-  const plain = (domain: string, path: string) =>
-    curl(`http://${domain}:${HTTP}${path}`, "-w", " %{http_code} %{redirect_url}");
   await supply({ "shop.test": first, "new.test": null });
   expect(await plain("shop.test", "/a?b=c")).toBe(` 308 https://shop.test:${HTTPS}/a?b=c`);
   expect(await plain("new.test", "/")).toContain("no certificate yet.\n 503");

@@ -1,4 +1,4 @@
-import { z } from "zod";
+import type { z } from "zod";
 import { OrchError } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
 import type { IngressSettings } from "../../state/ingress/routes.ts";
@@ -11,7 +11,7 @@ import type { Vault } from "../secrets/vault.ts";
 
 /*
  * The ingress keeps its settings in a config, and all else in secrets. So they are replicated,
- * sealed and backed up like those of users. No job can mount them, because their names have a colon.
+ * sealed and backed up like those of users. No job can mount them, because of their colons.
  */
 
 const WRITE_MS = 10_000;

@@ -146,6 +146,31 @@ test("a node without tasks gets only the other nodes and the published services"
   expect(sessions.rows(idOf("d")).range).toBeNull();
 });
 
+test("every node gets the routes and tasks of a service, for as long as it has a domain", () => {
+  const { cluster, sessions, task } = running();
+  const routes = [{ domain: "shop.test", path: "/", port: 80 }];
+  const rowsOfB = (...services: readonly ServiceSpec[]) => {
+    cluster.put("j", ...services);
+    sessions.sync();
+    const rows = sessions.rows(B);
+    return [rows.services.get("j.web")?.routes, rows.endpoints.get(task)?.routePorts];
+  };
+  expect(rowsOfB(on("a", "web", { routes }))).toEqual([routes, []]);
+  expect(rowsOfB(on("a", "web"))).toEqual([undefined, undefined]);
+  expect(cluster.task("j", "web", 1)).toMatchObject({ id: task, desired: "running" });
+});
+
+test.for([
+  [{}, []],
+  [{ image: "next" }, [{ wanted: 90, own: 80 }]],
+] as const)("an old task keeps its port only if more has changed: %j", ([changes, ports]) => {
+  const route = { domain: "shop.test", path: "/" };
+  const { cluster, sessions, task } = running({ routes: [{ ...route, port: 80 }] });
+  cluster.put("j", on("a", "web", { routes: [{ ...route, port: 90 }], ...changes }));
+  sessions.sync();
+  expect(sessions.rows(B).endpoints.get(task)?.routePorts).toEqual(ports);
+});
+
 test("a process reaches a service of its job, also after that has changed its network", () => {
   const { cluster, sessions } = running();
   const process = on("b", "tool", { image: null, driver: "process", command: ["x"] });

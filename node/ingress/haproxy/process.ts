@@ -1,7 +1,7 @@
 import { execFile } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
-import { readlink, rm, writeFile } from "node:fs/promises";
+import { readFile, readlink, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { fault, OrchError } from "../../../lib/errors.ts";
@@ -125,10 +125,10 @@ async function startError(complaint: string, domains: readonly string[]): Promis
   if (reason === "Address already in use") {
     const listed = await run("ss", ["-Hltnp", `sport = :${port}`]).catch(() => "");
     const [, name, pid] = /\("(.*?)",pid=(\d+)/.exec(listed) ?? [];
-    const words = pid === undefined ? "" : readFileSync(`/proc/${pid}/cmdline`, "utf8");
-    const holder = words.includes("\0orch-agent\0")
-      ? "a service that publishes it"
-      : `${name === undefined ? "another program" : `${plain(name)} (process ${pid})`}`;
+    const words =
+      pid === undefined ? "" : await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "");
+    const program = name === undefined ? "another program" : `${plain(name)} (process ${pid})`;
+    const holder = words.includes("\0orch-agent\0") ? "a service that publishes it" : program;
     const hint = `Stop it, keep this node out with \`orch ingress enable --label\`, or ${others}.`;
     return new OrchError(fault("port-in-use", `Port ${port} is taken by ${holder}`, hint));
   }
