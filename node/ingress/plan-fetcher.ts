@@ -1,4 +1,4 @@
-import type { LocalNode } from "../local-node.ts";
+import type { Node } from "../core/node.ts";
 import { Repeated } from "../repeated.ts";
 import type { PlanSource, Supply } from "./plan-source.ts";
 import type { Proxy, ProxyReport } from "./proxy.ts";
@@ -7,9 +7,11 @@ const RETRY_MS = 1_000;
 const LEVEL_MS = 2_000;
 const IDLE_MS = 3_600_000;
 
+type Local = { readonly node: Pick<Node, "featureLevel"> };
+
 /** Brings this node's plan to its proxy: after the node's start, and when the manager has news. */
 export class PlanFetcher {
-  readonly #local: Pick<LocalNode, "node">;
+  readonly #local: Local;
   readonly #source: Pick<PlanSource, "fresh" | "any">;
   readonly #proxy: Pick<Proxy, "supply" | "report">;
   /** One fetch at a time, so that an older plan never follows a newer one. */
@@ -19,7 +21,7 @@ export class PlanFetcher {
   #isTold = false;
 
   constructor(
-    local: Pick<LocalNode, "node">,
+    local: Local,
     source: Pick<PlanSource, "fresh" | "any">,
     proxy: Pick<Proxy, "supply" | "report">,
   ) {
