@@ -5,6 +5,7 @@ import type { ImageView } from "./artifacts.ts";
 import type { EventView } from "./cluster.ts";
 import { count } from "./common.ts";
 import type { JobDiffView, VersionView } from "./history.ts";
+import type { DomainView, ProxyView } from "./ingress.ts";
 import type { JobView } from "./jobs.ts";
 import type { NodeView } from "./nodes.ts";
 import type { LogLineView, TaskView, WhyView } from "./tasks.ts";
@@ -19,7 +20,7 @@ const name = z.string().min(1).max(1_000);
 
 /** What the page wants to show. `reveals` asks for the values of environments. */
 const subjectSchema = z.discriminatedUnion("kind", [
-  z.object({ kind: z.enum(["overview", "jobs", "nodes", "events", "storage"]) }),
+  z.object({ kind: z.enum(["overview", "jobs", "nodes", "events", "storage", "domains"]) }),
   z.object({ kind: z.enum(["task", "node"]), name }),
   z.object({ kind: z.literal("job"), name, reveals: z.boolean() }),
   z.object({ kind: z.literal("history"), name, version: count.nullable(), reveals: z.boolean() }),
@@ -94,6 +95,15 @@ export type TaskRow = Pick<TaskView, "id" | "slot" | "nodeName" | "version" | "m
 
 export type EventRow = EventView & { readonly nodeName: string | null };
 
+export type RouteRow = Pick<
+  DomainView,
+  "url" | "job" | "service" | "port" | "healthyTasks" | "problem" | "nextAttemptAt"
+> & {
+  readonly badge: Badge;
+  /** Null if it has no certificate. */
+  readonly expiresAt: string | null;
+};
+
 export interface NodeCard extends Pick<NodeView, "name" | "role" | "manager"> {
   readonly badge: Badge;
   /** The used shares, from 0 to 1. Null if there is no recent measurement. */
@@ -132,9 +142,19 @@ export type View =
       readonly images: readonly ImageView[] | null;
     }
   | {
+      readonly kind: "domains";
+      readonly routes: readonly RouteRow[] | null;
+      readonly proxies: readonly Badged<ProxyView>[] | null;
+      /** The command that enables the ingress; null if it is enabled. */
+      readonly enable: string | null;
+      /** Why the lists are missing or old. */
+      readonly fault: string | null;
+    }
+  | {
       readonly kind: "job";
       readonly job: Badged<JobView>;
       readonly findings: readonly Finding[];
+      readonly routes: readonly RouteRow[];
       readonly tasks: readonly TaskRow[];
       /** Null if the job has too many tasks to measure them all. */
       readonly usage: readonly Sample[] | null;

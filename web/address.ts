@@ -9,7 +9,8 @@ export function href(...parts: readonly (string | number)[]): string {
 /** An address that means nothing shows the overview. */
 export function subjectAt(hash: string): Subject {
   const [section, name = "", tab, version = ""] = hash.split("/").slice(1).map(decoded);
-  if (section === "events" || section === "storage") return { kind: section };
+  if (section === "events" || section === "storage" || section === "domains")
+    return { kind: section };
   if (section === "logs") return { kind: "logs", name: name || null };
   if (section === "tasks" && name) return { kind: "task", name };
   if (section === "nodes") return name ? { kind: "node", name } : { kind: "nodes" };

@@ -6,6 +6,7 @@ import { isCurrent, useLive } from "./live.ts";
 import { ActionDialog } from "./parts/action.tsx";
 import { Banner, LinkState } from "./parts/banner.tsx";
 import { Prose } from "./parts/text.tsx";
+import { Domains } from "./views/domains.tsx";
 import { Events } from "./views/events.tsx";
 import { History } from "./views/history.tsx";
 import { Job } from "./views/job.tsx";
@@ -21,6 +22,7 @@ const SECTIONS: readonly (readonly [label: string, path: string, ...kinds: Subje
   ["Overview", "", "overview"],
   ["Jobs", "jobs", "jobs", "job", "history", "task"],
   ["Nodes", "nodes", "nodes", "node"],
+  ["Domains", "domains", "domains"],
   ["Logs", "logs", "logs"],
   ["Events", "events", "events"],
   ["Storage", "storage", "storage"],
@@ -85,6 +87,8 @@ function Content({ view }: { readonly view: View }): VNode {
       return <Nodes {...view} />;
     case "node":
       return <Node {...view} />;
+    case "domains":
+      return <Domains {...view} />;
     case "logs":
       return <Logs {...view} />;
     case "events":

@@ -1,10 +1,19 @@
 import { expect, test } from "vitest";
+import type { DomainView } from "../../contract/ingress.ts";
 import type { RunView, ServiceView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
-import { clusterView, jobView, nodeView, taskView } from "../../test/fixtures/views.ts";
+import {
+  clusterView,
+  domainView,
+  ingressView,
+  jobView,
+  nodeView,
+  taskView,
+} from "../../test/fixtures/views.ts";
 import { NOT_YET } from "./badges.ts";
 import { findingsOf } from "./findings.ts";
+import { EMPTY } from "./snapshot.ts";
 import { orchWith } from "./words.ts";
 
 const NOW_MS = Date.parse("2026-01-31T13:00:00.000Z");
@@ -23,6 +32,7 @@ function findings({ nodes = [{}], web = {}, job = {}, task = {}, quorum = true }
   const all = nodes.map((over, n) => nodeView({ id: `id${n}`, name: `n${n}`, ...over }));
   const cluster = { ...clusterView(), quorum, voters: all.map(({ id }) => id) };
   const snapshot = {
+    ...EMPTY,
     cluster,
     nodes: all,
     jobs: [jobView(job, web)],
@@ -190,4 +200,30 @@ test("a machine's warning comes before a job's failure, and a slow drain is not 
     "bad: hello.web is down | orch doctor",
     "busy: Node n0 is draining | orch node drain n0 | orch node undrain n0",
   ]);
+});
+
+const problem = { message: "m", hint: "h" };
+
+test.each<[string, Partial<DomainView>[], string[]]>([
+  ["served and stopped routes", [{}, { state: "stopped" }], []],
+  ["a first order", [{ state: "waiting" }], ["busy: shop.example.com is not served yet"]],
+  [
+    "two paths with one certificate",
+    [{ problem }, { problem, path: "/api" }],
+    ["warn: The certificate of shop.example.com is not being renewed"],
+  ],
+  [
+    "1,000 failing routes",
+    Array.from({ length: 1_000 }, (_, n) => ({ domain: `d${n}.test`, state: "failing", problem })),
+    ["bad: 1000 routes of hello are not served"],
+  ],
+  [
+    "domains without an ingress",
+    [{ state: "off" }, { state: "off", job: "other" }],
+    ["warn: The ingress is not enabled"],
+  ],
+])("the findings of %s", (_, routes, expected) => {
+  const ingress = { status: ingressView({}), domains: routes.map(domainView), fault: null };
+  const found = findingsOf({ ...EMPTY, ingress }, NOW_MS, orchWith(["orch"]));
+  expect(found.map(({ tone, title }) => `${tone}: ${title}`)).toEqual(expected);
 });

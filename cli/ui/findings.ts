@@ -1,4 +1,5 @@
 import type { ClusterView } from "../../contract/cluster.ts";
+import type { DomainView } from "../../contract/ingress.ts";
 import type { JobView, ServiceView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { Finding, Tone } from "../../contract/page.ts";
@@ -6,7 +7,9 @@ import type { TaskView } from "../../contract/tasks.ts";
 import { someInWords } from "../../lib/words.ts";
 import { overlayTroubles } from "../output/overlay-warnings.ts";
 import { isAway, isTrouble, taskBadge, worstFirst } from "./badges.ts";
-import type { Snapshot } from "./snapshot.ts";
+import { ENABLE, problemText, routeBadge } from "./domains.ts";
+import { lacksIngress } from "./ingress-watch.ts";
+import type { IngressSeen, Snapshot } from "./snapshot.ts";
 import { counted, type Orch, sentences } from "./words.ts";
 
 /* Answers "is anything wrong, and why?" from a snapshot. No I/O. */
@@ -23,7 +26,7 @@ type Draft = readonly [tone: Tone, title: string, reason: string, ...remedies: R
 
 /** Problems come first. Among them, those of machines come before those of jobs, their effects. */
 export function findingsOf(snapshot: Snapshot, dateMs: number, orch: Orch): readonly Finding[] {
-  const { cluster, nodes, jobs, tasks, culprits } = snapshot;
+  const { cluster, nodes, jobs, tasks, culprits, ingress } = snapshot;
   const about =
     (subject: Finding["about"]) =>
     ([tone, title, reason, ...remedies]: Draft): Finding => ({
@@ -52,6 +55,11 @@ export function findingsOf(snapshot: Snapshot, dateMs: number, orch: Orch): read
     ),
     ...ofOverlay(nodes).map(about(null)),
     ...jobs.filter(({ oneOff }) => oneOff === undefined).flatMap(ofJob),
+    ...ofIngress(ingress).map(about(null)),
+    ...ofProxies(ingress).map(([name, draft]) => about({ kind: "node", name })(draft)),
+    ...[...Map.groupBy(ingress.domains ?? [], ({ job }) => job)].flatMap(([name, routes]) =>
+      ofRoutes(name, routes).map(about({ kind: "job", name })),
+    ),
   ].toSorted((a, b) => rankOf(a) - rankOf(b) || worstFirst(a.tone, b.tone));
 }
 
@@ -135,6 +143,58 @@ function ofOverlay(nodes: readonly NodeView[]): readonly Draft[] {
   if (first === undefined) return [];
   const more = others.length > 0 ? `This affects ${counted(others.length, "more node")}` : "";
   return [["warn", "The network between the nodes has a fault", sentences(first, more), DOCTOR]];
+}
+
+const DOMAINS: Remedy = ["See all routes", "domain", "ls"];
+const PROXIES: Remedy = ["See all proxies", "ingress", "status"];
+
+function ofIngress({ domains, fault }: IngressSeen): readonly Draft[] {
+  if (fault !== null && !lacksIngress(fault))
+    return [["warn", "The state of the ingress is unknown", problemText(fault), PROXIES]];
+  const off = new Set(domains?.flatMap(({ domain, state }) => (state === "off" ? domain : [])));
+  if (off.size === 0) return [];
+  const reason = `No node serves ${someInWords([...off])}`;
+  return [["warn", "The ingress is not enabled", reason, ["Enable it", ...ENABLE]]];
+}
+
+/** A proxy whose state is unknown is left out, because its node has a finding. */
+function ofProxies({ status }: IngressSeen): readonly (readonly [node: string, Draft])[] {
+  return (status?.proxies ?? [])
+    .filter(({ state }) => state === "failing")
+    .map(({ name, problem }) => [
+      name,
+      ["bad", `The proxy of ${name} fails`, problemText(problem), PROXIES],
+    ]);
+}
+
+/** One cause often hits all routes of a job, so they share a finding. */
+function ofRoutes(job: string, routes: readonly DomainView[]): readonly Draft[] {
+  const byTone = Map.groupBy(
+    routes.filter(({ state }) => state !== "off"),
+    (route) => routeBadge(route).tone,
+  );
+  const draft = (tone: Tone, one: (name: string) => string, many: string): readonly Draft[] => {
+    const own = byTone.get(tone) ?? [];
+    const [first, ...others] = new Set(
+      own.map(({ domain, path }) => (tone === "bad" && path !== "/" ? domain + path : domain)),
+    );
+    if (first === undefined) return [];
+    const reason =
+      problemText(own[0]?.problem ?? null) || "Its certificate or the proxies are being set up";
+    if (others.length === 0) return [[tone, one(first), reason, DOMAINS]];
+    const rest = `Also affected: ${someInWords(others)}`;
+    const title = `${others.length + 1} ${many}`;
+    return [[tone, title, sentences(`${first}: ${reason}`, rest), DOMAINS]];
+  };
+  return [
+    ...draft("bad", (name) => `${name} is not served`, `routes of ${job} are not served`),
+    ...draft(
+      "warn",
+      (name) => `The certificate of ${name} is not being renewed`,
+      `certificates of ${job} are not being renewed`,
+    ),
+    ...draft("busy", (name) => `${name} is not served yet`, `domains of ${job} are not served yet`),
+  ];
 }
 
 function ofService(

@@ -20,6 +20,7 @@ async function serve(volumes: ApiHandler): Promise<() => Promise<Tab>> {
     "GET /v1/cluster": sendJson(clusterView()),
     "GET /v1/events": sendEvents("none"),
     "GET /v1/volumes": volumes,
+    "GET /v1/ingress": sendJson({ settings: null, proxies: [] }),
     "*": sendJson([]),
   });
   const endpoints = [parseHost(api.host, null)];

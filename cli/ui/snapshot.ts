@@ -1,8 +1,9 @@
 import type { ClusterView } from "../../contract/cluster.ts";
+import type { DomainView, IngressView } from "../../contract/ingress.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
-import { faultOf } from "../../lib/errors.ts";
+import { type Fault, faultOf } from "../../lib/errors.ts";
 import { type Client, MANAGER_MS } from "../client/client.ts";
 
 /** The cluster as `orch ui` has last read it. */
@@ -15,6 +16,15 @@ export interface Snapshot {
   readonly tasks: ReadonlyMap<string, readonly TaskView[]>;
   /** The tasks at which updates have failed, by job. They have often ended, and left `tasks`. */
   readonly culprits: ReadonlyMap<string, readonly TaskView[]>;
+  readonly ingress: IngressSeen;
+}
+
+/** A part is null until it has been read. */
+export interface IngressSeen {
+  readonly status: IngressView | null;
+  readonly domains: readonly DomainView[] | null;
+  /** Why the last read has failed. */
+  readonly fault: Fault | null;
 }
 
 export const EMPTY: Snapshot = {
@@ -23,6 +33,7 @@ export const EMPTY: Snapshot = {
   jobs: [],
   tasks: new Map(),
   culprits: new Map(),
+  ingress: { status: null, domains: null, fault: null },
 };
 
 /** One read of all tasks is quicker than more reads than this. */
@@ -71,7 +82,7 @@ export async function readSnapshot(
     ),
     before.tasks,
   );
-  return { cluster, nodes, jobs, tasks, culprits: merged(culprits, before.culprits) };
+  return { ...before, cluster, nodes, jobs, tasks, culprits: merged(culprits, before.culprits) };
 }
 
 /** Reads what a node knows without a manager. Throws OrchError if none answers. */

@@ -11,6 +11,7 @@ import { fault, OrchError } from "../../lib/errors.ts";
 import { isOver } from "../boundary.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { isAway, jobBadge, nodeBadge, taskBadge } from "./badges.ts";
+import { domainsView, routeRows } from "./domains.ts";
 import { findingsOf } from "./findings.ts";
 import { withoutEnvironments } from "./hidden.ts";
 import { pictureOf, rowsOf } from "./picture.ts";
@@ -82,6 +83,8 @@ export class Views {
         ]);
         return { kind, targets };
       }
+      case "domains":
+        return domainsView(snapshot.ingress, this.#orch);
       case "storage":
         return this.#storage();
       case "job":
@@ -111,7 +114,7 @@ export class Views {
 
   async #job({ name, reveals }: Extract<Subject, { kind: "job" }>): Promise<View> {
     const job = this.#jobNamed(name);
-    const { nodes, tasks, culprits } = this.#watcher.snapshot;
+    const { nodes, tasks, culprits, ingress } = this.#watcher.snapshot;
     const own = [...(culprits.get(name) ?? []).filter(isOver), ...(tasks.get(name) ?? [])];
     const isMeasured = own.length <= MAX_MEASURED_TASKS;
     if (isMeasured) this.#measure(`/v1/stats?job=${name}`, STEP_MS);
@@ -121,6 +124,7 @@ export class Views {
       kind: "job",
       job,
       findings: this.#findingsAbout("job", name),
+      routes: routeRows(ingress.domains?.filter((route) => route.job === name) ?? []),
       tasks: rowsOf([...new Map(own.map((task) => [task.id, task])).values()], nodes),
       usage: isMeasured ? this.#samples(`job ${name}`) : null,
       events: this.#recent((event) => event.job === name),

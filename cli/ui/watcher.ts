@@ -5,6 +5,7 @@ import type { Link } from "../../contract/page.ts";
 import { type Fault, faultOf } from "../../lib/errors.ts";
 import type { Client } from "../client/client.ts";
 import { followEvents } from "../client/follow-events.ts";
+import { IngressWatch } from "./ingress-watch.ts";
 import { EMPTY, readSnapshot, readStale, type Snapshot } from "./snapshot.ts";
 
 const MAX_EVENTS = 2_000;
@@ -31,6 +32,7 @@ export class Watcher {
   hasDroppedEvents = false;
   readonly #client: Client;
   readonly #listeners = new Set<() => void>();
+  #ingress: IngressWatch;
   #isRunning = false;
   #changed: Set<string> | "all" = "all";
   #wake = new AbortController();
@@ -40,6 +42,7 @@ export class Watcher {
 
   constructor(client: Client) {
     this.#client = client;
+    this.#ingress = this.#newIngressWatch();
   }
 
   /** Aborts when another node answers. A stream from a dead machine would hang in silence. */
@@ -57,8 +60,18 @@ export class Watcher {
     };
   }
 
+  #newIngressWatch(): IngressWatch {
+    return new IngressWatch(
+      this.#client,
+      () => this.#wake.abort(),
+      () => performance.now(),
+    );
+  }
+
   async #run(): Promise<void> {
     this.#isRunning = true;
+    // What was read before a pause may be hours old.
+    this.#ingress = this.#newIngressWatch();
     while (this.#listeners.size > 0) {
       const beganMs = performance.now();
       this.#wake = new AbortController();
@@ -85,10 +98,12 @@ export class Watcher {
       if (changed === "all") this.#swept = { atMs: askedMs, index };
       this.link = { kind: "live" };
       this.confirmedMs = askedMs;
+      this.#ingress.refresh(this.snapshot, this.#client.endpoint.host);
     } catch (error) {
       this.#changed = "all";
       this.link = await this.#withoutManager(faultOf(error));
     }
+    this.snapshot = { ...this.snapshot, ingress: this.#ingress.seen };
     this.#moveTo(this.link.kind === "unreachable" ? null : this.#client.endpoint.host);
   }
 
@@ -136,6 +151,7 @@ export class Watcher {
       this.hasDroppedEvents = true;
     }
     if (event.job !== null && this.#changed !== "all") this.#changed.add(event.job);
+    this.#ingress.note(event);
     this.#wake.abort();
   }
 }

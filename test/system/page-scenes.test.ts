@@ -4,8 +4,16 @@ import { Client } from "../../cli/client/client.ts";
 import { parseHost } from "../../cli/client/endpoint.ts";
 import { servePage } from "../../cli/ui/server.ts";
 import { type ApiHandler, sendEvents, sendJson, TestApi } from "../fixtures/api.ts";
-import { launchBrowser } from "../fixtures/page.ts";
-import { clusterView, jobView, nodeView, taskView } from "../fixtures/views.ts";
+import { barriers, launchBrowser } from "../fixtures/page.ts";
+import {
+  certificateView,
+  clusterView,
+  domainView,
+  ingressView,
+  jobView,
+  nodeView,
+  taskView,
+} from "../fixtures/views.ts";
 
 /* The page in a real browser, with answers that a small real cluster does not give. */
 
@@ -22,6 +30,7 @@ async function open(path: string, answers: Readonly<Record<string, ApiHandler>>)
     "GET /v1/cluster": sendJson(clusterView()),
     "GET /v1/events": sendEvents("none"),
     "GET /v1/jobs": sendJson([jobView()]),
+    "GET /v1/ingress": sendJson({ settings: null, proxies: [] }),
     "*": sendJson([]),
     ...answers,
   });
@@ -39,20 +48,25 @@ async function open(path: string, answers: Readonly<Record<string, ApiHandler>>)
   return page;
 }
 
-function textOf(page: Page, selector: string): ReturnType<typeof expect.poll<string>> {
-  return expect.poll(async () => (await page.locator(selector).allInnerTexts()).join("\n"));
+function textOf(page: Page, selector: string): () => Promise<string> {
+  return async () => (await page.locator(selector).allInnerTexts()).join("\n");
 }
 
 function many<T>(length: number, make: (n: number) => T): readonly T[] {
   return Array.from({ length }, (_, n) => make(n));
 }
 
+function event(n: number): string {
+  const nothing = { job: null, task: null, node: null, config: null, to: null, message: "" };
+  const time = new Date().toISOString();
+  return `data: ${JSON.stringify({ ...nothing, index: n + 1, nth: 1, type: "cluster", time })}\n\n`;
+}
+
+function inDays(days: number): string {
+  return new Date(Date.now() + days * 86_400_000).toISOString();
+}
+
 test("the page says when it leaves out dots or events", async () => {
-  const event = (n: number): string => {
-    const nothing = { job: null, task: null, node: null, config: null, to: null, message: "" };
-    const time = new Date().toISOString();
-    return `data: ${JSON.stringify({ ...nothing, index: n + 1, nth: 1, type: "cluster", time })}\n\n`;
-  };
   const page = await open("", {
     "GET /v1/nodes": sendJson(many(25, (n) => nodeView({ id: `id${n}`, name: `n${n}` }))),
     "GET /v1/tasks": sendJson(
@@ -60,7 +74,77 @@ test("the page says when it leaves out dots or events", async () => {
     ),
     "GET /v1/events": (_seen, response) => void response.write(many(2_001, event).join("")),
   });
-  await textOf(page, ".picture small").toBe("and 2 more");
+  await expect.poll(textOf(page, ".picture small")).toBe("and 2 more");
   await page.getByRole("link", { name: "Events" }).click();
-  await textOf(page, ".notice").toContain("only the last 2,000 events");
+  await expect.poll(textOf(page, ".notice")).toContain("only the last 2,000 events");
+});
+
+test("among 1,000 domains, those in trouble come first, and are findings", async () => {
+  const certificate = certificateView({ expiresAt: inDays(60.5) });
+  const domains = [
+    ...many(998, (n) =>
+      domainView({ domain: `d${n}.example.com`, certificate, job: n > 0 ? "other" : "hello" }),
+    ),
+    domainView({
+      domain: "old.example.com",
+      certificate: certificateView({ expiresAt: inDays(9.5) }),
+      problem: { message: "The authority limits the orders of this account", hint: "Wait." },
+      nextAttemptAt: inDays(0.1),
+    }),
+    domainView({
+      path: "/api",
+      state: "failing",
+      certificate: null,
+      problem: {
+        message: "The name points to an address that is no node",
+        hint: "Correct its <b>DNS</b> record.",
+      },
+    }),
+  ];
+  const taken = { message: "Port 443 is taken", hint: "`ss -ltnp` names the program." };
+  const page = await open("", {
+    "GET /v1/domains": sendJson(domains),
+    "GET /v1/ingress": sendJson(
+      ingressView({}, { state: "failing", version: null, problem: taken }),
+    ),
+  });
+  await expect
+    .poll(textOf(page, ".findings li"))
+    .toMatch(
+      /proxy of n1 fails.*Port 443.*shop.example.com\/api is not served.*no node.*old.example.com is not being renewed/s,
+    );
+  await page.getByRole("link", { name: "Domains" }).click();
+  await expect
+    .poll(textOf(page, "[aria-label=routes] tbody tr:nth-child(-n+3)"))
+    .toMatch(
+      /^shop.example.com\/api\s+failing\s+hello.web:8000\s+1\s+The name.*<b>DNS<\/b>.*\nold.*in 9 d.*Next attempt: in 2 h.\nd0.*in 60 d\s*$/,
+    );
+  const link = page.getByRole("link", { name: "shop.example.com/api" });
+  expect(await link.getAttribute("href")).toBe("https://shop.example.com/api");
+  expect(await link.getAttribute("rel")).toBe("noreferrer");
+  await expect
+    .poll(textOf(page, "[aria-label=proxies] tbody tr"))
+    .toMatch(/^n1\s+failing\s+Port 443.*\nn0\s+serving\s+2.6.12/);
+  await page.getByRole("searchbox").fill("example.com/api");
+  await expect.poll(textOf(page, ".toolbar")).toContain("1 of 1,000 routes");
+  expect(await barriers(page)).toEqual([]);
+  await page.setViewportSize({ width: 340, height: 700 });
+  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(340);
+  await page.getByRole("link", { name: "hello.web" }).click();
+  await expect
+    .poll(textOf(page, "section[aria-label=Routes] td:first-child"))
+    .toBe("shop.example.com/api\nold.example.com\nd0.example.com");
+});
+
+test("without an ingress the view says how to begin", async () => {
+  const page = await open("domains", {});
+  await expect.poll(textOf(page, ".empty")).toMatch(/x-orch: \{domain.*orch ingress enable/s);
+});
+
+test("a node that lacks the routes is no problem", async () => {
+  const lacks = sendJson({ code: "not-found", message: "There is no route", hint: "" }, 404);
+  const page = await open("domains", { "GET /v1/ingress": lacks, "GET /v1/domains": lacks });
+  await expect.poll(textOf(page, ".notice")).toContain("Domains need a newer release");
+  await page.getByRole("link", { name: "Overview" }).click();
+  await expect.poll(textOf(page, "h1")).toBe("All is well");
 });

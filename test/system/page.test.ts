@@ -3,14 +3,13 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import axe from "axe-core";
 import type { Browser, Page } from "playwright-core";
 import { request } from "undici";
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from "vitest";
 import { WebSocket } from "ws";
 import type { JobView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
-import { launchBrowser, startUi, type Ui } from "../fixtures/page.ts";
+import { barriers, launchBrowser, startUi, type Ui } from "../fixtures/page.ts";
 import { RealCluster } from "../fixtures/real-cluster.ts";
 import { need } from "../needs/need.ts";
 
@@ -119,22 +118,6 @@ async function act(
   await page.getByRole("dialog").waitFor({ state: "hidden" });
 }
 
-/** What axe-core finds, in light and dark. */
-async function barriers(): Promise<readonly string[]> {
-  const found: string[] = [];
-  await page.evaluate(axe.source);
-  for (const colorScheme of ["dark", "light"] as const) {
-    await page.emulateMedia({ colorScheme });
-    const { violations } = await page.evaluate<axe.AxeResults>("axe.run()");
-    found.push(
-      ...violations.map(
-        ({ id, nodes }) => `${page.url()}, ${colorScheme}: ${id} at ${nodes[0]?.html}`,
-      ),
-    );
-  }
-  return found;
-}
-
 async function status(url: string, headers: Record<string, string> = {}): Promise<number> {
   const response = await request(url, { headers });
   await response.body.dump();
@@ -188,7 +171,7 @@ test("a broken update is the first problem, and the page rolls it back", async (
   await textOf(".findings li:first-child").toMatch(
     /The update of shop.web has failed.*code 3.*orch rollback shop/s,
   );
-  expect(await barriers()).toEqual([]);
+  expect(await barriers(page)).toEqual([]);
 
   await expect
     .poll(async () => {
@@ -220,7 +203,7 @@ test("scale and restart ask first, and are refused if the job has changed meanwh
   const job = (): Promise<JobView> => cluster.node(1).get<JobView>("/v1/jobs/shop");
   await page.getByRole("button", { name: "Restart shop.web" }).click();
   await textOf("dialog").toContain("gets 3 new tasks");
-  expect(await barriers()).toEqual([]);
+  expect(await barriers(page)).toEqual([]);
   expect(await cluster.node(1).orch("scale", "shop.web=2")).toMatchObject({ code: 0 });
   const { version } = await job();
   await page.locator("dialog button[type=submit]").click();
@@ -286,6 +269,7 @@ test("no view has a barrier, or is wider than a phone", async () => {
     `tasks/${task?.id}`,
     "nodes",
     "nodes/n1",
+    "domains",
     "logs",
     "logs/shop",
     "events",
@@ -298,7 +282,7 @@ test("no view has a barrier, or is wider than a phone", async () => {
       .poll(() => page.evaluate(() => document.documentElement.scrollWidth), { message: path })
       .toBe(340);
     await page.setViewportSize({ width: 1280, height: 800 });
-    expect(await barriers()).toEqual([]);
+    expect(await barriers(page)).toEqual([]);
   }
   const planted = await page.evaluateHandle(() => {
     const pale = Object.assign(document.createElement("p"), { textContent: "Hard to read" });
@@ -306,7 +290,7 @@ test("no view has a barrier, or is wider than a phone", async () => {
     pale.append(document.createElement("button"));
     return document.querySelector("main")?.appendChild(pale);
   });
-  expect((await barriers()).join()).toMatch(/^(?=.*button-name)(?=.*color-contrast)/);
+  expect((await barriers(page)).join()).toMatch(/^(?=.*button-name)(?=.*color-contrast)/);
   await planted.evaluate((element) => element?.remove());
 });
 
@@ -411,7 +395,7 @@ test("old data never looks current: without a manager, a node or `orch ui`", asy
   await textOf(".banner").toContain(`No manager answers. This is only what ${last?.name} knows`);
   await textOf("h1").toBe("The present state is unknown");
   await textOf(".findings").toContain("The cluster has no quorum");
-  expect(await barriers()).toEqual([]);
+  expect(await barriers(page)).toEqual([]);
   await open("jobs/shop", "shop");
   expect(await page.getByRole("button", { name: "Scale shop.web" }).isDisabled()).toBe(true);
   frozen?.signal("SIGCONT");

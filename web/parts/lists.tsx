@@ -16,7 +16,7 @@ export function Findings({ findings }: { readonly findings: readonly Finding[] }
     <>
       <ul class="findings" aria-label="Findings">
         {findings.slice(0, limit).map(({ tone, title, reason, about, commands }) => (
-          <li key={title} class={tone}>
+          <li key={`${about?.name} ${title}`} class={tone}>
             <div>
               <strong>
                 {about === null ? title : <a href={href(`${about.kind}s`, about.name)}>{title}</a>}

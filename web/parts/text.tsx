@@ -33,6 +33,19 @@ export function Ago({ time }: { readonly time: string }): VNode {
   );
 }
 
+/** A time that is usually still to come. */
+export function FromNow({ time }: { readonly time: string }): VNode {
+  const text = useLive(({ status, silentMs }) => {
+    const leftMs = Date.parse(time) - (status?.dateMs ?? Date.now()) - (silentMs ?? 0);
+    return leftMs < 0 ? `${duration(-leftMs)} ago` : `in ${duration(leftMs)}`;
+  });
+  return (
+    <time dateTime={time} title={time}>
+      {text}
+    </time>
+  );
+}
+
 export function NodeLink({ name }: { readonly name: string | null }): VNode {
   return name === null ? (
     <span class="dim">no node</span>

@@ -5,12 +5,14 @@ import { ActionButton } from "../parts/action.tsx";
 import { JobHead, RevealButton } from "../parts/job-head.tsx";
 import { EventTable, Findings, TaskTable } from "../parts/lists.tsx";
 import { Usage } from "../parts/plot.tsx";
+import { RouteTable } from "../parts/routes.tsx";
 import { Table } from "../parts/table.tsx";
 import { Ago, Prose, Section } from "../parts/text.tsx";
 import { countOf } from "./jobs.tsx";
 import type { ViewOf } from "./view.ts";
 
-export function Job({ job, findings, tasks, usage, events, environments }: ViewOf<"job">): VNode {
+export function Job(view: ViewOf<"job">): VNode {
+  const { job, findings, routes, tasks, usage, events, environments } = view;
   const variables = Object.entries(environments ?? {}).flatMap(([service, own]) =>
     Object.entries(own).map(([name, value]) => ({ service, name, value })),
   );
@@ -21,6 +23,11 @@ export function Job({ job, findings, tasks, usage, events, environments }: ViewO
       <Section title="Services">
         <Services job={job} />
       </Section>
+      {routes.length > 0 && (
+        <Section title="Routes">
+          <RouteTable routes={routes} />
+        </Section>
+      )}
       <Section title="Usage">
         {usage === null ? (
           <p class="empty">This job has too many tasks to measure. Open one of them.</p>

@@ -1,0 +1,61 @@
+import type { DomainView, IngressProblem, ProxyView } from "../../contract/ingress.ts";
+import type { Badge, RouteRow, Tone, View } from "../../contract/page.ts";
+import { worstFirst } from "./badges.ts";
+import { lacksIngress } from "./ingress-watch.ts";
+import type { IngressSeen } from "./snapshot.ts";
+import { type Orch, sentences } from "./words.ts";
+
+/* Turns what is known about the ingress into the rows of the page. No I/O. */
+
+const TONES: Readonly<Record<DomainView["state"] | ProxyView["state"], Tone>> = {
+  serving: "good",
+  waiting: "busy",
+  starting: "busy",
+  failing: "bad",
+  unknown: "warn",
+  stopped: "idle",
+  off: "idle",
+};
+
+export const ENABLE: readonly string[] = ["ingress", "enable"];
+
+export function domainsView({ status, domains, fault }: IngressSeen, orch: Orch): View {
+  const proxies = status?.proxies
+    .map((proxy) => ({ ...proxy, badge: { text: proxy.state, tone: TONES[proxy.state] } }))
+    .toSorted((a, b) => worstFirst(a.badge.tone, b.badge.tone));
+  return {
+    kind: "domains",
+    routes: domains && routeRows(domains),
+    proxies: proxies ?? null,
+    enable: status?.settings?.isEnabled === true ? null : orch(...ENABLE),
+    fault: lacksIngress(fault)
+      ? "Domains need a newer release on all nodes, and a finalized upgrade."
+      : fault && sentences("This view may be out of date", fault.message, fault.hint),
+  };
+}
+
+/** Routes in trouble come first. */
+export function routeRows(domains: readonly DomainView[]): readonly RouteRow[] {
+  return domains
+    .map((route) => ({
+      url: route.url,
+      job: route.job,
+      service: route.service,
+      port: route.port,
+      healthyTasks: route.healthyTasks,
+      badge: routeBadge(route),
+      expiresAt: route.certificate?.expiresAt ?? null,
+      problem: route.problem,
+      nextAttemptAt: route.nextAttemptAt,
+    }))
+    .toSorted((a, b) => worstFirst(a.badge.tone, b.badge.tone));
+}
+
+export function routeBadge({ state, problem }: DomainView): Badge {
+  if (state === "off") return { text: "ingress off", tone: "warn" };
+  return { text: state, tone: state === "serving" && problem !== null ? "warn" : TONES[state] };
+}
+
+export function problemText(problem: IngressProblem | null): string {
+  return problem === null ? "" : sentences(problem.message, problem.hint);
+}

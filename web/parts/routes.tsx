@@ -1,0 +1,57 @@
+import type { VNode } from "preact";
+import type { IngressProblem } from "../../contract/ingress.ts";
+import type { RouteRow } from "../../contract/page.ts";
+import { href } from "../address.ts";
+import { Table } from "./table.tsx";
+import { Badge, FromNow, Prose } from "./text.tsx";
+
+export function RouteTable({ routes }: { readonly routes: readonly RouteRow[] }): VNode {
+  return (
+    <Table
+      of="routes"
+      rows={routes}
+      keyOf={({ url, job, service }) => `${url} ${job}.${service}`}
+      textOf={({ url, job, service, badge }) => `${url} ${job}.${service} ${badge.text}`}
+      columns={{
+        // The page's own address is a secret, so the other site must not learn it.
+        Route: ({ url }) => (
+          <a href={url} target="_blank" rel="noreferrer">
+            {url.replace("https://", "")}
+          </a>
+        ),
+        State: ({ badge }) => <Badge {...badge} />,
+        Service: ({ job, service, port }) => (
+          <span>
+            <a href={href("jobs", job)}>{`${job}.${service}`}</a>
+            <span class="dim">:{port}</span>
+          </span>
+        ),
+        "Healthy tasks": ({ healthyTasks }) => String(healthyTasks),
+        Expiry: ({ expiresAt }) => expiresAt && <FromNow time={expiresAt} />,
+        Message: ({ problem, nextAttemptAt }) =>
+          problem && (
+            <>
+              <Problem {...problem} />
+              {nextAttemptAt && (
+                <span class="dim">
+                  {" "}
+                  Next attempt: <FromNow time={nextAttemptAt} />.
+                </span>
+              )}
+            </>
+          ),
+      }}
+    />
+  );
+}
+
+export function Problem({ message, hint }: IngressProblem): VNode {
+  return (
+    <>
+      <Prose text={message.endsWith(".") ? message : `${message}.`} />{" "}
+      <span class="dim">
+        <Prose text={hint} />
+      </span>
+    </>
+  );
+}
