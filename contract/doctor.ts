@@ -20,6 +20,7 @@ export const findingSchema = z.object({
     "clock",
     "disk",
     "boot",
+    "ingress",
   ]),
   severity: z.enum(["problem", "note"]).describe("A note does not count as a failure"),
   message: text,

@@ -58,9 +58,9 @@ export function buildFeatures(parts: FeatureParts): Features {
   const events = new ClusterEvents(peers, loop);
   const backups = new Backups(peers, loop, vault);
   const meter = new TaskMeter(peers, engines);
-  const doctor = new NodeDoctor(peers, loop, overlay, settings);
   const artifacts = new Artifacts({ ...parts, local: loop });
   const ingress = new Ingress(parts);
+  const doctor = new NodeDoctor(peers, loop, overlay, settings, ingress);
   return {
     ...imageFeatures(parts, artifacts),
     get featureLevel() {
@@ -87,7 +87,7 @@ export function buildFeatures(parts: FeatureParts): Features {
       volumes: nodeVolumes(peers, engines),
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },
-    clusterMetrics: clusterMetrics(peers, loop),
+    clusterMetrics: clusterMetrics(peers, loop, ingress),
     ingress,
     local: () => loop.node.local(),
     counters: () => ({

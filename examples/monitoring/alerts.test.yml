@@ -199,3 +199,135 @@ tests:
             exp_annotations:
               summary: No metrics of orch arrive, so all other alerts are blind. The targets page of Prometheus says why.
               command: orch cluster status
+
+  # The clock of a test begins at 0. In each of the next four, the limit is reached after one hour.
+  - name: a certificate for 90 days alerts 20 days before its end
+    interval: 4m
+    input_series:
+      - series: 'orch_certificate_expiry_timestamp_seconds{instance="a",certificate="a.test",source="acme"}'
+        values: 1731600x60
+      - series: 'orch_certificate_renewal_timestamp_seconds{instance="a",certificate="a.test",source="acme"}'
+        values: "-860400x60"
+    alert_rule_test:
+      - alertname: OrchCertificateExpiring
+        eval_time: 1h
+      - alertname: OrchCertificateExpiring
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: { certificate: "a.test", source: acme, severity: warning }
+            exp_annotations:
+              summary: The certificate a.test has not been renewed, and expires in 19d 23h 0m 0s.
+              command: orch domain ls
+
+  - name: a certificate for 45 days alerts 10 days before its end
+    interval: 4m
+    input_series:
+      - series: 'orch_certificate_expiry_timestamp_seconds{instance="a",certificate="a.test",source="acme"}'
+        values: 867600x60
+      - series: 'orch_certificate_renewal_timestamp_seconds{instance="a",certificate="a.test",source="acme"}'
+        values: "-428400x60"
+    alert_rule_test:
+      - alertname: OrchCertificateExpiring
+        eval_time: 1h
+      - alertname: OrchCertificateExpiring
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: { certificate: "a.test", source: acme, severity: warning }
+            exp_annotations:
+              summary: The certificate a.test has not been renewed, and expires in 9d 23h 0m 0s.
+              command: orch domain ls
+
+  - name: a certificate for 160 hours alerts 35 hours before its end
+    interval: 4m
+    input_series:
+      - series: 'orch_certificate_expiry_timestamp_seconds{instance="a",certificate="a.test",source="acme"}'
+        values: 131600x60
+      - series: 'orch_certificate_renewal_timestamp_seconds{instance="a",certificate="a.test",source="acme"}'
+        values: "-60400x60"
+    alert_rule_test:
+      - alertname: OrchCertificateExpiring
+        eval_time: 1h
+      - alertname: OrchCertificateExpiring
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: { certificate: "a.test", source: acme, severity: warning }
+            exp_annotations:
+              summary: The certificate a.test has not been renewed, and expires in 1d 10h 33m 20s.
+              command: orch domain ls
+
+  - name: a user's certificate alerts 14 days before its end
+    interval: 4m
+    input_series:
+      - series: 'orch_certificate_expiry_timestamp_seconds{instance="a",certificate="*.test",source="own"}'
+        values: 1213200x60
+    alert_rule_test:
+      - alertname: OrchCertificateExpiring
+        eval_time: 1h
+      - alertname: OrchCertificateExpiring
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: { certificate: "*.test", source: own, severity: warning }
+            exp_annotations:
+              summary: The certificate *.test has not been renewed, and expires in 13d 23h 0m 0s.
+              command: orch domain ls
+
+  - name: a short certificate that is renewed an hour late is quiet, and an expired one is not
+    interval: 4m
+    input_series:
+      - series: 'orch_certificate_expiry_timestamp_seconds{instance="a",certificate="a.test",source="acme"}'
+        values: 192000x15 579600x45
+      - series: 'orch_certificate_renewal_timestamp_seconds{instance="a",certificate="a.test",source="acme"}'
+        values: 0x15 387600x45
+      - series: 'orch_certificate_expiry_timestamp_seconds{instance="a",certificate="b.test",source="own"}'
+        values: _x20 0x40
+    alert_rule_test:
+      - alertname: OrchCertificateExpiring
+        eval_time: 1h
+      - alertname: OrchCertificateExpiring
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: { certificate: b.test, source: own, severity: warning }
+            exp_annotations:
+              summary: The certificate b.test has not been renewed, and has expired.
+              command: orch domain ls
+
+  - name: routes and proxies alert only if they stay out of service
+    interval: 1m
+    input_series:
+      - series: 'orch_route_served{instance="a",domain="a.test",path="/api",job_name="shop",service="web"}'
+        values: 0x10
+      - series: 'orch_route_served{instance="a",domain="new.test",path="/",job_name="shop",service="web"}'
+        values: 0x3 1x6
+      - series: 'orch_proxy_serving{instance="a",node_name="n1"}'
+        values: 0x10
+      - series: 'orch_proxy_serving{instance="a",node_name="n2"}'
+        values: 1x4 0 0 1x3
+      - series: 'orch_ingress_known{instance="a"}'
+        values: 1x10 0x10
+    alert_rule_test:
+      - alertname: OrchDomainNotServed
+        eval_time: 3m
+      - alertname: OrchDomainNotServed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels:
+              { domain: a.test, path: /api, job_name: shop, service: web, severity: critical }
+            exp_annotations:
+              summary: a.test/api is not served.
+              command: orch domain ls
+      - alertname: OrchProxyFailing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { node_name: n1, severity: warning }
+            exp_annotations:
+              summary: The proxy of n1 does not serve.
+              command: orch ingress status
+      - alertname: OrchIngressUnknown
+        eval_time: 12m
+      - alertname: OrchIngressUnknown
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: The state of the ingress cannot be read, so its alerts are blind.
+              command: orch doctor

@@ -96,3 +96,47 @@ groups:
         annotations:
           summary: "The tunnel of {{ $labels.node_name }} has no direct path to some nodes."
           command: "orch doctor"
+
+      # A first certificate may take some minutes.
+      - alert: OrchDomainNotServed
+        expr: max without (instance) (orch_route_served) == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.domain }}{{ $labels.path }} is not served."
+          command: "orch domain ls"
+
+      # No fixed number of days suits both 90 days and 160 hours. So this fires when a third of the
+      # time from the renewal to the expiry has passed. A certificate that orch does not renew has
+      # no time of renewal, and gets 14 days.
+      - alert: OrchCertificateExpiring
+        expr: |
+          max without (instance) (
+            orch_certificate_expiry_timestamp_seconds - time() < (
+              (orch_certificate_expiry_timestamp_seconds - orch_certificate_renewal_timestamp_seconds) * 2 / 3
+              or orch_certificate_expiry_timestamp_seconds * 0 + 14 * 86400
+            )
+          )
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            The certificate {{ $labels.certificate }} has not been renewed, and
+            {{ if gt $value 0.0 }}expires in {{ humanizeDuration $value }}{{ else }}has expired{{ end }}.
+          command: "orch domain ls"
+
+      - alert: OrchProxyFailing
+        expr: max without (instance) (orch_proxy_serving) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The proxy of {{ $labels.node_name }} does not serve."
+          command: "orch ingress status"
+
+      - alert: OrchIngressUnknown
+        expr: max without (instance) (orch_ingress_known) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The state of the ingress cannot be read, so its alerts are blind."
+          command: "orch doctor"

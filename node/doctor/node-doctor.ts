@@ -5,6 +5,7 @@ import { since } from "../../state/schemas/levels.ts";
 import { nodeSchema } from "../../contract/nodes.ts";
 import type { DoctorView } from "../../contract/doctor.ts";
 import type { NodeView } from "../../contract/nodes.ts";
+import { type Surveyed, surveyIngress } from "../ingress/survey.ts";
 import type { LocalNode } from "../local-node.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 import { machineRoutes, type Route } from "../overlay/range.ts";
@@ -14,6 +15,7 @@ import type { NodeSettings } from "../settings/settings.ts";
 import { within } from "../waits.ts";
 import { type Checkup, checkupSchema, type Path } from "./checkup.ts";
 import { doctorView, problem, type Subject } from "./finding.ts";
+import { judgeIngress } from "./ingress.ts";
 import { CHECK_MS, checkMachine } from "./machine.ts";
 import { tryTcp } from "./paths.ts";
 import { judgeCluster } from "./verdict.ts";
@@ -22,6 +24,7 @@ import { type AskForCheckup, visitAll } from "./visits.ts";
 /** An election takes less time than this. */
 const MANAGER_MS = 3_000;
 const STATUS_MS = 1_000;
+const INGRESS_MS = 10_000;
 
 export const CHECKUP = {
   schema: since(2, z.object({ kind: z.literal("checkup"), peers: z.array(z.string()).max(16) })),
@@ -36,12 +39,20 @@ export class NodeDoctor {
   readonly #settings: NodeSettings;
   readonly #local: Local;
   readonly #overlay: Overlay;
+  readonly #ingress: Surveyed;
   readonly #ask: AskForCheckup;
 
-  constructor(peers: Peers, local: Local, overlay: Overlay, settings: NodeSettings) {
+  constructor(
+    peers: Peers,
+    local: Local,
+    overlay: Overlay,
+    settings: NodeSettings,
+    ingress: Surveyed,
+  ) {
     this.#settings = settings;
     this.#local = local;
     this.#overlay = overlay;
+    this.#ingress = ingress;
     const ask = peers.question(CHECKUP, (asked) => this.#answer(asked.peers));
     this.#ask = (node, others, old, signal) =>
       ask.one(node, { kind: "checkup", peers: others }, signal, old);
@@ -79,7 +90,13 @@ export class NodeDoctor {
     if (response.kind === "refused") throw new OrchError(response.fault);
     const nodes: readonly NodeView[] = z.array(nodeSchema).parse(response.body);
     const members = nodes.filter(({ status }) => status !== "left");
-    const visits = await visitAll(members, id, this.#ask, endMs - performance.now());
+    const restMs = Math.max(1, Math.floor(endMs - performance.now()));
+    const [visits, survey] = await Promise.all([
+      visitAll(members, id, this.#ask, restMs),
+      fresh.kind === "ok" ? surveyIngress(this.#ingress, Math.min(INGRESS_MS, restMs)) : null,
+    ]);
+    const manager = nodes.find((node) => node.manager)?.name ?? name;
+    const ofIngress = survey === null ? [] : judgeIngress(survey, manager);
     const hint =
       "Most of the voters must run and reach each other. `orch cluster status` names them.";
     const alone =
@@ -89,7 +106,7 @@ export class NodeDoctor {
     const checked = visits.flatMap(({ node, outcome }) =>
       outcome.kind === "answered" ? node.name : [],
     );
-    return doctorView("cluster", checked, [...alone, ...judgeCluster(visits)]);
+    return doctorView("cluster", checked, [...alone, ...judgeCluster(visits), ...ofIngress]);
   }
 
   /** Checks this machine, and the paths to the nodes with these ids. */

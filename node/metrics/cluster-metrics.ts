@@ -2,6 +2,7 @@ import { z } from "zod";
 import { nodeSchema } from "../../contract/nodes.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { since } from "../../state/schemas/levels.ts";
+import { type Surveyed, surveyIngress } from "../ingress/survey.ts";
 import type { LocalNode } from "../local-node.ts";
 import type { Peers } from "../peers/peers.ts";
 import { ServiceCensus, serviceFiguresSchema } from "./services.ts";
@@ -19,7 +20,7 @@ export const CENSUS = {
 } as const;
 
 /**
- * Returns the metrics of all services and nodes, as the manager knows them now. Throws OrchError
+ * Returns the metrics of the cluster, as the manager knows them now. Throws OrchError
  * `no-manager` or `unreachable` after `timeoutMs`, and `too-old` below feature level 2.
  */
 export type ClusterMetrics = (timeoutMs: number) => Promise<string>;
@@ -27,6 +28,7 @@ export type ClusterMetrics = (timeoutMs: number) => Promise<string>;
 export function clusterMetrics(
   peers: Peers,
   local: Pick<LocalNode, "node" | "request">,
+  ingress: Surveyed,
 ): ClusterMetrics {
   let counted = { term: 0, census: new ServiceCensus() };
   const ask = peers.question(CENSUS, async () => {
@@ -38,6 +40,7 @@ export function clusterMetrics(
   });
   return async (timeoutMs) => {
     const signal = AbortSignal.timeout(timeoutMs);
+    const endMs = performance.now() + timeoutMs;
     // This read proves that the manager has a quorum, and has applied all that is committed.
     const read = { kind: "read", query: { kind: "nodes" }, stale: false } as const;
     const response = await local.request(read, timeoutMs);
@@ -48,9 +51,13 @@ export function clusterMetrics(
     }
     const nodes = z.array(nodeSchema).parse(response.body);
     const manager = nodes.find((node) => node.manager);
-    const services = manager ? await ask.one(manager, { kind: "census" }, signal) : null;
+    const [services, survey] = await Promise.all([
+      manager ? ask.one(manager, { kind: "census" }, signal) : null,
+      // If the ingress hangs, there must be time left to send the rest.
+      surveyIngress(ingress, Math.max(1, Math.floor(0.8 * (endMs - performance.now())))),
+    ]);
     if (services === null)
       throw new OrchError(fault("no-manager", "The manager has just changed", "Try again."));
-    return clusterMetricsText(services, nodes);
+    return clusterMetricsText(services, nodes, survey);
   };
 }

@@ -106,6 +106,7 @@ test.each(["down", "left"] as const)(
         nodeView({ id: "1", name: 'a"\\\n', overlay }),
         nodeView({ id: "2", name: "b", status, overlay }),
       ],
+      { proxies: [], routes: [], fault: null },
     );
     expect(text.match(/^orch_node_broken_tunnels.*/gm)).toEqual([
       String.raw`orch_node_broken_tunnels{node="1",node_name="a\"\\\n"} 1`,

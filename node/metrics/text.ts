@@ -1,4 +1,6 @@
+import type { CertificateView, DomainView, ProxyView } from "../../contract/ingress.ts";
 import { nodeSchema, type NodeView } from "../../contract/nodes.ts";
+import type { IngressSurvey } from "../ingress/survey.ts";
 import { ROLLOUT_STATES, type ServiceFigures } from "./services.ts";
 
 /** A metric with one value for each thing. It is a counter if its name ends with `_total`. */
@@ -118,10 +120,77 @@ function nodeMetrics(down: ReadonlySet<string>): Metrics<NodeView> {
   ];
 }
 
+const SURVEY_METRICS: Metrics<IngressSurvey> = [
+  {
+    name: "orch_ingress_known",
+    help: "0 if this scrape lacks routes, certificates or proxies, because they could not be read.",
+    of: ({ fault }) => fault === null,
+  },
+];
+
+const ROUTE_METRICS: Metrics<DomainView> = [
+  {
+    name: "orch_route_served",
+    help: "1 if the route has a proxy, a valid certificate and a healthy task.",
+    of: ({ state }) => state === "serving",
+  },
+];
+
+const CERTIFICATE_METRICS: Metrics<CertificateView> = [
+  {
+    name: "orch_certificate_expiry_timestamp_seconds",
+    help: "When a certificate that serves a domain expires.",
+    of: ({ expiresAt }) => Date.parse(expiresAt) / 1_000,
+  },
+  {
+    name: "orch_certificate_renewal_timestamp_seconds",
+    help: "When its renewal is due. Absent if orch does not renew it.",
+    of: ({ renewsAt }) => (renewsAt === null ? null : Date.parse(renewsAt) / 1_000),
+  },
+];
+
+const PROXY_METRICS: Metrics<ProxyView> = [
+  {
+    name: "orch_proxy_serving",
+    help: "1 if the proxy of the node serves. Absent if the node is down, or is not to run one.",
+    of: ({ state }) => state === "serving",
+  },
+];
+
+function ingressLines(survey: IngressSurvey, nodes: readonly NodeView[]): readonly string[] {
+  const { routes, proxies } = survey;
+  const gone = new Set(nodes.filter(isGone).map(({ id }) => id));
+  // Several routes may have one certificate, and a series must not come twice.
+  const certificates = new Map(
+    routes
+      .flatMap(({ state, certificate }) => (state === "off" ? [] : (certificate ?? [])))
+      .map((certificate) => [`${certificate.source} ${certificate.name}`, certificate]),
+  );
+  return [
+    ...lines(SURVEY_METRICS, [survey], () => ({})),
+    ...lines(ROUTE_METRICS, routes, ({ domain, path, job, service }) => ({
+      domain,
+      path,
+      job_name: job,
+      service,
+    })),
+    ...lines(CERTIFICATE_METRICS, [...certificates.values()], ({ name, source }) => ({
+      certificate: name,
+      source,
+    })),
+    ...lines(
+      PROXY_METRICS,
+      proxies.filter(({ node }) => !gone.has(node)),
+      ({ node, name }) => ({ node, node_name: name }),
+    ),
+  ];
+}
+
 /** The metrics of a cluster in the text format of Prometheus, version 0.0.4. */
 export function clusterMetricsText(
   services: readonly ServiceFigures[],
   nodes: readonly NodeView[],
+  survey: IngressSurvey,
 ): string {
   const down = new Set(nodes.filter(isGone).map(({ name }) => name));
   return [
@@ -132,6 +201,7 @@ export function clusterMetricsText(
       kind,
     })),
     ...lines(nodeMetrics(down), nodes, ({ id, name }) => ({ node: id, node_name: name })),
+    ...ingressLines(survey, nodes),
     "",
   ].join("\n");
 }
