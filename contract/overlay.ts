@@ -5,7 +5,7 @@ import { newNetworkSchema } from "../state/schemas/network.ts";
 import { endpointRowSchema, ingressPortSchema } from "../state/schemas/overlay.ts";
 import { portNumberSchema } from "../state/schemas/service.ts";
 import { shape } from "./common.ts";
-import { jobParams, NAME_SCHEMA, nodeParams, READ_QUERY } from "./input.ts";
+import { jobParams, NAME_SCHEMA, nodeParams, QUERY, READ_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
 
 const text = z.string();
@@ -184,6 +184,7 @@ export const OVERLAY_ROUTES = {
     path: "/v1/jobs/{name}/listeners",
     summary: "Asks on which ports the newest tasks with TCP ports and no health check listen",
     params: jobParams,
+    query: READ_QUERY.extend({ all: QUERY.all.describe("Also ask tasks that publish no port") }),
     answer: listOf(listenerSchema),
   }),
   getNodeOverlay: read({

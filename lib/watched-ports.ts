@@ -6,9 +6,19 @@ interface Task {
   readonly ports: readonly { readonly container: number; readonly protocol: string }[];
 }
 
-/** The published TCP ports of a running task, if no health check says whether it is ready. */
-export function portsToWatch({ state, desired, healthy, ports }: Task): readonly number[] {
-  if (state !== "running" || desired !== "running" || healthy !== null) return [];
-  const tcp = ports.filter(({ protocol }) => protocol === "tcp");
-  return [...new Set(tcp.map(({ container }) => container))];
+/** Whether a task runs, and no health check says whether it is ready. */
+export function isUnchecked({ state, desired, healthy }: Task): boolean {
+  return state === "running" && desired === "running" && healthy === null;
+}
+
+/** The published TCP ports of an unchecked task, and those of its service's routes. */
+export function portsToWatch(
+  task: Task,
+  routes: readonly { readonly port: number }[] = [],
+): readonly number[] {
+  if (!isUnchecked(task)) return [];
+  const tcp = task.ports.filter(({ protocol }) => protocol === "tcp");
+  return [
+    ...new Set([...tcp.map(({ container }) => container), ...routes.map(({ port }) => port)]),
+  ];
 }

@@ -12,6 +12,8 @@ import { readContent } from "../submit/content.ts";
 import { poll } from "../wait/poll.ts";
 
 const DEFAULT_WAIT_MS = 120_000;
+/** If the wait from before a renewal still stands after this long, the renewal must wait too. */
+const OLD_PROBLEM_MS = 5_000;
 
 /** `orch cert ls` */
 export async function certLs({ client, json, quiet }: CommandContext): Promise<void> {
@@ -81,25 +83,29 @@ export async function certRm({ client, json, quiet }: CommandContext, text: stri
 export async function certRenew(context: CommandContext, text: string): Promise<void> {
   const { client, json, quiet, timeoutMs } = context;
   const domain = nameOf(text);
+  // A stopped service has no problems.
   const routeIn = (routes: readonly DomainView[]): DomainView | undefined =>
-    routes
-      .filter((route) => route.domain === domain)
-      .reduce<DomainView | undefined>(
-        (best, each) => (best?.nextAttemptAt ? best : each),
-        undefined,
-      );
+    routes.find((route) => route.domain === domain && route.state !== "stopped") ??
+    routes.find((route) => route.domain === domain);
   const before = routeIn(await client.get("/v1/domains"));
   await client.ask(pathOf("certificates", domain, "/renew"), {});
+  const freshAtMs = performance.now() + OLD_PROBLEM_MS;
+  const outcomeIn = (routes: readonly DomainView[]): CertificateView | DomainView["problem"] => {
+    const now = routeIn(routes);
+    if (now === undefined) return { message: "No service has this domain any more", hint: "" };
+    const { certificate, problem, nextAttemptAt } = now;
+    if (certificate && certificate.serial !== before?.certificate?.serial) return certificate;
+    const isPutOff = Date.parse(nextAttemptAt ?? "") > client.dateMs + 1_000;
+    const isNew = nextAttemptAt !== before?.nextAttemptAt || performance.now() > freshAtMs;
+    return isPutOff && isNew ? problem : null;
+  };
   const routes = await poll<readonly DomainView[]>(
     context,
     "/v1/domains",
     timeoutMs ?? DEFAULT_WAIT_MS,
-    (all) =>
-      renewalOf(before, routeIn(all), client.dateMs) === null
-        ? [{ key: domain, text: "ordering a certificate" }]
-        : [],
+    (all) => (outcomeIn(all) === null ? [{ key: domain, text: "ordering a certificate" }] : []),
   );
-  const outcome = renewalOf(before, routeIn(routes), client.dateMs);
+  const outcome = outcomeIn(routes);
   if (outcome === null) {
     const hint = "The manager keeps trying. `orch domain ls` shows the result.";
     throw new OrchError(fault("unknown", `${domain} has no new certificate yet`, hint, { domain }));
@@ -111,20 +117,6 @@ export async function certRenew(context: CommandContext, text: string): Promise<
   if (json) return printJson(outcome);
   if (quiet) return print(domain);
   note(`${domain} has a new certificate, which expires on ${outcome.expiresAt.slice(0, 10)}.`);
-}
-
-/** The new certificate, or the problem of a new attempt. Null while the order is under way. */
-function renewalOf(
-  before: DomainView | undefined,
-  now: DomainView | undefined,
-  nowMs: number,
-): CertificateView | DomainView["problem"] {
-  if (now === undefined) return { message: "No service has this domain any more", hint: "" };
-  const { certificate, problem, nextAttemptAt } = now;
-  if (certificate !== null && certificate.serial !== before?.certificate?.serial)
-    return certificate;
-  const isPutOff = nextAttemptAt !== null && Date.parse(nextAttemptAt) > nowMs;
-  return isPutOff && nextAttemptAt !== before?.nextAttemptAt ? problem : null;
 }
 
 /** `orch cert ca` */

@@ -15,6 +15,8 @@ import { poll } from "../wait/poll.ts";
 
 const PATH = "/v1/ingress";
 const DEFAULT_WAIT_MS = 60_000;
+/** A node repeats a failed start, and reports the result, within this time. */
+const RETRY_MS = 8_000;
 const STATUS_HINT = "`orch ingress status` shows the state of each proxy.";
 
 type State = ProxyView["state"];
@@ -25,11 +27,15 @@ export async function ingressEnable(context: CommandContext, flags: EnableFlags)
   // It loads zod, which the other commands do not need.
   const { enabledSettings } = await import("../ingress/settings.ts");
   const root = flags.acmeRoot === undefined ? null : await readRoot(flags.acmeRoot);
-  const { settings: old } = await client.get<IngressView>(PATH);
-  const settings = enabledSettings(old, flags, root);
+  const old = await client.get<IngressView>(PATH);
+  const settings = enabledSettings(old.settings, flags, root);
   if (flags.label !== undefined) await requireLabelled(client, settings);
   await client.write("PUT", PATH, settings);
-  const view = await waitWhile(context, ["starting"], "its proxy starts");
+  if (namesOf(old, ["failing"]) !== "") {
+    const timeoutMs = Math.min(context.timeoutMs ?? Infinity, RETRY_MS);
+    await waitWhile({ ...context, timeoutMs }, ["starting", "failing"], "tries again");
+  }
+  const view = await waitWhile(context, ["starting"], "applies the settings");
   if (json) printJson(view);
   else if (!quiet) printProxies(view);
   requireServing(view, settings);
@@ -95,7 +101,7 @@ export async function ingressDisable(context: CommandContext, isSure: boolean): 
     await client.write("PUT", PATH, { ...settings, isEnabled: false });
   }
   const active: readonly State[] = ["serving", "starting", "failing"];
-  const view = await waitWhile(context, active, "its proxy stops");
+  const view = await waitWhile(context, active, "stops its proxy");
   if (json) printJson(view);
   const late = namesOf(view, active);
   if (late !== "") {

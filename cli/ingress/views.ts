@@ -21,7 +21,7 @@ export const STATE_STYLES = {
 export function printProxies({ proxies }: IngressView): void {
   printTable(
     ["NODE", "PROXY", "HAPROXY"],
-    proxies.map(({ name, state, version }) => [name, state, version ?? "-"]),
+    proxies.map(({ name, state, version }) => [name, state, (state !== "off" && version) || "-"]),
     (row) => STATE_STYLES[proxies[row]?.state ?? "serving"],
   );
   printBelow(
@@ -37,8 +37,8 @@ export function printBelow(lines: readonly string[]): void {
 export function routeProblems(routes: readonly DomainView[], nowMs: number): readonly string[] {
   return grouped(
     routes.flatMap(({ url, state, problem, nextAttemptAt }) => {
-      const reason = problem ?? REASONS[state];
-      if (reason === undefined) return [];
+      const reason = problem ?? (state === "waiting" ? WAITING : null);
+      if (reason === null) return [];
       const next =
         nextAttemptAt && ` The next attempt is ${timeText(nextAttemptAt, nowMs, "due")}.`;
       return { name: url, message: reason.message, hint: `${reason.hint}${next ?? ""}`.trim() };
@@ -46,13 +46,9 @@ export function routeProblems(routes: readonly DomainView[], nowMs: number): rea
   );
 }
 
-/** For the states that need no problem to explain them. */
-const REASONS: Partial<Record<DomainView["state"], IngressProblem>> = {
-  off: { message: "Ingress is not enabled", hint: "Run `orch ingress enable`." },
-  waiting: {
-    message: "The first certificate is still being ordered",
-    hint: "`orch domain ls` shows when it is there.",
-  },
+const WAITING: IngressProblem = {
+  message: "The proxies do not have a certificate for it yet",
+  hint: "orch continues by itself. `orch domain ls` shows when it is served.",
 };
 
 /** Names each problem once, with all that have it. */

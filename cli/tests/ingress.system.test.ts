@@ -83,6 +83,15 @@ test.each([
   expect(puts()).toEqual([SETTINGS]);
 });
 
+test("`ingress enable` does not take an old failure for the result", async () => {
+  const failing = ingress("failing");
+  api = await TestApi.start({
+    "GET /v1/ingress": inTurn(failing, failing, ingress("serving")),
+    "PUT /v1/ingress": sendJson(WRITTEN),
+  });
+  expect((await run("ingress", "enable")).code).toBe(0);
+});
+
 test("a label that no node has changes nothing", async () => {
   api = await TestApi.start({
     "GET /v1/ingress": sendJson(ingress("serving")),
@@ -137,7 +146,7 @@ test.each([
 
 test.each([
   [SERVED, "", "waiting for its certificate"],
-  [{ ...SERVED, state: "off" }, ", not served yet", "Run `orch ingress enable`."],
+  [FAILED, ", not served yet", PROBLEM.hint],
 ])("`run` waits for a certificate, and prints the address (%#)", async (route, mark, words) => {
   api = await TestApi.start({
     "GET /v1/jobs/hello": sendJson(jobView()),

@@ -268,6 +268,21 @@ describe("published ports", () => {
     expect(done.stderr).toContain("hello.web.2 does not listen on port 8080 yet.");
   });
 
+  test("the port of a route counts too, although it is not published", async () => {
+    const routes = [80, 3_000].map((port) => ({ domain: "a.example", path: `/${port}`, port }));
+    const services = jobView().services.map((service) => Object.assign(service, { routes }));
+    const api = await serve({
+      ...RUNNING,
+      "GET /v1/jobs/hello": sendJson(jobView({ services })),
+      "GET /v1/tasks": sendJson([taskView({ ports: [] })]),
+      [LISTENERS]: sendJson(listening([3_000])),
+    });
+    const { stderr } = await orch(RUN, { ORCH_HOST: api.host });
+    expect(stderr).toContain(
+      "Nothing listens on port 80 of hello.web yet. It listens on port 3000.",
+    );
+  });
+
   test("a task must open the port on which another task of its service listens", async () => {
     const answer = changing(listening([8_080], []), listening([8_080], [8_080]));
     const api = await serve({ ...RUNNING, "GET /v1/tasks": two, [LISTENERS]: answer });

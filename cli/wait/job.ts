@@ -96,7 +96,7 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
         const running = tasks.filter((task) => task.state === "running");
         const serving = running.filter((task) => !scheduled.includes(task.service));
         doubts = unproven(job, serving, firstStarts, client.dateMs);
-        await ports.look(client, serving);
+        await ports.look(client, serving, job.services);
         doubts = [...doubts, ...ports.awaited(serving, client.dateMs)];
         if (doubts.length === 0) {
           report.end(ports.notes(serving));

@@ -1,5 +1,6 @@
 import { portsToWatch } from "../../lib/watched-ports.ts";
 import { someInWords } from "../../lib/words.ts";
+import type { ServiceView } from "../../contract/jobs.ts";
 import type { ListenerView } from "../../contract/overlay.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { type Client, pathOf } from "../client/client.ts";
@@ -14,12 +15,19 @@ export class PortWatch {
   readonly #known = new Map<string, readonly number[]>();
   /** For each service, the ports on which any of its tasks has listened. */
   readonly #opened = new Map<string, ReadonlySet<number>>();
+  #routes = new Map<string, ServiceView["routes"]>();
 
   /** Asks the nodes, if that can tell anything about `tasks`. A failed read changes nothing. */
-  async look(client: Pick<Client, "get">, tasks: readonly TaskView[]): Promise<void> {
-    const job = tasks.find((task) => portsToWatch(task).length > 0)?.job;
+  async look(
+    client: Pick<Client, "get">,
+    tasks: readonly TaskView[],
+    services: readonly ServiceView[] = [],
+  ): Promise<void> {
+    const routed = services.filter(({ routes }) => routes !== undefined);
+    this.#routes = new Map(routed.map(({ name, routes }) => [name, routes]));
+    const job = tasks.find((task) => this.#portsOf(task).length > 0)?.job;
     if (job === undefined) return;
-    const path = pathOf("jobs", job, "/listeners");
+    const path = pathOf("jobs", job, routed.length === 0 ? "/listeners" : "/listeners?all=true");
     const views = await client.get<readonly ListenerView[]>(path, ASK_MS).catch(() => []);
     for (const { task, service, ports } of views) {
       if (ports === null) continue;
@@ -46,18 +54,25 @@ export class PortWatch {
   /** Returns lines about closed ports, also of services that listen on no published port. */
   notes(tasks: readonly TaskView[]): readonly string[] {
     const lines = tasks.flatMap((task) => {
-      const ports = portsToWatch(task);
-      if (ports.length === 0 || !this.#known.has(task.id) || this.#expected(task).length > 0)
-        return [];
       const others = [...(this.#opened.get(task.service) ?? [])];
+      // Files often publish ports that they do not use, but the port of a route is always needed.
+      const isNeeded = (port: number): boolean =>
+        this.#expected(task).length === 0 ||
+        this.#routes.get(task.service)?.some((route) => route.port === port) === true;
+      const ports = this.#portsOf(task).filter((port) => !others.includes(port) && isNeeded(port));
+      if (ports.length === 0 || !this.#known.has(task.id)) return [];
       const instead = others.length === 0 ? "" : ` It listens on ${inWords(others)}.`;
       return `Nothing listens on ${inWords(ports)} of ${task.job}.${task.service} yet.${instead}`;
     });
     return [...new Set(lines), ...this.#closed(tasks).map((line) => `${line}.`)];
   }
 
+  #portsOf(task: TaskView): readonly number[] {
+    return portsToWatch(task, this.#routes.get(task.service));
+  }
+
   #expected(task: TaskView): readonly number[] {
-    return portsToWatch(task).filter((port) => this.#opened.get(task.service)?.has(port) === true);
+    return this.#portsOf(task).filter((port) => this.#opened.get(task.service)?.has(port) === true);
   }
 }
 

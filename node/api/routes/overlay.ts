@@ -2,7 +2,7 @@ import { z } from "zod";
 import { nodeSchema } from "../../../contract/nodes.ts";
 import { OVERLAY_ROUTES, pathSchema, proxiedSchema } from "../../../contract/overlay.ts";
 import { taskSchema } from "../../../contract/tasks.ts";
-import { portsToWatch } from "../../../lib/watched-ports.ts";
+import { isUnchecked, portsToWatch } from "../../../lib/watched-ports.ts";
 import { traefikConfiguration } from "../../../state/overlay/traefik/configuration.ts";
 import { MAX_PROBED } from "../../streams/task-ports.ts";
 import { handlersOf, json, reads, writes } from "../call.ts";
@@ -24,7 +24,7 @@ export const OVERLAY_HANDLERS = handlersOf(OVERLAY_ROUTES, {
     );
     return json(check, read.headers);
   },
-  listListeners: async ({ cluster, params: { name: job } }, { backend }) => {
+  listListeners: async ({ cluster, params: { name: job }, query }, { backend }) => {
     const read = { kind: "tasks", job, service: null, node: null, all: false } as const;
     const { body, headers } = await cluster.read(read);
     // At level 1, a node may not know the question.
@@ -32,7 +32,7 @@ export const OVERLAY_HANDLERS = handlersOf(OVERLAY_ROUTES, {
     const tasks = z
       .array(taskSchema)
       .parse(body)
-      .filter((task) => portsToWatch(task).length > 0)
+      .filter((task) => (query.all === true ? isUnchecked(task) : portsToWatch(task).length > 0))
       .toSorted((a, b) => Date.parse(b.createdAt) - Date.parse(a.createdAt))
       .slice(0, MAX_PROBED);
     return json(await cluster.inspector.listenersOf(tasks, cluster.left()), headers);

@@ -1,0 +1,66 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterEach, expect, test } from "vitest";
+import { ApiServer } from "../../test/fixtures/api-server.ts";
+import { orch, type OrchFinished } from "../../test/fixtures/orch-process.ts";
+
+/* The real commands against the real API of a node in memory. */
+
+const servers: ApiServer[] = [];
+
+afterEach(() => Promise.all(servers.splice(0).map((server) => server.stop())));
+
+async function start(featureLevel: number): Promise<ApiServer> {
+  const server = await ApiServer.start(null, featureLevel);
+  servers.push(server);
+  return server;
+}
+
+function run({ api }: ApiServer, ...words: readonly string[]): Promise<OrchFinished> {
+  return orch(words, { ORCH_HOST: `unix://${api.addresses.socketPath}` });
+}
+
+test("the records of the ingress are hidden and safe, and a backup brings them back", async () => {
+  const [old, fresh] = [await start(2), await start(2)];
+  const long = `ingress:own:*.${"a".repeat(62).concat(".").repeat(3)}${"b".repeat(59)}`;
+  const names = [`${long}.de`, `${long}.fr`];
+  const commands = [
+    { kind: "config-put", name: "ingress:settings", data: "e30", ifVersion: null } as const,
+    ...(await Promise.all(
+      names.map(async (name) => {
+        const data = await old.backend.seal(name, Buffer.from("{}"));
+        return { kind: "secret-put", name, data, ifVersion: null } as const;
+      }),
+    )),
+  ];
+  for (const [i, command] of commands.entries())
+    await old.backend.request({ kind: "write", key: String(i), command }, 5_000);
+  for (const [kind = "", name = ""] of [
+    ["config", "ingress:settings"],
+    ["secret", `${long}.de`],
+  ]) {
+    expect(await run(old, kind, "ls", "-q")).toMatchObject({ code: 0, stdout: "" });
+    expect((await run(old, kind, "rm", name)).stderr).toContain("belongs to the ingress");
+  }
+  const [file, phrase] = [join(old.folder, "backup"), join(old.folder, "phrase")];
+  writeFileSync(phrase, "a long and secret passphrase");
+  await run(old, "cluster", "backup", file, "--passphrase-file", phrase);
+  expect((await run(fresh, "cluster", "restore", file, "--dry-run")).stderr).toContain("anew");
+  expect(
+    await run(fresh, "cluster", "restore", "-q", file, "--passphrase-file", phrase),
+  ).toMatchObject({ code: 0, stdout: `${names.join("\n")}\ningress:settings\n` });
+  expect([...fresh.machine.node.replica.state.secrets.keys()].toSorted()).toEqual(names);
+});
+
+test("a domain needs feature level 2, and a plan shows it", async () => {
+  const job = ["--image", "web", "--domain", "Shop.example.com", "--domain-port", "8000"];
+  const refused = await run(await start(1), "run", "--json", ...job);
+  expect(JSON.parse(refused.stderr)).toMatchObject({ code: "too-old" });
+  const server = await start(2);
+  await run(server, "run", "-d", "--image", "web");
+  expect(await run(server, "plan", "--name", "web", ...job)).toEqual({
+    code: 2,
+    stdout: expect.stringMatching(/x-orch\.domain.*shop\.example\.com/),
+    stderr: "",
+  });
+});
