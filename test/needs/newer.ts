@@ -11,25 +11,36 @@ import { pathOf } from "./programs.ts";
 const CACHE = join(userInfo().homedir, ".cache/orch-test");
 const FETCH_MS = 600_000;
 
-/** Asks the machine's own Debian archive for another suite, with lists of its own. */
-const UNPACK_DOCKER = `
+/**
+ * A script that unpacks packages into `apt/files`. It asks the machine's own Debian archive for
+ * another suite, with lists of its own.
+ */
+function unpack(suite: string, packages: string): string {
+  return `
   . /etc/os-release
   archive=$(apt-get indextargets --no-release-info --format '$(RELEASE) $(REPO_URI)' |
     sed -n "s/^$VERSION_CODENAME //p" | head -n 1)
   keys=/usr/share/keyrings/debian-archive-keyring.gpg
   mkdir -p apt/lists/partial apt/parts bin
-  echo "deb [signed-by=$keys] $archive testing main" >apt/sources.list
+  echo "deb [signed-by=$keys] $archive ${suite} main" >apt/sources.list
   get() {
     apt-get -qq -o "Dir::Etc::SourceList=$PWD/apt/sources.list" -o Acquire::Languages=none \\
       -o "Dir::Etc::SourceParts=$PWD/apt/parts" -o "Dir::State::Lists=$PWD/apt/lists" \\
       -o "Dir::Cache=$PWD/apt" -o APT::Sandbox::User=root "$@"
   }
   get update
-  get download docker.io containerd
-  for package in *.deb; do dpkg-deb --extract "$package" apt/files; done
+  get download ${packages}
+  for package in *.deb; do dpkg-deb --extract "$package" apt/files; done`;
+}
+
+const UNPACK_DOCKER = `${unpack("testing", "docker.io containerd")}
   mv apt/files/usr/sbin/docker* apt/files/usr/bin/containerd* bin/
   rm -r apt *.deb
   bin/dockerd --version`;
+
+const UNPACK_PEBBLE = `${unpack("trixie", "pebble")}
+  mv apt/files/usr/bin/pebble* bin/
+  rm -r apt *.deb`;
 
 const UNPACK_CLIENT = `
   micromamba create -qy -p "$PWD/conda" --override-channels -c conda-forge docker-cli=29
@@ -45,6 +56,12 @@ const UNPACK_CLIENT = `
 export function newestDockerFolder(): string {
   need("dockerd", "dpkg-deb");
   return cached("dockerd", UNPACK_DOCKER, "Needs the Docker engine of Debian's suite testing.");
+}
+
+/** Returns a folder with `pebble` and `pebble-challtestsrv` of Debian 13, which have ARI. */
+export function pebbleFolder(): string {
+  need("dpkg-deb");
+  return cached("pebble", UNPACK_PEBBLE, "Needs Pebble of Debian 13.");
 }
 
 /** Returns the path of the client of Docker 29, which Debian does not have. */

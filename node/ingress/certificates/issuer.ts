@@ -32,6 +32,7 @@ interface Term {
   readonly steps: Steps;
   readonly notes: Map<string, Notes>;
   readonly running: Map<string, Action>;
+  readonly unreadySinceMs: Map<string, number>;
 }
 
 interface Survey {
@@ -119,7 +120,12 @@ export class Issuer {
 
   get #present(): Term {
     const { records, log } = this.#parts;
-    this.#term ??= { steps: new Steps(records, log), notes: new Map(), running: new Map() };
+    this.#term ??= {
+      steps: new Steps(records, log),
+      notes: new Map(),
+      running: new Map(),
+      unreadySinceMs: new Map(),
+    };
     return this.#term;
   }
 
@@ -150,7 +156,8 @@ export class Issuer {
   /** Starts the steps that are due and have room. Returns when the next one is due. */
   #startSteps(term: Term): number {
     const { domains, situationOf } = this.#look();
-    for (const domain of term.notes.keys()) if (!domains.has(domain)) term.notes.delete(domain);
+    for (const known of [term.notes, term.unreadySinceMs])
+      for (const domain of known.keys()) if (!domains.has(domain)) known.delete(domain);
     let nextMs = Infinity;
     const due: { domain: string; action: Action; rank: number }[] = [];
     for (const domain of domains) {
@@ -185,7 +192,7 @@ export class Issuer {
   }
 
   #look(): Survey {
-    const { records, local, whyUnready } = this.#parts;
+    const { records, local } = this.#parts;
     const nowMs = Date.now();
     const routed = new Set(domainsOf(local.node.replica.state.jobs.values()));
     const stored = records.all(DOMAIN);
@@ -210,10 +217,21 @@ export class Issuer {
           life: record.issued && factsOf(record.issued.pair),
           own: ownOf(domain).map(({ pair }) => factsOf(pair)),
           notes: this.#term?.notes.get(domain) ?? {},
-          whyUnready: () => whyUnready(domain),
+          unready: () => this.#unready(domain, nowMs),
         };
       },
     };
+  }
+
+  #unready(domain: string, nowMs: number): plan.Unready | null {
+    const [reason, { unreadySinceMs }] = [this.#parts.whyUnready(domain), this.#present];
+    if (reason === null) {
+      unreadySinceMs.delete(domain);
+      return null;
+    }
+    const sinceMs = unreadySinceMs.get(domain) ?? nowMs;
+    unreadySinceMs.set(domain, sinceMs);
+    return { reason, sinceMs };
   }
 
   #authority(): Situation["authority"] {

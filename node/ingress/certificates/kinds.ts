@@ -1,27 +1,46 @@
+import { createPrivateKey } from "node:crypto";
 import { z } from "zod";
 import type { DataOf } from "../../../state/schemas/data.ts";
 import type { RecordKind } from "../records.ts";
+import { factsOf } from "./pem.ts";
 
 /** A private key with its certificate and the issuers' ones, in PEM without empty lines. */
 export const keyPairSchema = z.object({ key: z.string(), chain: z.string() });
 export interface KeyPair extends DataOf<typeof keyPairSchema> {}
 
+/** `orch secret set` can write anything. What cannot be read counts as absent, and harms no other. */
+function readable<Value>(
+  schema: z.ZodType<Value>,
+  read: (value: Value) => unknown,
+): z.ZodType<Value> {
+  return schema.refine((value) => {
+    try {
+      read(value);
+      return true;
+    } catch {
+      return false;
+    }
+  });
+}
+
+const storedPairSchema = readable(keyPairSchema, factsOf);
+
 /** The certificates that users have added. The id is the first name of the certificate. */
-export const OWN: RecordKind<KeyPair> = { name: "own", schema: keyPairSchema };
+export const OWN: RecordKind<KeyPair> = { name: "own", schema: storedPairSchema };
 
 /** The root of the internal authority. There is one, with the id ROOT_ID. */
-export const AUTHORITY: RecordKind<KeyPair> = { name: "authority", schema: keyPairSchema };
+export const AUTHORITY: RecordKind<KeyPair> = { name: "authority", schema: storedPairSchema };
 export const ROOT_ID = "internal";
 
 /** The key of the ACME account. There is one for all authorities, with the id ACCOUNT_ID. */
 export const ACCOUNT: RecordKind<{ readonly key: string }> = {
   name: "account",
-  schema: z.object({ key: z.string() }),
+  schema: readable(z.object({ key: z.string() }), ({ key }) => createPrivateKey(key)),
 };
 export const ACCOUNT_ID = "acme";
 
 const issuedSchema = z.object({
-  pair: keyPairSchema,
+  pair: storedPairSchema,
   source: z.enum(["acme", "internal"]),
   /** The address of the ACME directory, or the fingerprint of the internal root. */
   authority: z.string(),

@@ -1,7 +1,6 @@
 import { generateKeyPairSync, type KeyObject, X509Certificate } from "node:crypto";
 import { plain } from "../../../lib/plain.ts";
 import { isDomain } from "../../../state/names.ts";
-import type { KeyPair } from "./kinds.ts";
 
 /** What a certificate says. */
 export interface Facts {
@@ -14,10 +13,10 @@ export interface Facts {
   readonly untilMs: number;
 }
 
-const known: WeakMap<KeyPair, Facts> = new WeakMap();
+const known: WeakMap<object, Facts> = new WeakMap();
 
 /** Reads the first certificate of a pair, once for each object. */
-export function factsOf(pair: KeyPair): Facts {
+export function factsOf(pair: { readonly chain: string }): Facts {
   const facts = known.get(pair) ?? readFacts(new X509Certificate(pair.chain));
   known.set(pair, facts);
   return facts;

@@ -26,6 +26,9 @@ const REST_MS = 36 * HOUR_MS;
 const OWN_MARGIN_MS = 14 * DAY_MS;
 /** Many machines cannot reach their own public address. After this time the authority may try. */
 export const PROBE_PATIENCE_MS: number = 3 * MINUTE_MS;
+const PROXY_PATIENCE_MS = 30_000;
+/** After so many looks at an open order it is slow (a minute), or given up (an hour). */
+export const LOOKS = { slow: 10, stuck: 360 } as const;
 /** By how much the clocks of two managers may differ without ending a wait. */
 const CLOCK_SLACK_MS = HOUR_MS;
 
@@ -55,6 +58,11 @@ export interface Notes {
   readonly advice?: Wait | undefined;
 }
 
+export interface Unready {
+  readonly reason: string;
+  readonly sinceMs: number;
+}
+
 export type Life = Pick<Facts, "fromMs" | "untilMs">;
 
 export interface Situation {
@@ -70,7 +78,7 @@ export interface Situation {
   readonly notes: Notes;
   readonly hasAccount: boolean;
   /** Why the proxies cannot answer a challenge yet, or null. */
-  readonly whyUnready: () => string | null;
+  readonly unready: () => Unready | null;
   /** The times of the whole cluster's orders within ORDER_WINDOW_MS, the latest first. */
   readonly orderedAtMs: readonly number[];
 }
@@ -96,12 +104,21 @@ export function nextStep(situation: Situation): Step {
   }
   if (authority.kind === "internal") return { kind: "sign" };
   if (!situation.hasAccount) return { kind: "account" };
-  const why = situation.whyUnready();
-  if (why !== null) {
-    const hint = "`orch ingress status` shows the proxies.";
-    return { kind: "wait", untilMs: nowMs + 5_000, problem: { message: why, hint } };
-  }
-  return order === null ? stepToOrder(situation, authority.id) : { kind: "continue" };
+  const step: Step = order === null ? stepToOrder(situation, authority.id) : { kind: "continue" };
+  const unready = step.kind === "wait" ? null : situation.unready();
+  return unready === null ? step : waitForProxies(unready, nowMs);
+}
+
+/** Proxies need a moment to learn a new domain, so only a long wait is a problem. */
+function waitForProxies({ reason, sinceMs }: Unready, nowMs: number): Step {
+  const untilMs = nowMs + 5_000;
+  if (nowMs - sinceMs < PROXY_PATIENCE_MS) return wait(untilMs);
+  const hint = "`orch ingress status` shows the proxies.";
+  return {
+    kind: "wait",
+    untilMs,
+    problem: { message: `The order waits, because ${reason}`, hint },
+  };
 }
 
 /** Steps with a lower rank go first: open orders, then new work, then what has failed before. */

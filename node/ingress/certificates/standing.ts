@@ -1,5 +1,5 @@
 import type { IngressProblem } from "../../../contract/ingress.ts";
-import { allowedAtMs, attemptsAt, dueAtMs, nextStep, type Situation } from "./plan.ts";
+import { allowedAtMs, attemptsAt, dueAtMs, LOOKS, nextStep, type Situation } from "./plan.ts";
 
 export interface Standing {
   /** Why the domain does not get the certificate that it needs. */
@@ -9,6 +9,11 @@ export interface Standing {
 }
 
 export const FINE: Standing = { problem: null, nextAttemptAtMs: null };
+
+const SLOW: IngressProblem = {
+  message: "The authority has not finished the order yet",
+  hint: "orch waits for about an hour, and then orders again.",
+};
 
 /** Explains what a domain's certificate waits for. */
 export function standingOf(situation: Situation): Standing {
@@ -24,7 +29,8 @@ export function standingOf(situation: Situation): Standing {
   const step = nextStep(situation);
   if (step.kind === "wait" && step.problem !== undefined)
     return { problem: step.problem, nextAttemptAtMs: step.untilMs };
-  if (order !== null) return FINE;
+  if (order !== null)
+    return (pause?.count ?? 0) < LOOKS.slow ? FINE : { problem: SLOW, nextAttemptAtMs: null };
   const isNews = failure === null || failure.doubt !== probed?.problem?.message;
   const problem = (isNews ? probed?.problem : null) ?? failure?.problem ?? null;
   const atMs = Math.max(nowMs, allowedAtMs(situation, attempts));

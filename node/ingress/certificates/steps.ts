@@ -153,7 +153,8 @@ export class Steps {
       const progress = await advance(acme, domain, attempts.order);
       if (progress.kind === "issued")
         return await this.#store(work, { pair: progress.pair, source: "acme", authority });
-      if (progress.kind === "open")
+      const isStuck = notes.pause?.problem === null && notes.pause.count >= plan.LOOKS.stuck;
+      if (progress.kind === "open" && !isStuck)
         return plan.afterPause(notes, null, Date.now(), progress.waitMs);
       return await put(plan.afterLoss(attempts, Date.now()));
     } catch (error) {
