@@ -166,10 +166,12 @@ function domainVerdict(
 
 function withTasks(verdict: Verdict, count: number, job: Job, service: ServiceSpec): Verdict {
   if (verdict.state !== "serving" || count > 0) return verdict;
+  // A service without tasks must not hide that its certificate is not renewed.
+  const also = verdict.problem === null ? "" : `. ${verdict.problem.message}`;
   return needsAddress(service)
-    ? failing("The service has no healthy task", `See \`orch job status ${job.name}\`.`)
+    ? failing(`The service has no healthy task${also}`, `See \`orch job status ${job.name}\`.`)
     : failing(
-        "The proxy cannot reach the service, because its job is not in the overlay",
+        `The proxy cannot reach the service, because its job is not in the overlay${also}`,
         "`orch doctor` says why the nodes have no overlay. Then run the job again.",
       );
 }

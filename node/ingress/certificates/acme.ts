@@ -1,6 +1,7 @@
 import { Agent } from "node:https";
 import { rootCertificates } from "node:tls";
-import { axios, Client } from "acme-client";
+import axios from "acme-client/src/axios.js";
+import Transport from "acme-client/src/http.js";
 import { z } from "zod";
 import { messageOf } from "../../../lib/errors.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
@@ -15,14 +16,6 @@ const REQUEST_MS = 15_000;
 const MAX_ANSWER_BYTES = 256 * 1024;
 
 export type AcmeSettings = Extract<IngressSettings["authority"], { kind: "acme" }>;
-
-/** The part of the library's client that its types leave out. */
-interface Transport {
-  directoryCache: unknown;
-  directoryMaxAge: number;
-  request(url: string, method: string, options?: object): Promise<Answer>;
-  signedRequest(url: string, payload: object | null, as: { kid: string | null }): Promise<Answer>;
-}
 
 const address = z.url({ protocol: /^https$/ }).max(2_000);
 const directorySchema = z.object({
@@ -54,7 +47,8 @@ export class Acme {
     const directory = read(directorySchema, answer);
     const wrongClock = clockTrouble(answer, Date.now());
     if (wrongClock !== null) throw wrongClock;
-    Object.assign(transport, { directoryCache: directory, directoryMaxAge: Infinity });
+    transport.directoryCache = directory;
+    transport.directoryMaxAge = Infinity;
     const acme = new Acme(transport, directory);
     const contact = settings.email === null ? [] : [`mailto:${settings.email}`];
     const account = await acme.post(directory.newAccount, { termsOfServiceAgreed: true, contact });
@@ -78,9 +72,7 @@ export class Acme {
 
 /** Gives each request of the library a time limit and the authority's root. */
 function transportOf({ url, root }: AcmeSettings, key: string, stop: AbortSignal): Transport {
-  const client: object = new Client({ directoryUrl: url, accountKey: key });
-  // oxlint-disable-next-line no-unsafe-type-assertion -- the library's version is fixed
-  const { http: transport } = client as { http: Transport };
+  const transport = new Transport(url, key);
   const send = transport.request.bind(transport);
   const httpsAgent = new Agent(root === null ? {} : { ca: [...rootCertificates, root] });
   const limits = { httpsAgent, maxRedirects: 0, maxContentLength: MAX_ANSWER_BYTES };

@@ -20,5 +20,5 @@ test("each fault is named with its address", () => {
   expect(said({ [SIX]: "no-route" })).toContain(`no node: ${SIX}, where nobody`);
   expect(said({ [NODE]: "proxy", [SIX]: "silent" })).toContain(`AAAA record for ${SIX}`);
   expect(said({ [NODE]: "refused" })).toBe(`Port 80 of the node at ${NODE} is closed`);
-  expect(said({ [NODE]: "other" })).toContain("Another server than orch's proxy");
+  expect(said({ [NODE]: "other" })).toContain("Another server, or a proxy that lacks");
 });

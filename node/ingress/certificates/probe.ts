@@ -72,8 +72,8 @@ export function explain(target: Omit<Target, "thumbprint">, visits: readonly Vis
     );
   if (outcome === "other")
     return found(
-      `Another server than orch's proxy answers on port ${port} of the node at ${address}`,
-      "Stop that server, or remove this address from DNS. `orch ingress status` shows the proxies.",
+      `Another server, or a proxy that lacks the domain, answers on port ${port} of the node at ${address}`,
+      "See `orch ingress status`. Start the node if it is down, stop the other server, or remove this address from DNS.",
     );
   return found(
     `Port ${port} of the node at ${address} ${outcome === "refused" ? "is closed" : "does not answer"}`,

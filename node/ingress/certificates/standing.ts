@@ -23,7 +23,8 @@ export function standingOf(situation: Situation): Standing {
   const { order, failure } = attempts;
   if (order === null && dueAtMs(situation) > nowMs) return FINE;
   const { pause, probed } = notes;
-  if (pause?.problem) return { problem: pause.problem, nextAttemptAtMs: pause.untilMs };
+  if (pause?.problem)
+    return { problem: pause.problem, nextAttemptAtMs: Math.max(nowMs, pause.untilMs) };
   if (failure?.kind === "limited" && failure.untilMs > nowMs)
     return { problem: failure.problem, nextAttemptAtMs: failure.untilMs };
   const step = nextStep(situation);

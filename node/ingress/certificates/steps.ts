@@ -126,7 +126,9 @@ export class Steps {
     });
     if (finding.problem !== null && finding.problem.message !== notes.probed?.problem?.message)
       this.#log(`No certificate for ${domain} yet: ${finding.problem.message}`);
-    return { probed: plan.afterProbe(notes.probed, finding, Date.now()) };
+    const probed = plan.afterProbe(notes.probed, finding, Date.now());
+    // A good probe says nothing about the authority, so the pauses for it go on growing.
+    return finding.problem === null && notes.pause ? { probed, pause: notes.pause } : { probed };
   }
 
   /** Places an order, or takes the next step of the stored one. */
