@@ -121,9 +121,9 @@ async function killAt(
   const node = await manager();
   node.signal("SIGKILL");
   expect(await node.gone(5_000)).toBe(true);
+  node.start("start");
   await manager();
   for (const hold of holds) hold.release();
-  node.start("start");
   await node.ready(patient.timeout);
 }
 
