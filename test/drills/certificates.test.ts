@@ -96,6 +96,10 @@ async function served(domain: string, old = "", ca = "", places = three): Promis
   }, RARELY);
 }
 
+async function serialsOf(node: NodeProcess): Promise<readonly string[]> {
+  return (await node.get<CertificateView[]>("/v1/certificates")).map(({ serial }) => serial);
+}
+
 /** The orders that Pebble has accepted. */
 function placed(domain = ""): readonly Passage[] {
   return pebble.gate.seen("order-plz", domain).filter(({ status }) => status === 201);
@@ -234,9 +238,7 @@ test("only a backup with a passphrase has the keys, and its restore orders nothi
   const orders = pebble.gate.seen("order-plz").length;
   await command(fresh, "cluster", "restore", file, "--passphrase-file", phrase);
   expect(await served("shop.test", "", "", fourth)).toBe(serial);
-  const serials = async (of: NodeProcess): Promise<readonly string[]> =>
-    (await of.get<CertificateView[]>("/v1/certificates")).map((each) => each.serial);
-  expect(await serials(fresh)).toEqual(await serials(node));
+  expect(await serialsOf(fresh)).toEqual(await serialsOf(node));
   expect(pebble.gate.seen("order-plz")).toHaveLength(orders);
   fresh.signal("SIGKILL");
 

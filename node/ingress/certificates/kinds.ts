@@ -8,7 +8,7 @@ import { factsOf } from "./pem.ts";
 export const keyPairSchema = z.object({ key: z.string(), chain: z.string() });
 export interface KeyPair extends DataOf<typeof keyPairSchema> {}
 
-/** `orch secret set` can write anything. What cannot be read counts as absent, and harms no other. */
+/** A record that cannot be read counts as absent, so it harms no other domain. */
 function readable<Value>(
   schema: z.ZodType<Value>,
   read: (value: Value) => unknown,
@@ -92,6 +92,6 @@ const domainRecordSchema = z.object({
 });
 export interface DomainRecord extends DataOf<typeof domainRecordSchema> {}
 
-/** The certificate that orch has got for a domain, and the way to the next. The id is the domain. */
+/** The certificate that orch has got for a domain, and its attempts. The id is the domain. */
 export const DOMAIN: RecordKind<DomainRecord> = { name: "domain", schema: domainRecordSchema };
 export const EMPTY_RECORD: DomainRecord = { issued: null, isRequested: false, attempts: null };

@@ -118,7 +118,7 @@ function usable(given: KeyPair, domain: string): KeyPair {
   }
 }
 
-/** When the authority wants a certificate renewed (ARI), and when to ask again. Null without ARI. */
+/** When the authority wants a renewal (ARI), and when to ask again. Null without ARI. */
 export async function advice(
   acme: Acme,
   pair: KeyPair,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { type Attempts, type DomainRecord, EMPTY_RECORD } from "./kinds.ts";
 import * as plan from "./plan.ts";

@@ -256,7 +256,7 @@ export function afterLimit(attempts: Attempts, problem: IngressProblem, limit: W
   return { ...attempts, failure: { kind: "limited", problem, doubt: null, refusals, ...limit } };
 }
 
-/** Notes a probe. The next follows after 3 s in the first minute of a finding, and then after 30. */
+/** Notes a probe. A failing one is repeated every 3 s for a minute, and then every 30 s. */
 export function afterProbe(before: Probed | undefined, finding: Finding, nowMs: number): Probed {
   const isSame = before?.nameExists === finding.nameExists && before.sinceMs <= nowMs;
   const sinceMs = isSame && before.problem !== null ? before.sinceMs : nowMs;

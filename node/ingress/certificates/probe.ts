@@ -98,6 +98,10 @@ function visit({ domain, port, thumbprint }: Target, address: string): Promise<V
         resolve({ address, outcome: isProxy ? "proxy" : "other" });
       });
     });
+    request.on("upgrade", (_, socket) => {
+      socket.destroy();
+      resolve({ address, outcome: "other" });
+    });
     request.on("error", (error) => resolve({ address, outcome: outcomeOf(codeOf(error)) }));
   });
 }

@@ -24,10 +24,10 @@ test("the authority's text is plain and short", () => {
   expect(message).toMatch(/^The authority refuses: a bc{397}…$/);
 });
 
+const clockMessage = (hours: number): string | undefined =>
+  clockTrouble({ status: 200, data: "", headers: { date: date(hours * 3_600_000) } }, NOW)?.message;
+
 test("a date that differs by more than a day is named", () => {
-  const at = (hours: number): string | undefined =>
-    clockTrouble({ status: 200, data: "", headers: { date: date(hours * 3_600_000) } }, NOW)
-      ?.message;
-  expect(at(23)).toBeUndefined();
-  expect(at(-25)).toContain("The manager's date is 2030-01-10");
+  expect(clockMessage(23)).toBeUndefined();
+  expect(clockMessage(-25)).toContain("The manager's date is 2030-01-10");
 });
