@@ -59,7 +59,8 @@ export function buildFeatures(parts: FeatureParts): Features {
   const backups = new Backups(peers, loop, vault);
   const meter = new TaskMeter(peers, engines);
   const artifacts = new Artifacts({ ...parts, local: loop });
-  const ingress = new Ingress(parts);
+  const listenersOf = taskPorts(peers, engines);
+  const ingress = new Ingress({ ...parts, listenersOf });
   const doctor = new NodeDoctor(peers, loop, overlay, settings, ingress);
   return {
     ...imageFeatures(parts, artifacts),
@@ -83,7 +84,7 @@ export function buildFeatures(parts: FeatureParts): Features {
       ...overlayInspector(peers, loop, overlay),
       checkMachines: (isQuick, leftMs) => doctor.check(isQuick, leftMs),
       lookAtPaths: pathLooks(peers),
-      listenersOf: taskPorts(peers, engines),
+      listenersOf,
       volumes: nodeVolumes(peers, engines),
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },

@@ -18,11 +18,13 @@ import type { Asker } from "../peers/request.ts";
 import { Repeated } from "../repeated.ts";
 import type { Vault } from "../secrets/vault.ts";
 import type { NodeSettings } from "../settings/settings.ts";
+import type { TaskPorts } from "../streams/task-ports.ts";
 import { pause } from "../waits.ts";
 import { certificateChooser, certificatesOf } from "./certificates/choice.ts";
 import { Issuer } from "./certificates/issuer.ts";
 import { Fleet, PROXY } from "./fleet.ts";
 import { proxyFolder } from "./haproxy/process.ts";
+import { Listeners } from "./listeners.ts";
 import { PlanFetcher } from "./plan-fetcher.ts";
 import { catchUp, PlanSource } from "./plan-source.ts";
 import { Proxy, type ProxyReport } from "./proxy.ts";
@@ -55,12 +57,13 @@ interface Parts {
   readonly peers: Peers;
   readonly overlay: Pick<Overlay, "directory" | "silent" | "follow">;
   readonly vault: Pick<Vault, "open" | "seal">;
+  readonly listenersOf: TaskPorts;
   readonly log: (line: string) => void;
 }
 
 /**
- * Joins the parts of the ingress: this node's proxy, and the fleet and the issuer while this node is
- * the manager. Its questions work on any node, and throw OrchError. See decision 0089.
+ * Joins the parts of the ingress: this node's proxy, and on the manager the fleet and the issuer.
+ * Its questions work on any node, and throw OrchError. See decision 0089.
  */
 export class Ingress {
   readonly #parts: Parts;
@@ -68,6 +71,7 @@ export class Ingress {
   readonly #proxy: Proxy;
   readonly #fetcher: PlanFetcher;
   readonly #issuer: Issuer;
+  readonly #listeners: Listeners;
   readonly #askProxy: Asker<z.infer<typeof PROXY.schema>, ProxyReport>;
   readonly #askManager: Asker<Asked, { body: unknown }>;
   readonly #looks: Repeated = new Repeated(() => this.#look());
@@ -80,6 +84,7 @@ export class Ingress {
     const folder = proxyFolder(settings.dataDir);
     this.#parts = parts;
     this.#records = records;
+    this.#listeners = new Listeners(parts.listenersOf);
     this.#proxy = new Proxy({ folder, publish: settings.publish, overlay, log });
     this.#fetcher = new PlanFetcher(local, new PlanSource(peers, local, records), this.#proxy);
     const whyUnready = (domain: string): string | null => this.#fleet.whyUnready(domain);
@@ -180,14 +185,17 @@ export class Ingress {
       case "status":
         return { proxies: (await this.#fleet.survey()).proxies, settings: records.settings() };
       case "domains": {
-        const [fleet, nowMs] = [await this.#fleet.survey(), Date.now()];
+        const { state } = loop.node.replica;
+        const [fleet] = await Promise.all([this.#fleet.survey(), this.#listeners.refresh(state)]);
+        const nowMs = Date.now();
         const choose = certificateChooser(records, nowMs);
         return domainViews({
-          state: loop.node.replica.state,
+          state,
           settings: records.settings(),
           fleet,
           nowMs,
           certificateOf: (name) => choose(name)?.view ?? null,
+          portsOf: (service) => this.#listeners.of(service),
           standing: (name) => this.#issuer.standing(name),
         });
       }

@@ -62,7 +62,7 @@ export class PlanSource {
     return this.#fetch(manager, true, known);
   }
 
-  /** Fetches a plan from any log holder, which may be behind. Null if none has one for this node. */
+  /** Fetches a plan from any log holder, which may be behind. Null if none has one. */
   async any(): Promise<Supply | null> {
     for (const holder of [this.#self, ...this.#local.node.memberList.others("holders")]) {
       const supply = await this.#fetch(holder, false, new Map()).catch(() => null);

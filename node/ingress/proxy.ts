@@ -74,19 +74,21 @@ export class Proxy {
     this.#admin = new Admin(parts.folder);
   }
 
-  /** Waits for the changes so far. */
+  /** Waits for the rows so far, but not for a backlog of certificates. */
   async report(): Promise<ProxyReport> {
-    do await this.#rounds.now();
-    while (this.#hasMore);
+    await this.#rounds.now();
     const version = this.#process?.version ?? null;
     return { version, problem: this.#problem, refused: [...this.#refused] };
   }
 
-  supply(supply: Supply): Promise<ProxyReport> {
+  /** Resolves when HAProxy has all of it, or has failed. */
+  async supply(supply: Supply): Promise<ProxyReport> {
     this.#supply = supply;
     this.#checkAtMs = 0;
     for (const digest of this.#refused.keys())
       if (!supply.pairs.has(digest)) this.#refused.delete(digest);
+    do await this.#rounds.now();
+    while (this.#hasMore);
     return this.report();
   }
 
@@ -100,6 +102,7 @@ export class Proxy {
   async close(isForGood: boolean): Promise<void> {
     this.#rounds.stop();
     await this.#rounds.now();
+    this.#hasMore = false;
     this.#forget();
     if (isForGood) await this.#end();
   }

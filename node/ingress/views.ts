@@ -4,14 +4,14 @@ import type {
   IngressProblem,
   ProxyView,
 } from "../../contract/ingress.ts";
+import { someInWords } from "../../lib/words.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { type IngressSettings, routeKey, routeUrl } from "../../state/ingress/routes.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { needsAddress, whyNoOverlay } from "../../state/overlay/membership.ts";
-import { targetsOf } from "../../state/overlay/targets.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { endpointRow } from "../core/overlay/state-rows.ts";
+import { routedTasks } from "./listeners.ts";
 import { type Offer, whyUnhealthy } from "./plan.ts";
 import type { ProxyReport } from "./proxy.ts";
 
@@ -71,6 +71,7 @@ export interface DomainFacts {
   readonly fleet: FleetFacts;
   readonly nowMs: number;
   readonly certificateOf: (domain: string) => CertificateView | null;
+  readonly portsOf: (service: ServiceSpec) => readonly number[] | null;
   readonly standing: (domain: string) => {
     readonly problem: IngressProblem | null;
     readonly nextAttemptAtMs: number | null;
@@ -85,20 +86,23 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
   for (const job of facts.state.jobs.values()) {
     for (const service of job.spec.services) {
       if (service.routes === undefined) continue;
-      const healthyTasks = countTargets(facts.state, job, service);
+      const healthyTasks = routedTasks(facts.state, job, service).length;
       for (const route of service.routes) {
         const { nextAttemptAtMs } = facts.standing(route.domain);
         const certificate = facts.certificateOf(route.domain);
-        const verdict =
-          serviceVerdict(facts, job, service) ??
-          withTasks(domainVerdict(facts, route.domain, certificate), healthyTasks, job, service);
+        const outer =
+          serviceVerdict(facts, job, service) ?? domainVerdict(facts, route.domain, certificate);
+        const inner =
+          healthyTasks === 0
+            ? taskProblem(job, service)
+            : portProblem(route.port, facts.portsOf(service));
         views.push({
           ...route,
           url: routeUrl(route, facts.settings?.httpsPort),
           job: job.name,
           service: service.name,
           healthyTasks,
-          ...verdict,
+          ...combined(outer, inner),
           certificate,
           nextAttemptAt: nextAttemptAtMs === null ? null : new Date(nextAttemptAtMs).toISOString(),
         });
@@ -106,13 +110,6 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
     }
   }
   return views.toSorted((a, b) => Number(routeKey(a) > routeKey(b)) * 2 - 1);
-}
-
-function countTargets(state: ClusterState, job: Job, service: ServiceSpec): number {
-  const tasks = [...(state.slotsOfJob(job.name).get(service.name)?.values() ?? [])].flat();
-  const rows = tasks.flatMap((task) => endpointRow(task, state) ?? []);
-  const down = rows.filter(({ node }) => state.nodes.get(node)?.liveness === "down");
-  return targetsOf(rows, new Set(down.map(({ node }) => node))).length;
 }
 
 function failing(message: string, hint: string): Verdict {
@@ -164,14 +161,25 @@ function domainVerdict(
   return { state: "serving", problem: { message, hint: "Add a new one with `orch cert add`." } };
 }
 
-function withTasks(verdict: Verdict, count: number, job: Job, service: ServiceSpec): Verdict {
-  if (verdict.state !== "serving" || count > 0) return verdict;
-  // A service without tasks must not hide that its certificate is not renewed.
-  const also = verdict.problem === null ? "" : `. ${verdict.problem.message}`;
-  return needsAddress(service)
-    ? failing(`The service has no healthy task${also}`, `See \`orch job status ${job.name}\`.`)
-    : failing(
-        `The proxy cannot reach the service, because its job is not in the overlay${also}`,
-        "`orch doctor` says why the nodes have no overlay. Then run the job again.",
-      );
+/** A problem of the tasks must not hide that the certificate is not renewed. */
+function combined(outer: Verdict, inner: IngressProblem | null): Verdict {
+  if (outer.state !== "serving" || inner === null) return outer;
+  const also = outer.problem === null ? "" : `. ${outer.problem.message}`;
+  return failing(inner.message + also, inner.hint);
+}
+
+function portProblem(port: number, open: readonly number[] | null): IngressProblem | null {
+  if (open === null || open.includes(port)) return null;
+  const instead = open.length === 0 ? "" : `. It listens on ${someInWords(open.map(String))}`;
+  const hint = "Set `port` in `x-orch.domain`, and let the program listen on 0.0.0.0.";
+  return { message: `The service does not listen on port ${port}${instead}`, hint };
+}
+
+function taskProblem({ name }: Job, service: ServiceSpec): IngressProblem {
+  if (needsAddress(service))
+    return { message: "The service has no healthy task", hint: `See \`orch job status ${name}\`.` };
+  return {
+    message: "The proxy cannot reach the service, because its job is not in the overlay",
+    hint: "`orch doctor` says why the nodes have no overlay. Then run the job again.",
+  };
 }

@@ -22,7 +22,7 @@ export const PROBE = {
 
 /** Asks the nodes of at most `MAX_PROBED` tasks on which ports these listen. Never throws. */
 export type TaskPorts = (
-  tasks: readonly TaskView[],
+  tasks: readonly Pick<TaskView, "id" | "service" | "node" | "nodeName" | "image" | "ports">[],
   leftMs: number,
 ) => Promise<readonly ListenerView[]>;
 

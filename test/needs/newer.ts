@@ -42,6 +42,16 @@ const UNPACK_PEBBLE = `${unpack("trixie", "pebble")}
   mv apt/files/usr/bin/pebble* bin/
   rm -r apt *.deb`;
 
+/** It needs a newer C library than Debian 12 has, so a script starts it with its own. */
+const UNPACK_HAPROXY = `${unpack("trixie", "haproxy libc6 libssl3t64 libzstd1 libstdc++6 libjemalloc2 liblua5.4-0 libopentracing1 libopentracing-c-wrapper0t64")}
+  mv apt/files/usr/lib/*-linux-gnu bin/lib
+  mv apt/files/usr/sbin/haproxy bin/lib/
+  printf '%s\\n' '#!/bin/sh' 'lib=\${0%/*}/lib' \\
+    'exec "$lib"/ld-linux* --library-path "$lib" "$lib/haproxy" "$@"' >bin/haproxy
+  chmod +x bin/haproxy
+  rm -r apt *.deb
+  bin/haproxy -v | grep 'version 3[.]0'`;
+
 const UNPACK_CLIENT = `
   micromamba create -qy -p "$PWD/conda" --override-channels -c conda-forge docker-cli=29
   mkdir bin
@@ -62,6 +72,12 @@ export function newestDockerFolder(): string {
 export function pebbleFolder(): string {
   need("dpkg-deb");
   return cached("pebble", UNPACK_PEBBLE, "Needs Pebble of Debian 13.");
+}
+
+/** Returns a folder for the front of PATH, with HAProxy 3.0 of Debian 13. */
+export function haproxy3Folder(): string {
+  need("dpkg-deb");
+  return cached("haproxy-3", UNPACK_HAPROXY, "Needs HAProxy of Debian 13.");
 }
 
 /** Returns the path of the client of Docker 29, which Debian does not have. */

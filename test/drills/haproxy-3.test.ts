@@ -1,0 +1,6 @@
+import { haproxy3Folder } from "../needs/newer.ts";
+
+/* Runs the tests of the proxy with HAProxy 3.0. orch reads PATH when its modules load. */
+
+process.env["PATH"] = `${haproxy3Folder()}:${process.env["PATH"]}`;
+await import("../../node/ingress/proxy.system.test.ts");
