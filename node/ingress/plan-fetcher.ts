@@ -3,7 +3,8 @@ import { Repeated } from "../repeated.ts";
 import type { PlanSource, Supply } from "./plan-source.ts";
 import type { Proxy, ProxyReport } from "./proxy.ts";
 
-const RETRY_MS = 1_000;
+/** The wait after a failure doubles. The manager tells a node that it has seen come back. */
+const RETRY_MS = { first: 250, last: 8_000 } as const;
 const LEVEL_MS = 2_000;
 const IDLE_MS = 3_600_000;
 
@@ -19,6 +20,7 @@ export class PlanFetcher {
   #supply: Supply | null = null;
   #failure: unknown = null;
   #isTold = false;
+  #retryMs: number = RETRY_MS.first;
 
   constructor(
     local: Local,
@@ -49,6 +51,7 @@ export class PlanFetcher {
     try {
       await this.#take(await this.#source.fresh(this.#supply?.pairs ?? new Map()));
       this.#failure = null;
+      this.#retryMs = RETRY_MS.first;
       return IDLE_MS;
     } catch (error) {
       this.#failure = error;
@@ -58,7 +61,8 @@ export class PlanFetcher {
       const supply = await this.#source.any();
       if (supply !== null) await this.#take(supply);
     }
-    return RETRY_MS;
+    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS.last);
+    return this.#retryMs;
   }
 
   async #take(supply: Supply): Promise<void> {

@@ -1,7 +1,7 @@
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { createServer as createTcpServer } from "node:net";
 import { tmpdir } from "node:os";
@@ -137,8 +137,17 @@ test("the longest path wins, by whole segments, over HTTP/1.1 and HTTP/2", async
     expect(await shop("/x", "--http1.1", "-H", `Host: ${host}`)).toMatch(/ 40[04]$/);
 });
 
+test("a request that a task could read as one for another host or path is refused", async () => {
+  for (const path of ["/api/../admin", "/api/%2E%2e/admin", "/api/..", "/api/..%2fadmin"])
+    expect(await shop(path, "--path-as-is")).toMatch(/ 400$/);
+  expect(await shop("/api/..a/b..?x=/../", "--path-as-is")).toBe("API_1 200");
+  const headers = ["Host: shop.test:x@evil.test", "Host: shop.test:1, evil.test"];
+  for (const header of [...headers, "Connection: close, X-Forwarded-For"])
+    expect(await shop("/", "--http1.1", "-H", header)).toMatch(/ 400$/);
+});
+
 test("a client cannot forge its address", async () => {
-  const forged = ["X-Forwarded-For", "X_Forwarded_For", "X-Real-IP", "Forwarded"]
+  const forged = ["X-Forwarded-For", "X_Forwarded_For", "X-Real-IP", "X-Client-IP", "Forwarded"]
     .concat("X-Forwarded-Proto", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Prefix")
     .flatMap((name) => ["-H", `${name}: forged`]);
   const answer = await shop("/headers", "--interface", NOBODY, "-w", "", ...forged);
@@ -162,6 +171,29 @@ test("plain HTTP redirects, answers challenges of known domains, and tells the h
   expect(await plain(HOST, "/.well-known/orch/health")).toContain(" 200");
   await supply({ "shop.test": first }, {}, { isHealthy: false });
   expect(await plain(HOST, "/.well-known/orch/health")).toContain(" 503");
+});
+
+test("the health address fails when the node has long ceased to look after HAProxy", async () => {
+  await proxy.close(false);
+  const pastS = Math.floor(Date.now() / 1_000) - 5;
+  await new Admin(folder).perform([`set map node.map until ${pastS}`]);
+  expect(await plain(HOST, "/.well-known/orch/health")).toContain(" 503");
+  expect(await shop()).toBe("WEB_1 200");
+  proxy = newProxy();
+  await proxy.report();
+  expect(await plain(HOST, "/.well-known/orch/health")).toContain(" 200");
+});
+
+test("a folder that others may write to is not used", async () => {
+  await proxy.close(false);
+  chmodSync(folder, 0o777);
+  proxy = newProxy();
+  const report = await supply({ "shop.test": first });
+  chmodSync(folder, 0o700);
+  expect([report.version, report.problem?.message]).toEqual([
+    null,
+    `${folder} belongs to another user`,
+  ]);
 });
 
 test("requests follow the rows, and turn to the service's address if a task refuses", async () => {

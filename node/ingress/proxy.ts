@@ -3,6 +3,7 @@ import { z } from "zod";
 import type { IngressProblem } from "../../contract/ingress.ts";
 import { faultOf, messageOf } from "../../lib/errors.ts";
 import { plain } from "../../lib/plain.ts";
+import { makeOwnFolder } from "../../runtime/file-store.ts";
 import type { DataOf } from "../../state/schemas/data.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 import { Repeated } from "../repeated.ts";
@@ -27,6 +28,8 @@ const CHECK_MS = 5_000;
 const RESTART_MS = 500;
 /** A node without a proxy is woken by its plan. */
 const IDLE_MS = 3_600_000;
+/** Without its node a proxy learns of no new tasks, so it is healthy for one or two such spans. */
+const HEALTHY_S = 60;
 /** New addresses of tasks wait for at most this many certificates. */
 const CERTIFICATES_PER_ROUND = 25;
 
@@ -119,7 +122,8 @@ export class Proxy {
       this.#forget();
     }
     if (this.#hasMore) return 0;
-    return plan ? Math.max(this.#checkAtMs - performance.now(), RESTART_MS) : IDLE_MS;
+    if (plan) return Math.max(this.#checkAtMs - performance.now(), RESTART_MS);
+    return this.#process === null ? IDLE_MS : CHECK_MS;
   }
 
   async #end(): Promise<void> {
@@ -136,7 +140,7 @@ export class Proxy {
     if (this.#process === null) return;
     const adopted = this.#process;
     const rows = this.#hasRows ? this.#routing() : {};
-    await this.#change(adopted, { ...adopted.maps, ...rows });
+    await this.#change(adopted, { ...adopted.maps, ...rows, node: renewed(adopted.maps.node) });
     if (plan === undefined) return;
     const domains = await this.#putCertificates(plan, adopted.maps.domains);
     const gone = [...adopted.maps.domains].filter(
@@ -221,6 +225,8 @@ export class Proxy {
   /** Takes over the HAProxy that runs, if there is one. One that does not answer is killed. */
   async #adopt(): Promise<void> {
     const { folder, log } = this.#parts;
+    // Keys must not go to a socket that another user has put there.
+    makeOwnFolder(folder);
     try {
       await retireOthers(folder);
       const [running, maps] = [await this.#admin.info(), await this.#admin.maps()];
@@ -249,8 +255,11 @@ export class Proxy {
 }
 
 function nodeEntries({ isHealthy, thumbprint }: Plan): Maps["node"] {
-  return new Map([
-    ["health", isHealthy ? "up" : "down"],
-    ["thumbprint", thumbprint ?? "none"],
-  ]);
+  const health = isHealthy ? "up" : "down";
+  return renewed(new Map(Object.entries({ health, thumbprint: thumbprint ?? "none" })));
+}
+
+function renewed(node: Maps["node"]): Maps["node"] {
+  const untilS = (Math.floor(Date.now() / 1_000 / HEALTHY_S) + 2) * HEALTHY_S;
+  return new Map(node).set("until", String(untilS));
 }

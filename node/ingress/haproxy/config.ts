@@ -47,7 +47,12 @@ function globals({ userId, maxConnections }: ProxySetup, mark: string): string {
     defaults
       mode http
       option idle-close-on-response
+      # A peer whose machine has died must not hold a connection until the long timeouts below.
       option tcpka
+      clitcpka-idle 120s
+      srvtcpka-idle 10s
+      srvtcpka-intvl 5s
+      srvtcpka-cnt 3
       timeout connect 2s
       timeout http-request 30s
       timeout http-keep-alive 90s
@@ -72,7 +77,8 @@ function frontends(setup: ProxySetup): string {
       http-request set-var(txn.host) ${HOST}
       http-request set-var(txn.path) path`;
   const health = `acl health var(txn.path) -m str ${HEALTH_PATH}
-      http-request return status 200 ${text("This node serves.")} if health { str(health),map(node.map) -m str up }
+      http-request set-var(txn.until) str(until),map(node.map) if health
+      http-request return status 200 ${text("This node serves.")} if health { str(health),map(node.map) -m str up } { date,sub(txn.until) -m int lt 0 }
       http-request return status 503 ${text("This node is not to get requests.")} if health`;
   const unknown = `http-request return status 404 ${text("No service has this address.")}`;
   const origin = `https://%[var(txn.host)]${httpsPort === 443 ? "" : `:${httpsPort}`}`;
@@ -90,11 +96,16 @@ function frontends(setup: ProxySetup): string {
       ${binds(setup, httpsPort, ` ssl crt-list ${CERTIFICATE_LIST} strict-sni alpn h2,http/1.1`)}
       ${common}
       ${health}
+      # Tasks build links from the host, resolve dot segments, and drop what Connection names.
+      acl crooked req.fhdr(host) -m reg :.*[^0-9]
+      acl crooked path -m reg -i (/|%2f)([.]|%2e){2}(/|%2f|;|$)
+      acl crooked req.hdr(connection) -m beg -i x-
+      http-request deny deny_status 400 if crooked
       # Without this check, a host with a slash would choose the route of another path.
       http-request set-var(txn.pool) ${POOL} if { var(txn.host),map(domains.map) -m found }
       ${unknown} unless { var(txn.pool) -m found }
       # CGI and its heirs read an underscore in a name as a dash.
-      http-request del-header ^(x.forwarded|forwarded$|x.real.ip$) -m reg
+      http-request del-header ^(x.forwarded|forwarded$|x.(real|client).ip$) -m reg
       http-request add-header x-forwarded-for %[src]
       http-request add-header x-real-ip %[src]
       http-request add-header x-forwarded-proto https

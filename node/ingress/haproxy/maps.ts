@@ -11,7 +11,8 @@ import { targetsOf } from "../../../state/overlay/targets.ts";
  * - `targets`: `<pool>/<number>` has a task's address and port, and `<pool>` how many there are.
  * - `routes`: a domain and path has its pool, which is the service's address and port.
  * - `domains`: a domain has the digest of its certificate, or `none`.
- * - `node`: `health` is `up` or `down`, and `thumbprint` is that of the ACME account.
+ * - `node`: `health` is `up` or `down`, and counts before the Unix time `until`. `thumbprint` is
+ *   that of the ACME account.
  */
 export const MAP_NAMES = ["targets", "routes", "domains", "node"] as const;
 export type MapName = (typeof MAP_NAMES)[number];
