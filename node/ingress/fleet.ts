@@ -8,7 +8,7 @@ import type { LocalNode } from "../local-node.ts";
 import type { Asker } from "../peers/request.ts";
 import { type Offer, offerOf, runsProxy, whyUnhealthy } from "./plan.ts";
 import { type ProxyReport, proxyReportSchema } from "./proxy.ts";
-import type { IngressRecords } from "./records.ts";
+import { type IngressRecords, SETTINGS_NAME } from "./records.ts";
 import { type FleetFacts, proxyView } from "./views.ts";
 
 const RENEW_MS = 30_000;
@@ -120,8 +120,11 @@ export class Fleet {
   #wishFor(node: NodeRecord): Wish {
     const settings = this.#parts.records.settings();
     if (!runsProxy(settings, node)) return null;
-    const unhealthy = whyUnhealthy(this.#parts.local.node.replica.state, node);
-    return { offer: this.#present(), rest: { settings, unhealthy } };
+    const { state } = this.#parts.local.node.replica;
+    // With the version, equal settings are news too, so a failed proxy tries again at once.
+    const version = state.configs.get(SETTINGS_NAME)?.version;
+    const rest = { settings, version, unhealthy: whyUnhealthy(state, node) };
+    return { offer: this.#present(), rest };
   }
 
   /** Stays the same object as long as its content does. */
@@ -150,10 +153,14 @@ export class Fleet {
     const { nodes } = this.#parts.local.node.replica.state;
     const asked = [...this.#members].filter(([, { confirmed }]) => confirmed !== null);
     const named = asked.flatMap(([id]) => nodes.get(id) ?? []);
+    const before = new Map(asked.map(([id, { report }]) => [id, report]));
     const reports = await this.#parts.ask.all(named, { kind: "proxy", hasNews: false }, REPORT_MS);
-    // A node that is busy with a new plan answers late, but has not failed.
-    for (const [id, member] of asked)
+    for (const [id, member] of asked) {
+      // The report that came with a confirmation in the meantime may be the newer one.
+      if (member.report !== before.get(id)) continue;
+      // A node that is busy with a new plan answers late, but has not failed.
       if (reports.has(id) || !member.isAsked) member.report = reports.get(id) ?? null;
+    }
     if (this.#survey !== null)
       this.#survey.untilMs = performance.now() + named.length * REPORT_AGE_MS;
   }
