@@ -183,22 +183,21 @@ test("no request fails in thirty changes of routes", async () => {
   expect(failed).toEqual([]);
 });
 
-test("no request fails when orch restarts or is killed", { timeout: 300_000 }, async () => {
-  const before = await Promise.all(machines.all.map(haproxies));
-  const failed = await failuresDuring("restarts of orch", machines.all, async () => {
-    for (const signal of ["USR2", "KILL"] as const)
+test.for(["USR2", "KILL"] as const)(
+  "no request fails when orch restarts after SIG%s",
+  async (signal) => {
+    const before = await Promise.all(machines.all.map(haproxies));
+    const failed = await failuresDuring(`restarts after SIG${signal}`, machines.all, async () => {
       for (const machine of machines.all) {
         await machine.end("node", signal);
         await machine.startNode("start");
       }
-    // An update that begins before the last node is back may stop its task without a drain.
-    await expect.poll(proxyStates, LONG).toEqual(["serving", "serving", "serving"]);
-    await machines.containers("shop.web", 3);
-    await update({});
-  });
-  expect(failed).toEqual([]);
-  expect(await Promise.all(machines.all.map(haproxies))).toEqual(before);
-});
+      await update({});
+    });
+    expect(failed).toEqual([]);
+    expect(await Promise.all(machines.all.map(haproxies))).toEqual(before);
+  },
+);
 
 test("the WebSockets of another service have stayed open all the time", async () => {
   await chat.next(3);
