@@ -8,6 +8,7 @@ import {
   ingressSchema,
 } from "../../contract/ingress.ts";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
+import { domainsOf } from "../../state/ingress/routes.ts";
 import { INGRESS_PREFIX } from "../../state/names.ts";
 import type { StateEvent } from "../../state/outcome.ts";
 import { since } from "../../state/schemas/levels.ts";
@@ -176,7 +177,7 @@ export class Ingress {
     await catchUp(loop, peers.self, MANAGER_MS);
     switch (about) {
       case "certificates":
-        return certificatesOf(records);
+        return certificatesOf(records, domainsOf(loop.node.replica.state.jobs.values()));
       case "root":
         return this.#issuer.root();
       case "renew":

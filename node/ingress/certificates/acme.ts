@@ -1,5 +1,5 @@
 import { Agent } from "node:https";
-import { rootCertificates } from "node:tls";
+import { createSecureContext, rootCertificates } from "node:tls";
 import axios from "acme-client/src/axios.js";
 import Transport from "acme-client/src/http.js";
 import { z } from "zod";
@@ -13,6 +13,7 @@ import { type Answer, badAnswer, clockTrouble, noAnswer, troubleOf } from "./tro
  */
 
 const REQUEST_MS = 15_000;
+const IDLE_MS = 2_000;
 const MAX_ANSWER_BYTES = 256 * 1024;
 
 export type AcmeSettings = Extract<IngressSettings["authority"], { kind: "acme" }>;
@@ -74,7 +75,11 @@ export class Acme {
 function transportOf({ url, root }: AcmeSettings, key: string, stop: AbortSignal): Transport {
   const transport = new Transport(url, key);
   const send = transport.request.bind(transport);
-  const httpsAgent = new Agent(root === null ? {} : { ca: [...rootCertificates, root] });
+  // Reading all roots again for each connection would take longer than the request.
+  const secureContext = createSecureContext(
+    root === null ? {} : { ca: [...rootCertificates, root] },
+  );
+  const httpsAgent = new Agent({ secureContext, keepAlive: true, timeout: IDLE_MS });
   const limits = { httpsAgent, maxRedirects: 0, maxContentLength: MAX_ANSWER_BYTES };
   transport.request = async (to, method, options) => {
     const timeout = AbortSignal.timeout(REQUEST_MS);

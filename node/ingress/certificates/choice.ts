@@ -4,6 +4,7 @@ import { isoTime } from "../../../lib/time.ts";
 import { type IngressRecords, recordName } from "../records.ts";
 import { ACCOUNT, ACCOUNT_ID, DOMAIN, type Issued, type KeyPair, OWN } from "./kinds.ts";
 import { factsOf, namesCovering } from "./pem.ts";
+import { ownEndsAtMs } from "./plan.ts";
 
 /* Which certificate serves a domain. Any log holder can tell, without a library. */
 
@@ -34,11 +35,16 @@ function thumbprintOfKey(key: string): string {
 }
 
 /** All certificates, sorted by name. Those of removed domains are among them until they expire. */
-export function certificatesOf(records: Records): CertificateView[] {
+export function certificatesOf(records: Records, routed: readonly string[]): CertificateView[] {
+  const [domains, ownOf] = [new Set(routed), ownFinder(records)];
   const own = [...records.all(OWN)].map(([name, { value }]) => viewOfOwn(name, value));
-  const issued = [...records.all(DOMAIN)].flatMap(([domain, { value }]) =>
-    value.issued === null ? [] : viewOfIssued(records, domain, value.issued),
-  );
+  const issued = [...records.all(DOMAIN)].flatMap(([domain, { value }]) => {
+    if (value.issued === null) return [];
+    const { renewAtMs } = value.issued;
+    const view = viewOfIssued(records, domain, value.issued);
+    const isSpared = ownOf(domain).some(({ pair }) => ownEndsAtMs(factsOf(pair)) > renewAtMs);
+    return domains.has(domain) && !isSpared ? view : { ...view, renewsAt: null };
+  });
   return [...own, ...issued].toSorted((a, b) => Number(a.name > b.name) - Number(a.name < b.name));
 }
 

@@ -15,6 +15,8 @@ const MAX_STEPS = 4;
 const MAX_PROBES = 32;
 /** Calls of `wake` within this time share one look at all domains. */
 const GATHER_MS = 25;
+/** The rest between two looks. Each repeats at most MAX_PROBES failed probes. */
+const REST_PER_DOMAIN_MS = 1;
 /** Timers do not follow the date when it jumps. */
 const MAX_SLEEP_MS = 10 * 60_000;
 const RETRY_MS = 5_000;
@@ -33,10 +35,21 @@ interface Term {
   readonly notes: Map<string, Notes>;
   readonly running: Map<string, Action>;
   readonly unreadySinceMs: Map<string, number>;
+  /** The last look at all domains. */
+  survey: Survey | null;
+  line: Turn[];
+}
+
+interface Turn {
+  readonly domain: string;
+  readonly action: Action;
 }
 
 interface Survey {
   readonly domains: ReadonlySet<string>;
+  /** Orders that are placed after the look are added in front. */
+  readonly orderedAtMs: number[];
+  /** Reads the domain's record and the date anew. */
   readonly situationOf: (domain: string) => Situation;
 }
 
@@ -46,7 +59,9 @@ export class Issuer {
   #term: Term | null = null;
   #survey: Survey | null = null;
   #timer: NodeJS.Timeout | undefined;
-  #isWoken = false;
+  /** These two are on the monotonic clock. */
+  #wakeAtMs = Infinity;
+  #restUntilMs = 0;
   #isStopped = false;
 
   constructor(parts: IssuerParts) {
@@ -55,10 +70,7 @@ export class Issuer {
 
   /** Call this when jobs, records, the manager or the proxies have changed. */
   wake(): void {
-    if (this.#isWoken || this.#isStopped) return;
-    if (this.#term === null && !this.#isActive) return;
-    this.#isWoken = true;
-    this.#sleep(GATHER_MS);
+    if (this.#term !== null || this.#isActive) this.#wakeIn(0);
   }
 
   stop(): void {
@@ -125,6 +137,8 @@ export class Issuer {
       notes: new Map(),
       running: new Map(),
       unreadySinceMs: new Map(),
+      survey: null,
+      line: [],
     };
     return this.#term;
   }
@@ -134,50 +148,77 @@ export class Issuer {
     this.#term = null;
   }
 
-  #sleep(waitMs: number): void {
+  /** Has the issuer look at all domains within `waitMs`, or as soon after that as it has rested. */
+  #wakeIn(waitMs: number): void {
+    const nowMs = performance.now();
+    const wishMs = nowMs + Math.max(GATHER_MS, Math.min(waitMs, MAX_SLEEP_MS));
+    const atMs = Math.max(wishMs, this.#restUntilMs);
+    if (atMs >= this.#wakeAtMs || this.#isStopped) return;
+    this.#wakeAtMs = atMs;
     clearTimeout(this.#timer);
-    if (waitMs === Infinity) return;
-    this.#timer = setTimeout(() => this.#run(), Math.min(waitMs, MAX_SLEEP_MS)).unref();
+    this.#timer = setTimeout(() => this.#run(), atMs - nowMs).unref();
   }
 
+  /** Looks at all domains, and puts those that have a step to take in line. */
   #run(): void {
-    this.#isWoken = false;
+    this.#wakeAtMs = Infinity;
     if (!this.#isActive) return this.#resign();
-    try {
-      this.#sleep(Math.max(GATHER_MS, this.#startSteps(this.#present) - Date.now()));
-    } catch (error) {
-      const { code, message } = faultOf(error);
-      // The vault reports a missing key itself.
-      if (code !== "key-missing") this.#parts.log(`Cannot look after certificates: ${message}`);
-      this.#sleep(RETRY_MS);
+    this.#guarded(() => {
+      const [term, survey] = [this.#present, this.#look()];
+      const { domains } = survey;
+      this.#restUntilMs = performance.now() + domains.size * REST_PER_DOMAIN_MS;
+      for (const known of [term.notes, term.unreadySinceMs])
+        for (const domain of known.keys()) if (!domains.has(domain)) known.delete(domain);
+      const due = [...domains].flatMap((domain) => {
+        if (term.running.has(domain)) return [];
+        // Asking about the proxies is slow, so it waits until the domain has its turn.
+        const situation = { ...survey.situationOf(domain), unready: () => null };
+        const action = this.#decide(situation);
+        return action === null ? [] : { domain, action, rank: plan.rankOf(action, situation) };
+      });
+      const sorted = due.toSorted((a, b) => a.rank - b.rank);
+      const repeated = sorted.filter(
+        ({ action, rank }) => action === "probe" && rank > plan.NEW_WORK,
+      );
+      const later = new Set(repeated.slice(MAX_PROBES));
+      if (later.size > 0) this.wake();
+      term.survey = survey;
+      term.line = sorted.filter((turn) => !later.has(turn));
+      this.#fill(term);
+    });
+  }
+
+  /** Starts steps from the line while there is room. Each is decided again when its turn comes. */
+  #fill(term: Term): void {
+    const { survey, running } = term;
+    for (;;) {
+      const actions = [...running.values()];
+      const probes = actions.filter((action) => action === "probe").length;
+      const hasRoom = ({ action }: Turn): boolean =>
+        action === "probe"
+          ? probes < MAX_PROBES
+          : actions.length - probes < (action === "account" ? 1 : MAX_STEPS);
+      const at = term.line.findIndex(hasRoom);
+      const [turn] = at < 0 ? [] : term.line.splice(at, 1);
+      if (turn === undefined || survey === null) return;
+      const action = this.#decide(survey.situationOf(turn.domain));
+      if (action === "order" && turn.action === action) survey.orderedAtMs.unshift(Date.now());
+      if (action === turn.action) void this.#take(term, turn);
+      else if (action !== null) term.line.push({ ...turn, action });
     }
   }
 
-  /** Starts the steps that are due and have room. Returns when the next one is due. */
-  #startSteps(term: Term): number {
-    const { domains, situationOf } = this.#look();
-    for (const known of [term.notes, term.unreadySinceMs])
-      for (const domain of known.keys()) if (!domains.has(domain)) known.delete(domain);
-    let nextMs = Infinity;
-    const due: { domain: string; action: Action; rank: number }[] = [];
-    for (const domain of domains) {
-      if (term.running.has(domain)) continue;
-      const situation = situationOf(domain);
-      const step = plan.nextStep(situation);
-      if (step.kind === "wait") nextMs = Math.min(nextMs, step.untilMs);
-      else due.push({ domain, action: step.kind, rank: plan.rankOf(step.kind, situation) });
-    }
-    for (const { domain, action } of due.toSorted((a, b) => a.rank - b.rank)) {
-      const isProbe = action === "probe";
-      const alike = [...term.running.values()].filter((each) => (each === "probe") === isProbe);
-      const most = isProbe ? MAX_PROBES : action === "account" ? 1 : MAX_STEPS;
-      if (alike.length < most) void this.#take(term, domain, action);
-    }
-    return nextMs;
+  /** Null if the domain waits. The issuer then wakes when the wait ends. */
+  #decide(situation: Situation): Action | null {
+    const step = plan.nextStep(situation);
+    if (step.kind !== "wait") return step.kind;
+    if (step.untilMs < Infinity) this.#wakeIn(step.untilMs - situation.nowMs);
+    return null;
   }
 
-  async #take({ steps, notes, running }: Term, domain: string, action: Action): Promise<void> {
+  async #take(term: Term, { domain, action }: Turn): Promise<void> {
     const { records } = this.#parts;
+    const { steps, notes, running } = term;
     running.set(domain, action);
     const work = {
       domain,
@@ -188,29 +229,44 @@ export class Issuer {
     };
     notes.set(domain, await steps.take(action, work));
     running.delete(domain);
-    this.wake();
+    if (this.#term !== term || !this.#isActive) return this.wake();
+    this.#guarded(() => {
+      const next = term.survey && this.#decide(term.survey.situationOf(domain));
+      if (next !== null) term.line.unshift({ domain, action: next });
+      this.#fill(term);
+    });
+  }
+
+  #guarded(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      const { code, message } = faultOf(error);
+      // The vault reports a missing key itself.
+      if (code !== "key-missing") this.#parts.log(`Cannot look after certificates: ${message}`);
+      this.#wakeIn(RETRY_MS);
+    }
   }
 
   #look(): Survey {
     const { records, local } = this.#parts;
-    const nowMs = Date.now();
     const routed = new Set(domainsOf(local.node.replica.state.jobs.values()));
     const stored = records.all(DOMAIN);
     const ownOf = ownFinder(records);
-    const authority = this.#authority();
+    const id = this.#authority()?.id ?? "";
     const orders = [...stored.values()].flatMap(
-      ({ value }) => plan.attemptsAt(value, authority?.id ?? "").orderedAtMs,
+      ({ value }) => plan.attemptsAt(value, id).orderedAtMs,
     );
-    const hasAccount = records.get(ACCOUNT, ACCOUNT_ID) !== null;
-    const orderedAtMs = plan.within(orders, plan.ORDER_WINDOW_MS, nowMs);
+    const orderedAtMs = plan.within(orders, plan.ORDER_WINDOW_MS, Date.now());
     return {
       domains: new Set([...routed, ...stored.keys()]),
+      orderedAtMs,
       situationOf: (domain) => {
-        const record = stored.get(domain)?.value ?? EMPTY_RECORD;
+        const [record, nowMs] = [records.get(DOMAIN, domain)?.value ?? EMPTY_RECORD, Date.now()];
         return {
           nowMs,
-          authority,
-          hasAccount,
+          authority: this.#authority(),
+          hasAccount: records.get(ACCOUNT, ACCOUNT_ID) !== null,
           orderedAtMs,
           record,
           isRouted: routed.has(domain),

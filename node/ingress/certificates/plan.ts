@@ -121,12 +121,14 @@ function waitForProxies({ reason, sinceMs }: Unready, nowMs: number): Step {
   };
 }
 
+export const NEW_WORK = 1;
+
 /** Steps with a lower rank go first: open orders, then new work, then what has failed before. */
 export function rankOf(action: Action, { notes }: Situation): number {
   if (action === "advice") return Infinity;
   if (notes.pause?.problem) return notes.pause.atMs;
   if (action === "probe" && notes.probed?.problem) return notes.probed.atMs;
-  return action === "continue" ? 0 : 1;
+  return action === "continue" ? 0 : NEW_WORK;
 }
 
 /** The record of a removed domain stays while it can spare an order, or counts towards a limit. */
