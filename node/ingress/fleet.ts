@@ -1,10 +1,10 @@
 import { z } from "zod";
 import type { ProxyView } from "../../contract/ingress.ts";
+import type { ClusterState } from "../../state/cluster.ts";
 import { same } from "../../state/equal.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { since } from "../../state/schemas/levels.ts";
-import type { LocalNode } from "../local-node.ts";
 import type { Asker } from "../peers/request.ts";
 import { type Offer, offerOf, runsProxy, whyUnhealthy } from "./plan.ts";
 import { type ProxyReport, proxyReportSchema } from "./proxy.ts";
@@ -13,6 +13,8 @@ import { type FleetFacts, proxyView } from "./views.ts";
 
 const RENEW_MS = 30_000;
 const REPORT_MS = 2_000;
+/** How often a proxy that fails or is silent is asked, because no order begins without a proxy. */
+const RECHECK_MS = 5_000;
 /** A report counts as current for this long for each proxy, so a large cluster is asked rarely. */
 const REPORT_AGE_MS = 20;
 /** The choice of a certificate also changes with the date. */
@@ -26,8 +28,8 @@ export const PROXY = {
 } as const;
 
 interface Parts {
-  readonly local: Pick<LocalNode, "node">;
-  readonly records: IngressRecords;
+  readonly state: () => ClusterState;
+  readonly records: Pick<IngressRecords, "all" | "get" | "settings">;
   readonly ask: Asker<z.infer<typeof PROXY.schema>, ProxyReport>;
   /** Called when a node has carried out its plan. */
   readonly onConfirmed: () => void;
@@ -37,11 +39,12 @@ interface Parts {
 type Wish = { readonly offer: Offer; readonly rest: unknown } | null;
 
 interface Member {
-  /** Undefined until the node has confirmed a plan to this manager. */
-  confirmed?: Wish;
+  /** Undefined unless the node has confirmed the last plan that this manager has told it of. */
+  confirmed?: Wish | undefined;
   /** Null if the node did not answer the last question. */
   report?: ProxyReport | null;
   isAsked: boolean;
+  askedAtMs?: number;
 }
 
 /**
@@ -65,8 +68,8 @@ export class Fleet {
   }
 
   /** Asks the nodes whose plans are outdated. It does not wait, so a slow node delays no other. */
-  tell(): void {
-    const { nodes } = this.#parts.local.node.replica.state;
+  tell(nowMs: number = performance.now()): void {
+    const { nodes } = this.#parts.state();
     for (const id of this.#members.keys())
       if (nodes.get(id)?.liveness !== "ready") this.#members.delete(id);
     for (const node of nodes.values()) {
@@ -76,12 +79,15 @@ export class Fleet {
         this.#wishFor(node),
       ];
       this.#members.set(node.id, member);
-      if (!member.isAsked && !isSame(member.confirmed, wish)) void this.#renew(node, member, wish);
+      const { isAsked, askedAtMs = 0, confirmed, report } = member;
+      const isDoubted = wish !== null && !report?.version && nowMs - askedAtMs >= RECHECK_MS;
+      if (!isAsked && (isDoubted || !isSame(confirmed, wish))) void this.#renew(node, member, wish);
     }
   }
 
   /** Asks the proxies how they are, and returns what the manager then knows. */
   async survey(): Promise<FleetFacts> {
+    if (this.#parts.records.settings() === null) return this.#facts();
     this.tell();
     if (this.#survey === null || performance.now() >= this.#survey.untilMs)
       this.#survey = { done: this.#askAll(), untilMs: Infinity };
@@ -101,13 +107,14 @@ export class Fleet {
   }
 
   #facts(): FleetFacts {
-    const { state } = this.#parts.local.node.replica;
+    const state = this.#parts.state();
+    const isUnused = this.#parts.records.settings() === null;
     const proxies: ProxyView[] = [];
     const [offers, refused] = [new Set<Offer>(), new Map<string, string>()];
     for (const node of state.nodes.values()) {
       const { confirmed, report } = this.#members.get(node.id) ?? {};
       const wish = this.#wishFor(node);
-      const isSettled = confirmed !== undefined && same(confirmed?.rest, wish?.rest);
+      const isSettled = isUnused || (confirmed !== undefined && same(confirmed?.rest, wish?.rest));
       proxies.push(proxyView(state, node, { isWanted: wish !== null, isSettled, report }));
       if (!confirmed || !report || report.version === null) continue;
       offers.add(confirmed.offer);
@@ -120,7 +127,7 @@ export class Fleet {
   #wishFor(node: NodeRecord): Wish {
     const settings = this.#parts.records.settings();
     if (!runsProxy(settings, node)) return null;
-    const { state } = this.#parts.local.node.replica;
+    const state = this.#parts.state();
     // With the version, equal settings are news too, so a failed proxy tries again at once.
     const version = state.configs.get(SETTINGS_NAME)?.version;
     const rest = { settings, version, unhealthy: whyUnhealthy(state, node) };
@@ -130,8 +137,8 @@ export class Fleet {
   /** Stays the same object as long as its content does. */
   #present(): Offer {
     if (this.#offer !== null && performance.now() < this.#offerUntilMs) return this.#offer;
-    const { local, records } = this.#parts;
-    const [old, next] = [this.#offer, offerOf(local.node.replica.state, records, Date.now())];
+    const { state, records } = this.#parts;
+    const [old, next] = [this.#offer, offerOf(state(), records, Date.now())];
     const isKept = old?.thumbprint === next.thumbprint && same([...old.domains], [...next.domains]);
     this.#offer = isKept ? old : next;
     this.#offerUntilMs = performance.now() + OFFER_AGE_MS;
@@ -139,19 +146,22 @@ export class Fleet {
   }
 
   async #renew(node: NodeRecord, member: Member, wish: Wish): Promise<void> {
-    member.isAsked = true;
+    Object.assign(member, { isAsked: true, askedAtMs: performance.now() });
     const asked = { kind: "proxy", hasNews: true } as const;
     const signal = AbortSignal.timeout(RENEW_MS);
     const report = await this.#parts.ask.one(node, asked, signal).catch(() => null);
-    member.isAsked = false;
-    if (report === null) return;
-    Object.assign(member, { report, confirmed: wish });
-    this.#parts.onConfirmed();
+    // A node whose answer was lost may have any plan.
+    Object.assign(member, {
+      isAsked: false,
+      report,
+      confirmed: report === null ? undefined : wish,
+    });
+    if (report !== null) this.#parts.onConfirmed();
   }
 
   async #askAll(): Promise<void> {
-    const { nodes } = this.#parts.local.node.replica.state;
-    const asked = [...this.#members].filter(([, { confirmed }]) => confirmed !== null);
+    const { nodes } = this.#parts.state();
+    const asked = [...this.#members].filter(([, { confirmed }]) => confirmed);
     const named = asked.flatMap(([id]) => nodes.get(id) ?? []);
     const before = new Map(asked.map(([id, { report }]) => [id, report]));
     const reports = await this.#parts.ask.all(named, { kind: "proxy", hasNews: false }, REPORT_MS);

@@ -8,6 +8,7 @@ import {
   ingressSchema,
 } from "../../contract/ingress.ts";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
+import type { ClusterState } from "../../state/cluster.ts";
 import { domainsOf } from "../../state/ingress/routes.ts";
 import { INGRESS_PREFIX } from "../../state/names.ts";
 import type { StateEvent } from "../../state/outcome.ts";
@@ -208,7 +209,8 @@ export class Ingress {
     const { term } = local.node.replica.raft;
     if (this.#led?.term !== term) {
       const onConfirmed = (): void => this.#wake();
-      const fleet = new Fleet({ local, records: this.#records, ask: this.#askProxy, onConfirmed });
+      const state = (): ClusterState => local.node.replica.state;
+      const fleet = new Fleet({ state, records: this.#records, ask: this.#askProxy, onConfirmed });
       this.#led = { term, fleet };
     }
     return this.#led.fleet;

@@ -45,7 +45,11 @@ function digestOf(pair: KeyPair): string {
 }
 
 /** Throws OrchError `key-missing`. */
-export function offerOf(state: ClusterState, records: IngressRecords, nowMs: number): Offer {
+export function offerOf(
+  state: ClusterState,
+  records: Pick<IngressRecords, "all" | "get" | "settings">,
+  nowMs: number,
+): Offer {
   const choose = certificateChooser(records, nowMs);
   const [domains, pairs] = [new Map<string, string | null>(), new Map<string, KeyPair>()];
   for (const domain of domainsOf(state.jobs.values())) {
