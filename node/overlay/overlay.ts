@@ -222,6 +222,11 @@ export class Overlay {
       directory: this.directory,
       log: this.#parts.log,
       connections: async () => {
+        // The rows that came with the stop may not have reached this node's own proxy yet.
+        if (member === null && this.#applied < this.#received) {
+          await this.#rounds.now();
+          await this.#follower();
+        }
         member ??= (await this.#bridges?.inspect(containerId, network)) ?? null;
         return member === null ? [] : readConnections(member);
       },

@@ -29,6 +29,13 @@ test("a planned stop waits, also after a restart in which the node has lost the 
   expect(bench.worker.drainable(task)).toEqual(WAITS);
 });
 
+test("a task that the manager has dropped waits too", () => {
+  expect(running().remove().worker.drainable(task)).toEqual(WAITS);
+  expect(running().reborn().full().list(status("running", RUN)).worker.drainable(task)).toEqual(
+    WAITS,
+  );
+});
+
 test("the wait ends with the container", () => {
   expect(running().assign(STOP).seen("exited", RUN).worker.drainable(task)).toBeNull();
 });
@@ -38,7 +45,7 @@ test.for<[string, () => WorkerBench]>([
   ["a task whose lease has expired", () => running({ leased: true }).after(10_000)],
   ["an unhealthy task", () => running({}, { health: "unhealthy" })],
   ["a task that was never healthy", () => running({}, { health: "starting" }).assign(STOP)],
-  ["a task that has lost its assignment", () => running().remove()],
+  ["a leased task that has lost its assignment", () => running({ leased: true }).remove()],
   ["a task outside the overlay", () => running({ container: STOP.container }).assign(STOP)],
   [
     "a task without a stop grace",

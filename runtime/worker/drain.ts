@@ -7,14 +7,15 @@ export interface Drainable {
 }
 
 /**
- * Only a working task of the overlay that the manager has told to stop may wait. A leased task
+ * Only a working task of the overlay that the manager has stopped or dropped may wait. A leased task
  * never does, because its replacement counts on the stop grace alone.
  */
 export function drainable(task: WorkerTask): Drainable | null {
   const { spec, report } = task;
   if (spec?.address === undefined || report.containerId === undefined) return null;
-  // This state outlasts the assignment, which a node loses if its restart makes it count as down.
-  const isPlanned = report.state === "stopping" && !task.leased && task.graceMs > 0;
+  // A node that was declared down may have to drop tasks that its own proxy still uses.
+  const isToEnd = report.state === "stopping" || task.pendingRemoval;
+  const isPlanned = isToEnd && !task.leased && task.graceMs > 0;
   const works = task.container === "running" && report.healthy !== false;
   // A stop that is repeated has had its wait.
   return isPlanned && works && task.retries === 0

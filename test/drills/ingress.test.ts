@@ -17,7 +17,10 @@ const [one, two, three, client] = [machines.at(1), machines.at(2), machines.at(3
 const LONG = { timeout: 90_000, interval: 200 };
 const SHOP = "shop.example.com";
 const CHAT = "chat.example.com";
-const shop = { version: 0, port: 8000, isBroken: false, routes: [] as readonly string[] };
+const shop = { version: 0, port: 8000, isBroken: false, routes: [] as readonly string[], keys: {} };
+const CHECKED = {
+  healthcheck: { test: "wget -qO- 127.0.0.1:$$PORT", interval: "500ms", retries: 60 },
+};
 let chat: Traffic;
 
 /** It drops its open requests at SIGTERM. /slow takes a second. */
@@ -46,10 +49,11 @@ function app(script: string, version: number, port: number, keys: object): objec
 }
 
 function shopFile(change: Partial<typeof shop>): object {
-  const { version, port, isBroken, routes } = Object.assign(shop, change);
+  const { version, port, isBroken, routes, keys } = Object.assign(shop, change);
   const web = app(isBroken ? BROKEN : APP, version, port, {
     "x-orch": { domain: [SHOP, ...routes] },
     deploy: { replicas: 3, update_config: { parallelism: 2, monitor: isBroken ? "5s" : "100ms" } },
+    ...keys,
   });
   return { services: { web } };
 }
@@ -166,6 +170,8 @@ test("no request fails in a broken update, or in one that changes the port", asy
     async (traffic) => {
       expect(await update({ isBroken: true, port: 8001 })).toContain("rolled back");
       expect(await update({ isBroken: false, port: 8002 })).toBe("updated");
+      expect(await update({ port: 8003, keys: CHECKED })).toBe("updated");
+      expect(await update({ port: 8004 })).toBe("updated");
       await traffic.next(20, ({ text }) => text.startsWith(`v${shop.version} `));
     },
   );
@@ -191,8 +197,10 @@ test.for(["USR2", "KILL"] as const)(
       for (const machine of machines.all) {
         await machine.end("node", signal);
         await machine.startNode("start");
+        // The next proxy will learn of no change, so the replacements must have ended first.
+        await expect.poll(() => machine.get("/v1/tasks?job=shop"), LONG).toHaveLength(3);
       }
-      await update({});
+      await update({ keys: {} });
     });
     expect(failed).toEqual([]);
     expect(await Promise.all(machines.all.map(haproxies))).toEqual(before);

@@ -48,7 +48,7 @@ test("valid ones win: the user's exact name, the user's wildcard, and then orch'
     "own:www.a.test": await leaf("www.a.test", 0),
     "domain:www.a.test": { ...EMPTY_RECORD, issued },
   };
-  expect([30, 95, 105, 200].map((day) => chooser(rows, day)("www.a.test"))).toEqual([
+  expect([30, 80, 90, 200].map((day) => chooser(rows, day)("www.a.test"))).toEqual([
     "ingress:own:www.a.test",
     "ingress:own:*.a.test",
     "ingress:domain:www.a.test",

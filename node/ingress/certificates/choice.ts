@@ -75,8 +75,8 @@ export function ownFinder(records: Records): (domain: string) => readonly Chosen
 }
 
 /**
- * Chooses the certificate of a domain: a valid one of the user, or else a valid one that orch has
- * got, or else the one that expired last. So the choice can change when a certificate expires.
+ * Chooses the certificate of a domain: one of the user that is not about to expire, or else a valid
+ * one that orch has got, or else any valid one, or else the one that expired last.
  */
 export function certificateChooser(
   records: Records,
@@ -92,8 +92,11 @@ export function certificateChooser(
       const id = recordName(DOMAIN, domain);
       all.push({ id, version: stored.version, pair: issued.pair, view });
     }
-    const valid = all.find((each) => expiryMs(each) > nowMs);
-    return valid ?? all.toSorted((a, b) => expiryMs(b) - expiryMs(a))[0] ?? null;
+    const valid = all.filter((each) => expiryMs(each) > nowMs);
+    const lasting = valid.find(
+      ({ view, pair }) => view.source !== "own" || ownEndsAtMs(factsOf(pair)) > nowMs,
+    );
+    return lasting ?? valid[0] ?? all.toSorted((a, b) => expiryMs(b) - expiryMs(a))[0] ?? null;
   };
 }
 
