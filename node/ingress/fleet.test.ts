@@ -4,6 +4,7 @@ import type { IngressSettings } from "../../state/ingress/routes.ts";
 import { serviceSpec } from "../../test/fixtures/cluster.ts";
 import { overlayShop } from "../../test/fixtures/overlay-shop.ts";
 import { Fleet } from "./fleet.ts";
+import { Offers } from "./plan.ts";
 import type { ProxyReport } from "./proxy.ts";
 
 const RUNS: ProxyReport = { version: "3.0", problem: null, refused: [] };
@@ -22,9 +23,11 @@ function fleetOf(answers: Record<string, ProxyReport | null>, first = SETTINGS) 
   const cluster = overlayShop();
   cluster.put("site", serviceSpec("web", { routes: [{ domain: "a.test", path: "/", port: 80 }] }));
   const world = { settings: first as IngressSettings | null, asked: [] as string[] };
+  const records = { settings: () => world.settings, all: () => new Map(), get: () => null };
   const fleet = new Fleet({
     state: () => cluster.state,
-    records: { settings: () => world.settings, all: () => new Map(), get: () => null },
+    records,
+    offers: new Offers(() => cluster.state, records),
     onConfirmed: () => {},
     ask: {
       all: () => Promise.resolve(new Map()),

@@ -6,7 +6,7 @@ import type { NodeId } from "../../state/ids.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { since } from "../../state/schemas/levels.ts";
 import type { Asker } from "../peers/request.ts";
-import { type Offer, offerOf, runsProxy, whyUnhealthy } from "./plan.ts";
+import { type Offer, type Offers, runsProxy, whyUnhealthy } from "./plan.ts";
 import { type ProxyReport, proxyReportSchema } from "./proxy.ts";
 import { type IngressRecords, SETTINGS_NAME } from "./records.ts";
 import { type FleetFacts, proxyView } from "./views.ts";
@@ -17,8 +17,6 @@ const REPORT_MS = 2_000;
 const RECHECK_MS = 5_000;
 /** A report counts as current for this long for each proxy, so a large cluster is asked rarely. */
 const REPORT_AGE_MS = 20;
-/** The choice of a certificate also changes with the date. */
-const OFFER_AGE_MS = 60_000;
 
 /** Asks a node about its proxy. With `hasNews`, it first fetches its plan and carries it out. */
 export const PROXY = {
@@ -29,7 +27,8 @@ export const PROXY = {
 
 interface Parts {
   readonly state: () => ClusterState;
-  readonly records: Pick<IngressRecords, "all" | "get" | "settings">;
+  readonly records: Pick<IngressRecords, "settings">;
+  readonly offers: Offers;
   readonly ask: Asker<z.infer<typeof PROXY.schema>, ProxyReport>;
   /** Called when a node has carried out its plan. */
   readonly onConfirmed: () => void;
@@ -54,17 +53,10 @@ interface Member {
 export class Fleet {
   readonly #parts: Parts;
   readonly #members: Map<NodeId, Member> = new Map();
-  #offer: Offer | null = null;
-  #offerUntilMs = 0;
   #survey: { readonly done: Promise<void>; untilMs: number } | null = null;
 
   constructor(parts: Parts) {
     this.#parts = parts;
-  }
-
-  /** Call this when a job or a record has changed. */
-  outdate(): void {
-    this.#offerUntilMs = 0;
   }
 
   /** Asks the nodes whose plans are outdated. It does not wait, so a slow node delays no other. */
@@ -97,7 +89,7 @@ export class Fleet {
 
   /** Whether every proxy that serves can answer the authority's challenge for a domain. */
   whyUnready(domain: string): string | null {
-    const { thumbprint } = this.#present();
+    const { thumbprint } = this.#parts.offers.present();
     const { proxies, offers } = this.#facts();
     if (offers.length === 0) return "no proxy serves";
     const knows = (offer: Offer): boolean =>
@@ -121,7 +113,7 @@ export class Fleet {
       for (const [digest, reason] of report.refused) refused.set(digest, `${node.name}: ${reason}`);
     }
     proxies.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
-    return { proxies, offer: this.#present(), offers: [...offers], refused };
+    return { proxies, offer: this.#parts.offers.present(), offers: [...offers], refused };
   }
 
   #wishFor(node: NodeRecord): Wish {
@@ -131,18 +123,7 @@ export class Fleet {
     // With the version, equal settings are news too, so a failed proxy tries again at once.
     const version = state.configs.get(SETTINGS_NAME)?.version;
     const rest = { settings, version, unhealthy: whyUnhealthy(state, node) };
-    return { offer: this.#present(), rest };
-  }
-
-  /** Stays the same object as long as its content does. */
-  #present(): Offer {
-    if (this.#offer !== null && performance.now() < this.#offerUntilMs) return this.#offer;
-    const { state, records } = this.#parts;
-    const [old, next] = [this.#offer, offerOf(state(), records, Date.now())];
-    const isKept = old?.thumbprint === next.thumbprint && same([...old.domains], [...next.domains]);
-    this.#offer = isKept ? old : next;
-    this.#offerUntilMs = performance.now() + OFFER_AGE_MS;
-    return this.#offer;
+    return { offer: this.#parts.offers.present(), rest };
   }
 
   async #renew(node: NodeRecord, member: Member, wish: Wish): Promise<void> {

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import {
   type CertificateView,
@@ -8,7 +9,6 @@ import {
   ingressSchema,
 } from "../../contract/ingress.ts";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
-import type { ClusterState } from "../../state/cluster.ts";
 import { domainsOf } from "../../state/ingress/routes.ts";
 import { INGRESS_PREFIX } from "../../state/names.ts";
 import type { StateEvent } from "../../state/outcome.ts";
@@ -27,6 +27,7 @@ import { Issuer } from "./certificates/issuer.ts";
 import { Fleet, PROXY } from "./fleet.ts";
 import { proxyFolder } from "./haproxy/process.ts";
 import { Listeners } from "./listeners.ts";
+import { Offers } from "./plan.ts";
 import { PlanFetcher } from "./plan-fetcher.ts";
 import { catchUp, PlanSource } from "./plan-source.ts";
 import { Proxy, type ProxyReport } from "./proxy.ts";
@@ -35,6 +36,8 @@ import { domainViews } from "./views.ts";
 
 /** How often a log holder looks whether it has become the manager, with and without an ingress. */
 const LOOK_MS = { used: 1_000, unused: 30_000 } as const;
+/** A look rests this many times its own duration, so a burst of changes cannot starve Raft. */
+const REST_FACTOR = 9;
 const MANAGER_MS = 3_000;
 const RETRY_MS = 100;
 
@@ -70,6 +73,7 @@ interface Parts {
 export class Ingress {
   readonly #parts: Parts;
   readonly #records: IngressRecords;
+  readonly #offers: Offers;
   readonly #proxy: Proxy;
   readonly #fetcher: PlanFetcher;
   readonly #issuer: Issuer;
@@ -87,8 +91,10 @@ export class Ingress {
     this.#parts = parts;
     this.#records = records;
     this.#listeners = new Listeners(parts.listenersOf);
+    this.#offers = new Offers(() => local.node.replica.state, records);
+    const source = new PlanSource(peers, local, records, this.#offers);
     this.#proxy = new Proxy({ folder, publish: settings.publish, overlay, log });
-    this.#fetcher = new PlanFetcher(local, new PlanSource(peers, local, records), this.#proxy);
+    this.#fetcher = new PlanFetcher(local, source, this.#proxy);
     const whyUnready = (domain: string): string | null => this.#fleet.whyUnready(domain);
     this.#issuer = new Issuer({ records, local, log, whyUnready });
     this.#askProxy = peers.question(PROXY, ({ hasNews }) =>
@@ -205,12 +211,17 @@ export class Ingress {
   }
 
   get #fleet(): Fleet {
-    const { loop: local } = this.#parts;
-    const { term } = local.node.replica.raft;
+    const { replica } = this.#parts.loop.node;
+    const { term } = replica.raft;
     if (this.#led?.term !== term) {
-      const onConfirmed = (): void => this.#wake();
-      const state = (): ClusterState => local.node.replica.state;
-      const fleet = new Fleet({ state, records: this.#records, ask: this.#askProxy, onConfirmed });
+      this.#offers.outdate();
+      const fleet = new Fleet({
+        state: () => replica.state,
+        records: this.#records,
+        offers: this.#offers,
+        ask: this.#askProxy,
+        onConfirmed: () => this.#wake(),
+      });
       this.#led = { term, fleet };
     }
     return this.#led.fleet;
@@ -220,7 +231,7 @@ export class Ingress {
     const isAboutDomains = events.some(
       ({ type, config }) => type === "job" || config?.startsWith(INGRESS_PREFIX) === true,
     );
-    if (isAboutDomains) this.#led?.fleet.outdate();
+    if (isAboutDomains) this.#offers.outdate();
     if (isAboutDomains || events.some(({ type }) => type === "node")) this.#wake();
   }
 
@@ -235,6 +246,7 @@ export class Ingress {
 
   async #look(): Promise<number> {
     if (this.#records.settings() === null) return LOOK_MS.unused;
+    const startMs = performance.now();
     if (!this.#parts.loop.node.isManager) this.#led = null;
     else
       try {
@@ -244,6 +256,7 @@ export class Ingress {
         if (message !== this.#logged) this.#parts.log(`The ingress is not updated: ${message}`);
         this.#logged = message;
       }
+    await delay((performance.now() - startMs) * REST_FACTOR, null, { ref: false });
     return LOOK_MS.used;
   }
 }

@@ -8,6 +8,7 @@ import { peersOf } from "../../test/fixtures/peers.ts";
 import type { UserCommand } from "../core/request.ts";
 import { OWN } from "./certificates/kinds.ts";
 import { newRoot, newLeaf } from "./certificates/signing.ts";
+import { Offers } from "./plan.ts";
 import { PlanSource } from "./plan-source.ts";
 import { IngressRecords, SETTINGS_NAME } from "./records.ts";
 
@@ -18,7 +19,12 @@ test("only a node that is to run a proxy gets a plan and keys", async () => {
   const [b, c] = [world.join("b", a), world.join("c", a)];
   const local = new MemoryNode(world, a);
   const [peers, records] = [peersOf(a.id, local), new IngressRecords(local, memoryVault())];
-  const source = new PlanSource(peers, local, records);
+  const source = new PlanSource(
+    peers,
+    local,
+    records,
+    new Offers(() => a.node.replica.state, records),
+  );
   const write = (command: UserCommand) =>
     local.request({ kind: "write", key: crypto.randomUUID(), command }, 5_000);
   const enable = (isEnabled: boolean) => {

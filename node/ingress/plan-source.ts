@@ -7,7 +7,7 @@ import type { LocalNode } from "../local-node.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { Read } from "../peers/request.ts";
 import { type KeyPair, keyPairSchema } from "./certificates/kinds.ts";
-import { type Offer, offerOf, type Plan, planSchema, runsProxy, whyUnhealthy } from "./plan.ts";
+import { type Offers, type Plan, planSchema, runsProxy, whyUnhealthy } from "./plan.ts";
 import type { IngressRecords } from "./records.ts";
 
 const ASK_MS = 5_000;
@@ -44,9 +44,16 @@ export class PlanSource {
   readonly #self: NodeId;
   readonly #local: Pick<LocalNode, "node" | "request">;
   readonly #records: IngressRecords;
+  readonly #offers: Offers;
   readonly #read: Read<Asked, Answer>;
 
-  constructor(peers: Peers, local: Pick<LocalNode, "node" | "request">, records: IngressRecords) {
+  constructor(
+    peers: Peers,
+    local: Pick<LocalNode, "node" | "request">,
+    records: IngressRecords,
+    offers: Offers,
+  ) {
+    this.#offers = offers;
     this.#self = peers.self;
     this.#local = local;
     this.#records = records;
@@ -98,7 +105,9 @@ export class PlanSource {
     const [settings, node] = [this.#records.settings(), replica.state.nodes.get(from)];
     if (!holdsLog || settings === null || node === undefined || !runsProxy(settings, node))
       return { plan: null, pairs: [] };
-    const offer: Offer = offerOf(replica.state, this.#records, Date.now());
+    // A follower gets no events for what it takes from a snapshot.
+    if (!this.#local.node.isManager) this.#offers.outdate();
+    const offer = this.#offers.present();
     if (digests !== null)
       return { plan: null, pairs: [...offer.pairs].filter(([digest]) => digests.includes(digest)) };
     const isHealthy = whyUnhealthy(replica.state, node) === null;

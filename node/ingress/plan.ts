@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { ClusterState } from "../../state/cluster.ts";
+import { same } from "../../state/equal.ts";
 import { domainsOf, type IngressSettings } from "../../state/ingress/routes.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
 import { carries } from "../../state/overlay/membership.ts";
@@ -10,6 +11,11 @@ import { holds } from "../../state/services/constraint.ts";
 import { certificateChooser, thumbprintOf } from "./certificates/choice.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import type { IngressRecords } from "./records.ts";
+
+/** The choice of a certificate also changes with the date. */
+const OFFER_AGE_MS = 60_000;
+
+type Records = Pick<IngressRecords, "all" | "get" | "settings">;
 
 const digestSchema = z.string().regex(/^[0-9a-f]{16}$/);
 
@@ -44,12 +50,35 @@ function digestOf(pair: KeyPair): string {
   return digest;
 }
 
-/** Throws OrchError `key-missing`. */
-export function offerOf(
-  state: ClusterState,
-  records: Pick<IngressRecords, "all" | "get" | "settings">,
-  nowMs: number,
-): Offer {
+/** Makes a log holder's offer once for all who ask, because that reads every certificate. */
+export class Offers {
+  readonly #state: () => ClusterState;
+  readonly #records: Records;
+  #offer: Offer | null = null;
+  #untilMs = 0;
+
+  constructor(state: () => ClusterState, records: Records) {
+    this.#state = state;
+    this.#records = records;
+  }
+
+  /** Call this when a job or a record may have changed. */
+  outdate(): void {
+    this.#untilMs = 0;
+  }
+
+  /** Stays the same object as long as its content does. Throws OrchError `key-missing`. */
+  present(): Offer {
+    if (this.#offer !== null && performance.now() < this.#untilMs) return this.#offer;
+    const [old, next] = [this.#offer, offerOf(this.#state(), this.#records, Date.now())];
+    const isKept = old?.thumbprint === next.thumbprint && same([...old.domains], [...next.domains]);
+    this.#offer = isKept ? old : next;
+    this.#untilMs = performance.now() + OFFER_AGE_MS;
+    return this.#offer;
+  }
+}
+
+function offerOf(state: ClusterState, records: Records, nowMs: number): Offer {
   const choose = certificateChooser(records, nowMs);
   const [domains, pairs] = [new Map<string, string | null>(), new Map<string, KeyPair>()];
   for (const domain of domainsOf(state.jobs.values())) {

@@ -10,7 +10,7 @@ import { Repeated } from "../repeated.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { Admin, type Running } from "./haproxy/admin.ts";
 import type { ProxySetup } from "./haproxy/config.ts";
-import { mapCommands, type Maps, NO_CERTIFICATE, routingOf } from "./haproxy/maps.ts";
+import { mapCommands, type Maps, NO_CERTIFICATE, type Routing, routingOf } from "./haproxy/maps.ts";
 import {
   endHaproxy,
   isOutdated,
@@ -66,8 +66,8 @@ export class Proxy {
   #supply: Supply | null = null;
   #process: Adopted | null = null;
   #problem: IngressProblem | null = null;
-  /** Until the overlay has spoken, a HAProxy that runs may have newer rows than the directory. */
-  #hasRows = false;
+  /** Null until the overlay has spoken. Before that, a HAProxy that runs may have newer rows. */
+  #rows: { routing?: Routing } | null = null;
   #hasMore = false;
   #checkAtMs = 0;
   #startedMs = -Infinity;
@@ -97,7 +97,7 @@ export class Proxy {
 
   /** Resolves when HAProxy has the rows that the directory has now. */
   async followRows(): Promise<void> {
-    this.#hasRows = true;
+    this.#rows = {};
     if (this.#supply === null || this.#supply.plan !== null) await this.#rounds.now();
   }
 
@@ -139,7 +139,7 @@ export class Proxy {
     if (plan !== undefined && performance.now() >= this.#checkAtMs) await this.#check(plan);
     if (this.#process === null) return;
     const adopted = this.#process;
-    const rows = this.#hasRows ? this.#routing() : {};
+    const rows = this.#rows === null ? {} : (this.#rows.routing ??= this.#routing());
     await this.#change(adopted, { ...adopted.maps, ...rows, node: renewed(adopted.maps.node) });
     if (plan === undefined) return;
     const domains = await this.#putCertificates(plan, adopted.maps.domains);
@@ -218,7 +218,7 @@ export class Proxy {
       : this.#supply?.pairs.get(digest);
   }
 
-  #routing(): Pick<Maps, "targets" | "routes"> {
+  #routing(): Routing {
     return routingOf(this.#parts.overlay.directory, this.#parts.overlay.silent);
   }
 

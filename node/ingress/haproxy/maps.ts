@@ -18,6 +18,7 @@ export const MAP_NAMES = ["targets", "routes", "domains", "node"] as const;
 export type MapName = (typeof MAP_NAMES)[number];
 export type Entries = ReadonlyMap<string, string>;
 export type Maps = Readonly<Record<MapName, Entries>>;
+export type Routing = Pick<Maps, "targets" | "routes">;
 
 export const NO_CERTIFICATE = "none";
 
@@ -28,7 +29,7 @@ const WORD = /^[\w.~%@:+=/-]+$/;
 export function routingOf(
   directory: Pick<Directory, "services" | "endpointsOf">,
   silent: ReadonlySet<NodeId>,
-): Pick<Maps, "targets" | "routes"> {
+): Routing {
   const [targets, routes] = [new Map<string, string>(), new Map<string, string>()];
   const routed = [...directory.services.values()].filter((row) => row.routes !== undefined);
   for (const service of routed.toSorted(byKey)) {
@@ -53,7 +54,8 @@ function byKey(a: ServiceRow, b: ServiceRow): number {
 
 /** The commands of the socket that turn the maps `from` into the maps `to`. */
 export function mapCommands(from: Maps, to: Maps): readonly string[] {
-  const puts = MAP_NAMES.flatMap((name) =>
+  const names = MAP_NAMES.filter((name) => from[name] !== to[name]);
+  const puts = names.flatMap((name) =>
     [...to[name]]
       .filter(([key, value]) => from[name].get(key) !== value)
       .map(
@@ -61,11 +63,13 @@ export function mapCommands(from: Maps, to: Maps): readonly string[] {
           `${from[name].has(key) ? "set" : "add"} map ${name}.map ${words(key, value)}`,
       ),
   );
-  const removals = MAP_NAMES.toReversed().flatMap((name) =>
-    [...from[name].keys()]
-      .filter((key) => !to[name].has(key))
-      .map((key) => `del map ${name}.map ${words(key)}`),
-  );
+  const removals = names
+    .toReversed()
+    .flatMap((name) =>
+      [...from[name].keys()]
+        .filter((key) => !to[name].has(key))
+        .map((key) => `del map ${name}.map ${words(key)}`),
+    );
   return [...puts, ...removals];
 }
 
