@@ -198,6 +198,8 @@ test.for(["USR2", "KILL"] as const)(
         await machine.end("node", signal);
         await machine.startNode("start");
         // The next proxy will learn of no change, so the replacements must have ended first.
+        const own = () => machine.get(`/v1/nodes/${machine.name}`);
+        await expect.poll(own, LONG).toMatchObject({ status: "ready" });
         await expect.poll(() => machine.get("/v1/tasks?job=shop"), LONG).toHaveLength(3);
       }
       await update({ keys: {} });
