@@ -171,6 +171,11 @@ test("a wrong name is explained, costs no order, and gets its certificate when i
 test("an authority that is down is named, the old certificate serves, and the renewal follows", async () => {
   const old = await served("shop.test");
   pebble.gate.isDown = true;
+  // Only a new directory is checked.
+  const enable = [await manager(), "ingress", "enable", "--agree-tos"] as const;
+  await command(...enable);
+  const other = command(...enable, "--acme-url", `${Pebble.DIRECTORY}2`);
+  await expect(other).rejects.toThrow("cannot be used, so nothing was changed");
   await renew("shop.test");
   await problemOf("shop.test", "The authority at authority.test cannot be reached");
   expect(await served("shop.test")).toBe(old);

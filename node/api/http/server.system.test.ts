@@ -11,6 +11,8 @@ import { type ErrorCode, ERRORS, type Fault, OrchError } from "../../../lib/erro
 import { type Answer, shapeOf } from "../../../contract/route.ts";
 import { jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { ADMIN_TOKEN, ApiServer } from "../../../test/fixtures/api-server.ts";
+import { ingressView } from "../../../test/fixtures/views.ts";
+import { newLeaf, newRoot } from "../../ingress/certificates/signing.ts";
 import { ROUTES } from "../routes/all.ts";
 import { faultSchema } from "../../../contract/common.ts";
 import { jobPutSchema } from "../../../contract/jobs.ts";
@@ -153,12 +155,31 @@ async function commandExamples(): Promise<Record<string, Example>> {
   };
 }
 
+/** The authority is the internal one, so nothing leaves the machine. */
+async function ingressExamples(): Promise<Record<string, Example>> {
+  const web = {
+    image: "shop",
+    expose: [80],
+    deploy: { replicas: 0 },
+    "x-orch": { domain: "a.test" },
+  };
+  await call("PUT", "/v1/jobs/site", { compose: JSON.stringify({ services: { web } }) });
+  const own = await newLeaf(await newRoot(Date.now()), "own.test", Date.now());
+  return {
+    putIngress: { path: "/v1/ingress", body: ingressView().settings },
+    addCertificate: { path: "/v1/certificates", body: own },
+    deleteCertificate: { path: "/v1/certificates/own.test" },
+    renewCertificate: { path: "/v1/certificates/a.test/renew" },
+  };
+}
+
 test("every answer matches its schema in the document", async () => {
   for (const name of ["b", "c", "d"]) server.world.join(name, server.machine);
   const id = await submit();
   const paths: Record<string, Example> = {
     ...ARTIFACT_EXAMPLES,
     ...(await commandExamples()),
+    ...(await ingressExamples()),
     getNetwork: { path: "/v1/networks/shop_default" },
     labelNode: { path: "/v1/nodes/a/labels", body: { labels: { disk: "ssd", old: null } } },
     renameNode: { path: "/v1/nodes/a/rename", body: { name: "a" } },

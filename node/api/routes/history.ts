@@ -7,6 +7,7 @@ import {
 } from "../../../contract/history.ts";
 import { serviceSchema } from "../../../state/schemas/service.ts";
 import { type Cluster, handlersOf, json, reads, writes } from "../call.ts";
+import { requireFreePorts } from "../submit/ingress-checks.ts";
 import { prepareJobPut } from "../submit/job-put.ts";
 import { diffServices } from "./job-diff.ts";
 
@@ -68,5 +69,5 @@ async function requireOldPorts(cluster: Cluster, job: string, to: number | null)
     to: target.version,
   });
   const { services } = pairSchema.parse(body).to;
-  await cluster.inspector.requireFreePorts({ name: job, services }, () => true, cluster.left());
+  await requireFreePorts({ name: job, services }, () => true, cluster);
 }

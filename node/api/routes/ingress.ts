@@ -6,6 +6,7 @@ import { OWN } from "../../ingress/certificates/kinds.ts";
 import { checkOwn } from "../../ingress/certificates/own.ts";
 import { recordName, SETTINGS_NAME } from "../../ingress/records.ts";
 import { handlersOf, json } from "../call.ts";
+import { checkAuthority } from "../submit/ingress-checks.ts";
 
 export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
   getIngress: async ({ cluster }, { backend }) =>
@@ -14,6 +15,7 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
     if (body.httpPort === body.httpsPort)
       throw new OrchError(fault("invalid", "HTTP and HTTPS cannot have the same port", ""));
     await backend.ingress.requireLevel(cluster.left());
+    await checkAuthority(body, cluster);
     const data = Buffer.from(JSON.stringify(body)).toString("base64url");
     const command = { kind: "config-put", name: SETTINGS_NAME, data, ifVersion: null } as const;
     const done = await cluster.write(command, key);

@@ -5,6 +5,7 @@ import { openBackup } from "../../../runtime/local/sealing.ts";
 import { configKey } from "../../../state/services/config.ts";
 import type { JobContent } from "../../../state/spec.ts";
 import { handlersOf, json, reads, writes } from "../call.ts";
+import { requireFreePorts } from "../submit/ingress-checks.ts";
 import { enginesWarning, ignoredOptionsWarning } from "../submit/engines-warning.ts";
 import { adviseOnImages } from "../submit/image-advice.ts";
 import { prepareJobPut, sealContents } from "../submit/job-put.ts";
@@ -38,7 +39,7 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
   startJob: writes(async ({ cluster, params, body }) => {
     const service = body?.service ?? null;
     const runs = (name: string): boolean => service === null || name === service;
-    await cluster.inspector.requireFreePorts(params.name, runs, cluster.left());
+    await requireFreePorts(params.name, runs, cluster);
     return { kind: "job-start", job: params.name, service };
   }),
   removeJob: writes(({ params, query }) => ({
@@ -50,7 +51,7 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
     const { origin = null, contents, key, ...job } = body;
     if (job.spec.name === params.name) {
       const runs = (service: string): boolean => !job.stopped.includes(service);
-      await cluster.inspector.requireFreePorts(job.spec, runs, cluster.left());
+      await requireFreePorts(job.spec, runs, cluster);
       const plain = (contents ?? []).map((content) =>
         content.kind === "config" ? content : opened(params.name, content, key ?? null),
       );

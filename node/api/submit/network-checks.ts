@@ -15,6 +15,7 @@ import { labelWarning, proxiedService } from "../../../state/overlay/traefik/con
 import { jobSpecSchema } from "../../../state/schemas/job.ts";
 import type { JobSpec, NetworkSpec } from "../../../state/spec.ts";
 import type { Cluster } from "../call.ts";
+import { hostPortWarnings, requireFreePorts } from "./ingress-checks.ts";
 
 /** Tries the paths of all callers. Returns the steps of one that fails, or else of the first. */
 export async function checkPaths(
@@ -115,13 +116,14 @@ export async function checkNetworking(
   const networks = await Promise.all([
     externalWarnings(spec, cluster),
     changeWarnings(spec, cluster),
+    hostPortWarnings(spec, cluster),
   ]);
   return [...networks.flat(), ...traefikWarnings(spec), ...unchecked];
 }
 
 /** Throws OrchError `conflict` if a program has a port of the job. Warns about silent nodes. */
 export async function checkPorts(spec: JobSpec, cluster: Cluster): Promise<readonly ProblemView[]> {
-  const silent = await cluster.inspector.requireFreePorts(spec, () => true, cluster.left());
+  const silent = await requireFreePorts(spec, () => true, cluster);
   if (silent.length === 0) return [];
   const names = silent.length > 5 ? `${silent.length} nodes` : listInWords(silent);
   const message = `the check for programs on the published ports got no answer from ${names}`;

@@ -3,9 +3,17 @@ import { createSecureContext, rootCertificates } from "node:tls";
 import axios from "acme-client/src/axios.js";
 import Transport from "acme-client/src/http.js";
 import { z } from "zod";
-import { messageOf } from "../../../lib/errors.ts";
+import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
-import { type Answer, badAnswer, clockTrouble, noAnswer, troubleOf } from "./trouble.ts";
+import {
+  type Answer,
+  badAnswer,
+  clockTrouble,
+  noAnswer,
+  ROOT_HINT,
+  Trouble,
+  troubleOf,
+} from "./trouble.ts";
 
 /*
  * Single requests to an ACME authority (RFC 8555). The library signs them and handles nonces. Its
@@ -71,8 +79,29 @@ export class Acme {
   }
 }
 
+/** Reads the directory, which needs no account. Throws OrchError `invalid`. */
+export async function requireDirectory(settings: AcmeSettings, limitMs: number): Promise<void> {
+  const transport = transportOf(settings, "", new AbortController().signal, limitMs);
+  try {
+    read(directorySchema, await transport.request(settings.url, "get"));
+  } catch (error) {
+    if (!(error instanceof Trouble)) throw error;
+    const message = `The ACME directory ${settings.url} cannot be used, so nothing was changed. ${error.message}`;
+    const hint =
+      error.problem.hint === ROOT_HINT
+        ? ROOT_HINT
+        : "Check that this node can connect to it, and that `--acme-url` names the directory. It often ends in /directory.";
+    throw new OrchError(fault("invalid", message, hint));
+  }
+}
+
 /** Gives each request of the library a time limit and the authority's root. */
-function transportOf({ url, root }: AcmeSettings, key: string, stop: AbortSignal): Transport {
+function transportOf(
+  { url, root }: AcmeSettings,
+  key: string,
+  stop: AbortSignal,
+  limitMs = REQUEST_MS,
+): Transport {
   const transport = new Transport(url, key);
   const send = transport.request.bind(transport);
   // Reading all roots again for each connection would take longer than the request.
@@ -82,10 +111,12 @@ function transportOf({ url, root }: AcmeSettings, key: string, stop: AbortSignal
   const httpsAgent = new Agent({ secureContext, keepAlive: true, timeout: IDLE_MS });
   const limits = { httpsAgent, maxRedirects: 0, maxContentLength: MAX_ANSWER_BYTES };
   transport.request = async (to, method, options) => {
-    const timeout = AbortSignal.timeout(REQUEST_MS);
+    const timeout = AbortSignal.timeout(limitMs);
     const signal = AbortSignal.any([stop, timeout]);
     const answer = await send(to, method, { ...options, ...limits, signal }).catch((error) => {
-      const why = timeout.aborted ? `no answer in ${REQUEST_MS / 1000} s` : messageOf(error);
+      const why = timeout.aborted
+        ? `no answer in ${Math.ceil(limitMs / 1000)} s`
+        : messageOf(error);
       throw noAnswer(url, why);
     });
     // The library must see a refused POST, because it repeats one whose nonce was stale.

@@ -11,6 +11,8 @@ const MAX_RETRY_AFTER_MS = 7 * 24 * HOUR_MS;
 const MAX_CLOCK_ERROR_MS = 24 * HOUR_MS;
 const MAX_DETAIL_CHARACTERS = 400;
 const RETRY_HINT = "orch tries again by itself. A present certificate stays in use.";
+export const ROOT_HINT =
+  "For a private authority, give its root certificate with `orch ingress enable --acme-root FILE`. Otherwise check the machine's date.";
 
 export interface Answer {
   readonly status: number;
@@ -85,9 +87,11 @@ export function clockTrouble({ headers }: Answer, nowMs: number): Trouble | null
 }
 
 export function noAnswer(url: string, why: string): Trouble {
-  const message = `The authority at ${new URL(url).host} cannot be reached: ${shortened(why)}`;
+  // Node.js adds advice about its own flags, which users of orch cannot follow.
+  const reason = why.replace(/; if the root CA is installed locally.*/s, "");
+  const message = `The authority at ${new URL(url).host} cannot be reached: ${shortened(reason)}`;
   const hint = /certificate/.test(why)
-    ? "Check the manager's date. For a private authority, give `orch ingress enable` its root certificate."
+    ? ROOT_HINT
     : `Check that the manager can connect to it. ${RETRY_HINT}`;
   return new Trouble("passing", { message, hint });
 }

@@ -1,0 +1,41 @@
+import { expect, test } from "vitest";
+import { present } from "../../../lib/assert.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import type { IngressSettings } from "../../../state/ingress/routes.ts";
+import { jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { tcpPort } from "../../../test/fixtures/overlay-shop.ts";
+import { ingressView } from "../../../test/fixtures/views.ts";
+import { hostPortWarnings, requireFreePorts } from "./ingress-checks.ts";
+
+function clusterWith(changes: Partial<IngressSettings>) {
+  const settings = { ...present(ingressView().settings, "it is enabled"), ...changes };
+  const data = Buffer.from(JSON.stringify(settings)).toString("base64url");
+  return { left: () => 1_000, read: async () => ({ body: { data }, headers: {} }) };
+}
+
+test.each([
+  ["haproxy (pid 9)", "443/tcp", true, /^orch's ingress listens.*x-orch.domain/],
+  ["haproxy (pid 9)", "443/tcp", false, /^haproxy.*Stop it/],
+  ["haproxy (pid 9)", "81/tcp", true, /^haproxy.*Stop it/],
+  ["nginx (pid 9)", "443/tcp", true, /^nginx.*Stop it/],
+])("%s on %s, with an ingress: %s", async (program, port, isEnabled, words) => {
+  const taken = fault("conflict", `${program} listens`, "Stop it.", {
+    listeners: [{ port, program }],
+  });
+  const inspector = { requireFreePorts: () => Promise.reject(new OrchError(taken)) };
+  const cluster = { ...clusterWith({ isEnabled }), inspector };
+  const { message, hint } = faultOf(
+    await requireFreePorts("shop", () => true, cluster).catch((error: unknown) => error),
+  );
+  expect(`${message}. ${hint}`).toMatch(words);
+});
+
+test.for<readonly [number, Partial<IngressSettings>, number]>([
+  [443, {}, 1],
+  [444, {}, 0],
+  [443, { isEnabled: false }, 0],
+  [443, { constraints: [{ attribute: "node.labels.edge", operator: "==", value: "yes" }] }, 0],
+])("the host port %i with %j gets %i warnings", async ([port, changes, count]) => {
+  const spec = jobSpec("shop", serviceSpec("web", { ports: [{ ...tcpPort(port), mode: "host" }] }));
+  expect(await hostPortWarnings(spec, clusterWith(changes))).toHaveLength(count);
+});

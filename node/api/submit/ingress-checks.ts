@@ -1,0 +1,91 @@
+import { z } from "zod";
+import { problemAt, type ProblemView } from "../../../contract/common.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { parseJson } from "../../../lib/json.ts";
+import type { IngressSettings } from "../../../state/ingress/routes.ts";
+import { isIngress } from "../../../state/overlay/networks.ts";
+import { ingressSettingsSchema } from "../../../state/schemas/ingress.ts";
+import type { JobSpec } from "../../../state/spec.ts";
+import { SETTINGS_NAME } from "../../ingress/records.ts";
+import type { Cluster } from "../call.ts";
+
+/* Compares what a user submits with the present settings of the ingress. */
+
+const DIRECTORY_MS = 5_000;
+const PORT_HINT =
+  "Remove the port, and give the service a domain with `x-orch.domain`. Or choose another port.";
+
+const listenersSchema = z.array(z.object({ port: z.string(), program: z.string() }));
+
+type Reader = Pick<Cluster, "read">;
+
+/** Throws OrchError `invalid` if the settings have a new ACME directory that cannot be used. */
+export async function checkAuthority(
+  { authority }: IngressSettings,
+  cluster: Reader & Pick<Cluster, "left">,
+): Promise<void> {
+  if (authority.kind !== "acme") return;
+  const old = (await presentSettings(cluster))?.authority;
+  // An authority that is down must not prevent other changes.
+  if (old?.kind === "acme" && old.url === authority.url && old.root === authority.root) return;
+  const { requireDirectory } = await import("../../ingress/certificates/acme.ts");
+  await requireDirectory(authority, Math.min(DIRECTORY_MS, Math.ceil(cluster.left() / 2)));
+}
+
+/** Like the inspector's function, but it names the ingress if that has the port. */
+export async function requireFreePorts(
+  job: JobSpec | string,
+  runs: (service: string) => boolean,
+  cluster: Reader &
+    Pick<Cluster, "left"> & { readonly inspector: Pick<Cluster["inspector"], "requireFreePorts"> },
+): Promise<readonly string[]> {
+  try {
+    return await cluster.inspector.requireFreePorts(job, runs, cluster.left());
+  } catch (error) {
+    const { message, details } = faultOf(error);
+    const first = listenersSchema.safeParse(details["listeners"]).data?.[0];
+    if (first?.program.startsWith("haproxy ") !== true) throw error;
+    if (!portsOf(await presentSettings(cluster)).includes(first.port)) throw error;
+    const named = message.replace(first.program, "orch's ingress");
+    throw new OrchError(fault("conflict", named, PORT_HINT, details));
+  }
+}
+
+/** Only warns, because the job may have had the port before the ingress was enabled. */
+export async function hostPortWarnings(
+  { services }: JobSpec,
+  cluster: Reader,
+): Promise<readonly ProblemView[]> {
+  const wanted = services.flatMap(({ name, ports }) =>
+    ports.flatMap((port) =>
+      isIngress(port) || port.host === null ? [] : { name, port: `${port.host}/${port.protocol}` },
+    ),
+  );
+  const settings = wanted.length === 0 ? null : await presentSettings(cluster);
+  if (settings?.constraints.length !== 0) return [];
+  return wanted.flatMap(({ name, port }) => {
+    if (!portsOf(settings).includes(port)) return [];
+    const message = `orch's ingress uses port ${port} on every node, so a task cannot get it on the same address`;
+    return problemAt(`services.${name}.ports`, message, PORT_HINT);
+  });
+}
+
+function portsOf(settings: IngressSettings | null): readonly string[] {
+  return settings?.isEnabled ? [`${settings.httpPort}/tcp`, `${settings.httpsPort}/tcp`] : [];
+}
+
+/** Null if the ingress was never enabled. */
+async function presentSettings(cluster: Reader): Promise<IngressSettings | null> {
+  const read = await cluster
+    .read({ kind: "config", config: SETTINGS_NAME })
+    .catch((error: unknown) => {
+      if (faultOf(error).code !== "not-found") throw error;
+      return null;
+    });
+  if (read === null) return null;
+  const { data } = z.object({ data: z.string() }).parse(read.body);
+  return (
+    ingressSettingsSchema.safeParse(parseJson(Buffer.from(data, "base64url").toString())).data ??
+    null
+  );
+}
