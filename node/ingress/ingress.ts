@@ -98,7 +98,7 @@ export class Ingress {
     const whyUnready = (domain: string): string | null => this.#fleet.whyUnready(domain);
     this.#issuer = new Issuer({ records, local, log, whyUnready });
     this.#askProxy = peers.question(PROXY, ({ hasNews }) =>
-      hasNews ? this.#fetcher.renew() : this.#proxy.report(),
+      hasNews ? this.#fetcher.renew() : this.#proxy.status(),
     );
     this.#askManager = peers.question(INGRESS, async (asked) => ({
       body: await this.#answer(asked),

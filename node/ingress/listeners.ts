@@ -47,9 +47,11 @@ export class Listeners {
         const row = routedTasks(state, job, service).find((each) => !each.routePorts?.length);
         const last = before.get(overlay.address);
         const isOpen = routes.every(({ port }) => last?.ports.includes(port));
-        if (last !== undefined && last.task === row?.task && isOpen)
-          known.set(overlay.address, last);
-        else if (row !== undefined && asked.size < MAX_PROBED) asked.set(overlay.address, row);
+        const isSame = last !== undefined && last.task === row?.task;
+        // It stays if the new answer is late.
+        if (isSame) known.set(overlay.address, last);
+        if (row !== undefined && !(isSame && isOpen) && asked.size < MAX_PROBED)
+          asked.set(overlay.address, row);
       }
     }
     const tasks = [...asked].map(([service, { task, node }]) => {

@@ -1,13 +1,13 @@
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { createServer as createTcpServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import { WebSocket, WebSocketServer } from "ws";
 import { Directory } from "../../state/overlay/directory.ts";
 import type { EndpointRow, ServiceRow } from "../../state/overlay/rows.ts";
@@ -259,9 +259,44 @@ test("a taken port is named, and the running HAProxy goes on", async () => {
   const taker = createTcpServer().listen(HTTP + 1, HOST);
   await once(taker, "listening");
   const { problem } = await supply({ "shop.test": first }, { httpPort: HTTP + 1 });
-  expect(problem?.message).toMatch(new RegExp(`^Port ${HTTP + 1} is taken by .*${process.pid}`));
+  expect(problem?.message).toBe(
+    `Port ${HTTP + 1} is taken by orch itself (process ${process.pid})`,
+  );
   expect(await shop()).toBe("WEB_1 200");
   taker.close();
+});
+
+test("the service that publishes a port is named", async () => {
+  const port = HTTP + 2;
+  const script = `require("net").createServer().listen(${port}, "${HOST}", () => console.log())`;
+  const agent = spawn(process.execPath, ["-e", script, "orch-agent"]);
+  onTestFinished(() => void agent.kill());
+  await once(agent.stdout, "data");
+  const ports = [{ host: port, container: 80, protocol: "tcp" }] as const;
+  await setRows([...ROWS, service("old.site", NOBODY, { ports })]);
+  const { problem } = await supply({ "shop.test": first }, { httpPort: port });
+  expect(problem?.message).toContain("taken by the service old.site,");
+});
+
+test("a full file system is named", async () => {
+  const file = join(folder, "haproxy.cfg");
+  rmSync(file);
+  symlinkSync("/dev/full", file);
+  const { problem } = await supply({ "shop.test": first }, { httpPort: HTTP + 3 });
+  rmSync(file);
+  expect(problem?.message).toContain(`cannot be written to ${folder}: ENOSPC`);
+  expect(problem?.hint).toContain("Free some space");
+});
+
+test("the status of a frozen HAProxy does not wait for it", async () => {
+  const frozen = await pid();
+  process.kill(frozen, "SIGSTOP");
+  const round = setRows([SHOP, task("shop.web", WEB_2)]);
+  const { problem } = await proxy.status();
+  process.kill(frozen, "SIGCONT");
+  await round;
+  expect(problem?.message).toBe("HAProxy does not answer");
+  expect([(await proxy.status()).problem, await pid()]).toEqual([null, frozen]);
 });
 
 test("a HAProxy that is killed comes back with its keys, which stay in no file", async () => {

@@ -7,6 +7,7 @@ import { makeOwnFolder } from "../../runtime/file-store.ts";
 import type { DataOf } from "../../state/schemas/data.ts";
 import type { Overlay } from "../overlay/overlay.ts";
 import { Repeated } from "../repeated.ts";
+import { within } from "../waits.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { Admin, type Running } from "./haproxy/admin.ts";
 import type { ProxySetup } from "./haproxy/config.ts";
@@ -24,6 +25,12 @@ import type { Supply } from "./plan-source.ts";
 
 /** How often HAProxy is checked, or a failed start is repeated. Its end is noticed at once. */
 const CHECK_MS = 5_000;
+/** The manager waits twice as long for a status, and then takes the node for silent. */
+const STATUS_MS = 1_000;
+const HUNG: IngressProblem = {
+  message: "HAProxy does not answer",
+  hint: "If that lasts, the node replaces it within a minute.",
+};
 /** A HAProxy that keeps crashing is started at most this often. */
 const RESTART_MS = 500;
 /** A node without a proxy is woken by its plan. */
@@ -80,8 +87,18 @@ export class Proxy {
   /** Waits for the rows so far, but not for a backlog of certificates. */
   async report(): Promise<ProxyReport> {
     await this.#rounds.now();
-    const version = this.#process?.version ?? null;
-    return { version, problem: this.#problem, refused: [...this.#refused] };
+    return this.#known();
+  }
+
+  /** Like `report`, but it does not wait for a slow round or a HAProxy that hangs. */
+  async status(): Promise<ProxyReport> {
+    // The round deals with a HAProxy that has ended.
+    const asked = this.#process === null || this.#admin.info().catch(() => true);
+    const [answer] = await Promise.all([
+      within(Promise.resolve(asked), STATUS_MS),
+      within(this.#rounds.now(), STATUS_MS),
+    ]);
+    return answer === null ? { ...this.#known(), version: null, problem: HUNG } : this.#known();
   }
 
   /** Resolves when HAProxy has all of it, or has failed. */
@@ -108,6 +125,11 @@ export class Proxy {
     this.#hasMore = false;
     this.#forget();
     if (isForGood) await this.#end();
+  }
+
+  #known(): ProxyReport {
+    const version = this.#process?.version ?? null;
+    return { version, problem: this.#problem, refused: [...this.#refused] };
   }
 
   async #round(): Promise<number> {
@@ -182,8 +204,9 @@ export class Proxy {
         if (pair !== undefined) pairs.set(domain, pair);
       }
       const maps = { ...this.#routing(), domains, node: nodeEntries(plan) };
+      const { services } = this.#parts.overlay.directory;
       try {
-        await startHaproxy(this.#parts.folder, setup, { maps, pairs }, isReload);
+        await startHaproxy(this.#parts.folder, setup, { maps, pairs }, isReload, services);
         return null;
       } catch (error) {
         const { message, hint, details } = faultOf(error);

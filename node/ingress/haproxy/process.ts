@@ -2,14 +2,15 @@ import { execFile } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { readFile, readlink, rm, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { fault, OrchError } from "../../../lib/errors.ts";
+import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { plain } from "../../../lib/plain.ts";
 import { findProcesses, killProcess } from "../../../runtime/daemon/processes.ts";
 import { runtimeFolder } from "../../../runtime/engines.ts";
 import { makeOwnFolder, secretFolder } from "../../../runtime/file-store.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
+import type { ServiceRow } from "../../../state/overlay/rows.ts";
 import { hasProgram, PROGRAM_PATH, run } from "../../overlay/command.ts";
 import type { KeyPair } from "../certificates/kinds.ts";
 import { Admin, certificateFile, pemOf } from "./admin.ts";
@@ -64,12 +65,14 @@ export async function isOutdated(pid: number): Promise<boolean> {
 /**
  * Starts HAProxy, with the listeners of the one that runs if `isReload`. That one then finishes its
  * requests. Throws OrchError, with the detail `domain` if the fault is in one certificate.
+ * `services` only serve to name the one that has a port.
  */
 export async function startHaproxy(
   folder: string,
   setup: ProxySetup,
   content: { readonly maps: Maps; readonly pairs: ReadonlyMap<string, KeyPair> },
   isReload: boolean,
+  services: ReadonlyMap<string, ServiceRow>,
 ): Promise<void> {
   if (!hasProgram("haproxy")) {
     const hint = "Install it there, for example with `apt install haproxy`. orch then starts it.";
@@ -82,8 +85,8 @@ export async function startHaproxy(
   const domains = [...content.pairs.keys()];
   const put = (name: string, data: string): Promise<void> =>
     writeFile(join(folder, name), data, { mode: 0o600 });
-  makeOwnFolder(folder);
   try {
+    makeOwnFolder(folder);
     await put("haproxy.cfg", configText(setup, markOf(setup), randomBytes(16).toString("hex")));
     for (const name of MAP_NAMES) await put(`${name}.map`, mapText(content.maps[name]));
     await put(
@@ -102,7 +105,9 @@ export async function startHaproxy(
       "-C",
       folder,
     ]);
-    if (complaint !== null) throw await startError(complaint, domains);
+    if (complaint !== null) throw await startError(complaint, domains, services);
+  } catch (error) {
+    throw error instanceof OrchError ? error : folderError(folder, error);
   } finally {
     for (const domain of domains) await rm(join(folder, certificateFile(domain)), { force: true });
   }
@@ -119,16 +124,41 @@ function launch(words: readonly string[]): Promise<string | null> {
   });
 }
 
-async function startError(complaint: string, domains: readonly string[]): Promise<OrchError> {
+function folderError(folder: string, error: unknown): OrchError {
+  const reason = messageOf(error);
+  const remedy = /^(?:ENOSPC|EDQUOT)/.test(reason)
+    ? `Free some space in the file system that \`df ${dirname(folder)}\` shows, or enlarge it`
+    : "Make sure that the node's user can write to this folder";
+  const message = `The files of HAProxy cannot be written to ${folder}: ${reason}`;
+  return new OrchError(
+    fault("data-unwritable", message, `${remedy}. The node tries again by itself.`),
+  );
+}
+
+async function startError(
+  complaint: string,
+  domains: readonly string[],
+  services: ReadonlyMap<string, ServiceRow>,
+): Promise<OrchError> {
   const [, reason, port] = /cannot bind socket \((.*?)\).*:(\d+)\]/.exec(complaint) ?? [];
   const others = "choose other ports with `orch ingress enable --http-port N --https-port N`";
   if (reason === "Address already in use") {
     const listed = await run("ss", ["-Hltnp", `sport = :${port}`]).catch(() => "");
     const [, name, pid] = /\("(.*?)",pid=(\d+)/.exec(listed) ?? [];
+    if (Number(pid) === process.pid) {
+      const message = `Port ${port} is taken by orch itself (process ${pid})`;
+      return new OrchError(fault("port-in-use", message, `Leave it to orch, and ${others}.`));
+    }
     const words =
       pid === undefined ? "" : await readFile(`/proc/${pid}/cmdline`, "utf8").catch(() => "");
     const program = name === undefined ? "another program" : `${plain(name)} (process ${pid})`;
-    const holder = words.includes("\0orch-agent\0") ? "a service that publishes it" : program;
+    const owner = [...services.values()].find(({ ports }) =>
+      ports.some(({ host, protocol }) => host === Number(port) && protocol === "tcp"),
+    );
+    const publisher = owner
+      ? `the service ${owner.key}, which publishes it`
+      : "a service that publishes it";
+    const holder = words.includes("\0orch-agent\0") ? publisher : program;
     const hint = `Stop it, keep this node out with \`orch ingress enable --label\`, or ${others}.`;
     return new OrchError(fault("port-in-use", `Port ${port} is taken by ${holder}`, hint));
   }
