@@ -194,3 +194,13 @@ test("advice moves the renewal into its window once, and never into the last ten
     }),
   );
 });
+
+test("a wrong name is promised its order at once, unless a backoff holds", () => {
+  const notes = { probed: plan.afterProbe(undefined, ELSEWHERE, START) };
+  expect(standingOf(situation(START, { notes }))).toMatchObject({
+    problem: { hint: expect.stringContaining("as soon as it is right") },
+    nextAttemptAtMs: null,
+  });
+  const record = attempted((a) => plan.afterRefusal(a, { problem: PROBLEM, doubt: null }, START));
+  expect(standingOf(situation(START, { notes, record })).problem?.hint).toBe("");
+});

@@ -15,6 +15,8 @@ const SLOW: IngressProblem = {
   hint: "orch waits for about an hour, and then orders again.",
 };
 
+const WATCHED = "orch keeps checking the name, and orders as soon as it is right.";
+
 /** Explains what a domain's certificate waits for. */
 export function standingOf(situation: Situation): Standing {
   const { authority, record, notes, nowMs } = situation;
@@ -35,5 +37,12 @@ export function standingOf(situation: Situation): Standing {
   const isNews = failure === null || failure.doubt !== probed?.problem?.message;
   const problem = (isNews ? probed?.problem : null) ?? failure?.problem ?? null;
   const atMs = Math.max(nowMs, allowedAtMs(situation, attempts));
-  return { problem, nextAttemptAtMs: problem === null || atMs === Infinity ? null : atMs };
+  const nextAttemptAtMs = problem === null || atMs === Infinity ? null : atMs;
+  if (problem === null || !probed?.problem) return { problem, nextAttemptAtMs };
+  const mended = { ...situation, notes: { probed: { ...probed, problem: null } } };
+  if (allowedAtMs(mended, attempts) > nowMs) return { problem, nextAttemptAtMs };
+  return {
+    problem: { ...problem, hint: `${problem.hint} ${WATCHED}`.trim() },
+    nextAttemptAtMs: failure === null ? null : nextAttemptAtMs,
+  };
 }

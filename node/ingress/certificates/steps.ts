@@ -1,5 +1,6 @@
 import { faultOf, fault, OrchError } from "../../../lib/errors.ts";
 import { isoTime } from "../../../lib/time.ts";
+import { same } from "../../../state/equal.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
 import { type IngressRecords, recordName, type Stored } from "../records.ts";
 import type { Acme, AcmeSettings } from "./acme.ts";
@@ -27,6 +28,8 @@ export interface Work {
   readonly nodeAddresses: () => ReadonlySet<string>;
 }
 
+type Records = Pick<IngressRecords, "all" | "get" | "put" | "settings">;
+
 interface Session {
   readonly settings: AcmeSettings;
   readonly key: string;
@@ -37,13 +40,13 @@ interface Session {
 
 /** Carries out the steps that plan.ts decides, for one term of a manager. */
 export class Steps {
-  readonly #records: IngressRecords;
+  readonly #records: Records;
   readonly #log: (line: string) => void;
   readonly #stop: AbortController = new AbortController();
   #session: Session | null = null;
   #creatingRoot: Promise<KeyPair> | null = null;
 
-  constructor(records: IngressRecords, log: (line: string) => void) {
+  constructor(records: Records, log: (line: string) => void) {
     this.#records = records;
     this.#log = log;
   }
@@ -139,18 +142,25 @@ export class Steps {
     const authority = session.settings.url;
     const attempts = plan.attemptsAt(record, authority);
     const doubt = attempts.order ? attempts.order.doubt : (notes.probed?.problem ?? null);
+    let { stored } = work;
     const put = async (next: Attempts, isRequested = record.isRequested): Promise<Notes> => {
       const value = { ...record, isRequested, attempts: next };
-      await this.#records.put(DOMAIN, domain, value, work.stored);
+      await this.#records.put(DOMAIN, domain, value, stored);
+      // If someone else has written since, the old version stays, and the next write fails.
+      const now = this.#records.get(DOMAIN, domain);
+      if (same(now?.value, value)) stored = now;
       return {};
     };
     try {
       const [acme, { advance, place }] = await Promise.all([session.acme, import("./order.ts")]);
       if (attempts.order === null) {
         const replaced = record.issued?.authority === authority ? record.issued.pair : null;
-        const order = { url: await place(acme, domain, replaced), key: newKey(), doubt };
         const recent = plan.within(attempts.orderedAtMs, plan.ORDER_WINDOW_MS, Date.now());
-        return await put({ ...attempts, order, orderedAtMs: [Date.now(), ...recent] });
+        // The order counts first, so a write that keeps failing sends none.
+        const counted = { ...attempts, orderedAtMs: [Date.now(), ...recent] };
+        await put(counted);
+        const order = { url: await place(acme, domain, replaced), key: newKey(), doubt };
+        return await put({ ...counted, order });
       }
       const progress = await advance(acme, domain, attempts.order);
       if (progress.kind === "issued")
@@ -162,6 +172,9 @@ export class Steps {
     } catch (error) {
       if (!(error instanceof Trouble)) throw error;
       this.#distrust(session, error);
+      // An order that the authority has turned down does not count, so an outage uses up nothing.
+      if (error.kind === "passing" && error.status > 0 && stored !== work.stored)
+        await put(attempts);
       if (error.kind === "passing") throw error;
       const { problem, untilMs } = error;
       const atMs = Date.now();
