@@ -37,7 +37,11 @@ export const doctorSchema = shape("Doctor", {
   scope: z.enum(["machine", "cluster"]),
   checked: z.array(text).describe("The names of the nodes whose machines have run the checks"),
   findings: z
-    .array(findingSchema.extend({ node: text.describe("The name of the node") }))
+    .array(
+      findingSchema.extend({
+        node: text.describe("The name of the node; empty if it concerns none"),
+      }),
+    )
     .describe("Problems come first"),
 });
 export interface DoctorView extends DataOf<typeof doctorSchema> {}

@@ -5,9 +5,9 @@ import { problem } from "./finding.ts";
 
 /**
  * What is wrong with the proxies and the domains. A domain belongs to no machine, so its findings
- * go to the `manager`. A proxy whose node is silent is left to the check of that node.
+ * name no node. A proxy whose node is silent is left to the check of that node.
  */
-export function judgeIngress(survey: IngressSurvey, manager: string): FindingView[] {
+export function judgeIngress(survey: IngressSurvey): FindingView[] {
   const { proxies, routes, fault } = survey;
   const troubled = routes.flatMap(({ domain, path, problem: trouble }) =>
     trouble === null ? [] : { name: path === "/" ? domain : domain + path, ...trouble },
@@ -17,15 +17,13 @@ export function judgeIngress(survey: IngressSurvey, manager: string): FindingVie
   return [
     ...(fault === null
       ? []
-      : [on(manager, `The ingress could not be checked: ${fault.message}`, fault.hint)]),
+      : [on("", `The ingress could not be checked: ${fault.message}`, fault.hint)]),
     ...proxies.flatMap(({ name, state, problem: trouble }) =>
       state === "failing" && trouble !== null ? on(name, trouble.message, trouble.hint) : [],
     ),
     ...[...causes.values()].flatMap((group) => {
       const names = someInWords(group.map(({ name }) => name));
-      return group
-        .slice(0, 1)
-        .map(({ message, hint }) => on(manager, `${names}: ${message}`, hint));
+      return group.slice(0, 1).map(({ message, hint }) => on("", `${names}: ${message}`, hint));
     }),
   ];
 }

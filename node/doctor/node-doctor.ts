@@ -95,8 +95,7 @@ export class NodeDoctor {
       visitAll(members, id, this.#ask, restMs),
       fresh.kind === "ok" ? surveyIngress(this.#ingress, Math.min(INGRESS_MS, restMs)) : null,
     ]);
-    const manager = nodes.find((node) => node.manager)?.name ?? name;
-    const ofIngress = survey === null ? [] : judgeIngress(survey, manager);
+    const ofIngress = survey === null ? [] : judgeIngress(survey);
     const hint =
       "Most of the voters must run and reach each other. `orch cluster status` names them.";
     const alone =

@@ -120,3 +120,8 @@ test("one synchronized clock outweighs two that agree", async () => {
     { node: "n1", ...behind },
   ]);
 });
+
+test("a finding that concerns no node names none", () => {
+  const view = doctorView("cluster", ["a"], [{ node: "", ...note("ingress", "No name", null) }]);
+  expect(reportLines(view)[0]).toBe("Note (ingress): No name");
+});

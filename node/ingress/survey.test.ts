@@ -21,9 +21,7 @@ async function told(status: IngressView | OrchError, domains: readonly DomainVie
   const survey = await surveyIngress(ingress, 1_000);
   const text = clusterMetricsText([], [nodeView({ id: "id3", status: "down" })], survey);
   return {
-    findings: judgeIngress(survey, "m").map(
-      (each) => `${each.node}: ${each.message}. ${each.hint}`,
-    ),
+    findings: judgeIngress(survey).map((each) => `${each.node}: ${each.message}. ${each.hint}`),
     series: text.match(/^orch_(?!node).*/gm),
   };
 }
@@ -53,7 +51,7 @@ test("failing proxies are named, and domains with one cause share a finding", as
   ]);
   expect(findings).toEqual([
     "n1: Port 80 is taken. End that program.",
-    "m: a.test and b.test/api: The name does not exist. Add a record.",
+    ": a.test and b.test/api: The name does not exist. Add a record.",
   ]);
   expect(series?.map((line) => line.replace(',job_name="hello",service="web"', ""))).toEqual([
     "orch_ingress_known{} 1",
@@ -74,7 +72,7 @@ test("an answer that fails is reported, and the other one stays", async () => {
   expect(
     await told(ingressView({}), new OrchError(fault("key-missing", "No key", "Wait."))),
   ).toEqual({
-    findings: ["m: The ingress could not be checked: No key. Wait."],
+    findings: [": The ingress could not be checked: No key. Wait."],
     series: ["orch_ingress_known{} 0", 'orch_proxy_serving{node="id0",node_name="n0"} 1'],
   });
 });

@@ -30,7 +30,9 @@ export function printReport(
   form: { readonly json?: boolean; readonly quiet?: boolean },
 ): void {
   if (!view.ok) process.exitCode = 1;
-  const ill = view.findings.flatMap(({ node, severity }) => (severity === "problem" ? node : []));
+  const ill = view.findings.flatMap(({ node, severity }) =>
+    severity === "problem" && node !== "" ? node : [],
+  );
   const lines = form.quiet === true ? [...new Set(ill)] : reportLines(view);
   const text = lines.map(
     (line) => `${plain(line).replace(/^Problem/, (word) => styleText("red", word))}\n`,
@@ -44,7 +46,8 @@ export function reportLines({ scope, checked, findings }: Report): string[] {
     ...Map.groupBy(findings, ({ node: _node, ...rest }) => JSON.stringify(rest)).values(),
   ];
   const lines = groups.slice(0, MAX_SHOWN).flatMap((group) => {
-    const place = scope === "machine" ? "" : ` on ${someInWords(group.map(({ node }) => node))}`;
+    const nodes = group.flatMap(({ node }) => node || []);
+    const place = scope === "machine" || nodes.length === 0 ? "" : ` on ${someInWords(nodes)}`;
     return group.slice(0, 1).flatMap((finding) => findingLines(finding, place));
   });
   if (groups.length > MAX_SHOWN) lines.push(`--json shows ${groups.length - MAX_SHOWN} more.`);
