@@ -7,8 +7,8 @@ export interface Drainable {
 }
 
 /**
- * Only a working task of the overlay that the manager has stopped or dropped may wait. A leased task
- * never does, because its replacement counts on the stop grace alone.
+ * Only a working task of the overlay that the manager has stopped or dropped may wait. A leased
+ * task never does, because its replacement counts on the stop grace alone.
  */
 export function drainable(task: WorkerTask): Drainable | null {
   const { spec, report } = task;
