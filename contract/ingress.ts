@@ -7,6 +7,8 @@ import { listOf, one, route, write } from "./route.ts";
 
 /** HAProxy takes a key with its chain in one buffer of 32 KiB. */
 export const MAX_PEM_CHARACTERS: number = 28 * 1024;
+/** A file may also have comments, and parts that are not needed. */
+export const MAX_PEM_FILE_CHARACTERS: number = 4 * MAX_PEM_CHARACTERS;
 
 const problem = z
   .object({ message: z.string(), hint: z.string().describe("What to do next") })
@@ -66,7 +68,7 @@ export const certificatePutSchema = shape("CertificatePut", {
 export interface CertificatePutView extends DataOf<typeof certificatePutSchema> {}
 
 const nameParams = z.strictObject({ name: NAME_SCHEMA });
-const pem = z.string().max(4 * MAX_PEM_CHARACTERS);
+const pem = z.string().max(MAX_PEM_FILE_CHARACTERS);
 /** The manager answers these routes, and never from stale data. */
 const ASKED = {
   query: WRITE_QUERY,

@@ -3,6 +3,7 @@ import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { someInWords } from "../../lib/words.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { INGRESS_PREFIX, isIngressName } from "../../state/names.ts";
 import { type Backup, readBackup } from "../backup/file.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print, printJson } from "../output/output.ts";
@@ -21,8 +22,8 @@ export async function clusterBackup(
   const backup = file === "-" ? await toStdout(lines) : await toFile(lines, file);
   const { head, state, sha256 } = backup;
   const jobs = state.jobs.size;
-  const configs = state.configs.size;
-  const secrets = state.secrets.size;
+  const configs = [...state.configs.keys()].filter((name) => !isIngressName(name)).length;
+  const secrets = [...state.secrets.keys()].filter((name) => !isIngressName(name)).length;
   if (file !== "-" && json) return printJson({ file, ...head, jobs, configs, secrets, sha256 });
   if (file !== "-" && quiet) return print(file);
   if (json || quiet) return;
@@ -33,6 +34,7 @@ export async function clusterBackup(
     note(
       "It has no secrets, because there is no passphrase. To include them, use --passphrase-file FILE.",
     );
+  for (const line of ingressNotes(backup, key !== null)) note(line);
   const copying = [...state.jobs.values()].filter(({ spec }) =>
     spec.services.some(({ folders }) => folders),
   );
@@ -43,6 +45,22 @@ export async function clusterBackup(
   note(
     "It may contain passwords from jobs, so keep it safe. It does not contain the join token or the keys of the nodes.",
   );
+}
+
+/** The ingress keeps its records in configs and secrets that users never see. */
+function ingressNotes({ state }: Backup, hasSecrets: boolean): readonly string[] {
+  const count = (kind: string): number =>
+    [...state.secrets.keys()].filter((name) => name.startsWith(`${INGRESS_PREFIX}${kind}:`)).length;
+  const [own, domains] = [count("own"), count("domain")];
+  const parts = [
+    ...([...state.configs.keys()].some(isIngressName) ? ["the settings of the ingress"] : []),
+    ...(own > 0 ? [`${countOf(own, "certificate")} of your own`] : []),
+    ...(domains > 0 ? [`what orch has ordered for ${countOf(domains, "domain")}`] : []),
+  ];
+  if (parts.length === 0) return [];
+  const lacks =
+    "It has no certificates. After a restore, you must add your own again with `orch cert add`.";
+  return [`It also has ${someInWords(parts)}.`, ...(hasSecrets ? [] : [lacks])];
 }
 
 function countOf(count: number, what: string): string {

@@ -1,11 +1,12 @@
 import { domainToASCII } from "node:url";
 import type { WriteView } from "../../contract/common.ts";
 import type { CertificatePutView, CertificateView, DomainView } from "../../contract/ingress.ts";
-import { fault, OrchError } from "../../lib/errors.ts";
+import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../errors.ts";
+import { confirmsOffline } from "../ingress/offline.ts";
 import { timeText } from "../ingress/views.ts";
 import { note, print, printJson, printTable } from "../output/output.ts";
 import { readContent } from "../submit/content.ts";
@@ -61,7 +62,17 @@ export async function certAdd(
 }
 
 async function readPem(file: string): Promise<string> {
-  const text = new TextDecoder().decode(await readContent("secret", file, file));
+  const { MAX_PEM_FILE_CHARACTERS } = await import("../../contract/ingress.ts");
+  const content = await readContent("secret", file, file).catch((error: unknown) => {
+    if (faultOf(error).code === "too-large") return null;
+    throw error;
+  });
+  if (content === null || content.length > MAX_PEM_FILE_CHARACTERS) {
+    const message = `${file} is too large for a certificate or a key`;
+    const hint = "Give only the certificate with those of its issuers, and its key: a few kB each.";
+    throw new OrchError(fault("too-large", message, hint));
+  }
+  const text = new TextDecoder().decode(content);
   if (text.includes("-----BEGIN ")) return text;
   const hint =
     "Such a file has a line that begins with -----BEGIN. `openssl` converts other forms.";
@@ -69,8 +80,17 @@ async function readPem(file: string): Promise<string> {
 }
 
 /** `orch cert rm NAME` */
-export async function certRm({ client, json, quiet }: CommandContext, text: string): Promise<void> {
+export async function certRm(
+  { client, json, quiet }: CommandContext,
+  text: string,
+  isSure: boolean,
+): Promise<void> {
   const name = nameOf(text);
+  const usesIt = ({ certificate }: DomainView): boolean =>
+    certificate?.source === "own" && certificate.name === name;
+  const until = " until another certificate is there";
+  if (!isSure && !(await confirmsOffline(client, usesIt, until)))
+    return note("Nothing was changed.");
   const written = await client.remove<WriteView>(pathOf("certificates", name));
   if (json) return printJson(written);
   if (quiet) return print(name);
@@ -103,7 +123,11 @@ export async function certRenew(context: CommandContext, text: string): Promise<
     context,
     "/v1/domains",
     timeoutMs ?? DEFAULT_WAIT_MS,
-    (all) => (outcomeIn(all) === null ? [{ key: domain, text: "ordering a certificate" }] : []),
+    (all) => {
+      const known = routeIn(all)?.problem ?? before?.problem;
+      const doing = `ordering a certificate${known ? `. Known problem: ${known.message}` : ""}`;
+      return outcomeIn(all) === null ? [{ key: domain, text: doing }] : [];
+    },
   );
   const outcome = outcomeIn(routes);
   if (outcome === null) {

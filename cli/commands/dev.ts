@@ -216,8 +216,7 @@ async function show(
       print("");
       printTasks(tasks, client.dateMs);
       await showAnswers(tasks, signal);
-      if (written?.hasRoutes)
-        await showRoutes({ client, json: false, quiet: false }, written.name, 0);
+      if (written?.hasRoutes) await showRoutes({ client, json: false, quiet: false }, written.name);
     }
     print("");
     print(`Ready after ${secondsSince(startedMs)} s. Ctrl-C ends the cluster and its tasks.`);

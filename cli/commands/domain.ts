@@ -1,5 +1,6 @@
 import type { DomainView } from "../../contract/ingress.ts";
 import type { CommandContext } from "../context.ts";
+import { noteProxies } from "../ingress/proxy-note.ts";
 import { printBelow, routeProblems, STATE_STYLES, timeText } from "../ingress/views.ts";
 import { note, print, printJson, printTable } from "../output/output.ts";
 
@@ -24,6 +25,7 @@ export async function domainLs({ client, json, quiet }: CommandContext): Promise
     (row) => STATE_STYLES[routes[row]?.state ?? "serving"],
   );
   printBelow(routeProblems(routes, client.dateMs));
+  await noteProxies(client, routes);
   if (routes.length === 0)
     note("A service gets a domain with `x-orch: {domain: shop.example.com}`.");
 }

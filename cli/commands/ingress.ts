@@ -1,14 +1,14 @@
-import type { DomainView, IngressView, ProxyView } from "../../contract/ingress.ts";
+import type { IngressView, ProxyView } from "../../contract/ingress.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { someInWords } from "../../lib/words.ts";
+import { same } from "../../state/equal.ts";
 import type { IngressSettings } from "../../state/ingress/routes.ts";
 import type { Client } from "../client/client.ts";
-import { canAsk, confirms } from "../confirm.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../errors.ts";
+import { confirmsOffline } from "../ingress/offline.ts";
 import type { EnableFlags } from "../ingress/settings.ts";
-import { authorityName, nodesText, printProxies } from "../ingress/views.ts";
+import { authorityName, namesOf, nodesText, printProxies } from "../ingress/views.ts";
 import { note, print, printJson } from "../output/output.ts";
 import { readContent } from "../submit/content.ts";
 import { poll } from "../wait/poll.ts";
@@ -38,12 +38,28 @@ export async function ingressEnable(context: CommandContext, flags: EnableFlags)
   const view = await waitWhile(context, ["starting"], "applies the settings");
   if (json) printJson(view);
   else if (!quiet) printProxies(view);
+  const hasStopped = namesOf(old, ["serving"]) !== "" && namesOf(view, ["serving"]) === "";
+  if (hasStopped && old.settings !== null && !same(old.settings, settings))
+    throw await putBack(context, old.settings);
   requireServing(view, settings);
   if (json || quiet) return;
   const away = namesOf(view, ["unknown"]);
   if (away !== "") note(`No answer from ${away}. A node gets the settings when it is back.`);
   note(`Ingress is enabled, on ports ${settings.httpPort} and ${settings.httpsPort}.`);
   for (const line of NEXT_STEPS[settings.authority.kind]) note(line);
+}
+
+/** Returns to the settings that served, and returns the error that says so. */
+async function putBack(context: CommandContext, settings: IngressSettings): Promise<OrchError> {
+  await context.client.write("PUT", PATH, settings);
+  const view = await waitWhile(context, ["starting"], "returns to the earlier settings");
+  const serving = namesOf(view, ["serving"]);
+  const message = "No proxy served with the new settings, so the earlier ones were put back";
+  const hint =
+    serving === ""
+      ? `No proxy serves with them yet. ${STATUS_HINT}`
+      : `The proxy serves again on ${serving}, on ports ${settings.httpPort} and ${settings.httpsPort}.`;
+  return new OrchError(fault("cannot-place", message, hint));
 }
 
 const NEXT_STEPS = {
@@ -97,7 +113,8 @@ export async function ingressDisable(context: CommandContext, isSure: boolean): 
   const { client, json, quiet } = context;
   const { settings } = await client.get<IngressView>(PATH);
   if (settings?.isEnabled === true) {
-    if (!isSure && !(await confirmsDisable(client))) return note("Nothing was changed.");
+    if (!isSure && !(await confirmsOffline(client, ({ certificate }) => certificate !== null)))
+      return note("Nothing was changed.");
     await client.write("PUT", PATH, { ...settings, isEnabled: false });
   }
   const active: readonly State[] = ["serving", "starting", "failing"];
@@ -113,15 +130,6 @@ export async function ingressDisable(context: CommandContext, isSure: boolean): 
   const away = namesOf(view, ["unknown"]);
   if (away !== "") note(`No answer from ${away}. A proxy there stops when its node is back.`);
   note("Ingress is disabled. Its settings and certificates stay for `orch ingress enable`.");
-}
-
-async function confirmsDisable(client: Client): Promise<boolean> {
-  const routes = await client.get<readonly DomainView[]>("/v1/domains");
-  const served = routes.filter(({ state, certificate }) => state !== "stopped" && certificate);
-  if (served.length === 0) return true;
-  const domains = someInWords([...new Set(served.map(({ domain }) => domain))]);
-  if (canAsk()) return confirms(`Take ${domains} offline?`);
-  throw usageError(`Nothing was changed, because this would take ${domains} offline`, "Add --yes.");
 }
 
 /** `orch ingress status` */
@@ -158,9 +166,4 @@ function waitWhile(
   return poll<IngressView>(context, PATH, context.timeoutMs ?? DEFAULT_WAIT_MS, ({ proxies }) =>
     proxies.filter(({ state }) => states.includes(state)).map(({ name }) => ({ key: name, text })),
   );
-}
-
-/** The nodes whose proxies have one of these states, in words. Empty if there are none. */
-function namesOf({ proxies }: IngressView, states: readonly State[]): string {
-  return someInWords(proxies.flatMap(({ name, state }) => (states.includes(state) ? name : [])));
 }

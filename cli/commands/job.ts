@@ -43,7 +43,7 @@ export async function jobStatus(
   printSchedules(job, nowMs);
   if (job.services.some(({ routes, desired }) => routes !== undefined && desired > 0)) {
     print("");
-    await showRoutes({ client, json, quiet }, job.name, 0);
+    await showRoutes({ client, json, quiet }, job.name);
   }
   if (tasks.length === 0) return;
   print("");

@@ -3,11 +3,13 @@ import { createReadStream } from "node:fs";
 import { fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
 import type { WriteView } from "../../contract/common.ts";
 import type { ConfigView } from "../../contract/configs.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobSpecView, JobView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { NetworkView } from "../../contract/overlay.ts";
 import { openBackup } from "../../runtime/local/sealing.ts";
+import { withoutOverlay } from "../../state/apply/job-overlay.ts";
 import { presentData } from "../../state/apply/pins.ts";
+import { same } from "../../state/equal.ts";
 import { isIngressName } from "../../state/names.ts";
 import { type Config, configKey } from "../../state/services/config.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";
@@ -34,6 +36,8 @@ interface Item {
   readonly body: unknown;
   /** Whether it is a job that was not stopped in the backup. */
   readonly runs: boolean;
+  /** Whether it is a job that the cluster has, but has stopped. */
+  readonly isPresent?: boolean;
 }
 
 interface Outcome {
@@ -46,7 +50,7 @@ interface Outcome {
 }
 
 const NO_CERTIFICATES =
-  "Certificates are secrets, so they will be ordered anew. Add your own again with `orch cert add`. An internal authority gets a new root, which clients must trust again.";
+  "Without a passphrase, no certificate is restored. In a new cluster, you must add your own again with `orch cert add`, and the others are ordered anew. An internal authority gets a new root there, which clients must trust.";
 
 /** `orch cluster restore FILE|- [--dry-run]` */
 export async function clusterRestore(
@@ -77,9 +81,11 @@ export async function clusterRestore(
   const missing = await missingOf(client, itemsOf(backup, key, data.records), outcomes);
   for (const { job, warning } of data.unplaced)
     if (missing.some(({ kind, name }) => kind === "job" && name === job)) note(warning);
-  if (key === null && missing.some(({ name }) => isIngressName(name))) note(NO_CERTIFICATES);
+  if (key === null && [...backup.state.configs.keys()].some(isIngressName)) note(NO_CERTIFICATES);
   for (const item of missing) {
-    outcomes.push(dryRun ? would(item) : await restore(client, item, backup.sha256));
+    outcomes.push(
+      dryRun ? await would(client, item, backup) : await restore(client, item, backup.sha256),
+    );
   }
   report(outcomes, json, quiet);
   const failed = outcomes.filter(({ outcome }) => outcome === "failed");
@@ -215,12 +221,14 @@ async function missingOf(
     network: new Map(networks.map(({ name }) => [name, null])),
   };
   const stopped = new Set(jobs.filter(isStopped).map(({ name }) => name));
-  return items.filter(({ kind, name, version, runs }) => {
+  return items.flatMap((item) => {
+    const { kind, name, version, runs } = item;
     const now = there[kind].get(name);
-    if (now === undefined || (runs && stopped.has(name))) return true;
+    if (now === undefined) return item;
+    if (runs && stopped.has(name)) return { ...item, isPresent: true };
     const reason = `the cluster already has it${now === null ? "" : `, at version ${now}`}`;
     outcomes.push({ kind, name, outcome: "skipped", version, reason });
-    return false;
+    return [];
   });
 }
 
@@ -228,8 +236,25 @@ function isStopped({ status }: JobView): boolean {
   return status === "stopped";
 }
 
-function would({ kind, name, version }: Item): Outcome {
+async function would(client: Client, item: Item, { state }: Backup): Promise<Outcome> {
+  const { kind, name, version, isPresent } = item;
+  const saved = state.jobs.get(name)?.spec;
+  if (isPresent === true && saved !== undefined) {
+    const { spec } = await client.get<JobSpecView>(pathOf("jobs", name, "/spec"));
+    const reason = "it is stopped, and differs from the one in the backup";
+    if (!same(comparable(spec), comparable(saved)))
+      return { kind, name, outcome: "failed", version, reason };
+  }
   return { kind, name, outcome: "would restore", version, reason: "" };
+}
+
+/** Leaves out what each cluster numbers by itself: addresses, and the versions of files. */
+function comparable(spec: JobSpec): unknown {
+  const services = withoutOverlay(spec).services.map(({ files, ...rest }) => [
+    rest,
+    files.map(({ version: _version, ...file }) => file),
+  ]);
+  return { ...spec, services };
 }
 
 /**

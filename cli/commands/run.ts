@@ -3,7 +3,7 @@ import type { JobView } from "../../contract/jobs.ts";
 import type { ImageFlags } from "../build/prepare.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
-import { showRoutes } from "../ingress/job-routes.ts";
+import { requireRoutes, showRoutes } from "../ingress/job-routes.ts";
 import { noteEnded } from "../output/ended.ts";
 import { imageSubmission } from "../submit/image-job.ts";
 import { note, paint, print, printJson } from "../output/output.ts";
@@ -13,6 +13,7 @@ import { type ComposeSubmission, readSubmission, submit } from "../submit/submis
 import { requireName } from "../target.ts";
 import { bySlot } from "../output/views.ts";
 import { type JobSnapshot, waitForJob } from "../wait/job.ts";
+import { PortWatch } from "../wait/port-watch.ts";
 import { usageError } from "../errors.ts";
 
 export interface RunFlags {
@@ -39,7 +40,6 @@ export interface RunFlags {
 
 /** The default timeout. A node may need minutes to pull a large image. */
 const DEFAULT_WAIT_MS = 300_000;
-const CERTIFICATE_WAIT_MS = 60_000;
 
 /** `orch run [FILE|-]` and `orch run --image IMAGE -- command` */
 export async function run(
@@ -60,7 +60,7 @@ export async function run(
     if (json) printJson(await client.get<JobView>(pathOf("jobs", name)));
     else if (quiet) print(name);
     else if (written.changed) note(`Job ${name} was submitted as version ${written.version}.`);
-    if (written.hasRoutes && !silent) await showRoutes(context, name, 0);
+    if (written.hasRoutes && !silent) await showRoutes(context, name);
     return;
   }
   const { job, tasks } = await waitForJob(client, {
@@ -69,14 +69,14 @@ export async function run(
     version: written.version,
     changed: written.changed,
     isPatient: context.timeoutMs === null,
+    ports: new PortWatch({ notesRoutes: !written.hasRoutes }),
     progress: !silent,
     signal: null,
   });
   if (json) printJson(job);
   else if (quiet) print(name);
   else await report(context.client, written.changed, { job, tasks }, startedMs);
-  if (written.hasRoutes)
-    await showRoutes(context, name, Math.min(context.timeoutMs ?? Infinity, CERTIFICATE_WAIT_MS));
+  if (written.hasRoutes) await requireRoutes(context, job);
 }
 
 async function report(

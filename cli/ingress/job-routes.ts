@@ -1,33 +1,84 @@
+import type { JobDiffView } from "../../contract/history.ts";
 import type { DomainView } from "../../contract/ingress.ts";
-import { faultOf } from "../../lib/errors.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import { fault, faultOf, OrchError } from "../../lib/errors.ts";
+import { pathOf } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { note, print } from "../output/output.ts";
 import { poll } from "../wait/poll.ts";
+import { noteProxies } from "./proxy-note.ts";
+import { awaitedRoutes, isUnserved } from "./route-wait.ts";
 import { routeProblems } from "./views.ts";
 
-/**
- * Prints the addresses of a job's routes, and says why any is not served. Waits up to `waitMs` for
- * first certificates. The command has done its work by then, so a failed read is only a note.
- */
-export async function showRoutes(
-  context: Omit<CommandContext, "timeoutMs">,
-  job: string,
-  waitMs: number,
-): Promise<void> {
-  const isOwn = (route: DomainView): boolean => route.job === job && route.state !== "stopped";
-  const isSilent = context.json || context.quiet;
+const PATH = "/v1/domains";
+const DEFAULT_WAIT_MS = 60_000;
+
+type Context = Omit<CommandContext, "timeoutMs">;
+
+/** Prints the addresses of a job's routes, and says why any is not served. It never fails. */
+export async function showRoutes(context: Context, job: string): Promise<void> {
   try {
-    const all = await poll<readonly DomainView[]>(context, "/v1/domains", waitMs, (routes) =>
-      routes
-        .filter((route) => isOwn(route) && route.state === "waiting" && route.problem === null)
-        .map(({ domain }) => ({ key: domain, text: "waiting for its certificate" })),
-    );
-    if (isSilent) return;
-    const routes = all.filter(isOwn);
-    for (const { url, service, state } of routes)
-      print(`${url}  ${job}.${service}${state === "serving" ? "" : ", not served yet"}`);
-    for (const line of routeProblems(routes, context.client.dateMs)) note(line);
+    const routes = routesOf(job, await context.client.get(PATH));
+    await printRoutes(context, routes, routes);
   } catch (error) {
-    if (!isSilent) note(`The state of its domains is not known: ${faultOf(error).message}.`);
+    note(`The state of its domains is not known: ${faultOf(error).message}.`);
   }
+}
+
+/**
+ * Waits until the routes of a running job are served, and prints them. Throws OrchError
+ * `cannot-place` if one is not. The routes of a service without replicas need not be served.
+ */
+export async function requireRoutes(context: CommandContext, job: JobView): Promise<void> {
+  const { client, json, quiet, timeoutMs } = context;
+  const idle = new Set(job.services.flatMap(({ name, desired }) => (desired === 0 ? name : [])));
+  const unserved = (all: readonly DomainView[]): readonly DomainView[] =>
+    routesOf(job.name, all).filter((route) => isUnserved(route) && !idle.has(route.service));
+  const awaited = awaitedRoutes();
+  const all = await poll<readonly DomainView[]>(context, PATH, timeoutMs ?? DEFAULT_WAIT_MS, (it) =>
+    awaited(unserved(it), performance.now()),
+  ).catch((error: unknown) => {
+    const cause = faultOf(error);
+    const message = `Job ${job.name} runs, but the state of its domains is not known: ${cause.message}`;
+    throw new OrchError({ ...cause, message }, error);
+  });
+  const [routes, failed] = [routesOf(job.name, all), unserved(all)];
+  const others = routes.filter((route) => !failed.includes(route));
+  if (!json && !quiet) await printRoutes(context, routes, others);
+  if (failed.length > 0) throw await notServed(client, job, failed);
+}
+
+function routesOf(job: string, all: readonly DomainView[]): readonly DomainView[] {
+  return all.filter((route) => route.job === job && route.state !== "stopped");
+}
+
+async function printRoutes(
+  { client }: Context,
+  routes: readonly DomainView[],
+  explained: readonly DomainView[],
+): Promise<void> {
+  for (const { url, job, service, state } of routes) {
+    const mark = state === "waiting" ? ", not served yet" : ", not served";
+    print(`${url}  ${job}.${service}${state === "serving" ? "" : mark}`);
+  }
+  for (const line of routeProblems(explained, client.dateMs)) note(line);
+  await noteProxies(client, routes);
+}
+
+async function notServed(
+  client: Context["client"],
+  { name, version }: JobView,
+  routes: readonly DomainView[],
+): Promise<OrchError> {
+  const diff = await client.get<JobDiffView>(pathOf("jobs", name, "/diff")).catch(() => null);
+  const what = routes.length === 1 ? "an address is" : `${routes.length} addresses are`;
+  const lines = [
+    `Job ${name} runs, but ${what} not served`,
+    ...routeProblems(routes, client.dateMs).map((line) => `  ${line}`),
+  ];
+  const hint =
+    typeof diff?.from === "number"
+      ? `The job stays at version ${version}. \`orch rollback ${name}\` returns it to an earlier one.`
+      : "The job keeps running. `orch domain ls` shows the state of its addresses.";
+  return new OrchError(fault("cannot-place", lines.join("\n"), hint, { job: name, routes }));
 }

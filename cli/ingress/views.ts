@@ -1,4 +1,4 @@
-import type { DomainView, IngressProblem, IngressView } from "../../contract/ingress.ts";
+import type { DomainView, IngressProblem, IngressView, ProxyView } from "../../contract/ingress.ts";
 import { someInWords } from "../../lib/words.ts";
 import type { IngressSettings } from "../../state/ingress/routes.ts";
 import { constraintText } from "../../state/services/constraint.ts";
@@ -27,6 +27,11 @@ export function printProxies({ proxies }: IngressView): void {
   printBelow(
     grouped(proxies.flatMap(({ name, problem }) => (problem ? [{ name, ...problem }] : []))),
   );
+}
+
+/** The nodes whose proxies have one of these states, in words. Empty if there are none. */
+export function namesOf({ proxies }: IngressView, states: readonly ProxyView["state"][]): string {
+  return someInWords(proxies.flatMap(({ name, state }) => (states.includes(state) ? name : [])));
 }
 
 export function printBelow(lines: readonly string[]): void {

@@ -101,9 +101,10 @@ export function addCert(program: Command): void {
     .command("rm")
     .description("remove a certificate of your own")
     .argument("<name>", "its name in `orch cert ls`")
-    .action(async (name: string, _flags: unknown, command: Command) => {
+    .option("-y, --yes", "do not ask, even if it serves domains")
+    .action(async (name: string, flags: { yes?: true }, command: Command) => {
       const { certRm } = await import("../commands/cert.ts");
-      await withContext(command, (context) => certRm(context, name));
+      await withContext(command, (context) => certRm(context, name, flags.yes ?? false));
     });
   cert
     .command("renew")

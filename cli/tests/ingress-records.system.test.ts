@@ -44,8 +44,13 @@ test("the records of the ingress are hidden and safe, and a backup brings them b
   }
   const [file, phrase] = [join(old.folder, "backup"), join(old.folder, "phrase")];
   writeFileSync(phrase, "a long and secret passphrase");
-  await run(old, "cluster", "backup", file, "--passphrase-file", phrase);
-  expect((await run(fresh, "cluster", "restore", file, "--dry-run")).stderr).toContain("anew");
+  expect((await run(old, "cluster", "backup", file)).stderr).toContain("add your own again");
+  expect((await run(old, "cluster", "backup", file, "--passphrase-file", phrase)).stderr).toMatch(
+    /0 configs and 0 secrets.*settings of the ingress and 2 certificates of your own/s,
+  );
+  expect((await run(old, "cluster", "restore", file, "--dry-run")).stderr).toContain(
+    "your own again",
+  );
   expect(
     await run(fresh, "cluster", "restore", "-q", file, "--passphrase-file", phrase),
   ).toMatchObject({ code: 0, stdout: `${names.join("\n")}\ningress:settings\n` });
@@ -63,4 +68,17 @@ test("a domain needs feature level 2, and a plan shows it", async () => {
     stdout: expect.stringMatching(/x-orch\.domain.*shop\.example\.com/),
     stderr: "",
   });
+});
+
+test("a dry run of a restore fails for a stopped job only if it differs", async () => {
+  const server = await start(2);
+  const file = join(server.folder, "backup");
+  const dryRunAfter = async (domain: string): Promise<OrchFinished> => {
+    await run(server, "run", "-d", "--name", "web", "--image", "web", "--domain", domain);
+    if (domain === "a.example") await run(server, "cluster", "backup", file);
+    await run(server, "stop", "web", "--yes");
+    return run(server, "cluster", "restore", file, "--dry-run");
+  };
+  expect((await dryRunAfter("a.example")).stdout).toContain("would restore job web");
+  expect((await dryRunAfter("b.example")).stdout).toMatch(/^failed job web.*differs/);
 });

@@ -144,20 +144,111 @@ test.each([
   expect(done).toMatchObject({ code, stderr: expect.stringContaining(words) });
 });
 
-test.each([
-  [SERVED, "", "waiting for its certificate"],
-  [FAILED, ", not served yet", PROBLEM.hint],
-])("`run` waits for a certificate, and prints the address (%#)", async (route, mark, words) => {
+test("`cert renew` shows a known problem while it waits", async () => {
   api = await TestApi.start({
+    "GET /v1/domains": inTurn(
+      [FAILED],
+      [FAILED],
+      [{ ...SERVED, certificate: { ...CERTIFICATE, serial: "02" } }],
+    ),
+    "POST /v1/certificates/shop.example.com/renew": sendJson(WRITTEN),
+  });
+  expect((await run("cert", "renew", SERVED.domain)).stderr).toContain(PROBLEM.message);
+});
+
+test.each([200_000, 600_000])("`cert add` refuses a file of %i bytes", async (bytes) => {
+  api = await TestApi.start({});
+  const file = join(api.folder, "huge.pem");
+  writeFileSync(file, "-----BEGIN CERTIFICATE-----".padEnd(bytes));
+  expect((await run("cert", "add", file, file)).stderr).toContain("too large for a certificate");
+});
+
+test("`cert rm` needs --yes only for a certificate that serves", async () => {
+  api = await TestApi.start({
+    "GET /v1/domains": sendJson([
+      { ...SERVED, certificate: { ...CERTIFICATE, name: "a.example" } },
+    ]),
+    "DELETE /v1/certificates/a.example": sendJson(WRITTEN),
+    "DELETE /v1/certificates/b.example": sendJson(WRITTEN),
+  });
+  expect((await run("cert", "rm", "a.example")).stderr).toContain("take shop.example.com offline");
+  expect(api.seen.map(({ method }) => method)).not.toContain("DELETE");
+  expect((await run("cert", "rm", "a.example", "--yes")).code).toBe(0);
+  expect((await run("cert", "rm", "b.example")).code).toBe(0);
+});
+
+test("`ingress enable` puts the settings back if the new ones stop all proxies", async () => {
+  api = await TestApi.start({
+    "GET /v1/ingress": inTurn(ingress("serving"), ingress("failing"), ingress("serving")),
+    "PUT /v1/ingress": sendJson(WRITTEN),
+  });
+  const done = await run("ingress", "enable", "--http-port", "22");
+  expect([done.code, done.stderr]).toEqual([1, expect.stringMatching(/put back.*again on n0/s)]);
+  expect(puts()).toEqual([{ ...SETTINGS, httpPort: 22 }, SETTINGS]);
+});
+
+const RUN = ["run", "--name", "hello", "--image", "a", "--domain", SERVED.domain];
+const WAITING = { ...SERVED, state: "waiting" } as const;
+
+function startJob(routes: ApiHandler, more: Record<string, ApiHandler> = {}): Promise<TestApi> {
+  return TestApi.start({
     "GET /v1/jobs/hello": sendJson(jobView()),
     "GET /v1/tasks": sendJson([taskView({ ports: [] })]),
     "GET /v1/events": sendEvents("hello"),
-    "GET /v1/domains": inTurn([{ ...SERVED, state: "waiting" }], [route, { ...FAILED, job: "b" }]),
+    "GET /v1/domains": routes,
     "PUT /v1/jobs/hello": sendJson({ ...WRITTEN, name: "hello", hasRoutes: true, warnings: [] }),
+    ...more,
   });
-  expect(await run("run", "--name", "hello", "--image", "a", "--domain", SERVED.domain)).toEqual({
+}
+
+test("`run` waits for a route, and it and `domain ls` name proxies that do not serve", async () => {
+  api = await startJob(inTurn([WAITING], [FAILED], [SERVED, { ...FAILED, job: "b" }]), {
+    "GET /v1/ingress": sendJson(ingress("serving", "failing", "unknown", "off")),
+  });
+  expect(await run(...RUN)).toEqual({
     code: 0,
-    stdout: `https://shop.example.com  hello.web${mark}\n`,
-    stderr: expect.stringContaining(words),
+    stdout: "https://shop.example.com  hello.web\n",
+    stderr: expect.stringMatching(/waiting for its certificate.*on n1 and n2, so clients/s),
   });
+  expect((await run("domain", "ls")).stderr).toContain("on n1 and n2, so clients");
+});
+
+test.each([
+  [FAILED, 1, "not served", /runs, but an address.*Correct its DNS.*orch rollback hello/s],
+  [WAITING, null, "not served yet", /runs, but an address.*certificate.*keeps running/s],
+])("`run` fails if an address is not served (%#)", async (route, from, mark, words) => {
+  api = await startJob(sendJson([route]), { "GET /v1/jobs/hello/diff": sendJson({ from }) });
+  expect(await run(...RUN, "--timeout", "1s")).toEqual({
+    code: 1,
+    stdout: `https://shop.example.com  hello.web, ${mark}\n`,
+    stderr: expect.stringMatching(words),
+  });
+});
+
+test("`run` names a wrong port once, and fails with --json too", async () => {
+  const problem = {
+    message: "The service does not listen on port 8123. It listens on 80",
+    hint: "",
+  };
+  const task = taskView({ ports: [] });
+  const job = jobView({}, { routes: [{ domain: SERVED.domain, path: "/", port: 8123 }] });
+  api = await startJob(sendJson([{ ...FAILED, problem }]), {
+    "GET /v1/jobs/hello": sendJson(job),
+    "GET /v1/jobs/hello/listeners": sendJson([{ task: task.id, service: "web", ports: [80] }]),
+  });
+  expect((await run(...RUN, "--timeout", "1s")).stderr.match(/port 8123/g)).toHaveLength(1);
+  const done = await run(...RUN, "--timeout", "1s", "--json");
+  expect([done.code, JSON.parse(done.stdout)]).toEqual([1, job]);
+});
+
+test.each([
+  ["-d", FAILED, ["-d"]],
+  ["an ingress that is off", { ...FAILED, state: "off" }, []],
+  ["a service without replicas", { ...FAILED, service: "idle" }, []],
+])("with %s, an address that is not served is only a note", async (_, route, flags) => {
+  const idle = jobView({}, { name: "idle", replicas: 0, desired: 0, running: 0 });
+  const job = jobView({ services: [...jobView().services, ...idle.services] });
+  api = await startJob(sendJson([route]), { "GET /v1/jobs/hello": sendJson(job) });
+  const done = await run(...RUN, ...flags);
+  expect([done.code, done.stderr]).toEqual([0, expect.stringContaining(PROBLEM.hint)]);
 });

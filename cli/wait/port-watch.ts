@@ -16,6 +16,12 @@ export class PortWatch {
   /** For each service, the ports on which any of its tasks has listened. */
   readonly #opened = new Map<string, ReadonlySet<number>>();
   #routes = new Map<string, ServiceView["routes"]>();
+  readonly #notesRoutes: boolean;
+
+  /** `notesRoutes` is false for a command that explains the ports of routes itself. */
+  constructor({ notesRoutes }: { readonly notesRoutes: boolean } = { notesRoutes: true }) {
+    this.#notesRoutes = notesRoutes;
+  }
 
   /** Asks the nodes, if that can tell anything about `tasks`. A failed read changes nothing. */
   async look(
@@ -57,8 +63,9 @@ export class PortWatch {
       const others = [...(this.#opened.get(task.service) ?? [])];
       // Files often publish ports that they do not use, but the port of a route is always needed.
       const isNeeded = (port: number): boolean =>
-        this.#expected(task).length === 0 ||
-        this.#routes.get(task.service)?.some((route) => route.port === port) === true;
+        this.#routes.get(task.service)?.some((route) => route.port === port) === true
+          ? this.#notesRoutes
+          : this.#expected(task).length === 0;
       const ports = this.#portsOf(task).filter((port) => !others.includes(port) && isNeeded(port));
       if (ports.length === 0 || !this.#known.has(task.id)) return [];
       const instead = others.length === 0 ? "" : ` It listens on ${inWords(others)}.`;

@@ -91,6 +91,7 @@ test.each([
     { labels: { b: "2" } },
   ],
   ["dns: [a]", "dns: !override [b]", { dns: ["b"] }],
+  ["x-orch: {domain: a.example}", "x-orch: {domain: !reset null}", { "x-orch": {} }],
   ["image: a", "hostname: !override x, dns: !reset null", { image: "a", hostname: "x" }],
 ])("{%s} and {%s}", (first, second, expected) => {
   expect(merged(first, second)).toEqual(expected);

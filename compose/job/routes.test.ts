@@ -39,7 +39,7 @@ test("a list gives several routes, and an empty one gives none", () => {
     "a.example 80",
     "b.example 81",
   ]);
-  expect([routesOf("[]"), routesOf("null")]).toEqual([undefined, undefined]);
+  expect([routesOf("[]"), routesOf("!reset null")]).toEqual([undefined, undefined]);
 });
 
 test.each([
@@ -52,6 +52,8 @@ test.each([
 
 test.each([
   ["''", "is empty | If it comes from a variable"],
+  ["", "For no domain, write []"],
+  ["null", "not an empty value"],
   ["/api", "is empty"],
   ["shop.", "empty part"],
   [".example.com", "empty part"],
@@ -114,6 +116,7 @@ test("a sidecar is told to put the domain on its primary", () => {
 test("two services cannot have one route, and `extends` replaces the routes", () => {
   expect(refusalOf(file(""))).toContain("already goes to the service web");
   expect(problemsOf(file("x-orch: {domain: []}"))).toEqual([]);
+  expect(problemsOf(file("x-orch: {domain: !reset null}"))).toEqual([]);
   expect(problemsOf(file("x-orch: {domain: [a.example/api]}"))).toEqual([]);
 });
 

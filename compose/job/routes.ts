@@ -4,6 +4,7 @@ import { MAX_ROUTES } from "../../state/schemas/ingress.ts";
 import { isBatch } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
+import { valueAt } from "../document/tree.ts";
 import { below } from "./demand.ts";
 import {
   type Field,
@@ -30,8 +31,11 @@ export function withRoutes(
 ): readonly ServiceSpec[] {
   const holders = new Map<string, string>();
   return services.map((service, i) => {
-    const field = fields[i] && below(fields[i], "x-orch", "domain");
-    if (!field) return service;
+    const extension = fields[i] && below(fields[i], "x-orch");
+    const tree = extension && valueAt(extension.tree, "domain");
+    if (!extension || !tree) return service;
+    // `below` would take `domain:` without a value for no domain, and so take a site offline.
+    const field: Field = { path: `${extension.path}.domain`, at: tree.at, tree };
     const items = field.tree.kind === "list" ? listItems(reading, field, MAX_ROUTES) : [field];
     if (items.length === 0) return service;
     const obstacle = obstacleOf(service);
