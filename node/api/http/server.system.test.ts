@@ -157,6 +157,8 @@ async function commandExamples(): Promise<Record<string, Example>> {
 
 /** The authority is the internal one, so nothing leaves the machine. */
 async function ingressExamples(): Promise<Record<string, Example>> {
+  // No node meets this. Otherwise a real HAProxy would take ports 80 and 443, and outlive the test.
+  const constraints = [{ attribute: "node.name", operator: "==", value: "nobody" }];
   const web = {
     image: "shop",
     expose: [80],
@@ -166,7 +168,7 @@ async function ingressExamples(): Promise<Record<string, Example>> {
   await call("PUT", "/v1/jobs/site", { compose: JSON.stringify({ services: { web } }) });
   const own = await newLeaf(await newRoot(Date.now()), "own.test", Date.now());
   return {
-    putIngress: { path: "/v1/ingress", body: ingressView().settings },
+    putIngress: { path: "/v1/ingress", body: { ...ingressView().settings, constraints } },
     addCertificate: { path: "/v1/certificates", body: own },
     deleteCertificate: { path: "/v1/certificates/own.test" },
     renewCertificate: { path: "/v1/certificates/a.test/renew" },
