@@ -1,15 +1,13 @@
-import { randomUUID } from "node:crypto";
 import type { Duplex } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
-import type { Dispatcher } from "undici";
 import { type Fault, OrchError } from "../../lib/errors.ts";
 import { parseAnswer } from "../boundary.ts";
 import { codeOf } from "../errors.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { splitLines } from "../streams.ts";
-import { ownSocketConnector } from "./own-socket.ts";
-import { type Logins, streamConnector, Tunnels } from "./tunnels.ts";
-import { newPool, type RequestPool } from "./undici.ts";
+import { ownSocket } from "./own-socket.ts";
+import { type Logins, Tunnels } from "./tunnels.ts";
+import { type Answer, dialOrigin, dialPath, Pool } from "./pool.ts";
 import {
   parseFault,
   nobodyFault,
@@ -45,7 +43,7 @@ interface Call {
 }
 
 type Attempt =
-  | { readonly kind: "answered"; readonly response: Dispatcher.ResponseData }
+  | { readonly kind: "answered"; readonly response: Answer }
   /** The node refused the call, and a retry would not help. */
   | { readonly kind: "refused"; readonly fault: Fault }
   /** The node has left its cluster, but another node may answer. */
@@ -67,7 +65,7 @@ const CONNECT_ERRORS = new Set([
   "EAI_AGAIN",
   "EHOSTUNREACH",
   "ENETUNREACH",
-  "UND_ERR_CONNECT_TIMEOUT",
+  "CONNECT_TIMEOUT",
 ]);
 
 /**
@@ -99,7 +97,7 @@ const ROUND_WAIT_MS = { first: 100, last: 1_000 } as const;
  */
 export class Client {
   readonly #options: ClientOptions;
-  readonly #pools = new Map<Endpoint, RequestPool>();
+  readonly #pools = new Map<Endpoint, Pool>();
   readonly #tunnels: Tunnels;
   /** The endpoint that answered last comes first. */
   #endpoints: readonly Endpoint[];
@@ -178,7 +176,7 @@ export class Client {
     method: "PUT" | "POST",
     path: string,
     body: unknown,
-    key: string = randomUUID(),
+    key: string = newKey(),
     ifVersion: number | null = null,
   ): Promise<Body> {
     const headers = writeHeaders(key, "application/json", ifVersion);
@@ -192,7 +190,7 @@ export class Client {
    * the change only if the config has this version. Version 0 means that the config must not exist.
    */
   async writeBytes<Body>(path: string, bytes: Uint8Array, ifVersion: number | null): Promise<Body> {
-    const headers = writeHeaders(randomUUID(), "application/octet-stream", ifVersion);
+    const headers = writeHeaders(newKey(), "application/octet-stream", ifVersion);
     return parseAnswer<Body>(await this.#read({ method: "PUT", path, headers, body: bytes }));
   }
 
@@ -206,7 +204,7 @@ export class Client {
 
   /** Removes the item at `path`. Returns the body of the answer. */
   async remove<Body>(path: string): Promise<Body> {
-    const headers = { "idempotency-key": randomUUID() };
+    const headers = { "idempotency-key": newKey() };
     return parseAnswer<Body>(await this.#read({ method: "DELETE", path, headers, body: null }));
   }
 
@@ -233,26 +231,26 @@ export class Client {
     yield* this.#lines(await this.#send(call), new AbortController().signal);
   }
 
-  async *#lines(response: Dispatcher.ResponseData, signal: AbortSignal): AsyncGenerator<string> {
+  async *#lines(response: Answer, signal: AbortSignal): AsyncGenerator<string> {
     const stop = (): void => {
-      response.body.destroy();
+      response.close();
     };
     signal.addEventListener("abort", stop, { once: true });
     try {
       if (signal.aborted) return;
-      yield* splitLines(response.body);
+      yield* splitLines(response.pieces());
     } catch (error) {
       if (!signal.aborted) throw lostFault(this.#endpoints[0], reasonOf(error));
     } finally {
       signal.removeEventListener("abort", stop);
-      response.body.destroy();
+      response.close();
     }
   }
 
   /** Closes all connections. Calls that are under way fail within a second. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([...this.#pools.values()].map((pool) => pool.destroy()));
+    for (const pool of this.#pools.values()) pool.destroy();
     this.#tunnels.close();
   }
 
@@ -260,7 +258,7 @@ export class Client {
     for (let broken = 1; ; broken++) {
       const response = await this.#send(call, broken > 1);
       try {
-        return await response.body.text();
+        return await response.text();
       } catch (error) {
         if (broken < MAX_BROKEN_ANSWERS) continue;
         if (!isWrite(call)) throw lostFault(this.#endpoints[0], reasonOf(error));
@@ -273,7 +271,7 @@ export class Client {
    * Tries all endpoints in turn until one answers or the time is up. Gives up early if no endpoint
    * was reachable in the first round, or if all nodes reached in a round have left the cluster.
    */
-  async #send(call: Call, wasAnswered: boolean = false): Promise<Dispatcher.ResponseData> {
+  async #send(call: Call, wasAnswered: boolean = false): Promise<Answer> {
     const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
     const deadlineMs = performance.now() + timeoutMs;
     let waitMs: number = ROUND_WAIT_MS.first;
@@ -333,7 +331,7 @@ export class Client {
     const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
     const shareMs = this.#endpoints.length > 1 ? Math.min(leftMs, timeoutMs / 3) : leftMs;
     try {
-      const response = await this.#pool(endpoint).request({
+      const response = await this.#pool(endpoint).send({
         method: call.method,
         path: call.path,
         headers: {
@@ -342,16 +340,15 @@ export class Client {
           ...(endpoint.token === null ? {} : { authorization: `Bearer ${endpoint.token}` }),
         },
         body: call.body,
-        headersTimeout: Math.max(1, Math.ceil(shareMs)),
-        bodyTimeout: call.silenceMs ?? BODY_TIMEOUT_MS,
+        answerMs: Math.max(1, Math.ceil(shareMs)),
+        silenceMs: call.silenceMs ?? BODY_TIMEOUT_MS,
       });
-      if (response.statusCode < 300) return { kind: "answered", response };
-      const refusal = parseFault(response.statusCode, await response.body.text(), endpoint);
+      if (response.status < 300) return { kind: "answered", response };
+      const refusal = parseFault(response.status, await response.text(), endpoint);
       if (refusal.code === "removed") return { kind: "left", fault: refusal };
       // The call needs another node, which is down. All endpoints would give the same answer.
       if (refusal.details["isDown"] === true) return { kind: "refused", fault: refusal };
-      if (![429, 503, 504].includes(response.statusCode))
-        return { kind: "refused", fault: refusal };
+      if (![429, 503, 504].includes(response.status)) return { kind: "refused", fault: refusal };
       const retryAfterMs = Number(response.headers["retry-after"] ?? 0) * 1_000;
       return {
         kind: "unavailable",
@@ -372,19 +369,23 @@ export class Client {
     this.#options.onConnected(endpoint, this.#tunnels);
   }
 
-  #pool(endpoint: Endpoint): RequestPool {
+  #pool(endpoint: Endpoint): Pool {
     const known = this.#pools.get(endpoint);
     if (known !== undefined) return known;
-    const { socketPath, ssh } = endpoint;
-    const direct =
-      socketPath === null
-        ? { timeout: CONNECT_TIMEOUT_MS }
-        : ownSocketConnector(socketPath, CONNECT_TIMEOUT_MS);
-    const connect = ssh === undefined ? direct : streamConnector(() => this.#tunnels.dial(ssh));
-    const pool = newPool(endpoint.origin, { connect });
+    const { origin, socketPath, ssh } = endpoint;
+    const pool = new Pool(origin, async () => {
+      if (ssh !== undefined) return this.#tunnels.dial(ssh);
+      if (socketPath === null) return dialOrigin(origin, CONNECT_TIMEOUT_MS);
+      return dialPath(ownSocket(socketPath), CONNECT_TIMEOUT_MS);
+    });
     this.#pools.set(endpoint, pool);
     return pool;
   }
+}
+
+/** Only writes load node:crypto, which takes a tenth of the time of a command. */
+function newKey(): string {
+  return process.getBuiltinModule("node:crypto").randomUUID();
 }
 
 function writeHeaders(key: string, type: string, ifVersion: number | null): Call["headers"] {

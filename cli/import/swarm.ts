@@ -90,7 +90,8 @@ export async function importSwarm(
     else if (quiet) for (const { path } of files) print(path);
   } finally {
     await unlock?.();
-    await Promise.all([swarm.close(), orch?.close()]);
+    swarm.close();
+    orch?.close();
   }
 }
 
