@@ -261,12 +261,16 @@ function usageFault({ message }: CommanderError): Fault {
   return fault("usage", `${sentence.charAt(0).toUpperCase()}${sentence.slice(1)}`, hint);
 }
 
-try {
-  await program().parseAsync(process.argv);
-} catch (error) {
-  if (error instanceof CommanderError) {
-    if (error.exitCode === 0) process.exit(0);
-    die(usageFault(error));
+export async function main(): Promise<void> {
+  try {
+    await program().parseAsync(process.argv);
+  } catch (error) {
+    if (error instanceof CommanderError) {
+      if (error.exitCode === 0) process.exit(0);
+      die(usageFault(error));
+    }
+    die(faultOf(error));
   }
-  die(faultOf(error));
 }
+
+if (import.meta.main) await main();

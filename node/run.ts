@@ -152,7 +152,7 @@ async function runHere(
   else for (const line of lines) process.stdout.write(`${plain(line)}\n`);
   const isAwaited = order !== null || process.send !== undefined;
   tellStarter();
-  // Node.js would write the cache only at a clean exit, which a machine that loses power never has.
+  // In a checkout, Node.js would write its cache only at a clean exit, which a crash is not.
   flushCompileCache();
   // A command that waits for this node tells the name itself.
   if (!isAwaited) void node.untilManaged().then(onManaged);

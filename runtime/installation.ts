@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../lib/assert.ts";
@@ -116,7 +115,8 @@ export function sourceDigest(root: string): string {
       .filter((path) => /\.(tsx?|css|html|svg)$/.test(path) && !path.endsWith(".test.ts"))
       .map((path) => `${folder}/${path}`),
   );
-  const hash = createHash("sha256");
+  // An import would slow down every command.
+  const hash = process.getBuiltinModule("node:crypto").createHash("sha256");
   for (const path of [...lists, ...sources].toSorted())
     hash.update(`\0${path}\0`).update(readFileSync(`${root}/${path}`));
   return hash.digest("hex").slice(0, 7);

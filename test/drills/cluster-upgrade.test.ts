@@ -60,7 +60,7 @@ const BUILDS_SCRIPT = `
   archive() { tar -c -C tree/usr/lib orch | gzip -1 >$1.tar.gz; }
   name old; deb old; archive old
   # From here on, a node tells its manager that it supports a later feature level.
-  name new; sed -i -E '/^\\s*orchVersion,$/{n;s/featureLevel: [0-9]+/featureLevel: 99/}' $bundle/node.mjs
+  name new; sed -i -E '/^\\s*orchVersion,$/{n;s/featureLevel: [0-9]+/featureLevel: 9/}' $bundle/node.parts
   deb new; archive new
   name faulty; printf '\\n%s\\n' "$FAULT" | cat - $bundle/node.mjs >edited; mv edited $bundle/node.mjs
   deb faulty; archive faulty

@@ -193,7 +193,8 @@ describe("the Debian package", () => {
   test("restarts the unit in an upgrade; until then the node runs its own build", async () => {
     await inside(install);
     expect(await unitChanges()).toBe("restart orch.service");
-    await inside(`for file in /usr/lib/orch/dist/bundle/*.mjs; do
+    await inside(`for file in /usr/lib/orch/dist/bundle/*.mjs /usr/lib/orch/dist/bundle/*.parts; do
+        rm $file
         echo 'throw new Error("another build")' >$file
       done
       kill -KILL $(pgrep -f ${HELPERS})`);

@@ -95,11 +95,13 @@ export async function startApi(options: ApiOptions): Promise<Api> {
   assert(adminToken.length > 0, "an empty token would let everyone in");
   if (tcp !== null) refuseForeign(tcp.host);
   const counters: ApiCounters = { requests: 0, refused: 0, tooLarge: 0, unauthorized: 0 };
-  const document = JSON.stringify(openapiDocument(ROUTES, orchVersion));
+  let document: string | undefined;
   const shared: Shared = {
     context: {
       backend,
-      document,
+      get document() {
+        return (document ??= JSON.stringify(openapiDocument(ROUTES, orchVersion)));
+      },
       metrics: () =>
         metricsText(
           backend.local(),
@@ -142,6 +144,10 @@ function buildServer(shared: Shared, check: TokenCheck | null): FastifyInstance 
     requestTimeout: REQUEST_TIMEOUT_MS,
     keepAliveTimeout: IDLE_TIMEOUT_MS,
     exposeHeadRoutes: false,
+    // The routes check their input with zod. Fastify would load its own compilers all the same.
+    schemaController: {
+      compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas },
+    },
     routerOptions: { maxParamLength: MAX_PARAM_CHARACTERS },
     http: {
       headersTimeout: HEADERS_TIMEOUT_MS,
@@ -178,6 +184,10 @@ function buildServer(shared: Shared, check: TokenCheck | null): FastifyInstance 
     else serveBytes(app, route, route.maxBytes, shared);
   }
   return app;
+}
+
+function noSchemas(): never {
+  throw new Error("A route has a schema of Fastify, but orch checks input with zod");
 }
 
 /**

@@ -1,0 +1,93 @@
+import type { Script } from "node:vm";
+
+/*
+ * The start of a program that has parts. It opens the file with all parts at once, and reads each
+ * when it is first imported. So an upgrade that replaces the file does not disturb it (0062).
+ */
+
+/** Where a part is in the file. */
+export type Place = readonly [offset: number, bytes: number, linesBefore: number];
+
+/** packaging/program.ts defines this. */
+declare const ORCH_PARTS: {
+  readonly file: string;
+  /** The first line of the file, which differs between builds. */
+  readonly mark: string;
+  readonly places: Readonly<Record<string, Place>>;
+};
+
+// An `import` would also load everything that these modules export lazily.
+const fs = process.getBuiltinModule("node:fs");
+const vm = process.getBuiltinModule("node:vm");
+const { createRequire, getCompileCacheDir } = process.getBuiltinModule("node:module");
+
+const { file, mark, places } = ORCH_PARTS;
+const filename = `${import.meta.dirname}/${file}`;
+const descriptor = fs.openSync(filename, "r");
+const cacheFolder = getCompileCacheDir();
+const modules = new Map<string, { exports: object }>();
+const scripts = new Map<string, Script>();
+let isCacheComplete = true;
+
+function read(offset: number, bytes: number): string {
+  const buffer = Buffer.allocUnsafe(bytes);
+  return buffer.toString("utf8", 0, fs.readSync(descriptor, buffer, 0, bytes, offset));
+}
+
+function load(name: string): object {
+  const place = places[name];
+  if (place === undefined)
+    return process.getBuiltinModule(name) ?? createRequire(import.meta.url)(name);
+  const known = modules.get(name);
+  if (known !== undefined) return known.exports;
+  if (read(0, mark.length) !== mark)
+    throw new Error(`${filename} belongs to another build: start orch again, or install it again`);
+  const [offset, bytes, lineOffset] = place;
+  const cachedData = readCache(name);
+  const script = new vm.Script(read(offset, bytes), { filename, lineOffset, cachedData });
+  isCacheComplete &&= script.cachedDataRejected === false;
+  scripts.set(name, script);
+  const module = { exports: {} };
+  modules.set(name, module);
+  try {
+    script.runInThisContext()(module, module.exports, load, import.meta.dirname);
+  } catch (error) {
+    modules.delete(name);
+    throw error;
+  }
+  return module.exports;
+}
+
+function cachePath(name: string): string {
+  return `${cacheFolder}/${file}-${name.slice("./".length)}`;
+}
+
+/** V8 compares only the length of the source, so the mark tells the builds apart. */
+function readCache(name: string): Buffer | undefined {
+  if (cacheFolder === undefined) return undefined;
+  try {
+    const data = fs.readFileSync(cachePath(name));
+    return data.toString("utf8", 0, mark.length) === mark ? data.subarray(mark.length) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Node.js's own cache has only the top level of a file. This one also has the functions that have
+ * run. V8 would crash on damaged code, so a file gets its name only when it is on the disk.
+ */
+async function writeCache(name: string, script: Script): Promise<void> {
+  const draft = `${cachePath(name)}.${process.pid}`;
+  try {
+    await fs.promises.writeFile(draft, [mark, script.createCachedData()], { flush: true });
+    await fs.promises.rename(draft, cachePath(name));
+  } catch {
+    // Without a cache, the next start is only slower.
+    await fs.promises.rm(draft, { force: true }).catch(() => undefined);
+  }
+}
+
+await Reflect.get(load("./main"), "main")();
+if (cacheFolder !== undefined && !isCacheComplete)
+  await Promise.all([...scripts].map(([name, script]) => writeCache(name, script)));
