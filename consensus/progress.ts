@@ -22,6 +22,8 @@ export class Progress {
   wasActive = false;
   /** The highest ReadIndex round that the follower has answered. */
   context = 0;
+  /** The last heartbeat to the follower, with the commit index that it carried. */
+  heartbeat: { readonly tick: number; readonly commit: number; isAnswered: boolean } | null = null;
   /**
    * The appends that have no reply yet, oldest first. Each has the index of its last entry and its
    * size.

@@ -44,6 +44,8 @@ export interface RaftSettings {
    */
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
+  /** The time between heartbeats to a follower that has answered, and has nothing to learn. */
+  readonly quietTicks: number;
   /** The largest total size of the entries in one append message. */
   readonly maxMessageBytes: number;
   /** How many append messages to one follower may be without a reply. */
@@ -143,7 +145,7 @@ export class RaftState {
   constructor(config: RaftSettings, prng: Prng, image: RaftImage) {
     assert(config.id > 0, "a raft id is positive");
     assert(
-      config.electionTicks > config.heartbeatTicks,
+      config.electionTicks > Math.max(config.heartbeatTicks, config.quietTicks),
       "heartbeats are more frequent than elections",
     );
     this.settings = config;

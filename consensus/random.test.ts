@@ -346,6 +346,7 @@ function run(seed: number): World {
   const cluster = new RaftCluster();
   const bounds = {
     electionTicks: 5,
+    quietTicks: 2,
     maxInflight: prng.between(1, 8),
     maxMessageBytes: prng.pick([30, 200]),
   };

@@ -125,7 +125,7 @@ function offerSnapshot(s: RaftState, to: RaftId, progress: Progress): void {
   });
 }
 
-/** `only`: the followers that get a heartbeat; null for all. */
+/** `context`: the round for which reads wait, or 0. `only`: the followers to ask; null for all. */
 export function sendHeartbeats(
   s: RaftState,
   context: number,
@@ -135,8 +135,16 @@ export function sendHeartbeats(
     if (to === s.id || only?.has(to) === false) continue;
     // Entries after `match` may differ on the follower, so it must not commit them.
     const commit = Math.min(progress.match, s.log.committed);
+    if (context === 0 && mayRest(s, progress)) continue;
+    progress.heartbeat = { tick: s.ticks, commit, isAnswered: false };
     s.send({ kind: "heartbeat", from: s.id, to, term: s.term, commit, context });
   }
+}
+
+/** Whether the follower has just answered a heartbeat that committed the leader's whole log. */
+function mayRest(s: RaftState, { heartbeat }: Progress): boolean {
+  if (heartbeat?.isAnswered !== true || heartbeat.commit < s.log.lastIndex) return false;
+  return s.ticks - heartbeat.tick < s.settings.quietTicks;
 }
 
 export function handleHeartbeat(s: RaftState, m: Extract<Message, { kind: "heartbeat" }>): void {
@@ -288,6 +296,7 @@ export function handleHeartbeatReply(s: RaftState, from: RaftId, context: number
   if (progress === undefined) return;
   progress.recentlyActive = true;
   progress.context = Math.max(progress.context, context);
+  if (progress.heartbeat !== null) progress.heartbeat.isAnswered = true;
   progress.paused = false;
   if (progress.state === "snapshot") {
     // Offer a snapshot again, because the first offer may have been lost or there may be a newer

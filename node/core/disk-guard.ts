@@ -7,7 +7,13 @@ import type { NodeMessage } from "./message.ts";
 import type { DiskImage, DiskStart } from "./ports/disk.ts";
 import type { Replica } from "./replica.ts";
 import type { Shutdown } from "./shutdown.ts";
-import { DISK_ASK_TICKS, DISK_TELL_TICKS, ELECTION_TICKS, STARTS_KEPT } from "./timing.ts";
+import {
+  DISK_ASK_TICKS,
+  DISK_REPEAT_TICKS,
+  DISK_TELL_TICKS,
+  ELECTION_TICKS,
+  STARTS_KEPT,
+} from "./timing.ts";
 
 type DiskMessage = Extract<NodeMessage, { kind: "disk-at" | "disk-seen" }>;
 
@@ -66,9 +72,13 @@ export class DiskGuard {
     this.#ticks += 1;
     this.#decide();
     if (!this.#context.replica.holdsLog) return;
-    for (const id of this.#others()) {
-      this.#askAfter(id, this.#answers.has(id) ? DISK_TELL_TICKS : DISK_ASK_TICKS);
-    }
+    for (const id of this.#others()) this.#askAfter(id, this.#pauseTicks(id));
+  }
+
+  #pauseTicks(holder: NodeId): number {
+    const seen = this.#answers.get(holder);
+    if (seen === undefined) return DISK_ASK_TICKS;
+    return isSame(seen, this.position) ? DISK_REPEAT_TICKS : DISK_TELL_TICKS;
   }
 
   /**

@@ -237,6 +237,7 @@ export class Node {
       case "peer-up":
         this.#detector.peerUp(input.peer, this.#now);
         this.diskGuard.peerUp(input.peer);
+        this.#digests.peerUp(this.#now);
         return;
       case "peer-lost":
         return this.#peerLost(input.peer);

@@ -105,6 +105,7 @@ function recovered(
     id: raftId,
     electionTicks: 10,
     heartbeatTicks: 1,
+    quietTicks: 1,
     maxMessageBytes: 1 << 20,
     maxInflight: 8,
     maxInflightBytes: 1 << 20,

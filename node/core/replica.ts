@@ -35,6 +35,7 @@ import {
   HEARTBEAT_TICKS,
   type LOG_BOUNDS,
   MAX_ENTRY_BYTES,
+  QUIET_TICKS,
   SNAPSHOT_BYTES,
   TICK_MS,
 } from "./timing.ts";
@@ -136,6 +137,7 @@ export class Replica {
       id: raftId,
       electionTicks: ELECTION_TICKS,
       heartbeatTicks: HEARTBEAT_TICKS,
+      quietTicks: QUIET_TICKS,
       ...bounds.raft,
     };
     this.raftId = raftId;

@@ -12,6 +12,12 @@ export const TICK_MS = 100;
 export const HEARTBEAT_TICKS = 1;
 
 /**
+ * The same while nothing is written, and the follower answers. A heartbeat without an answer is
+ * repeated at the next tick, so seven of them must be lost in a row before a follower campaigns.
+ */
+export const QUIET_TICKS = 3;
+
+/**
  * The shortest election timeout, in ticks. A follower campaigns after it has heard no leader for
  * one to two times this long. That is far longer than a sync on a busy disk (30 ms at the 99th
  * percentile).
@@ -24,8 +30,10 @@ export const ELECTION_TICKS = 10;
  */
 export const DISK_ASK_TICKS = 3;
 
-/** How often a log holder sends its disk position to the others. */
+/** How often a log holder sends its disk position to one that has not confirmed it yet. */
 export const DISK_TELL_TICKS = 10;
+/** How often it repeats a confirmed position, which shows whether a copy has taken its place. */
+export const DISK_REPEAT_TICKS = 300;
 
 /**
  * How many starts a disk remembers. If another node last saw a start older than these, a rollback
@@ -109,7 +117,7 @@ export const START_GRACE_MS = 20_000;
 export const LIST_PATIENCE_MS = 5_000;
 
 /** Raft's limits on messages in flight, pending entries, and the work done per call. */
-export const RAFT_BOUNDS: Omit<RaftSettings, "id" | "electionTicks" | "heartbeatTicks"> = {
+export const RAFT_BOUNDS: Omit<RaftSettings, "id" | `${string}Ticks`> = {
   /**
    * The size limit for the entries in one append message. It is far below the frame size limit, and
    * enough for one disk write.
@@ -301,6 +309,12 @@ export const GOSSIP_PER_SECOND = 20;
 export const GOSSIP_MIN_MS = 2_000;
 /** The longest time between two digests of a node. */
 export const GOSSIP_MAX_MS = 300_000;
+/**
+ * A node without news waits this many times as long, but only up to GOSSIP_QUIET_MAX_MS. News are a
+ * change of its number of tasks, and a new connection. The manager gets the usage with the beats.
+ */
+export const GOSSIP_QUIET_FACTOR = 10;
+export const GOSSIP_QUIET_MAX_MS = 40_000;
 
 /**
  * A digest with a lower count than the previous digest is usually just delayed. But after a gap
@@ -326,8 +340,10 @@ export const RINGS = 8;
  */
 export const OBSERVERS_ENOUGH = 3;
 
-/** How often an observer probes each of its subjects. */
+/** How often an observer probes a subject that sends nothing else. */
 export const PROBE_MS = 1_000;
+/** How often it probes one that keeps talking, only to measure the round trip time. */
+export const PROBE_RTT_MS = 20_000;
 
 /**
  * When a subject has been silent for this long, its observer asks other nodes to probe it. The

@@ -2,6 +2,7 @@ import { chmod, mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises
 import { join } from "node:path";
 import type { Bridge, Bridges } from "../../runtime/docker/bridges.ts";
 import type { Attachment, ContainerSpec } from "../../runtime/engine.ts";
+import type { TaskId } from "../../state/ids.ts";
 import { gatewayAddress, nodeAddress } from "../../state/overlay/addresses.ts";
 import type { EndpointRow } from "../../state/overlay/rows.ts";
 import { run } from "./command.ts";
@@ -18,6 +19,8 @@ export class Attachments {
   readonly #files: string;
   /** Containers that start at the same time share one look at the bridge. */
   #ensuring: Promise<boolean> | null = null;
+  /** The tasks that had their links when the kernel was asked last. */
+  #linked: Set<TaskId> = new Set();
 
   constructor(site: Site) {
     const { tag, subnet, folder } = site;
@@ -58,6 +61,11 @@ export class Attachments {
     return { network: this.#bridge.network, nameServer, resolvConf: path };
   }
 
+  /** Makes the next `tend` ask the kernel, because its links may have changed. */
+  forgetLinks(): void {
+    this.#linked = new Set();
+  }
+
   /**
    * Finds the links of new containers, and connects the containers that have lost theirs. Returns
    * how many there were of each. `own`: the rows of this node's tasks.
@@ -67,9 +75,13 @@ export class Attachments {
     own: readonly EndpointRow[],
   ): Promise<Record<"claimed" | "connected" | "gone", number>> {
     const counts = { claimed: 0, connected: 0, gone: 0 };
+    if (own.every(({ task }) => this.#linked.has(task))) return counts;
+    // A call of `forgetLinks` in the meantime replaces this set.
+    const linked = (this.#linked = new Set());
     // With hundreds of containers, asking the kernel is much cheaper than asking the engine.
-    const links = own.length === 0 ? [] : await readLinks(this.#bridge.device);
+    const links = await readLinks(this.#bridge.device);
     const known = new Set(links.map(({ owner }) => owner?.address));
+    for (const { task, address } of own) if (known.has(address)) linked.add(task);
     const open = links.filter(({ owner }) => owner === null);
     const lacking = own.filter(({ address }) => !known.has(address));
     const shouldRun = lacking.some(({ state }) => state === "serving" || state === "unready");

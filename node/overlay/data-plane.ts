@@ -3,6 +3,7 @@ import type { Changed, Directory } from "../../state/overlay/directory.ts";
 import { Agent } from "./agent/client.ts";
 import { Attachments } from "./attachments.ts";
 import { Firewall } from "./firewall/firewall.ts";
+import { KernelWatch } from "./kernel-watch.ts";
 import { Lane } from "./lane.ts";
 import { markTunnel } from "./leftovers.ts";
 import type { Site } from "./site.ts";
@@ -31,6 +32,7 @@ export class DataPlane {
   readonly attachments: Attachments;
   readonly #parts: Parts;
   readonly #lanes: Readonly<Record<PartName, Lane>>;
+  readonly #kernel: KernelWatch = new KernelWatch();
   #isNew = true;
 
   constructor(parts: Parts) {
@@ -86,14 +88,18 @@ export class DataPlane {
   }
 
   /** Puts back what other programs have removed. Waits only for the firewall. */
-  repair(): Promise<void> {
-    void this.#lanes.tunnel.repair();
-    void this.#lanes.agent.repair();
-    return this.#lanes.firewall.repair();
+  async repair(): Promise<void> {
+    const { tunnel, agent, firewall } = this.#lanes;
+    const mayBeDamaged = this.#kernel.mayHaveChanged() || this.error !== null;
+    if (mayBeDamaged) this.attachments.forgetLinks();
+    if (mayBeDamaged || !this.tunnel.isSteady) void tunnel.repair();
+    void agent.repair();
+    if (mayBeDamaged) await firewall.repair();
   }
 
   /** Leaves the kernel and the agent's process as they are, so that traffic goes on. */
   async close(): Promise<void> {
+    this.#kernel.reset();
     await Promise.all([
       this.#lanes.tunnel.run(() => this.tunnel.close()),
       this.#lanes.agent.run(() => this.agent.close()),

@@ -38,7 +38,7 @@ import { openDevice } from "./tunnel/device.ts";
 import { loadTunnelKey } from "./tunnel/keys.ts";
 import type { PeerStatus } from "./tunnel/tunnel.ts";
 
-/** How often the kernel is checked for damage, or a node without the overlay tries again. */
+/** How often damage in the kernel is repaired, or a node without the overlay tries again. */
 const CHECK_MS = 4_000;
 const RETRY_MS = 500;
 const SAVED_ROWS_MS = 3_000;
@@ -211,7 +211,9 @@ export class Overlay {
 
   /** Call this after each start of a container. */
   started(container: ContainerSpec): void {
-    if (container.address !== undefined) void this.#linking.now();
+    if (container.address === undefined) return;
+    this.#plane?.attachments.forgetLinks();
+    void this.#linking.now();
   }
 
   /** Call this before a container is stopped: see `awaitRequests`. */

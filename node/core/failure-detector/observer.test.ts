@@ -8,6 +8,7 @@ import {
   INDIRECT_PROBE_MS,
   INDIRECT_PROBES,
   PROBE_MS,
+  PROBE_RTT_MS,
   PROBE_SILENT_MS,
   RINGS,
   TICK_MS,
@@ -27,6 +28,17 @@ describe("an observer", () => {
         true,
       );
     }
+  });
+
+  it("probes a subject that keeps talking only for the round trip time, until it stops", () => {
+    const s = new ObserverBench([A], []);
+    for (let ms = 0; ms < 2.5 * PROBE_RTT_MS; ms += PROBE_MS / 2) {
+      s.pass(PROBE_MS / 2);
+      s.hear(A, { kind: "probe", n: ms });
+    }
+    expect(s.of("probe")).toHaveLength(3);
+    s.pass(PROBE_MS);
+    expect(s.of("probe")).toHaveLength(4);
   });
 
   it("replies to every probe", () => {

@@ -8,6 +8,7 @@ import {
   INDIRECT_PROBE_MS,
   INDIRECT_PROBES,
   PROBE_MS,
+  PROBE_RTT_MS,
   PROBE_SILENT_MS,
   RINGS,
   STALL_MS,
@@ -24,8 +25,8 @@ export type ObserverMessage = Extract<
 interface Subject {
   readonly watchedAtMs: Millis;
   heardAtMs: Millis;
-  /** The last probe: its number, when it was sent, and whether it was answered. */
-  probe: { readonly n: number; readonly atMs: Millis; answered: boolean } | null;
+  /** The last probe: its number, when it was sent, and when it was answered. */
+  probe: { readonly n: number; readonly atMs: Millis; answeredAtMs: Millis | null } | null;
   /** The smoothed round trip time; null before the first reply. */
   rttMs: number | null;
   /**
@@ -201,8 +202,8 @@ export class Observer {
       return;
     }
     const subject = this.#subjects.get(from);
-    if (subject?.probe?.n !== n || subject.probe.answered) return;
-    subject.probe.answered = true;
+    if (subject?.probe?.n !== n || subject.probe.answeredAtMs !== null) return;
+    subject.probe.answeredAtMs = now;
     const rttMs = now - subject.probe.atMs;
     subject.rttMs =
       subject.rttMs === null ? rttMs : subject.rttMs + (rttMs - subject.rttMs) / SMOOTHING;
@@ -292,9 +293,11 @@ export class Observer {
   }
 
   #probe(id: NodeId, subject: Subject, now: Millis): void {
-    if (subject.probe !== null && now - subject.probe.atMs < PROBE_MS) return;
+    const { probe, heardAtMs } = subject;
+    const isTalking = heardAtMs > (probe?.answeredAtMs ?? Infinity) && now - heardAtMs < PROBE_MS;
+    if (probe !== null && now - probe.atMs < (isTalking ? PROBE_RTT_MS : PROBE_MS)) return;
     this.#count += 1;
-    subject.probe = { n: this.#count, atMs: now, answered: false };
+    subject.probe = { n: this.#count, atMs: now, answeredAtMs: null };
     this.#context.send(id, { kind: "probe", n: this.#count });
   }
 

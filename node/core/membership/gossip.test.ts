@@ -43,6 +43,23 @@ describe("a node's own digest", () => {
     });
   });
 
+  it.each([
+    ["a new task", (digests, now) => digests.measured(USAGE, 1, now)],
+    ["a new peer", (digests, now) => digests.peerUp(now)],
+  ])("is rare without news, and follows %s soon and twice", (_, tell) => {
+    const digests = new Digests(A, "0.1.0");
+    let now = START;
+    const countIn = (ms) =>
+      Array.from({ length: ms / 100 }, () => digests.due(members(3), (now += 100))).filter(Boolean)
+        .length;
+    digests.measured(USAGE, 0, now);
+    countIn(10_000);
+    digests.measured({ ...USAGE, cpuMilli: 900 }, 0, now);
+    expect(countIn(200_000)).toBeOneOf([9, 10]);
+    tell(digests, now);
+    expect(countIn(2.5 * GOSSIP_MIN_MS)).toBeGreaterThanOrEqual(2);
+  });
+
   it("is published at each node's own time, even if all started together", () => {
     const all = members(100);
     const nodes = all.map(({ id }) => new Digests(id, "0.1.0"));

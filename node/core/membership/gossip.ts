@@ -3,7 +3,14 @@ import type { Usage } from "../../../runtime/engine.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { shareOf } from "./rings.ts";
 import type { Digest, Member } from "../message.ts";
-import { DIGEST_LATE_MS, GOSSIP_MAX_MS, GOSSIP_MIN_MS, GOSSIP_PER_SECOND } from "../timing.ts";
+import {
+  DIGEST_LATE_MS,
+  GOSSIP_MAX_MS,
+  GOSSIP_MIN_MS,
+  GOSSIP_PER_SECOND,
+  GOSSIP_QUIET_FACTOR,
+  GOSSIP_QUIET_MAX_MS,
+} from "../timing.ts";
 
 /** The usage that a node gossiped, and when it arrived here. */
 export interface Measured {
@@ -23,6 +30,7 @@ export class Digests {
   readonly #known: Map<NodeId, Heard> = new Map();
   #publishedAtMs: Millis = 0;
   #count = 0;
+  #newsAtMs: Millis = 0;
   /** When in each interval this node publishes, from 0 (the beginning) to 1 (the end). */
   readonly #share: number;
 
@@ -34,8 +42,14 @@ export class Digests {
 
   /** Stores a new measurement of this node, which `due` publishes later. `tasks`: see `Digest`. */
   measured(usage: Usage, tasks: number, now: Millis): void {
+    if (tasks !== this.of(this.#self)?.tasks) this.#newsAtMs = now;
     const digest = { usage, tasks, orchVersion: this.#orchVersion, count: this.#count };
     this.#known.set(this.#self, { digest, atMs: now });
+  }
+
+  /** The peer may have just started, and then knows no digest. */
+  peerUp(now: Millis): void {
+    this.#newsAtMs = now;
   }
 
   /**
@@ -45,7 +59,10 @@ export class Digests {
   due(members: readonly Pick<Member, "id">[], now: Millis): Digest | null {
     const spread = (members.length * 1000) / GOSSIP_PER_SECOND;
     const everyMs = Math.min(Math.max(spread, GOSSIP_MIN_MS), GOSSIP_MAX_MS);
-    if (!this.#isTurn(everyMs, now)) return null;
+    const quietMs = Math.max(everyMs, Math.min(GOSSIP_QUIET_FACTOR * everyMs, GOSSIP_QUIET_MAX_MS));
+    // News are repeated, because gossip needs a moment to reach a new peer.
+    const isNews = this.#publishedAtMs < this.#newsAtMs + 2 * everyMs;
+    if (!this.#isTurn(isNews ? everyMs : quietMs, now)) return null;
     const own = this.#known.get(this.#self);
     if (own === undefined) return null;
     this.#publishedAtMs = now;

@@ -40,6 +40,29 @@ test("a dead machine is silent after about a second, and is never reported", () 
   expect(bench.link.isUnreachable).toBe(false);
 });
 
+test.each([0, 100, 200, 300, 400])("a fault %i ms after a probe is found within 1.4 s", (ms) => {
+  const bench = new Bench(0);
+  expect(bench.probes).toBe(10);
+  bench.pass(ms, []);
+  bench.pass(900);
+  expect(bench.link.isSilent).toBe(false);
+  bench.pass(500);
+  expect(bench.link.isSilent).toBe(true);
+});
+
+test("a link is steady only while it answers on a direct path with a known session", () => {
+  const bench = new Bench(0);
+  const { link } = bench;
+  expect(link.isSteady).toBe(false);
+  link.observe({ endpoint: "a", subnets: [], handshakeSeconds: 1 }, bench.nowMs);
+  expect(link.isSteady).toBe(true);
+  link.update(link.row, peerAt(1).node);
+  expect(link.isSteady).toBe(false);
+  link.update(link.row, null);
+  bench.pass(2_000);
+  expect(link.isSteady).toBe(false);
+});
+
 test.each([2_000, 6_000, 11_000])("a node that is back after %i ms gets time to answer", (ms) => {
   const bench = new Bench(1);
   bench.pass(ms);

@@ -7,10 +7,10 @@ import { type DevicePeer, TUNNEL_MTU } from "./settings.ts";
 
 export const TICK_MS = 100;
 const PROBES_PER_TICK = 15;
-const PROBE_MS = { watched: 300, missed: 1_000, idle: 10_000 };
+const PROBE_MS = { suspect: 200, watched: 500, missed: 1_000, idle: 10_000 };
 /** Each peer adds this to the wait between idle probes, so a small cluster finds faults sooner. */
 const IDLE_SHARE_MS = 500;
-const SILENCE_MS = 1_000;
+const SILENCE_MS = 900;
 const SILENCE_PROBES = 3;
 /** WireGuard itself needs 15 seconds to notice that the other side has lost the session. */
 const DIAL_MS = { early: 1_500, late: 10_000 };
@@ -115,13 +115,19 @@ export class Link {
     return !this.isSilent && this.answeredAtMs >= 0;
   }
 
+  get isSteady(): boolean {
+    const hasSession = (this.#handshakeSeconds ?? 0) > 0;
+    return this.isAnswering && hasSession && this.via === null && !this.isUnreachable;
+  }
+
   /** Whether the next few probes decide that the peer is silent. */
   get isSuspect(): boolean {
     return this.#open > 0 && !this.isSilent;
   }
 
   probeAtMs(peerCount: number): number {
-    if (this.isWatched || this.isSuspect) return this.#probedAtMs + PROBE_MS.watched;
+    if (this.isSuspect) return this.#probedAtMs + PROBE_MS.suspect;
+    if (this.isWatched) return this.#probedAtMs + PROBE_MS.watched;
     if (this.row.isDown) return this.#probedAtMs + PROBE_MS.idle;
     const idleMs = Math.min(PROBE_MS.idle, PROBE_MS.missed + peerCount * IDLE_SHARE_MS);
     return this.#probedAtMs + (this.isSilent ? PROBE_MS.missed : idleMs);

@@ -125,6 +125,11 @@ export class Tunnel {
     await this.#apply();
   }
 
+  /** Whether WireGuard has nothing new to tell, because all peers answer on a known direct path. */
+  get isSteady(): boolean {
+    return this.#all.every((link) => link.isSteady);
+  }
+
   /** Names the nodes whose silence must be noticed quickly. The others are probed rarely. */
   watch(nodes: readonly NodeId[]): void {
     const watched = new Set(nodes);
