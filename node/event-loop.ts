@@ -12,6 +12,7 @@ import type {
   Usage,
 } from "../runtime/engine.ts";
 import type { FileStore } from "../runtime/file-store.ts";
+import { every } from "../runtime/pulse.ts";
 import type { ClusterState } from "../state/cluster.ts";
 import { epochMs, machineDateMs } from "../runtime/clock.ts";
 import { Histogram } from "../lib/histogram.ts";
@@ -100,7 +101,7 @@ export class NodeLoop implements LocalNode, Inbox {
   #requests = Math.floor(Math.random() * 2 ** 48);
   readonly #waiting: Map<number, (response: Response) => void> = new Map();
   readonly #watchers: Set<(events: readonly StateEvent[]) => void> = new Set();
-  readonly #timers: NodeJS.Timeout[] = [];
+  readonly #stopTimers: (() => void)[] = [];
   #lastTickMs = 0;
   readonly #lists: ContainerLists;
   /** What the last `date-set` input said. */
@@ -164,9 +165,9 @@ export class NodeLoop implements LocalNode, Inbox {
     engines.watch((status) => this.deliver({ kind: "container", status }));
     this.#lists.now();
     this.#lastTickMs = epochMs();
-    this.#timers.push(
-      setInterval(() => this.#tick(), TICK_MS),
-      setInterval(() => this.deliver({ kind: "usage", usage: measure() }), USAGE_MS),
+    this.#stopTimers.push(
+      every(USAGE_MS, () => this.deliver({ kind: "usage", usage: measure() })),
+      every(TICK_MS, () => this.#tick()),
     );
     this.deliver({ kind: "resume" });
   }
@@ -174,7 +175,7 @@ export class NodeLoop implements LocalNode, Inbox {
   /** Stops the core: it gets no more inputs, and its effects are no longer performed. */
   stop(): void {
     this.#stopped = true;
-    for (const timer of this.#timers) clearInterval(timer);
+    for (const stop of this.#stopTimers) stop();
     this.#lists.stop();
     this.#fetching?.abort();
   }

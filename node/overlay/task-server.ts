@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage, type Server } from "node:http";
 import type { Socket } from "node:net";
 import { ERRORS, fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
+import { every } from "../../runtime/pulse.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { nodeAddress } from "../../state/overlay/addresses.ts";
 import type { EndpointRow } from "../../state/overlay/rows.ts";
@@ -52,7 +53,7 @@ export class TaskServer {
   readonly #overlay: Rows;
   readonly #log: (line: string) => void;
   readonly #clients: Map<TaskId, Client> = new Map();
-  readonly #timer: NodeJS.Timeout;
+  readonly #stopFollowing: () => void;
   #server: Server | null = null;
   #host: string | null = null;
   #error = "";
@@ -61,12 +62,12 @@ export class TaskServer {
     this.#pages = pages;
     this.#overlay = overlay;
     this.#log = log;
-    this.#timer = setInterval(() => this.#follow(), FOLLOW_MS).unref();
+    this.#stopFollowing = every(FOLLOW_MS, () => this.#follow());
     this.#follow();
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    this.#stopFollowing();
     this.#server?.close().closeAllConnections();
   }
 

@@ -3,6 +3,7 @@ import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { ChannelInput, ChannelOutput } from "../../lib/channel.ts";
 import { fault, type Fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { every } from "../pulse.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { DriverName } from "../../state/spec.ts";
 import type {
@@ -99,7 +100,7 @@ export class ProcessDriver implements Driver {
   readonly #tasks = new Map<TaskId, ProcessTask>();
   /** The running tasks of other nodes of the cluster on this machine, as last listed. */
   readonly #others = new Map<TaskId, OtherTask>();
-  readonly #timers: NodeJS.Timeout[];
+  readonly #stopTimers: (() => void)[];
   #listener: (status: ContainerStatus) => void = () => undefined;
   #isMaintaining = false;
   #closed = false;
@@ -124,11 +125,10 @@ export class ProcessDriver implements Driver {
         error,
       );
     }
-    this.#timers = [
-      setInterval(() => this.#look(), ADOPTED_MS),
-      setInterval(() => void this.#maintainLogs(), MAINTAIN_MS),
+    this.#stopTimers = [
+      every(ADOPTED_MS, () => this.#look()),
+      every(MAINTAIN_MS, () => void this.#maintainLogs()),
     ];
-    for (const timer of this.#timers) timer.unref();
   }
 
   perform(step: EngineStep, done: (outcome: StepOutcome) => void): void {
@@ -208,7 +208,7 @@ export class ProcessDriver implements Driver {
   close(): Promise<void> {
     this.#closed = true;
     this.#listener = () => undefined;
-    for (const timer of this.#timers) clearInterval(timer);
+    for (const stop of this.#stopTimers) stop();
     for (const task of this.#tasks.values()) task.checks?.abort();
     return Promise.resolve();
   }

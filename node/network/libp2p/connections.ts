@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { performance } from "node:perf_hooks";
 import type { Connection, Stream } from "@libp2p/interface";
+import { every } from "../../../runtime/pulse.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { PeerAddress } from "../../core/ports/network.ts";
 import { rotated } from "../address-book.ts";
@@ -74,7 +75,7 @@ export class Connections {
   readonly #hints = new Map<NodeId, Hint>();
   readonly #better = new WeakSet<Connection>();
   readonly #incarnation = randomBytes(12).toString("hex");
-  readonly #ticker: NodeJS.Timeout;
+  readonly #stopTicks: () => void;
   readonly #handlers: PeerStreamHandlers;
   readonly #rivals: Rivals;
   readonly #bornAtMs = performance.now();
@@ -93,7 +94,7 @@ export class Connections {
       },
       onClosed: (peerStream, reason) => this.#onClosed(peerStream, reason),
     };
-    this.#ticker = setInterval(() => this.#tick(), init.limits.tickMs);
+    this.#stopTicks = every(init.limits.tickMs, () => this.#tick());
   }
 
   /**
@@ -230,7 +231,7 @@ export class Connections {
    */
   async close(ms: number): Promise<void> {
     this.#closed = true;
-    clearInterval(this.#ticker);
+    this.#stopTicks();
     this.#rivals.close();
     for (const peer of this.#peers.values()) {
       if (peer.timer !== null) clearTimeout(peer.timer);

@@ -1,4 +1,5 @@
 import { performance } from "node:perf_hooks";
+import { every } from "../../../runtime/pulse.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Limits } from "./network-limits.ts";
 import type { PeerStream } from "./peer-stream.ts";
@@ -33,11 +34,11 @@ export class DialBack {
   readonly #undialable: Set<NodeId> = new Set();
   readonly #trials: Map<NodeId, Trial> = new Map();
   readonly #closing = new AbortController();
-  readonly #ticker: NodeJS.Timeout;
+  readonly #stopTicks: () => void;
 
   constructor(init: DialBackInit) {
     this.#init = init;
-    this.#ticker = setInterval(() => this.#tick(), init.limits.tickMs);
+    this.#stopTicks = every(init.limits.tickMs, () => this.#tick());
   }
 
   /** Sets the peers to test by dialling them back. */
@@ -51,7 +52,7 @@ export class DialBack {
   }
 
   close(): void {
-    clearInterval(this.#ticker);
+    this.#stopTicks();
     this.#closing.abort();
   }
 

@@ -85,6 +85,8 @@ const metricsGossip = gossipsub({
   Dscore: 2,
   Dlazy: 2,
   gossipFactor: 0.1,
+  // The mesh is tended this often. Until then, a node publishes to peers outside its mesh.
+  heartbeatInterval: 3_000,
   floodPublish: false,
   batchPublish: true,
   fallbackToFloodsub: false,
@@ -97,6 +99,7 @@ const metricsGossip = gossipsub({
     IPColocationFactorWeight: 0,
     behaviourPenaltyWeight: 0,
     appSpecificWeight: 0,
+    decayInterval: 30_000,
   },
   scoreThresholds: { opportunisticGraftThreshold: 0 },
 });

@@ -2,6 +2,7 @@ import { performance } from "node:perf_hooks";
 import type { Connection, Listener, PrivateKey } from "@libp2p/interface";
 import { multiaddr, type Multiaddr } from "@multiformats/multiaddr";
 import { fault, OrchError } from "../../../lib/errors.ts";
+import { every } from "../../../runtime/pulse.ts";
 import { nodeId, type NodeId } from "../../../state/ids.ts";
 import type {
   ClusterSecrets,
@@ -107,7 +108,7 @@ class Libp2pNetwork implements Network {
   readonly #discovery: Discovery | null;
   readonly #listeners = new Set<Listener>();
   readonly #closing = new AbortController();
-  readonly #repairs: NodeJS.Timeout;
+  readonly #stopRepairs: () => void;
   readonly #bulkCounts: BulkCounts = new Map();
   readonly #channelCounts: BulkCounts = new Map();
   readonly #protector: ConnectionProtector;
@@ -176,11 +177,11 @@ class Libp2pNetwork implements Network {
       },
       onDialable: events.onDialable,
     });
-    this.#repairs = setInterval(() => {
+    this.#stopRepairs = every(1_000, () => {
       for (const { connection, openedAtMs } of this.#connections.inUse())
         this.#gossip.repair(connection, performance.now() - openedAtMs);
       this.#closeUnused();
-    }, 1_000);
+    });
   }
 
   #newPathFinder({ announce, log, memory = NO_MEMORY }: NetworkOptions): PathFinder {
@@ -424,7 +425,7 @@ class Libp2pNetwork implements Network {
   }
 
   async #close(): Promise<void> {
-    clearInterval(this.#repairs);
+    this.#stopRepairs();
     this.#dialBack.close();
     this.#paths.close();
     this.#discovery?.close();

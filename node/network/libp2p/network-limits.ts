@@ -240,7 +240,7 @@ export const LIMITS: Limits = {
   gossipBytes: 48 << 10,
   keepaliveMs: 2_000,
   silenceMs: 7_000,
-  tickMs: 250,
+  tickMs: 500,
   dialMs: 5_000,
   helloMs: 3_000,
   rivalMs: 1_000,

@@ -1,5 +1,6 @@
 import { performance } from "node:perf_hooks";
 import type { Connection, IdentifyResult } from "@libp2p/interface";
+import { every } from "../../../runtime/pulse.ts";
 import { nodeId, type NodeId } from "../../../state/ids.ts";
 import {
   AddressBook,
@@ -84,14 +85,14 @@ export class PathFinder {
   readonly #searches: WeakMap<PeerStream, Search> = new WeakMap();
   readonly #testing: Set<NodeId> = new Set();
   readonly #closing: AbortController = new AbortController();
-  readonly #ticker: NodeJS.Timeout;
+  readonly #stopTicks: () => void;
 
   constructor(init: PathFinderInit) {
     this.#init = init;
     this.#book = new AddressBook(init.memory.saved.worked);
     this.#learned = new LearnedAddresses(init.memory.saved.learned, init.limits.unconfirmedMs);
     this.#advertised = new AdvertisedAddresses(init.advertised);
-    this.#ticker = setInterval(() => this.#tick(), init.limits.tickMs);
+    this.#stopTicks = every(init.limits.tickMs, () => this.#tick());
   }
 
   /** A member's `listed` addresses and those that have worked, in the order in which to dial. */
@@ -124,7 +125,7 @@ export class PathFinder {
   }
 
   close(): void {
-    clearInterval(this.#ticker);
+    this.#stopTicks();
     this.#closing.abort();
   }
 

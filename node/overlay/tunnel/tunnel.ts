@@ -3,12 +3,12 @@ import { isIP } from "node:net";
 import { networkInterfaces } from "node:os";
 import { blockText, isInRange } from "../../../lib/ip-range.ts";
 import { isPrivateHost, type TcpAddress } from "../../../lib/tcp-address.ts";
+import { every } from "../../../runtime/pulse.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { nodeAddress, serviceBlock } from "../../../state/overlay/addresses.ts";
 import type { PeerRow } from "../../../state/overlay/rows.ts";
 import { MAX_UNREACHABLE } from "../../../state/schemas/overlay.ts";
-import { Repeated } from "../../repeated.ts";
 import { run } from "../command.ts";
 import { kernelNames, PROBE_PORT, type Site } from "../site.ts";
 import { changePeers, openDevice, readRoutes, readSettings, setAddress } from "./device.ts";
@@ -22,6 +22,7 @@ import {
   listenersOf,
   otherPeers,
 } from "./paths.ts";
+import { Chore } from "./chore.ts";
 import { findEndpoint, knock, MtuGauge, unfragmentedMtus } from "./probes.ts";
 import {
   type DeviceRoute,
@@ -70,9 +71,9 @@ export class Tunnel {
   readonly #address: string;
   readonly #services: string;
   readonly #gauge: MtuGauge = new MtuGauge();
-  readonly #ticks: NodeJS.Timeout;
-  readonly #inquiry: Repeated;
-  readonly #chores: readonly Repeated[];
+  readonly #stopTicks: () => void;
+  readonly #inquiry: Chore;
+  readonly #chores: readonly Chore[];
   #links: ReadonlyMap<NodeId, Link> = new Map();
   #measuring: readonly Link[] = [];
   #settings: DeviceSettings | null = null;
@@ -93,12 +94,12 @@ export class Tunnel {
     this.#device = kernelNames(parts.site.tag).tunnel;
     this.#address = nodeAddress(parts.site.subnet);
     this.#services = blockText(serviceBlock(parts.site.range));
-    this.#ticks = setInterval(() => this.#tick(), TICK_MS).unref();
-    this.#inquiry = repeat(() => this.#inquire(), INQUIRY_MS);
+    this.#stopTicks = every(TICK_MS, () => this.#tick());
+    this.#inquiry = new Chore(() => this.#inquire(), INQUIRY_MS);
     this.#chores = [
-      repeat(() => this.#redial(), CHORE_MS),
-      repeat(() => this.#measure(), CHORE_MS),
-      repeat(() => this.#searchPrivatePaths(), INQUIRY_MS),
+      new Chore(() => this.#redial(), CHORE_MS),
+      new Chore(() => this.#measure(), CHORE_MS),
+      new Chore(() => this.#searchPrivatePaths(), INQUIRY_MS),
       this.#inquiry,
     ];
   }
@@ -173,8 +174,7 @@ export class Tunnel {
   /** Leaves the kernel as it is, so that traffic goes on. */
   close(): void {
     this.#isClosed = true;
-    clearInterval(this.#ticks);
-    for (const chore of this.#chores) chore.stop();
+    this.#stopTicks();
     this.#gauge.close();
   }
 
@@ -185,6 +185,7 @@ export class Tunnel {
   #tick(): void {
     if (this.#settings === null) return;
     this.#nowMs += TICK_MS;
+    for (const chore of this.#chores) chore.tick();
     const links = this.#all;
     for (const { row } of tickLinks(links, this.#nowMs)) void this.probe(row.node);
     const silent = links.filter((link) => link.isSilent).map(({ row }) => row.node);
@@ -195,7 +196,7 @@ export class Tunnel {
     for (const link of links)
       if (before.has(link.row.node) !== after.has(link.row.node))
         this.#parts.log(this.#describe(link));
-    if (silent.some((node) => !this.silent.has(node))) void this.#inquiry.now();
+    if (silent.some((node) => !this.silent.has(node))) this.#inquiry.hurry();
     this.silent = new Set(silent);
     this.unreachable = unreachable;
     this.#parts.onChange();
@@ -372,16 +373,4 @@ async function resolve(name: TcpAddress): Promise<readonly TcpAddress[]> {
 function localAddresses(): ReadonlySet<string> {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   return new Set(all.map(({ address }) => address));
-}
-
-/** A chore that fails waits longer. It says nothing, because `repair` meets the same error. */
-function repeat(work: () => Promise<void>, waitMs: number): Repeated {
-  const chore = new Repeated(() =>
-    work().then(
-      () => waitMs,
-      () => 6 * waitMs,
-    ),
-  );
-  void chore.now();
-  return chore;
 }
