@@ -6,7 +6,7 @@ function quietCluster() {
   cluster.elect(1);
   for (let tick = 0; tick < 6; tick++) cluster.beat(1);
   /** The followers that get a heartbeat at each tick. Only `among` receive theirs. */
-  const beats = (ticks, ...among) =>
+  const beats = (ticks: number, ...among: number[]) =>
     Array.from({ length: ticks }, () => {
       cluster.tick(1);
       const to = cluster.network.filter(({ kind }) => kind === "heartbeat").map((m) => m.to);

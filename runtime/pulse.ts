@@ -6,24 +6,24 @@
 const PULSE_MS = 100;
 
 interface Follower {
-  readonly pulses: number;
+  readonly periodMs: number;
   readonly work: () => void;
+  calledAtMs: number;
 }
 
 const followers: Set<Follower> = new Set();
 let timer: NodeJS.Timeout | undefined;
-let count = 0;
 
 /**
- * Calls `work` every `periodMs`, first after at most that time. Returns a function that ends the
- * calls. They do not keep the process alive. Only multiples of 100 ms share the timer.
+ * Calls `work` every `periodMs`, and returns a function that ends the calls. They do not keep the
+ * process alive. Only multiples of 100 ms share the timer.
  */
 export function every(periodMs: number, work: () => void): () => void {
   if (periodMs % PULSE_MS !== 0) {
     const own = setInterval(work, periodMs).unref();
     return () => clearInterval(own);
   }
-  const follower = { pulses: periodMs / PULSE_MS, work };
+  const follower = { periodMs, work, calledAtMs: performance.now() };
   if (followers.size === 0) timer = setInterval(pulse, PULSE_MS).unref();
   followers.add(follower);
   return () => {
@@ -31,7 +31,12 @@ export function every(periodMs: number, work: () => void): () => void {
   };
 }
 
+/** Goes by the clock and not by a count, because pulses come late in a busy process. */
 function pulse(): void {
-  count += 1;
-  for (const { pulses, work } of followers) if (count % pulses === 0) work();
+  const nowMs = performance.now();
+  for (const follower of followers) {
+    if (nowMs - follower.calledAtMs < follower.periodMs - PULSE_MS / 2) continue;
+    follower.calledAtMs = nowMs;
+    follower.work();
+  }
 }

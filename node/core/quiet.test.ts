@@ -11,7 +11,7 @@ it("three nodes without work send few messages of any kind", () => {
   const before = world.sent.length;
   world.pass(SECONDS * 1_000);
   const sent = Map.groupBy(world.sent.slice(before), ({ message }) => message.kind);
-  const perSecond = (kind) => (sent.get(kind)?.length ?? 0) / SECONDS;
+  const perSecond = (kind: "raft" | "probe" | "disk-at") => (sent.get(kind)?.length ?? 0) / SECONDS;
   expect(perSecond("raft")).toBeLessThan(14);
   expect(perSecond("probe")).toBeLessThan(2.5);
   expect(perSecond("disk-at")).toBeLessThan(0.3);

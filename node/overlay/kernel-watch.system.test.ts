@@ -21,10 +21,11 @@ async function watched() {
     child.stdin.write("\n");
     return (await once(lines, "line"))[0] === "true";
   };
-  const sh = (line) => run("nsenter", [`--target=${child.pid}`, "--net", "sh", "-ec", line]);
+  const sh = (line: string) =>
+    run("nsenter", [`--target=${child.pid}`, "--net", "sh", "-ec", line]);
   await look();
   const namespace = readlinkSync(`/proc/${child.pid}/ns/net`);
-  const isInside = (pid) => {
+  const isInside = (pid: string) => {
     try {
       return readlinkSync(`/proc/${pid}/ns/net`) === namespace;
     } catch {
@@ -54,10 +55,10 @@ test("each kind of change in the kernel is noticed, and reading is none", async 
   ]) {
     await settle();
     await sh("nft list ruleset; ip route show table all");
-    expect(await look(), `before ${change}`).toBe(false);
+    expect(await look()).toBe(false);
     await sh(change);
     await expect.poll(() => pids().length, { message: change }).toBe(1);
-    expect(await look(), change).toBe(true);
+    expect(await look()).toBe(true);
   }
 });
 

@@ -44,12 +44,12 @@ describe("a node's own digest", () => {
   });
 
   it.each([
-    ["a new task", (digests, now) => digests.measured(USAGE, 1, now)],
-    ["a new peer", (digests, now) => digests.peerUp(now)],
+    ["a new task", (digests: Digests, now: number) => digests.measured(USAGE, 1, now)],
+    ["a new peer", (digests: Digests, now: number) => digests.peerUp(now)],
   ])("is rare without news, and follows %s soon and twice", (_, tell) => {
     const digests = new Digests(A, "0.1.0");
     let now = START;
-    const countIn = (ms) =>
+    const countIn = (ms: number) =>
       Array.from({ length: ms / 100 }, () => digests.due(members(3), (now += 100))).filter(Boolean)
         .length;
     digests.measured(USAGE, 0, now);
