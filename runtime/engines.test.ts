@@ -1,12 +1,13 @@
 import { expect, test } from "vitest";
 import { fault } from "../lib/errors.ts";
 import { taskId } from "../state/ids.ts";
+import { neededDriver } from "../state/tasks/engine.ts";
 import { ownerOf } from "../test/fixtures/owner.ts";
 import { status as statusOf } from "../test/fixtures/worker-bench.ts";
 import type { DriverName } from "../state/spec.ts";
 import { specOf } from "../test/compliance/engine.ts";
 import type { ContainerStatus, EngineStep, ListOutcome, StepOutcome } from "./engine.ts";
-import { Engines } from "./engines.ts";
+import { Engines, findEngines } from "./engines.ts";
 import { MemoryDriver } from "./memory/driver.ts";
 import { memoryMachine } from "./memory/engine.ts";
 
@@ -104,3 +105,11 @@ test.for([
     expect(told).toEqual([after, after]);
   }
 });
+
+test.each(["nginx", null])(
+  "a node with the memory driver gets tasks of the image %s",
+  async (image) => {
+    const { names } = await findEngines("memory", "/nonexistent", false);
+    expect(names).toContain(neededDriver({ driver: null, image }));
+  },
+);

@@ -222,7 +222,8 @@ export async function findEngines(
 ): Promise<EngineChoice> {
   if (wanted === "memory") {
     return {
-      names: ["memory"],
+      // It stands in for the other drivers. No service can ask for it by name.
+      names: ["docker", "process", "memory"],
       summary: "memory driver: tasks are only simulated",
       docker: null,
       address: null,
