@@ -1,14 +1,14 @@
-import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { loadavg, tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { CHECKOUT, writeBundle } from "../packaging/bundle.ts";
 import { Machines } from "../test/fixtures/machines.ts";
 import { until } from "../test/fixtures/node-process.ts";
 import { bound } from "../test/fixtures/process-cluster.ts";
 import { count, refuse } from "./arguments.ts";
 import { type Cost, costBetween, readMeter } from "./idle/meter.ts";
+import { install } from "./install.ts";
 import { imageAdditions } from "./network/image.ts";
 import { heading, row } from "./network/table.ts";
 import { say } from "./runtime/machine.ts";
@@ -38,15 +38,6 @@ const [seconds, settleS] = [count(values.seconds, "--seconds"), count(values.set
 if (seconds === 0) refuse("--seconds must be at least 1");
 if (process.getuid?.() !== 0) refuse("This benchmark needs root, because it starts engines");
 bound(LIMIT_MS);
-
-/** Lays out the files of a package in a folder, and returns its command. */
-async function install(root: string): Promise<string> {
-  await writeBundle(root);
-  cpSync(join(CHECKOUT, "bin/orch"), join(root, "bin/orch"));
-  mkdirSync(join(root, "libexec"));
-  symlinkSync(process.execPath, join(root, "libexec/node"));
-  return join(root, "bin/orch");
-}
 
 async function measure(contenderOn: (machines: Machines) => Contender): Promise<Cost> {
   const machines = new Machines(3);

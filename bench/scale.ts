@@ -2,6 +2,7 @@ import { parseArgs } from "node:util";
 import { loadavg } from "node:os";
 import { present } from "../lib/assert.ts";
 import { bound } from "../test/fixtures/process-cluster.ts";
+import { count, refuse } from "./arguments.ts";
 import { measureProcesses } from "./scale/processes.ts";
 import { type ScaleResult, report, say } from "./scale/report.ts";
 import { form, type SceneLoss, lose, quiet, Victims } from "./scale/scenes.ts";
@@ -11,7 +12,7 @@ import { ScaleWorld } from "./scale/world.ts";
  * Measures the cost and speed of clusters of different sizes:
  *
  *     node bench/scale.ts [--nodes 10,30,100,300,1000]
- *     node bench/scale.ts --processes 20,40
+ *     node bench/scale.ts --processes 20,100 [--orch PATH] [--logs FOLDER]
  *
  * Runs whole nodes in virtual time, with the real bytes of their messages: at rest, while almost
  * all join at once, and after failures. The CPU time is that of the core and of encoding messages,
@@ -19,13 +20,19 @@ import { ScaleWorld } from "./scale/world.ts";
  * second of CPU time for each second of virtual time is too slow, even if all other results are
  * good.
  *
- * `--processes` starts real nodes on loopback instead. That needs Linux and /usr/bin/setpriv.
+ * `--processes` starts real nodes from the bundle on loopback instead, with a hundred tasks of the
+ * memory driver each. That needs Linux and /usr/bin/setpriv. `--orch` runs an installed orch instead,
+ * and `--logs` keeps the logs of the nodes.
  */
 const OPTIONS = {
   nodes: { type: "string", default: "10,30,100,300,1000" },
   processes: { type: "string" },
+  orch: { type: "string" },
+  logs: { type: "string" },
 } as const;
 
+/** With fewer nodes, too few are without the log. */
+const FEWEST = 10;
 const LIMIT_MS = 1_800_000;
 /**
  * The number of nodes that the benchmark kills to measure the loss of a single node. It kills them
@@ -42,9 +49,15 @@ const ALARM_MS = { few: 0, tenth: 8_000 };
 
 const { values } = parseArgs({ options: OPTIONS });
 bound(LIMIT_MS);
-if (values.processes === undefined) await run(values.nodes.split(",").map(Number));
-else for (const count of values.processes.split(",").map(Number)) await measureProcesses(count);
+if (values.processes === undefined) await run(sizesOf(values.nodes, "--nodes"));
+else await measureProcesses(sizesOf(values.processes, "--processes"), values);
 process.exit(0);
+
+function sizesOf(list: string, flag: string): number[] {
+  const sizes = list.split(",").map((word) => count(word, flag));
+  if (sizes.some((size) => size < FEWEST)) refuse(`${flag}: a cluster needs ${FEWEST} nodes here`);
+  return sizes;
+}
 
 async function run(sizes: readonly number[]): Promise<void> {
   const all: ScaleResult[] = [];

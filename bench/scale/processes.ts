@@ -1,209 +1,169 @@
-import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from "node:fs";
-import { loadavg } from "node:os";
-import { join } from "node:path";
+import { cpSync, existsSync, mkdtempSync, rmSync } from "node:fs";
+import { availableParallelism, loadavg } from "node:os";
+import { basename, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { present } from "../../lib/assert.ts";
 import type { LocalView } from "../../contract/local.ts";
-import type { NodeView } from "../../contract/nodes.ts";
-import { ownAddresses } from "../../test/fixtures/loopback.ts";
-import { NodeProcess, until } from "../../test/fixtures/node-process.ts";
+import { present } from "../../lib/assert.ts";
+import type { NodeProcess } from "../../test/fixtures/node-process.ts";
 import { quantile } from "../consensus/numbers.ts";
 import { onDisk } from "../consensus/processes.ts";
-import { Events, type Heard } from "../node-loss/events.ts";
+import { install } from "../install.ts";
+import { Events } from "../node-loss/events.ts";
+import { cpuMs, Fleet, rssMib, type Settled, type Wanted } from "./fleet.ts";
 import { row, say } from "./report.ts";
 
-const READY_MS = 180_000;
-/** How many nodes may start at the same time. Each start takes a second of CPU time. */
-const AT_ONCE = 2;
-const JOIN_TRIES = 5;
-const CALM_MS = 10_000;
-const MEASURE_MS = 15_000;
-const KILLED = 3;
-const LOSS_MS = 60_000;
-/** The kernel's unit of CPU time in /proc. */
-const TICKS_PER_SECOND = 100;
+const READY_MS = 60_000;
+const QUIET_MS = 15_000;
+/** The events of a step have arrived when none has come for this long. */
+const HEAR_MS = 500;
+const JOBS = 10;
+const SERVICES_PER_JOB = 10;
+/** An update replaces the tasks of each service in this many turns. */
+const UPDATE_TURNS = 4;
 
-interface Usage {
-  readonly cpuMs: number;
-  readonly rssMib: number;
-  readonly streams: number;
-}
-
-/**
- * Starts real nodes without tasks on loopback. Measures their CPU time, memory and connections, and
- * the time until a killed node is declared down.
- */
-export async function measureProcesses(count: number): Promise<void> {
-  const folder = mkdtempSync(join(onDisk(), "orch-scale-"));
-  const nodes = Array.from({ length: count }, (_, i) => {
-    const { host: publish, listen, api } = ownAddresses();
-    const place = { publish, listen, api, namespace: null, docker: null };
-    return new NodeProcess({ name: `n${i + 1}`, folder, flags: [], ...place });
-  });
-  const destroy = (): void => {
+/** Takes clusters of real nodes through a bad day. Throws if one does not recover from a step. */
+export async function measureProcesses(
+  sizes: readonly number[],
+  { orch, logs }: { readonly orch?: string; readonly logs?: string },
+): Promise<void> {
+  const root = mkdtempSync(join(onDisk(), "orch-scale-"));
+  let nodes: readonly NodeProcess[] = [];
+  const end = (): void => {
     for (const node of nodes) node.destroy();
-    rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
+    if (logs === undefined) return;
+    for (const { logPath } of nodes) copyLog(logPath, join(logs, String(nodes.length)));
   };
-  process.on("exit", destroy);
-  try {
-    await measure(nodes);
-  } finally {
-    destroy();
-    process.off("exit", destroy);
-  }
-}
-
-async function measure(nodes: readonly NodeProcess[]): Promise<void> {
-  const startMs = performance.now();
-  await start(nodes);
-  const startedS = (performance.now() - startMs) / 1000;
-  await delay(CALM_MS);
-  const before = nodes.map(cpuMs);
-  await delay(MEASURE_MS);
-  const usages = nodes.map((node, i): Usage => {
-    const spentMs = cpuMs(node) - (before[i] ?? 0);
-    return { cpuMs: (spentMs * 1000) / MEASURE_MS, rssMib: rssMib(node), streams: streams(node) };
+  process.on("exit", () => {
+    end();
+    rmSync(root, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
   });
-  const views = await viewsOf(nodes);
-  const kindOf = (i: number): string => {
-    const role = views[i]?.role ?? "none";
-    return role === "leader" ? "manager" : role === "none" ? "no log" : "log";
-  };
-  const [load = 0] = loadavg();
-  say(
-    `\n${nodes.length} processes, started in ${startedS.toFixed(0)} s, load ${load.toFixed(1)}; median / max`,
-  );
-  row("kind", "of them", "CPU, ms/s", "RSS, MiB", "TCP connections");
-  for (const kind of ["no log", "log", "manager"]) {
-    const of = usages.filter((_, i) => kindOf(i) === kind);
-    if (of.length === 0) continue;
-    const cell = (pick: (usage: Usage) => number): string =>
-      [quantile(of.map(pick), 0.5), Math.max(...of.map(pick))].map((n) => n.toFixed(0)).join(" / ");
-    row(
-      kind,
-      of.length,
-      cell((usage) => usage.cpuMs),
-      cell((usage) => usage.rssMib),
-      cell((usage) => usage.streams),
-    );
+  const launcher = orch ?? (await install(join(root, "installed")));
+  for (const size of sizes) {
+    end();
+    const fleet = new Fleet(size, mkdtempSync(join(root, "nodes-")), launcher);
+    ({ nodes } = fleet);
+    await measure(fleet);
   }
-  const manager = present(nodes[views.findIndex((view) => view.role === "leader")], "one leads");
-  const victims = nodes.filter((_, i) => kindOf(i) === "no log").slice(-KILLED);
-  await kill(manager, victims);
 }
 
-/** Waits until all nodes are ready, know each other and agree on a manager. */
-async function start(nodes: readonly NodeProcess[]): Promise<void> {
+function copyLog(path: string, folder: string): void {
+  if (existsSync(path)) cpSync(path, join(folder, basename(path)));
+}
+
+async function measure(fleet: Fleet): Promise<void> {
+  const { nodes } = fleet;
   const founder = present(nodes[0], "a cluster has a node");
   founder.start("init");
   await founder.ready(READY_MS);
   const { token } = await founder.get<{ token: string }>("/v1/nodes/token");
-  for (let at = 1; at < nodes.length; at += AT_ONCE) {
-    const batch = nodes.slice(at, at + AT_ONCE);
-    await Promise.all(batch.map((node) => joined(node, founder.plan.listen, token)));
+  const tasks = JOBS * SERVICES_PER_JOB * nodes.length;
+  const load = loadavg()[0]?.toFixed(1);
+  say(`\n${nodes.length} processes, ${tasks} tasks, ${availableParallelism()} cores, load ${load}`);
+  row(
+    "step",
+    "s",
+    "false alarms",
+    "elections",
+    "all nodes, % of a core",
+    "manager: %, MiB",
+    "plain node: %, MiB",
+  );
+  const steps = new Steps(fleet);
+  await steps.run("join all at once", { tasks: 0, image: "" }, () => {
+    for (const node of nodes.slice(1)) node.start("join", founder.listen, "--token", token);
+  });
+  const [first, second] = [
+    { tasks, image: "app:1" },
+    { tasks, image: "app:2" },
+  ];
+  await steps.run("deploy", first, () => deploy(founder, first));
+  await steps.run("update every service", second, () => deploy(founder, second));
+  await steps.run("do nothing", second, () => delay(QUIET_MS));
+  await steps.run("kill the manager", second, () => steps.kill(steps.withRole("leader")));
+  const fifth = steps.withRole("none").slice(-Math.floor(nodes.length / 5));
+  await steps.run("kill a fifth", second, () => steps.kill(fifth));
+  await steps.run("kill all, and start all", second, async () => {
+    await fleet.kill(fleet.up);
+    for (const node of nodes) node.start("start");
+  });
+  steps.end();
+}
+
+async function deploy(node: NodeProcess, { tasks, image }: Wanted): Promise<void> {
+  const replicas = tasks / JOBS / SERVICES_PER_JOB;
+  const update = { parallelism: Math.ceil(replicas / UPDATE_TURNS) };
+  const service = { image, deploy: { replicas, update_config: update } };
+  const names = Array.from({ length: SERVICES_PER_JOB }, (_, i) => `service-${i}`);
+  const services = Object.fromEntries(names.map((name) => [name, service]));
+  await Promise.all(Array.from({ length: JOBS }, (_, i) => node.put(`job-${i}`, { services })));
+}
+
+/** Measures one step after the other, and prints a row for each. */
+class Steps {
+  readonly #fleet: Fleet;
+  #views: Settled["views"] = new Map();
+  /** The events, from a standby. They would cost the manager processor time. */
+  #events: Events | null = null;
+  /** The ids of the nodes that were killed in this step. */
+  readonly #killed: Set<string> = new Set();
+  #counted = 0;
+  #term = 1;
+
+  constructor(fleet: Fleet) {
+    this.#fleet = fleet;
   }
-  await until(
-    () => "not all are ready",
-    async () => {
-      const known = await founder.get<readonly NodeView[]>("/v1/nodes", READY_MS);
-      const ready = known.filter(({ status }) => status === "ready");
-      return ready.length === nodes.length ? true : null;
-    },
-    READY_MS,
-    250,
-  );
-}
 
-/** Joins a node. If the machine is too busy to answer in time, the node tries again. */
-async function joined(node: NodeProcess, contact: string, token: string): Promise<void> {
-  for (let tries = 1; ; tries++) {
-    node.start("join", contact, "--token", token);
-    try {
-      await node.ready(READY_MS);
-      return;
-    } catch (error) {
-      if (tries === JOIN_TRIES || node.state !== "down") throw error;
-      node.death = null;
-    }
+  withRole(role: LocalView["role"]): NodeProcess[] {
+    return this.#fleet.up.filter((node) => this.#views.get(node)?.role === role);
   }
-}
 
-async function viewsOf(nodes: readonly NodeProcess[]): Promise<readonly LocalView[]> {
-  return Promise.all(
-    nodes.map((node) =>
-      until(
-        () => `${node.name} does not answer`,
-        () => node.raft(),
-        READY_MS,
-      ),
-    ),
-  );
-}
-
-function isDown({ event }: Heard): boolean {
-  return event.type === "node" && event.to === "down";
-}
-
-/** Kills nodes one after the other, and reads the result from the manager's task log. */
-async function kill(manager: NodeProcess, victims: readonly NodeProcess[]): Promise<void> {
-  const events = new Events([manager]);
-  // The stream begins with all earlier events, so wait until they have arrived.
-  await until(
-    () => "the manager does not tell its events",
-    () => events.heard.some(({ event }) => event.node === victims.at(-1)?.id) || null,
-    LOSS_MS,
-  );
-  const earlier = events.heard.filter(isDown).length;
-  const times: number[] = [];
-  for (const victim of victims) {
-    const from = events.heard.length;
-    const killedMs = performance.now();
-    victim.signal("SIGKILL");
-    const heard = await until(
-      () => `${victim.name} is not down`,
-      () =>
-        events.heard.slice(from).find((one) => isDown(one) && one.event.node === victim.id) ?? null,
-      LOSS_MS,
-      5,
-    );
-    times.push(heard.atMs - killedMs);
+  kill(nodes: readonly NodeProcess[]): Promise<void> {
+    for (const node of nodes) this.#killed.add(this.#views.get(node)?.id ?? "");
+    return this.#fleet.kill(nodes);
   }
-  events.end();
-  const others = events.heard.filter(isDown).length - earlier - victims.length;
-  const words = times.map((ms) => ms.toFixed(0)).join(", ");
-  say(
-    `kill -9, ms until down: ${words}; ${others} other nodes declared down, ${earlier} during the start`,
-  );
-}
 
-function cpuMs({ pid }: NodeProcess): number {
-  const fields = readFileSync(`/proc/${pid}/stat`, "latin1").split(") ")[1]?.split(" ") ?? [];
-  // The user and system time are fields 14 and 15 of the line. `fields` begins at field 3.
-  const ticks = Number(fields[11]) + Number(fields[12]);
-  return (ticks * 1000) / TICKS_PER_SECOND;
-}
+  async run(name: string, wanted: Wanted, act: () => Promise<void> | void): Promise<void> {
+    const before = new Map(this.#fleet.up.map(({ pid }) => [pid, cpuMs(pid)]));
+    const beganMs = performance.now();
+    this.#killed.clear();
+    await act();
+    const { atMs, views } = await this.#fleet.settle(wanted);
+    this.#views = views;
+    const elapsedMs = performance.now() - beganMs;
+    const percent = ({ pid }: NodeProcess): number =>
+      (100 * (cpuMs(pid) - (before.get(pid) ?? 0))) / elapsedMs;
+    const median = (nodes: readonly NodeProcess[]): string => {
+      const mib = quantile(
+        nodes.map(({ pid }) => rssMib(pid)),
+        0.5,
+      );
+      return `${quantile(nodes.map(percent), 0.5).toFixed(1)}, ${mib.toFixed(0)}`;
+    };
+    const total = this.#fleet.up.reduce((sum, node) => sum + percent(node), 0);
+    const uses = [total.toFixed(0), median(this.withRole("leader")), median(this.withRole("none"))];
+    const term = Math.max(...[...views.values()].map((view) => view.term));
+    const seconds = ((atMs - beganMs) / 1000).toFixed(1);
+    row(name, seconds, await this.#falseAlarms(), term - this.#term, ...uses);
+    this.#term = term;
+  }
 
-function rssMib({ pid }: NodeProcess): number {
-  const line = /VmRSS:\s*(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "latin1"));
-  return Number(line?.[1] ?? 0) / 1024;
-}
+  /** How often a running node was declared down since the last call. */
+  async #falseAlarms(): Promise<number> {
+    const witness = [...this.withRole("learner"), ...this.withRole("follower"), ...this.#fleet.up];
+    this.#events ??= new Events(witness.slice(0, 1));
+    const { heard } = this.#events;
+    let known;
+    do {
+      known = heard.length;
+      await delay(HEAR_MS);
+    } while (heard.length > known);
+    const news = heard.slice(this.#counted).map(({ event }) => event);
+    this.#counted = heard.length;
+    const downs = news.filter(({ type, to }) => type === "node" && to === "down");
+    return downs.filter(({ node }) => !this.#killed.has(node ?? "")).length;
+  }
 
-/** The number of established connections of the process. */
-function streams({ pid }: NodeProcess): number {
-  const ESTABLISHED = "01";
-  const inodes = new Set(
-    readFileSync(`/proc/${pid}/net/tcp`, "latin1")
-      .split("\n")
-      .map((line) => line.trim().split(/\s+/))
-      .filter((fields) => fields[3] === ESTABLISHED)
-      .map((fields) => fields[9]),
-  );
-  return readdirSync(`/proc/${pid}/fd`).filter((fd) => {
-    try {
-      return inodes.has(/socket:\[(\d+)\]/.exec(readlinkSync(`/proc/${pid}/fd/${fd}`))?.[1]);
-    } catch {
-      // The connection was closed meanwhile.
-      return false;
-    }
-  }).length;
+  end(): void {
+    this.#events?.end();
+  }
 }

@@ -307,6 +307,11 @@ export class Worker {
     return this.#assigned().filter((task) => !isTerminal(task.report.state)).length;
   }
 
+  /** How many containers run, with or without an assignment. */
+  running(): number {
+    return [...this.#tasks.values()].filter((task) => task.container === "running").length;
+  }
+
   /**
    * How many tasks keep running when this process ends. Leased tasks do not count, because the
    * lease watchdog ends them.

@@ -1,15 +1,22 @@
 import { isLearner } from "../../../consensus/membership.ts";
+import type { Worker } from "../../../runtime/worker/worker.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { NodeSetup } from "../node-setup.ts";
 import type { Replica } from "../replica.ts";
 import { logView } from "./log.ts";
 import type { LocalView } from "../../../contract/local.ts";
 
+interface Standing {
+  readonly manager: NodeId | null;
+  readonly holdsLog: boolean;
+  readonly worker: Pick<Worker, "running">;
+}
+
 /** What a node knows about itself without asking other nodes. */
 export function localView(
   replica: Replica,
   setup: NodeSetup,
-  { manager, holdsLog }: { readonly manager: NodeId | null; readonly holdsLog: boolean },
+  { manager, holdsLog, worker }: Standing,
   managerAgeMs: number | null,
   date: string,
 ): LocalView {
@@ -37,6 +44,7 @@ export function localView(
     get log() {
       return logView(replica);
     },
+    containers: worker.running(),
     stateHash: replica.state.hash(),
     // The node is ready if it has a manager and has applied every entry that it knows to be
     // committed.
