@@ -164,6 +164,30 @@ describe("finding the manager", () => {
     expect(asked).toEqual(["b", "c", "a", "b"].map((to) => `session-open ${to}`));
   });
 
+  it.each([400, 700, 2_000, 5_000])("reaches a manager that answers after %i ms", (lateMs) => {
+    const worker = new Worker();
+    worker.leader = A;
+    const openings: number[] = [];
+    let answered = 0;
+    while (worker.client.manager === null && worker.now < START + 4 * lateMs) {
+      worker.tick();
+      if (worker.sent().length > 0) openings.push(worker.now);
+      const oldest = openings[answered] ?? Infinity;
+      if (worker.now >= oldest + lateMs) worker.accept(oldest, (answered += 1), true);
+    }
+    expect(worker.client.manager).toBe(A);
+    expect(openings.length).toBeLessThanOrEqual(1 + lateMs / SESSION_OPEN_MS);
+  });
+
+  it("is no more patient after a late update of a session that was open", () => {
+    const worker = new Worker();
+    const session = worker.open();
+    worker.tick(SESSION_SILENT_MS + 1);
+    worker.accept(session, 11, false);
+    worker.tick(SESSION_OPEN_MS);
+    expect(worker.said()).toEqual(["session-open b", "session-open c"]);
+  });
+
   it("sends nothing while it knows no other node", () => {
     const worker = new Worker();
     worker.holders = [];

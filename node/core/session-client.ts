@@ -11,7 +11,13 @@ import type { ClusterClock } from "./cluster-clock.ts";
 import type { Effect } from "./effect.ts";
 import type { NodeMessage, AssignmentUpdate } from "./message.ts";
 import { Pages } from "./overlay/pages.ts";
-import { REPORTS_RETRY_MS, SESSION_BEAT_MS, SESSION_OPEN_MS, SESSION_SILENT_MS } from "./timing.ts";
+import {
+  REPORTS_RETRY_MS,
+  SESSION_BEAT_MS,
+  SESSION_OPEN_MAX_MS,
+  SESSION_OPEN_MS,
+  SESSION_SILENT_MS,
+} from "./timing.ts";
 
 interface Batch {
   readonly batch: number;
@@ -55,6 +61,10 @@ export class SessionClient {
   #turn = 0;
   #seq = 0;
   #openedAtMs: Millis = 0;
+  /** How long the node that was asked for a session may take to answer. */
+  #patienceMs = SESSION_OPEN_MS;
+  /** The newest session in which an update has come, or that an earlier process has opened. */
+  #lastAnswered = 0;
   #heardAtMs: Millis = 0;
   #beatAtMs: Millis = 0;
   /** The reports that still have to be sent: only the newest one of each task. */
@@ -114,7 +124,7 @@ export class SessionClient {
   ): void {
     if (leader !== null && leader !== this.#manager) this.#open(leader, now);
     if (this.#state === "open" && now - this.#heardAtMs > SESSION_SILENT_MS) this.#state = "closed";
-    const waited = now - this.#openedAtMs >= SESSION_OPEN_MS;
+    const waited = now - this.#openedAtMs >= this.#patienceMs;
     if (this.#state === "closed" || (this.#state === "opening" && waited)) {
       const next = leader ?? this.#nextHolder(holders);
       if (next !== null) this.#open(next, now);
@@ -172,6 +182,7 @@ export class SessionClient {
     this.#restore();
     // The number must exceed all earlier session numbers of this node, even across restarts.
     this.#session = Math.max(this.#session + 1, now);
+    this.#lastAnswered ||= this.#session - 1;
     this.#state = "opening";
     this.#manager = manager;
     this.#seq = 0;
@@ -234,7 +245,12 @@ export class SessionClient {
    * was lost.
    */
   accept(update: AssignmentUpdate, now: Millis): AssignmentUpdate | null {
-    if (!this.isCurrent(update.session)) return null;
+    if (!this.isCurrent(update.session)) {
+      if (this.#state === "opening") this.#answeredLate(update.session, now);
+      return null;
+    }
+    this.#lastAnswered = update.session;
+    this.#patienceMs = SESSION_OPEN_MS;
     this.#heardAtMs = now;
     this.#state = "open";
     if (update.seq <= this.#seq || (!update.full && update.seq !== this.#seq + 1)) return null;
@@ -249,6 +265,20 @@ export class SessionClient {
       this.#featureLevel = update.featureLevel;
     }
     return update;
+  }
+
+  /**
+   * A busy manager has answered an opening that was already given up. Without more patience this
+   * would never end, and each opening makes the manager busier. A session's number is the time at
+   * which it was opened.
+   */
+  #answeredLate(session: number, now: Millis): void {
+    if (session <= this.#lastAnswered) return;
+    this.#lastAnswered = session;
+    this.#patienceMs = Math.min(
+      Math.max(this.#patienceMs, 2 * (now - session)),
+      SESSION_OPEN_MAX_MS,
+    );
   }
 
   /** Returns the effect that brings the overlay's rows of an accepted update into the kernel. */
@@ -288,6 +318,8 @@ export class SessionClient {
    */
   refused(session: number, manager: NodeId | null, now: Millis): void {
     if (!this.isCurrent(session)) return;
+    // The next manager may be quick, and waits only so long for this node.
+    if (manager === null) this.#patienceMs = SESSION_OPEN_MS;
     if (manager !== null && manager !== this.#manager) this.#open(manager, now);
     // If a manager refuses an open session, it no longer knows the session. The next tick opens
     // another.

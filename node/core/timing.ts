@@ -71,6 +71,19 @@ export const SESSION_BROKEN_MS = 1_500;
 
 /** The shortest time between two updates of a worker's member list, unless it gets a task. */
 export const MEMBERS_MS = 100;
+/**
+ * In a large cluster, that time is this long for each member, up to MEMBERS_MAX_MS. Otherwise the
+ * manager of 1,000 nodes would send 10,000 updates a second while nodes join.
+ */
+export const MEMBERS_EACH_MS = 5;
+export const MEMBERS_MAX_MS = 5_000;
+
+/**
+ * How long a manager waits for the acknowledgement of an update before it sends a full one. The
+ * wait doubles each time, because full updates make a worker or manager that is slow even slower.
+ */
+export const UPDATE_LOST_MS: number = 2 * SESSION_BEAT_MS;
+export const UPDATE_LOST_MAX_MS = 16_000;
 
 /**
  * How many changes of the member list a manager remembers. A worker that missed more gets the whole
@@ -271,9 +284,11 @@ export const STALL_MS = 500;
 
 /**
  * How long a worker waits for an answer before it opens its session again, perhaps with another
- * node.
+ * node. If an answer comes too late, it waits twice as long as that one took, up to
+ * SESSION_OPEN_MAX_MS.
  */
 export const SESSION_OPEN_MS = 500;
+export const SESSION_OPEN_MAX_MS = 6_000;
 
 /**
  * After this time without a session, a node treats every log holder as a possible voter. The voters

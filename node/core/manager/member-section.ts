@@ -1,6 +1,6 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { Member, MemberDelta } from "../message.ts";
-import { MEMBERS_MS } from "../timing.ts";
+import { MEMBERS_EACH_MS, MEMBERS_MAX_MS, MEMBERS_MS } from "../timing.ts";
 
 /** The members as the manager knows them. Each list has its own revision. */
 export interface CurrentMembers {
@@ -25,8 +25,8 @@ export interface SentMembers {
  * The `members` section of the updates for workers. Unlike other sections, it is a delta even in a
  * full update, based on the list that the worker had when it opened the session. If the manager
  * can't compute that delta, it sends the whole list. Between full updates, a worker gets changes at
- * most every MEMBERS_MS, or with a task to run. Deltas and this rate limit keep the cost low with
- * thousands of nodes.
+ * most every MEMBERS_MS, and less often in a large cluster, or with a task to run. Deltas and this
+ * rate limit keep the cost low with thousands of nodes.
  */
 export class MemberSection {
   #current: CurrentMembers | null = null;
@@ -46,7 +46,9 @@ export class MemberSection {
   }
 
   isDue(sent: SentMembers, now: Millis): boolean {
-    return this.isBehind(sent) && now - sent.sentAtMs >= MEMBERS_MS;
+    const spreadMs = (this.#current?.list.length ?? 0) * MEMBERS_EACH_MS;
+    const everyMs = Math.min(Math.max(spreadMs, MEMBERS_MS), MEMBERS_MAX_MS);
+    return this.isBehind(sent) && now - sent.sentAtMs >= everyMs;
   }
 
   /** Returns the section for one worker, and counts it as sent. */

@@ -4,12 +4,19 @@ import { taskId } from "../../../state/ids.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { idOf, serviceSpec, taskReport, TestCluster } from "../../../test/fixtures/cluster.ts";
 import type { Member, MemberDelta, AssignmentUpdate } from "../message.ts";
-import { MEMBERS_MS, MEMBERS_PER_TURN } from "../timing.ts";
+import {
+  MEMBERS_MAX_MS,
+  MEMBERS_MS,
+  MEMBERS_PER_TURN,
+  UPDATE_LOST_MAX_MS,
+  UPDATE_LOST_MS,
+} from "../timing.ts";
 import { SessionTable } from "./worker-sessions.ts";
 
 /** What a worker without tasks and without a member list sends to open a session. */
 const NEW = { reports: [], membersRevision: -1 };
 const START = 1_000_000;
+const NOTHING = { cpuMilli: 0, memoryMib: 0, diskMib: 0 };
 const A = idOf("a");
 
 function sessions(): SessionTable {
@@ -77,6 +84,13 @@ class Bench {
 
   beat(seq: number): void {
     this.table.beat(A, null, seq, this.now);
+  }
+
+  /** Whether a worker that goes on acknowledging only `seq` gets another full update. */
+  isFullAgain(seq: number): boolean {
+    this.now += UPDATE_LOST_MAX_MS;
+    this.beat(seq);
+    return this.update()?.full === true;
   }
 
   stop(): void {
@@ -227,16 +241,52 @@ describe("the updates of a session", () => {
     expect(bench.update()).toMatchObject({ full: false, tasks, members: bench.change });
   });
 
-  it("are full until one is acknowledged", () => {
+  it("have only changes while the first is under way, and begin anew if that was lost", () => {
     const bench = new Bench();
     const { seq } = bench.due();
     bench.stop();
     expect(bench.update()).toMatchObject({
       seq: seq + 1,
-      full: true,
+      full: false,
       tasks: { upsert: [{ task: bench.task, desired: "stopped" }] },
-      members: WHOLE,
+      members: null,
     });
+    bench.now += UPDATE_LOST_MS + 1;
+    bench.beat(0);
+    expect(bench.update()).toMatchObject({ full: true, tasks: { upsert: [{}] }, members: WHOLE });
+  });
+
+  it.each([1, 3, 6, 12])("are seldom full for a worker that is %i s behind", (lateS) => {
+    const bench = new Bench();
+    const seqs = [bench.due().seq];
+    let fulls = 0;
+    for (let second = 1; second <= 60; second++) {
+      bench.now += 1_000;
+      bench.beat(seqs[second - lateS] ?? 0);
+      bench.cluster.put(`job-${second}`, serviceSpec("front", { reservations: NOTHING }));
+      bench.cluster.settle();
+      bench.table.touch(A);
+      const { seq, full } = bench.due();
+      seqs.push(seq);
+      if (full) fulls += 1;
+    }
+    expect(fulls).toBeLessThanOrEqual(Math.log2(lateS));
+  });
+
+  it("bring changes of a long member list less often, and the first one at once", () => {
+    const bench = new Bench();
+    bench.beat(bench.due().seq);
+    const list = Array.from({ length: 1_000 }, () => MEMBER);
+    const sentAt: number[] = [];
+    bench.now += MEMBERS_MAX_MS;
+    for (let ms = 0; ms < 3 * MEMBERS_MAX_MS; ms += MEMBERS_MS) {
+      // One node joins in each turn of the first two seconds.
+      if (ms < 2_000) bench.revision += 1;
+      const members = { list, revision: bench.revision, since: noChange, index: 1 };
+      if (bench.table.updates(bench.cluster.state, members, bench.now + ms).length > 0)
+        sentAt.push(ms);
+    }
+    expect(sentAt).toEqual([0, MEMBERS_MAX_MS]);
   });
 
   it("are full again after one was lost, which the manager notices after two beats", () => {
@@ -257,8 +307,7 @@ describe("the updates of a session", () => {
     });
     // Acknowledging an earlier update is not enough.
     bench.beat(seq + 1);
-    bench.table.touch(A);
-    expect(bench.due().full).toBe(true);
+    expect(bench.isFullAgain(seq + 1)).toBe(true);
     bench.beat(seq + 3);
     bench.table.touch(A);
     expect(bench.update()).toBeNull();
@@ -273,9 +322,7 @@ describe("the updates of a session", () => {
     bench.table.open(A, 1, NEW, bench.now);
     expect(bench.update()).toMatchObject({ seq: seq + 2, full: true });
     // Acknowledgements from before the second opening do not count.
-    bench.beat(seq + 1);
-    bench.table.touch(A);
-    expect(bench.due().full).toBe(true);
+    expect(bench.isFullAgain(seq + 1)).toBe(true);
   });
 
   it("begin with only the changes for a worker whose member list the manager knows", () => {
@@ -283,9 +330,9 @@ describe("the updates of a session", () => {
     bench.changes.set(7, { whole: false, upsert: [], gone: [idOf("c")] });
     bench.table.open(A, 2, { ...NEW, membersRevision: 7 }, bench.now);
     const members = { whole: false, upsert: [], gone: [idOf("c")] };
-    const { seq } = bench.due();
-    expect(seq).toBe(START);
-    bench.stop();
+    expect(bench.update()).toMatchObject({ seq: START, full: true, members });
+    bench.now += UPDATE_LOST_MS + 1;
+    bench.beat(0);
     expect(bench.update()).toMatchObject({ full: true, tasks: { upsert: [{}] }, members });
     bench.table.open(A, 3, { ...NEW, membersRevision: 8 }, bench.now);
     expect(bench.update()).toMatchObject({ full: true, members: WHOLE });
@@ -338,8 +385,7 @@ describe("the updates of a session", () => {
     const bench = new Bench();
     bench.beat(Number.MAX_SAFE_INTEGER);
     expect(bench.due().full).toBe(true);
-    bench.stop();
-    expect(bench.due().full).toBe(true);
+    expect(bench.isFullAgain(0)).toBe(true);
   });
 
   it("wait until the node is in the state", () => {

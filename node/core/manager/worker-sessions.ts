@@ -8,7 +8,7 @@ import type { Evidence } from "../failure-detector/down-deadline.ts";
 import type { AssignmentUpdate } from "../message.ts";
 import { type Drained, OverlayFeed } from "../overlay/feed.ts";
 import { SentTasks, type Source } from "../sent-tasks.ts";
-import { MEMBERS_PER_TURN, SESSION_BEAT_MS } from "../timing.ts";
+import { MEMBERS_MS, MEMBERS_PER_TURN, UPDATE_LOST_MAX_MS, UPDATE_LOST_MS } from "../timing.ts";
 import { type CurrentMembers, MemberSection, type SentMembers } from "./member-section.ts";
 
 interface WorkerSession {
@@ -20,9 +20,9 @@ interface WorkerSession {
   brokenAtMs: Millis | null;
   usage: { readonly usage: Usage; readonly atMs: Millis } | null;
   /**
-   * The worker gets full updates until it acknowledges at least this sequence number. It starts at
-   * the current time, which is above the numbers of earlier sessions, so late acknowledgements from
-   * those sessions don't count.
+   * The number of the last full update, or of the next one if that is due. It starts at the current
+   * time, which is above the numbers of earlier sessions, so late acknowledgements from those
+   * sessions don't count.
    */
   firstSeq: number;
   /** The number of the last update that was sent. */
@@ -33,6 +33,8 @@ interface WorkerSession {
    * restart this wait, because a steady flow of them would hide a lost update for ever.
    */
   awaitedSinceMs: Millis;
+  /** How long it waits until the update counts as lost. */
+  patienceMs: number;
   /** The number of the last update that the worker has applied. */
   ackedSeq: number;
   /** The number of the newest batch of reports. */
@@ -74,6 +76,8 @@ export class SessionTable {
    */
   readonly #due: Set<NodeId> = new Set();
   readonly #members: MemberSection = new MemberSection();
+  /** When to look for workers that lack the newest member list; null if none does. */
+  #membersAtMs: Millis | null = null;
   #hasMore = false;
   #startedAtMs: Millis;
 
@@ -110,6 +114,7 @@ export class SessionTable {
       seq: 0,
       sentAtMs: now,
       awaitedSinceMs: now,
+      patienceMs: UPDATE_LOST_MS,
       ackedSeq: 0,
       batch: repeated?.batch ?? 0,
       sent: new SentTasks(),
@@ -226,11 +231,15 @@ export class SessionTable {
     if (Math.min(seq, known.seq) > known.ackedSeq) {
       known.ackedSeq = Math.min(seq, known.seq);
       known.awaitedSinceMs = known.sentAtMs;
+      const isPrompt = known.ackedSeq === known.seq && now - known.sentAtMs <= UPDATE_LOST_MS;
+      if (isPrompt) known.patienceMs = UPDATE_LOST_MS;
+      if (this.#members.isDue(known.members, now)) this.#due.add(node);
     }
     // If an update was lost, the next one has to be full.
-    if (known.ackedSeq < known.seq && now - known.awaitedSinceMs > 2 * SESSION_BEAT_MS) {
+    if (isUnacked(known) && now - known.awaitedSinceMs > known.patienceMs) {
       this.touch(node);
       known.firstSeq = known.seq + 1;
+      known.patienceMs = Math.min(2 * known.patienceMs, UPDATE_LOST_MAX_MS);
     }
   }
 
@@ -328,7 +337,8 @@ export class SessionTable {
     members: CurrentMembers,
     now: Millis,
   ): { readonly to: NodeId; readonly message: AssignmentUpdate }[] {
-    if (this.#members.take(members)) for (const node of this.#sessions.keys()) this.#due.add(node);
+    if (this.#members.take(members)) this.#membersAtMs ??= now;
+    if (this.#membersAtMs !== null && now >= this.#membersAtMs) this.#findBehind(now);
     for (const node of this.overlay.refresh(state, now)) this.#due.add(node);
     const updates: { to: NodeId; message: AssignmentUpdate }[] = [];
     let named = 0;
@@ -344,12 +354,19 @@ export class SessionTable {
       if (message?.members?.whole === true) named += message.members.upsert.length;
       for (const kind of ["peers", "services", "endpoints"] as const)
         named += message?.overlay?.change[kind].upsert.length ?? 0;
-      const waits =
-        session !== undefined &&
-        (session.dirty || this.overlay.isDue(node) || this.#members.isBehind(session.members));
+      const waits = session !== undefined && (session.dirty || this.overlay.isDue(node));
       if (!waits) this.#due.delete(node);
     }
     return updates;
+  }
+
+  /** Goes through all sessions, so it runs at most every MEMBERS_MS, and not in every turn. */
+  #findBehind(now: Millis): void {
+    this.#membersAtMs = null;
+    for (const { node, members } of this.#sessions.values()) {
+      if (this.#members.isBehind(members)) this.#membersAtMs = now + MEMBERS_MS;
+      if (this.#members.isDue(members, now)) this.#due.add(node);
+    }
   }
 
   #updateFor(
@@ -363,12 +380,12 @@ export class SessionTable {
     // The tasks of a node that is down count as lost, but they may be reinstated when the node is
     // ready again. Until that is decided, the worker must not be told to end them.
     if (record.liveness === "down" && !session.isDamped) return null;
-    const isUnacked = session.ackedSeq < session.seq && session.seq >= session.firstSeq;
-    if (isUnacked && this.overlay.hasMore(record.id)) return null;
-    const full = session.ackedSeq < session.firstSeq;
+    const isAwaited = isUnacked(session);
+    if (isAwaited && this.overlay.hasMore(record.id)) return null;
+    const full = session.seq < session.firstSeq;
     // While a full update is unacknowledged, changes of the member list alone trigger no new
     // update. So if many nodes join at once, the worker learns of them in one batch.
-    const isUnderWay = full && session.seq >= session.firstSeq;
+    const isUnderWay = !full && session.ackedSeq < session.firstSeq;
     const newMembers = !isUnderWay && this.#members.isDue(session.members, now);
     const newLiveness = session.livenessUpdate?.livenessIndex !== record.livenessIndex;
     const newRows = !isUnderWay && this.overlay.isDue(record.id);
@@ -388,7 +405,7 @@ export class SessionTable {
     session.featureLevel = state.featureLevel;
     session.seq = seq;
     session.sentAtMs = now;
-    if (full || !isUnacked) session.awaitedSinceMs = now;
+    if (!isAwaited) session.awaitedSinceMs = now;
     if (newLiveness) {
       session.livenessUpdate = { livenessIndex: record.livenessIndex, seq: session.seq };
     }
@@ -415,4 +432,9 @@ export class SessionTable {
       members: hasMembers ? this.#members.changeFor(session.members, full, now) : null,
     };
   }
+}
+
+/** Whether the manager waits for an acknowledgement, and has not yet decided to begin anew. */
+function isUnacked({ ackedSeq, seq, firstSeq }: WorkerSession): boolean {
+  return ackedSeq < seq && seq >= firstSeq;
 }
