@@ -62,7 +62,7 @@ export class Alerts {
   }
 
   /** Drops expired alerts, and those of observers that are no longer members. */
-  tick(members: ReadonlySet<NodeId>, now: Millis): void {
+  tick(members: Pick<ReadonlySet<NodeId>, "has">, now: Millis): void {
     for (const [observer, subjects] of this.#byObserver) {
       const [first] = subjects;
       const stored = first === undefined ? undefined : this.#bySubject.get(first)?.get(observer);

@@ -5,7 +5,7 @@ import type { NodeMessage } from "../message.ts";
 import { RESTART_GRACE_MS, START_GRACE_MS } from "../timing.ts";
 import { Alerts, type Suspicion } from "./alerts.ts";
 import { Observer, type ObserverMessage } from "./observer.ts";
-import { type Neighbours, neighboursOf, Rings } from "../membership/rings.ts";
+import { type Neighbours, Rings } from "../membership/rings.ts";
 
 export type DetectorMessage =
   | ObserverMessage
@@ -42,7 +42,7 @@ export class FailureDetector {
   readonly #restarting: Map<NodeId, { readonly untilMs: Millis; readonly isBack: boolean }> =
     new Map();
   #revision = -1;
-  #members: ReadonlySet<NodeId> = new Set();
+  readonly #members = { has: (id: NodeId): boolean => this.#memberList.isIn("all", id) };
   #holders: readonly NodeId[] = [];
   /** Built on demand; null after the member list has changed. */
   #rings: Rings | null = null;
@@ -165,19 +165,17 @@ export class FailureDetector {
   #refresh(now: Millis): void {
     if (this.#revision === this.#memberList.revision) return;
     this.#revision = this.#memberList.revision;
-    const { members } = this.#memberList;
-    const ids = members.map(({ id }) => id);
-    this.#members = new Set(ids);
+    const { members, neighbours } = this.#memberList;
     this.#holders = members.filter(({ holdsLog }) => holdsLog).map(({ id }) => id);
     this.#rings = null;
     for (const known of [this.#undialable, this.#undialableFrom, this.#restarting]) {
       for (const id of known.keys()) if (!this.#members.has(id)) known.delete(id);
     }
-    this.#observer.watch(neighboursOf(this.#self, ids).subjects, this.#members, now);
+    this.#observer.watch(neighbours.subjects, this.#members, now);
   }
 
   #neighbours(node: NodeId): Neighbours {
-    this.#rings ??= new Rings([...this.#members]);
+    this.#rings ??= new Rings(this.#memberList.members.map(({ id }) => id));
     return this.#rings.of(node);
   }
 

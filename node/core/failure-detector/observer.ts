@@ -150,7 +150,7 @@ export class Observer {
   }
 
   /** Replaces the subjects. `members`: all members of the cluster. */
-  watch(subjects: readonly NodeId[], members: ReadonlySet<NodeId>, now: Millis): void {
+  watch(subjects: readonly NodeId[], members: Pick<ReadonlySet<NodeId>, "has">, now: Millis): void {
     const wanted = new Set(subjects);
     for (const [id, { alert }] of this.#subjects) {
       if (wanted.has(id)) continue;

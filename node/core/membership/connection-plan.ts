@@ -1,7 +1,7 @@
 import { isVoter, type Membership, logHolderIds } from "../../../consensus/membership.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import { neighboursOf } from "./rings.ts";
+import { type Neighbours, neighboursOf } from "./rings.ts";
 import type { Member } from "../message.ts";
 import { FULL_MESH_NODES } from "../timing.ts";
 
@@ -25,11 +25,15 @@ export function membersOf(state: ClusterState, membership: Membership): Member[]
  * cluster: the log holders (including the manager), the node's subjects and its observers. Gossip
  * uses the same connections.
  */
-export function connectList(self: NodeId, members: readonly Member[]): Member[] {
-  const others = members.filter(({ id }) => id !== self);
-  if (members.length <= FULL_MESH_NODES) return others;
-  const ids = members.map(({ id }) => id);
-  const { subjects, observers } = neighboursOf(self, ids);
+export function connectList(
+  self: NodeId,
+  members: readonly Member[],
+  { subjects, observers }: Neighbours = neighboursOf(
+    self,
+    members.map(({ id }) => id),
+  ),
+): Member[] {
+  if (members.length <= FULL_MESH_NODES) return members.filter(({ id }) => id !== self);
   const wanted = new Set([...subjects, ...observers]);
-  return others.filter(({ id, holdsLog }) => holdsLog || wanted.has(id));
+  return members.filter(({ id, holdsLog }) => id !== self && (holdsLog || wanted.has(id)));
 }

@@ -30,7 +30,16 @@ export class MemberHash {
   }
 }
 
-function lanesOf({
+/** A node hashes each member for two lists, and again when the member is replaced. */
+const known = new WeakMap<Member, readonly [number, number]>();
+
+function lanesOf(member: Member): readonly [number, number] {
+  let lanes = known.get(member);
+  if (lanes === undefined) known.set(member, (lanes = hashed(member)));
+  return lanes;
+}
+
+function hashed({
   id,
   raftId,
   name,

@@ -6,6 +6,7 @@ import type { JoinAddress, Identity, Peer } from "../ports/disk.ts";
 import { DEPARTING_MS, MEMBER_CHANGES_KEPT } from "../timing.ts";
 import { connectList } from "./connection-plan.ts";
 import { MemberHash } from "./member-hash.ts";
+import { type Neighbours, neighboursOf } from "./rings.ts";
 
 /**
  * How a list passed to `learn` compares with the current list: older, the same, or new. Only a new
@@ -22,7 +23,9 @@ export class MemberList {
   readonly #joinAddress: JoinAddress | null;
   #members: readonly Member[] = [];
   #byId: ReadonlyMap<NodeId, Member> = new Map();
-  #byRaftId: ReadonlyMap<number, Member> = new Map();
+  /** These two are built on demand; null after the list has changed. */
+  #byRaftId: ReadonlyMap<number, Member> | null = null;
+  #neighbours: Neighbours | null = null;
   /**
    * The other members of each circle. They are computed only when the list changes, because every
    * tick reads them.
@@ -76,8 +79,11 @@ export class MemberList {
 
   #replace(members: readonly Member[]): void {
     this.#members = members;
-    this.#byId = new Map(members.map((member) => [member.id, member]));
-    this.#byRaftId = new Map(members.map((member) => [member.raftId, member]));
+    const byId = new Map<NodeId, Member>();
+    for (const member of members) byId.set(member.id, member);
+    this.#byId = byId;
+    this.#byRaftId = null;
+    this.#neighbours = null;
     const others = members.filter(({ id }) => id !== this.#self);
     this.#others = {
       all: idsOf(others),
@@ -89,6 +95,16 @@ export class MemberList {
 
   get members(): readonly Member[] {
     return this.#members;
+  }
+
+  /** The nodes that this node observes, and those that observe it. */
+  get neighbours(): Neighbours {
+    return (this.#neighbours ??= neighboursOf(this.#self, this.#others.all));
+  }
+
+  #withRaftId(raftId: number): Member | undefined {
+    this.#byRaftId ??= new Map(this.#members.map((member) => [member.raftId, member]));
+    return this.#byRaftId.get(raftId);
   }
 
   get joinSecret(): string {
@@ -152,7 +168,7 @@ export class MemberList {
    * id, or its own id from an earlier admission.
    */
   maySpeakAs(id: NodeId, raftId: number): boolean {
-    const owner = this.#byRaftId.get(raftId);
+    const owner = this.#withRaftId(raftId);
     // The node may have been admitted again since this list. Then its new raft id is higher than
     // the one in the list.
     return owner === undefined ? raftId >= (this.raftIdOf(id) ?? 0) : owner.id === id;
@@ -235,14 +251,14 @@ export class MemberList {
   }
 
   nodeOf(raftId: number): NodeId | null {
-    return this.#byRaftId.get(raftId)?.id ?? this.#routes.get(raftId) ?? null;
+    return this.#withRaftId(raftId)?.id ?? this.#routes.get(raftId) ?? null;
   }
 
   effect(): Extract<Effect, { kind: "members" }> {
     return {
       kind: "members",
       members: [...this.#members, ...[...this.#departing.values()].map(({ member }) => member)],
-      connect: connectList(this.#self, this.#members).map((member) =>
+      connect: connectList(this.#self, this.#members, this.neighbours).map((member) =>
         this.#withJoinAddress(member),
       ),
       joinSecret: this.#joinSecret,
@@ -263,8 +279,8 @@ export class MemberList {
    * first.
    */
   peers(): Peer[] {
-    return connectList(this.#self, this.#members)
-      .filter(({ holdsLog }) => holdsLog)
+    return this.#members
+      .filter(({ id, holdsLog }) => holdsLog && id !== this.#self)
       .map(({ id, raftId, addresses }) => ({ id, raftId, addresses }));
   }
 }

@@ -104,8 +104,9 @@ function beside(
   let previous = self;
   let after = Number.POSITIVE_INFINITY;
   let before = Number.POSITIVE_INFINITY;
-  for (const [i, id] of others.entries()) {
+  for (let i = 0; i < others.length; i++) {
     const at = onRing(hashes[i] ?? 0, ring);
+    const id = others[i] ?? self;
     // If two members have the same place, the one with the lower id comes first.
     const isAfter = at > place || (at === place && id > self);
     const forward = at - place + (isAfter ? 0 : TURN);
