@@ -16,6 +16,8 @@ const JOIN_MS = 60_000;
  */
 const SLOW_MS = 1_500;
 const ROUNDS = 6;
+/** Each round is more patient than the last, so an address gets no further one after this time. */
+const PATIENCE_MS = 60_000;
 
 /** A node that wants to join a cluster. */
 export interface Newcomer {
@@ -33,20 +35,22 @@ export async function joinCluster(
   { key, facts }: Newcomer,
 ): Promise<Identity> {
   let failure: unknown;
-  const attempts = addresses.map((peer) => ({ peer, round: 1 }));
-  for (const { peer, round } of attempts) {
+  const attempts = addresses.map((peer) => ({ peer, round: 1, spentMs: 0 }));
+  for (const { peer, round, spentMs } of attempts) {
     const beganMs = performance.now();
     try {
       const signal = AbortSignal.timeout(JOIN_MS);
       const hello = encodeHello(facts);
-      const { answer, server, address } = await requestJoin({ key, peer, token, hello, signal });
+      const request = { key, peer, token, hello, signal, timeouts: round - 1 };
+      const { answer, server, address } = await requestJoin(request);
       return identityFrom(nodeIdOf(key), answer, token.secret, { id: server, address });
     } catch (error) {
       // Try the next address only if no node was reached at this one.
       if (!(error instanceof OrchError) || error.fault.code !== "unreachable") throw error;
       failure = error;
-      if (performance.now() - beganMs >= SLOW_MS && round < ROUNDS)
-        attempts.push({ peer, round: round + 1 });
+      const tookMs = performance.now() - beganMs;
+      if (tookMs >= SLOW_MS && round < ROUNDS && spentMs + tookMs < PATIENCE_MS)
+        attempts.push({ peer, round: round + 1, spentMs: spentMs + tookMs });
     }
   }
   throw failure;

@@ -41,7 +41,7 @@ export interface ProtectorInit {
    * then fails.
    */
   readonly verifier: () => Verifier | null;
-  readonly limits: Pick<Limits, "maxUnproven" | "proofBytes">;
+  readonly limits: Pick<Limits, "maxUnproven" | "proofBytes" | "upgradeMs">;
   /**
    * Called when a dial fails because of a refusal. `by` is the id that the other end claims to
    * have, without proof.
@@ -135,10 +135,13 @@ export class ConnectionProtector implements Libp2pProtector {
   async #listen(connection: MessageStream, options: AbortOptions): Promise<Proven> {
     const source = sourceOf(hostOf(connection));
     const evicted = this.#unproven.add(source, connection);
+    const late = (): void => connection.abort(new Error("no proof in time"));
+    const timer = setTimeout(late, this.#init.limits.upgradeMs);
     try {
       evicted?.abort(new Error("too many connections wait for a proof"));
       return await this.#admit(connection, options);
     } finally {
+      clearTimeout(timer);
       this.#unproven.delete(source, connection);
     }
   }

@@ -7,7 +7,7 @@ import type { PeerAddress } from "../../core/ports/network.ts";
 import { rotated } from "../address-book.ts";
 import type { Counters } from "./counters.ts";
 import { hangUp, StreamLostError } from "./frame-stream.ts";
-import type { Limits } from "./network-limits.ts";
+import { dialLimitMs, type Limits } from "./network-limits.ts";
 import { PeerStream, type PeerStreamHandlers } from "./peer-stream.ts";
 import { RPC_PROTOCOL } from "./protocols.ts";
 import { Rivals } from "./rivals.ts";
@@ -42,6 +42,8 @@ interface Peer {
   /** The stream that carries the messages; null while the peer is not connected. */
   peerStream: PeerStream | null;
   failures: number;
+  /** How many attempts have run out of time since the peer was last connected. */
+  timeouts: number;
   /** Whether the peer was ever connected at its current addresses. */
   everUp: boolean;
   /** Whether the next attempt dials the hinted addresses instead of the known ones. */
@@ -58,7 +60,7 @@ interface Hint {
 }
 
 /**
- * How many unresponsive addresses one dial has time to try (see `addressDialTimeout` in host.ts).
+ * How many unresponsive addresses one dial has time to try (see `dialOpts` in host.ts).
  * The next dial of the same hint continues with the next address.
  */
 const ADDRESSES_IN_A_DIAL = 3;
@@ -116,6 +118,7 @@ export class Connections {
       // A peer with new addresses may not know this node yet, so do not wait long for the peer to
       // dial.
       if (changed) peer.everUp = false;
+      peer.timeouts = 0;
       this.#schedule(peer, this.#delayMs(peer));
     }
     for (const peer of before.values()) {
@@ -149,10 +152,12 @@ export class Connections {
 
   /** The members to which this node should be connected but is not. */
   missing(): NodeId[] {
-    const { isMember } = this.#init;
-    return [...this.#peers.values()]
-      .filter(({ id, desired, peerStream }) => desired && peerStream === null && isMember(id))
-      .map(({ id }) => id);
+    return [...this.#peers.keys()].filter((id) => this.isMissing(id));
+  }
+
+  isMissing(id: NodeId): boolean {
+    const peer = this.#peers.get(id);
+    return peer?.desired === true && peer.peerStream === null && this.#init.isMember(id);
   }
 
   /** Called when the member list has changed. Dials new members and cuts off former ones. */
@@ -253,6 +258,7 @@ export class Connections {
         desired: false,
         peerStream: null,
         failures: 0,
+        timeouts: 0,
         everUp: false,
         byHint: false,
         timer: null,
@@ -299,8 +305,10 @@ export class Connections {
     const cancel = new AbortController();
     peer.dialling = cancel;
     let connection: Connection | undefined;
+    const rounds = peer.timeouts / Math.max(1, this.addressesOf(peer.id).length);
+    const late = AbortSignal.timeout(dialLimitMs(limits, rounds));
     try {
-      const signal = AbortSignal.any([cancel.signal, AbortSignal.timeout(limits.dialMs)]);
+      const signal = AbortSignal.any([cancel.signal, late]);
       connection = await dial(peer.id, this.#addressesToTry(peer), signal);
       signal.throwIfAborted();
       if (peer.peerStream !== null || !isMember(peer.id))
@@ -317,6 +325,7 @@ export class Connections {
     }
     if (peer.peerStream !== null) return;
     peer.failures++;
+    if (late.aborted) peer.timeouts++;
     this.#schedule(peer, this.#delayMs(peer));
     this.#forgetIfUnused(peer);
   }
@@ -398,6 +407,7 @@ export class Connections {
     }
     peer.peerStream = peerStream;
     peer.everUp = true;
+    peer.timeouts = 0;
     const hint = this.#hints.get(peer.id);
     if (hint !== undefined) hint.triesLeft = this.#init.limits.hintTries;
     if (peer.timer !== null) clearTimeout(peer.timer);
@@ -449,7 +459,7 @@ export class Connections {
         peerStream.heardAtMs = Math.min(nowMs, peerStream.heardAtMs + stallMs);
       if (
         !peerStream.accepted &&
-        nowMs - peerStream.openedAtMs - Math.max(0, stallMs) > limits.helloMs
+        nowMs - peerStream.openedAtMs - Math.max(0, stallMs) > limits.silenceMs
       ) {
         peerStream.abort(new StreamLostError("no hello in time"));
       } else if (nowMs - peerStream.heardAtMs > limits.silenceMs) {

@@ -4,6 +4,7 @@ import { afterEach, expect, test, vi } from "vitest";
 import { type LocalNetwork, LocalNetworks } from "../../../test/fixtures/local-network.ts";
 import { nodeId } from "../../../state/ids.ts";
 import { labelOf, serviceOf, writeAnnouncement } from "./announcement.ts";
+import { Discovery } from "./discovery.ts";
 import { nodeIdOf } from "./identity.ts";
 import { LIMITS, type Limits } from "./network-limits.ts";
 import { decodePacket, encodeAnswer, encodeQuestions, type MdnsPacket } from "./mdns.ts";
@@ -210,4 +211,34 @@ test("members send nothing while none is missing, and ask for a missing member l
   // At first, two questions may be only 10 ms apart. After several questions, they are at least 80
   // ms apart, which is half of `askLastMs`.
   expect(performance.now() - startMs).toBeGreaterThan(4 * 80);
+});
+
+test("a node checks the announcements of only those members that it misses", async () => {
+  const clusterId = newCluster();
+  const key = await generateKeyPair("Ed25519");
+  const others = await Promise.all(Array.from({ length: 20 }, () => generateKeyPair("Ed25519")));
+  const missing = others.slice(-1).map(nodeIdOf);
+  const hinted: string[] = [];
+  const addresses = ["/ip4/127.0.0.1/tcp/9"];
+  const { line, heard } = await bystander(clusterId);
+  const discovery = new Discovery({
+    key,
+    self: nodeIdOf(key),
+    clusterId,
+    limits: LIMITS,
+    addresses: () => addresses,
+    missing: () => missing,
+    isMissing: (peer) => missing.includes(peer),
+    onHeard: (peer) => hinted.push(peer),
+    log: () => {},
+  });
+  networks.closes(() => discovery.close());
+  discovery.admit(new Set(others.map(nodeIdOf)));
+  discovery.start();
+  await vi.waitFor(() => expect(heard).not.toEqual([]), patient);
+  for (const other of others) {
+    const texts = await writeAnnouncement(other, clusterId, { atMs: Date.now(), addresses });
+    line.send(encodeAnswer(serviceOf(clusterId), labelOf(clusterId, nodeIdOf(other)), texts));
+  }
+  await vi.waitFor(() => expect(hinted).toEqual(missing), patient);
 });

@@ -23,7 +23,7 @@ export interface DiscoveryInit {
   readonly addresses: () => readonly string[];
   /** The members to which this node should be connected but is not. */
   readonly missing: () => readonly NodeId[];
-  readonly isConnected: (peer: NodeId) => boolean;
+  readonly isMissing: (peer: NodeId) => boolean;
   /** Called when a member has announced these addresses. They may be out of date. */
   readonly onHeard: (peer: NodeId, addresses: readonly string[]) => void;
   readonly log: (line: string) => void;
@@ -44,6 +44,7 @@ interface Heard {
 export class Discovery {
   readonly #init: DiscoveryInit;
   readonly #service: string;
+  readonly #label: string;
   readonly #multicast: Multicast;
   /** All members except this one, by their DNS labels. */
   #byLabel: ReadonlyMap<string, NodeId> = new Map();
@@ -65,6 +66,7 @@ export class Discovery {
   constructor(init: DiscoveryInit) {
     this.#init = init;
     this.#service = serviceOf(init.clusterId);
+    this.#label = labelOf(init.clusterId, init.self);
     this.#askInMs = init.limits.askFirstMs;
     this.#multicast = new Multicast((packet, isLocal) => this.#onPacket(packet, isLocal));
   }
@@ -98,8 +100,14 @@ export class Discovery {
     const missing = this.#init.missing();
     if (this.#isClosed || missing.every((id) => this.#asked.has(id))) return;
     this.#asked = new Set(missing);
-    this.#askInMs = this.#init.limits.askFirstMs;
+    this.#askInMs = this.#paceMs(this.#init.limits.askFirstMs, 1);
     this.#askLater();
+  }
+
+  /** A wait that grows with the cluster. `weight`: in multiples of `askPerMemberMs`. */
+  #paceMs(leastMs: number, weight: number): number {
+    const { askPerMemberMs, crowdedMs } = this.#init.limits;
+    return Math.max(leastMs, Math.min(weight * askPerMemberMs * this.#byLabel.size, crowdedMs));
   }
 
   /** Called when a member is connected. If it goes missing again, this node asks for it soon. */
@@ -119,7 +127,7 @@ export class Discovery {
    * interfaces may appear and disappear at any time.
    */
   async #lookAround(): Promise<void> {
-    const { key, clusterId, limits, self, log } = this.#init;
+    const { key, clusterId, limits, log } = this.#init;
     const all = this.#init.addresses();
     const others = all.filter((address) => !isLoopback(address));
     const addresses = others.length > 0 ? others : all;
@@ -130,7 +138,7 @@ export class Discovery {
     if (addresses.join() !== this.#addresses.join()) {
       this.#addresses = addresses;
       const texts = await writeAnnouncement(key, clusterId, { atMs: Date.now(), addresses });
-      this.#announcement = encodeAnswer(this.#service, labelOf(clusterId, self), texts);
+      this.#announcement = encodeAnswer(this.#service, this.#label, texts);
       this.#announce();
       // Announce the addresses once more, because a packet may be lost.
       this.#answerSoon();
@@ -150,7 +158,7 @@ export class Discovery {
   #answerSoon(): void {
     if (this.#isClosed || this.#answer !== null) return;
     const { answerAfterMs, answerEveryMs } = this.#init.limits;
-    const waitMs = this.#answeredAtMs + answerEveryMs - performance.now();
+    const waitMs = this.#answeredAtMs + this.#paceMs(answerEveryMs, 3) - performance.now();
     this.#answer = setTimeout(
       () => {
         this.#answer = null;
@@ -190,11 +198,11 @@ export class Discovery {
   #onPacket(bytes: Uint8Array, isLocal: boolean): void {
     const packet = this.#isClosed ? null : decodePacket(this.#service, bytes);
     if (packet === null) return;
-    const own = labelOf(this.#init.clusterId, this.#init.self);
-    if (packet.questions.includes(own)) this.#answerSoon();
+    if (packet.questions.includes(this.#label)) this.#answerSoon();
     for (const { label, texts } of packet.answers) {
       const member = this.#byLabel.get(label);
-      if (member === undefined || this.#init.isConnected(member)) continue;
+      // A node needs only a few members of a large cluster, and asks for one when it does.
+      if (member === undefined || !this.#init.isMissing(member)) continue;
       if (this.#mayCheck(member, texts)) void this.#check(member, texts, isLocal);
     }
   }

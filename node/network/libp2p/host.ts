@@ -177,11 +177,12 @@ function common(
       // Keeps the order that the caller chose. The caller changes it with each dial, because one
       // dial has no time for all addresses.
       addressSorter: (): 0 => 0,
-      // This limit includes the handshakes, for which two slow machines need seconds.
-      addressDialTimeout: limits.dialMs,
-      inboundUpgradeTimeout: limits.upgradeMs,
+      // These limits include the handshakes, for which two slow machines need seconds. Each caller
+      // has its own limit for a dial, and the connection protector has one for strangers.
+      addressDialTimeout: limits.slowDialMs,
+      inboundUpgradeTimeout: limits.slowDialMs,
       outboundStreamProtocolNegotiationTimeout: limits.helloMs,
-      inboundStreamProtocolNegotiationTimeout: limits.helloMs,
+      inboundStreamProtocolNegotiationTimeout: limits.silenceMs,
       connectionCloseTimeout: 500,
     },
   };

@@ -8,7 +8,7 @@ import { decodeFault } from "./fault-wire.ts";
 import { FrameInbox } from "./frame-inbox.ts";
 import { FrameStream, hangUp, StreamLostError } from "./frame-stream.ts";
 import { createJoiner, startHost } from "./host.ts";
-import { LIMITS, type Limits } from "./network-limits.ts";
+import { dialLimitMs, LIMITS, type Limits } from "./network-limits.ts";
 import { JOIN_FRAME, JOIN_PROTOCOL } from "./protocols.ts";
 import type { JoinToken } from "./token.ts";
 
@@ -19,6 +19,8 @@ export interface JoinRequest {
   readonly token: JoinToken;
   readonly hello: Uint8Array;
   readonly signal: AbortSignal;
+  /** How many earlier attempts at this address have run out of time. */
+  readonly timeouts?: number;
 }
 
 export interface JoinAnswer {
@@ -100,9 +102,8 @@ async function dial(
   refusal: () => Fault | null,
 ): Promise<Connection> {
   try {
-    return await node.dial(multiaddr(address), {
-      signal: AbortSignal.any([request.signal, AbortSignal.timeout(limits.dialMs)]),
-    });
+    const late = AbortSignal.timeout(dialLimitMs(limits, request.timeouts ?? 0));
+    return await node.dial(multiaddr(address), { signal: AbortSignal.any([request.signal, late]) });
   } catch (error) {
     request.signal.throwIfAborted();
     const reason = refusal();

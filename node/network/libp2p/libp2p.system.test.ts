@@ -368,6 +368,25 @@ test("the right address is found behind others that accept connections and never
   expect(calls()).toBeGreaterThanOrEqual(3);
 });
 
+test("a peer that is too busy for a handshake in the usual time is reached with more patience", async () => {
+  const [a, b] = [await member({ ...LIMITS, dialMs: 300 }), await member()];
+  const busy = createServer((socket) => {
+    socket.on("error", () => undefined);
+    socket.setTimeout(700, () => {
+      socket.setTimeout(0);
+      const inner = connectSocket(portOf(b.network), "127.0.0.1").on("error", () => undefined);
+      socket.pipe(inner).pipe(socket);
+    });
+  });
+  networks.closes(() => busy.close());
+  await once(busy.listen(0, "127.0.0.1"), "listening");
+  const members = new Set([a.network.self, b.network.self]);
+  for (const { network } of [a, b]) network.admit(members, CLUSTER_SECRETS);
+  const address = `/ip4/127.0.0.1/tcp/${Reflect.get(Object(busy.address()), "port")}`;
+  a.network.connect([{ id: b.network.self, addresses: [address] }]);
+  await vi.waitFor(() => expect(a.log.up).toEqual([b.network.self]), patient);
+});
+
 test("a peer that cannot be dialled is reported, and reported again when it can be", async () => {
   const limits = { ...LIMITS, dialBackFirstMs: 100, dialBackLastMs: 200 };
   const [a, b] = [await member(limits), await member(limits)];

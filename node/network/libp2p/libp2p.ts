@@ -370,7 +370,7 @@ class Libp2pNetwork implements Network {
       log,
       addresses: () => this.addresses(),
       missing: () => connections.missing(),
-      isConnected: (peer) => this.isConnected(peer),
+      isMissing: (peer) => connections.isMissing(peer),
       onHeard: (peer, addresses) => connections.hint(peer, addresses),
     });
   }

@@ -55,13 +55,18 @@ export interface Limits {
    */
   readonly dialMs: number;
   /**
-   * How long the hellos on a new stream may take. They need one round trip, but a machine may be
-   * busy.
+   * When dials to all addresses of a peer have run out of time, `dialMs` doubles, up to this time.
+   * The peer may only be busy with many handshakes, and each one that is given up was in vain.
+   */
+  readonly slowDialMs: number;
+  /**
+   * How long the first messages on a new stream may take. They need one round trip, but a machine
+   * may be busy. The hellos of a peer stream have `silenceMs`, because a whole dial depends on them.
    */
   readonly helloMs: number;
   /**
    * If a second process connects with a peer's key, the first process has this long to respond.
-   * Must be shorter than `helloMs`, after which the second process times out.
+   * Must be shorter than `silenceMs`, after which the second process times out.
    */
   readonly rivalMs: number;
   /**
@@ -97,8 +102,8 @@ export interface Limits {
    */
   readonly unusedMs: number;
   /**
-   * How long an inbound connection may take until it is encrypted. The limit keeps silent clients
-   * from holding sockets.
+   * How long an inbound connection may take until the other end has proved itself. The limit keeps
+   * silent clients from holding sockets. The whole handshake may take `slowDialMs`.
    */
   readonly upgradeMs: number;
   /**
@@ -188,6 +193,12 @@ export interface Limits {
    */
   readonly answerAfterMs: number;
   readonly answerEveryMs: number;
+  /**
+   * Every node on the network reads each packet. So in a large cluster, the first question waits
+   * this long for each member, and answers are three times as far apart, both up to `crowdedMs`.
+   */
+  readonly askPerMemberMs: number;
+  readonly crowdedMs: number;
   /** If the same announcement is repeated within this time, its signature is not checked again. */
   readonly repeatMs: number;
   /**
@@ -242,6 +253,7 @@ export const LIMITS: Limits = {
   silenceMs: 7_000,
   tickMs: 500,
   dialMs: 5_000,
+  slowDialMs: 30_000,
   helloMs: 3_000,
   rivalMs: 1_000,
   backoffFirstMs: 50,
@@ -272,6 +284,8 @@ export const LIMITS: Limits = {
   askPerPacket: 16,
   answerAfterMs: 100,
   answerEveryMs: 1_000,
+  askPerMemberMs: 30,
+  crowdedMs: 30_000,
   repeatMs: 500,
   checksPerSecond: 100,
   forgetMs: 60_000,
@@ -286,3 +300,8 @@ export const LIMITS: Limits = {
   unconfirmedMs: 60_000,
   closeMs: 1_500,
 };
+
+/** How long a dial may take after dials to all addresses have run out of time so many times. */
+export function dialLimitMs({ dialMs, slowDialMs }: Limits, lateRounds: number): number {
+  return Math.min(dialMs * 2 ** Math.floor(lateRounds), slowDialMs);
+}
