@@ -1,17 +1,15 @@
 import { parseArgs } from "node:util";
-import { loadavg } from "node:os";
-import { present } from "../lib/assert.ts";
 import { bound } from "../test/fixtures/process-cluster.ts";
 import { count, refuse } from "./arguments.ts";
 import { measureProcesses } from "./scale/processes.ts";
-import { type ScaleResult, report, say } from "./scale/report.ts";
-import { form, type SceneLoss, lose, quiet, Victims } from "./scale/scenes.ts";
+import { type ScaleResult, report, row, say } from "./scale/report.ts";
+import { deploy, form, type SceneLoss, lose, quiet, restart, Victims } from "./scale/scenes.ts";
 import { ScaleWorld } from "./scale/world.ts";
 
 /**
  * Measures the cost and speed of clusters of different sizes:
  *
- *     node bench/scale.ts [--nodes 10,30,100,300,1000]
+ *     node bench/scale.ts [--nodes 10,30,100,300,1000] [--overlay]
  *     node bench/scale.ts --processes 20,100 [--orch PATH] [--logs FOLDER]
  *
  * Runs whole nodes in virtual time, with the real bytes of their messages: at rest, while almost
@@ -27,6 +25,7 @@ import { ScaleWorld } from "./scale/world.ts";
 const OPTIONS = {
   nodes: { type: "string", default: "10,30,100,300,1000" },
   processes: { type: "string" },
+  overlay: { type: "boolean", default: false },
   orch: { type: "string" },
   logs: { type: "string" },
 } as const;
@@ -40,12 +39,11 @@ const LIMIT_MS = 1_800_000;
  * after the other.
  */
 const SINGLE = 3;
-const MANAGER_LOSSES = 2;
 /**
- * How long to look for false alarms after a few nodes or a tenth of all nodes failed. With 0, the
+ * How long to look for false alarms after a few nodes or a fifth of all nodes failed. With 0, the
  * measurement ends as soon as the tasks of the failed nodes are replaced.
  */
-const ALARM_MS = { few: 0, tenth: 8_000 };
+const ALARM_MS = { few: 0, fifth: 6_000 };
 
 const { values } = parseArgs({ options: OPTIONS });
 bound(LIMIT_MS);
@@ -61,46 +59,34 @@ function sizesOf(list: string, flag: string): number[] {
 
 async function run(sizes: readonly number[]): Promise<void> {
   const all: ScaleResult[] = [];
-  for (const nodes of sizes) {
-    const measured = await measure(nodes);
-    all.push(measured);
-    const [load = 0] = loadavg();
-    process.stderr.write(
-      `${nodes} nodes: ${measured.tookS.toFixed(0)} s, load ${load.toFixed(1)}\n`,
-    );
-  }
-  say(`Node ${process.version}, real core, virtual time, 1-2 ms each way, 2-5 ms a sync`);
+  for (const nodes of sizes) all.push(await measure(nodes));
+  say(`\nNode ${process.version}, real core, virtual time, 1-2 ms each way, 2-5 ms a sync`);
   report(all);
 }
 
 async function measure(nodes: number): Promise<ScaleResult> {
   const startMs = performance.now();
-  const world = new ScaleWorld();
-  const progress = (what: string): void => {
-    const s = ((performance.now() - startMs) / 1000).toFixed(0);
-    process.stderr.write(`${nodes} nodes: ${what} after ${s} s\n`);
-  };
-  const joins = await form(world, nodes);
-  progress(`joined, ${JSON.stringify(joins)}`);
-  const traffic = await quiet(world);
-  progress(`measured at rest, ${JSON.stringify(traffic)}`);
+  const world = new ScaleWorld(values.overlay);
+  say(`\n${nodes} nodes, step by step, with what the manager sends and computes`);
+  row("step", "virtual s", "nodes declared down", "messages", "MB", "CPU, s", "real s");
+  const joins = await step(world, "join all at once", () => form(world, nodes));
+  await step(world, "deploy", () => deploy(world, "app:1"));
+  const traffic = await step(world, "do nothing", () => quiet(world));
+  await step(world, "update", () => deploy(world, "app:2"));
   const losses = new Map<string, readonly SceneLoss[]>();
   const victims = new Victims(world);
   for (const how of ["reset", "silent"] as const) {
-    const word = how === "reset" ? "stream reset" : "silent";
-    losses.set(`${SINGLE} nodes, ${word}`, [
-      await lose(world, victims.take(SINGLE), how, ALARM_MS.few),
-    ]);
-    const managers: SceneLoss[] = [];
-    for (let i = 0; i < MANAGER_LOSSES; i++) {
-      const manager = present(world.manager(), "somebody manages");
-      managers.push(await lose(world, [manager], how, ALARM_MS.few));
+    const scenes = [
+      [`${SINGLE} nodes`, () => victims.take(SINGLE), ALARM_MS.few],
+      ["the manager's node", () => world.holders().slice(0, 1), ALARM_MS.few],
+      ["a fifth", () => victims.take(Math.floor(nodes / 5)), ALARM_MS.fifth],
+    ] as const;
+    for (const [who, pick, alarmMs] of scenes) {
+      const name = `${who}, ${how === "reset" ? "stream reset" : "silent"}`;
+      losses.set(name, [await step(world, name, () => lose(world, pick(), how, alarmMs))]);
     }
-    losses.set(`the manager's node, ${word}`, managers);
-    progress(`lost single ones (${word}), ${JSON.stringify([...losses])}`);
-    const tenth = victims.take(Math.floor(nodes / 10));
-    losses.set(`a tenth, ${word}`, [await lose(world, tenth, how, ALARM_MS.tenth)]);
   }
+  await step(world, "kill all, and start all", () => restart(world));
   world.meter.end();
   const [first, last] = [joins.endMs, world.queue.nowMs].map((ms) => Math.floor(ms / 1000));
   const seconds = Array.from(
@@ -109,4 +95,18 @@ async function measure(nodes: number): Promise<ScaleResult> {
   );
   const gossips = seconds.map((second) => world.gossips.get(second) ?? 0);
   return { nodes, joins, traffic, losses, gossips, tookS: (performance.now() - startMs) / 1000 };
+}
+
+/** Prints a row about a step as soon as it has ended. */
+async function step<T>(world: ScaleWorld, name: string, act: () => Promise<T>): Promise<T> {
+  const read = (): number[] => {
+    const { sent, sentBytes, cpuMs } = world.meter.managers;
+    const downs = world.applied.filter(({ event }) => event.type === "node" && event.to === "down");
+    const [virtualMs, realMs] = [world.queue.nowMs, performance.now()];
+    return [virtualMs / 1e3, downs.length, sent, sentBytes / 1e6, cpuMs / 1e3, realMs / 1e3];
+  };
+  const before = read();
+  const result = await act();
+  row(name, ...read().map((value, i) => Number((value - (before[i] ?? 0)).toFixed(1))));
+  return result;
 }

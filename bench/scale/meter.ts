@@ -2,6 +2,7 @@ import { PerformanceObserver, type PerformanceEntry } from "node:perf_hooks";
 import type { NodeInput } from "../../node/core/effect.ts";
 import type { Node } from "../../node/core/node.ts";
 import type { NodeId } from "../../state/ids.ts";
+import type { SimHost } from "../../test/sim/host.ts";
 
 /** What one node sent, received and computed. */
 export interface Account {
@@ -47,6 +48,9 @@ const NONE: Longest = { handleMs: 0, turnMs: 0, events: "" };
 export class Meter {
   readonly #accounts: Map<NodeId, Account> = new Map();
   readonly byKind: Map<string, { messages: number; bytes: number }> = new Map();
+  /** What the nodes did while they managed. `reset` leaves this alone. */
+  readonly managers = { sent: 0, sentBytes: 0, cpuMs: 0 };
+  readonly #cpu: CpuClock = new CpuClock();
   readonly #collections: PerformanceEntry[] = [];
   readonly #observer: PerformanceObserver;
   #long: LongTurn[] = [];
@@ -90,22 +94,31 @@ export class Meter {
   watch(id: NodeId, node: Node): void {
     const handle = node.handle.bind(node);
     node.handle = (inputs, now) => {
-      const begun = process.threadCpuUsage();
-      const startMs = performance.now();
+      const startMs = this.#cpu.start();
       const effects = handle(inputs, now);
-      const handleMs = spentMs(performance.now() - startMs, begun);
+      const handleMs = this.#cpu.spentMs(startMs);
+      if (node.isManager) this.managers.cpuMs += handleMs;
       this.of(id).cpuMs += handleMs;
       this.#turn = { startMs, handleMs, encodeMs: 0 };
       return effects;
     };
   }
 
-  sent(from: NodeId, to: NodeId, kind: string, encode: () => Uint8Array): void {
-    const begun = process.threadCpuUsage();
-    const startMs = performance.now();
+  sent(
+    from: Pick<SimHost, "id" | "node">,
+    to: NodeId,
+    kind: string,
+    encode: () => Uint8Array,
+  ): void {
+    const startMs = this.#cpu.start();
     const { length } = encode();
-    const encodeMs = spentMs(performance.now() - startMs, begun);
-    const sender = this.of(from);
+    const encodeMs = this.#cpu.spentMs(startMs);
+    if (from.node?.isManager === true) {
+      this.managers.sent += 1;
+      this.managers.sentBytes += length;
+      this.managers.cpuMs += encodeMs;
+    }
+    const sender = this.of(from.id);
     const receiver = this.of(to);
     sender.sent += 1;
     sender.sentBytes += length;
@@ -151,14 +164,26 @@ export class Meter {
 /** The resolution of a thread's CPU time on most kernels. */
 const GRAIN_MS = 4;
 
-/**
- * The CPU time that this thread has used in the last `elapsedMs`. Real time would include other
- * processes on the machine. For periods below the resolution, it returns the real time.
- */
-function spentMs(elapsedMs: number, begun: NodeJS.CpuUsage): number {
-  if (elapsedMs <= GRAIN_MS) return elapsedMs;
-  const { user, system } = process.threadCpuUsage(begun);
-  return Math.min(elapsedMs, Math.max((user + system) / 1000, GRAIN_MS));
+/** Measures the CPU time of this thread. Real time would include other processes on the machine. */
+class CpuClock {
+  #readAtMs = 0;
+  #usage: NodeJS.CpuUsage = process.threadCpuUsage();
+
+  /** Returns the real time. Reads the CPU time only now and then, because that is a system call. */
+  start(): number {
+    const nowMs = performance.now();
+    if (nowMs - this.#readAtMs < 1) return nowMs;
+    this.#usage = process.threadCpuUsage();
+    return (this.#readAtMs = performance.now());
+  }
+
+  /** For periods below the resolution, this returns the real time. */
+  spentMs(startMs: number): number {
+    const elapsedMs = performance.now() - startMs;
+    if (elapsedMs <= GRAIN_MS) return elapsedMs;
+    const { user, system } = process.threadCpuUsage(this.#usage);
+    return Math.min(elapsedMs, Math.max((user + system) / 1000, GRAIN_MS));
+  }
 }
 
 /** How many inputs there were of each kind. */

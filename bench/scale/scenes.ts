@@ -1,6 +1,6 @@
 import { present } from "../../lib/assert.ts";
 import type { NodeId } from "../../state/ids.ts";
-import { isTerminal } from "../../state/tasks/task.ts";
+import { isTerminal, type Task } from "../../state/tasks/task.ts";
 import { jobPut, serviceSpec } from "../../test/fixtures/cluster.ts";
 import type { SimHost } from "../../test/sim/host.ts";
 import { quantile } from "../consensus/numbers.ts";
@@ -8,8 +8,8 @@ import type { Account, Longest } from "./meter.ts";
 import type { ScaleWorld } from "./world.ts";
 
 /**
- * The situations that bench/scale.ts measures: many nodes join (`form`), nothing happens (`quiet`),
- * and nodes fail (`lose`).
+ * The situations that bench/scale.ts measures: many nodes join (`form`), tasks start (`deploy`),
+ * nothing happens (`quiet`), and nodes fail (`lose`, `restart`).
  */
 
 /**
@@ -19,8 +19,8 @@ import type { ScaleWorld } from "./world.ts";
 const FOUNDERS = 9;
 const TASKS_PER_NODE = 2;
 const FORM_MS = 600_000;
-const CALM_MS = 5_000;
-const MEASURE_MS = 10_000;
+const CALM_MS = 3_000;
+const MEASURE_MS = 5_000;
 const LOSS_MS = 60_000;
 const SECOND_MS = 1_000;
 
@@ -143,7 +143,6 @@ function areVotersChosen(world: ScaleWorld): boolean {
 
 /** Measures a cluster in which nothing happens except that tasks run. */
 export async function quiet(world: ScaleWorld): Promise<TrafficRates> {
-  await load(world);
   await world.pass(CALM_MS);
   world.meter.reset();
   await world.pass(MEASURE_MS);
@@ -184,11 +183,31 @@ function perSecond(
   };
 }
 
-async function load(world: ScaleWorld): Promise<void> {
+/** Runs a service on all nodes, or updates it to another image in two turns. */
+export async function deploy(world: ScaleWorld, image: string): Promise<void> {
   const replicas = TASKS_PER_NODE * world.hosts.size;
+  const update = { parallelism: replicas / 2, monitorMs: SECOND_MS };
   const manager = present(world.manager(), "somebody manages");
-  world.write(manager, jobPut("load", serviceSpec("web", { replicas })), () => {});
-  await world.until("all tasks run", FORM_MS, () => world.state.taskCount("running") === replicas);
+  world.write(manager, jobPut("load", serviceSpec("web", { image, replicas, update })), () => {});
+  const isNew = ({ state, spec }: Task): boolean => state === "running" && spec.image === image;
+  await world.until("each task runs once", FORM_MS, () => {
+    return world.state.tasksOfJob("load").filter(isNew).length === replicas && runsOnce(world);
+  });
+}
+
+/** Whether the engines run one container for each slot, and those that the manager knows of. */
+function runsOnce({ hosts, state }: ScaleWorld): boolean {
+  const running = [...hosts.values()].flatMap(({ engine }) => engine?.running() ?? []);
+  const tasks = running.map((id) => state.tasks.get(id));
+  const slots = new Set(tasks.flatMap((task) => (task?.state === "running" ? task.slot : [])));
+  return running.length === slots.size && slots.size === TASKS_PER_NODE * hosts.size;
+}
+
+/** Kills all nodes and starts them again. Their containers keep running meanwhile. */
+export async function restart(world: ScaleWorld): Promise<void> {
+  for (const host of world.hosts.values()) world.kill(host, "silent");
+  for (const host of world.hosts.values()) world.start(host);
+  await world.until("all are back", LOSS_MS, () => areAllThere(world) && isWhole(world));
 }
 
 /**
@@ -277,7 +296,7 @@ export async function lose(
 }
 
 function isWhole(world: ScaleWorld): boolean {
-  const { node } = world.manager() ?? {};
-  const nodes = node?.replica.state.nodes.values() ?? [];
-  return node !== undefined && [...nodes].every(({ liveness }) => liveness === "ready");
+  if (world.manager() === null) return false;
+  const nodes = [...world.state.nodes.values()];
+  return nodes.every(({ liveness }) => liveness === "ready") && runsOnce(world);
 }

@@ -65,7 +65,7 @@ export interface Applied {
  */
 export class ScaleWorld implements HostWorld {
   readonly queue: EventQueue = new EventQueue(START_MS);
-  readonly options: SimOptions = OPTIONS;
+  readonly options: SimOptions;
   readonly prng: Prng = new Prng(1);
   readonly network: SimNetwork = new SimNetwork(this.prng.fork(), OPTIONS);
   readonly hosts: Map<NodeId, SimHost> = new Map();
@@ -74,6 +74,7 @@ export class ScaleWorld implements HostWorld {
   /** How many nodes gossiped in each second of virtual time. */
   readonly gossips: Map<number, number> = new Map();
   faultsOn = false;
+  readonly isLarge = true;
   /** Does nothing, because there are no faults to count. */
   readonly count = (): void => {};
   /** The connect list of each node: the members to which it wants a stream. */
@@ -85,10 +86,14 @@ export class ScaleWorld implements HostWorld {
   /** How many streams were opened. */
   dials = 0;
 
+  constructor(hasOverlay = false) {
+    this.options = { ...OPTIONS, hasOverlay };
+  }
+
   sending(from: SimHost, { to, message }: Extract<Effect, { kind: "send" }>): void {
     const withMembers = message.kind === "session-update" && message.members !== null;
     const kind = withMembers ? "session-update with members" : message.kind;
-    this.meter.sent(from.id, to, kind, () => encodeMessage(message));
+    this.meter.sent(from, to, kind, () => encodeMessage(message));
   }
 
   peerOf(_from: SimHost, id: NodeId): SimHost | undefined {
@@ -232,8 +237,8 @@ export class ScaleWorld implements HostWorld {
     this.meter.watch(host.id, node);
     host.deliver({ kind: "usage", usage: USAGE });
     this.#connected(host, node.memberList.effect().connect);
-    for (const other of this.hosts.values()) {
-      if (other === host || !other.isUp || !(other.hears(host) || host.hears(other))) continue;
+    // Nobody has a stream to a node that starts for the first time.
+    for (const other of host.life === 1 ? [] : this.#linked(host)) {
       this.queue.after(DIAL_MS, () => {
         other.deliver({ kind: "peer-up", peer: host.id });
         host.deliver({ kind: "peer-up", peer: other.id });
@@ -246,16 +251,20 @@ export class ScaleWorld implements HostWorld {
    * the node is silent.
    */
   kill(host: SimHost, how: "reset" | "silent"): void {
-    const others = [...this.hosts.values()].filter(
-      (other) => other !== host && other.isUp && (other.hears(host) || host.hears(other)),
-    );
+    const others = how === "silent" ? [] : this.#linked(host);
     host.crash();
-    if (how === "silent") return;
     for (const other of others) {
       this.queue.after(this.prng.between(RESET_MS.low, RESET_MS.high), () =>
         other.deliver({ kind: "peer-lost", peer: host.id }),
       );
     }
+  }
+
+  /** The running nodes that have a stream with a node. */
+  #linked(host: SimHost): SimHost[] {
+    return [...this.hosts.values()].filter(
+      (other) => other !== host && other.isUp && (other.hears(host) || host.hears(other)),
+    );
   }
 
   manager(): SimHost | null {

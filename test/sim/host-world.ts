@@ -13,6 +13,11 @@ export interface HostWorld {
   readonly options: SimOptions;
   readonly hosts: ReadonlyMap<NodeId, SimHost>;
   faultsOn: boolean;
+  /**
+   * Set for thousands of nodes, of which none is removed or loses its cluster. Nodes then get the
+   * sender's own objects, because so many copies of the member list would not fit into memory.
+   */
+  readonly isLarge?: true;
   /** The process at the other end of a host's stream with a node; undefined if there is none. */
   peerOf(from: SimHost, id: NodeId): SimHost | undefined;
   count(name: string): void;

@@ -92,7 +92,8 @@ export class SimHost {
   /** The step that this engine refuses for the job of drain-drill.ts. */
   refuses: "create" | "start" | null = null;
   stalledUntilMs = 0;
-  members: ReadonlySet<NodeId> = new Set();
+  /** Whose connections the newest process of this node accepts. */
+  members: Pick<ReadonlySet<NodeId>, "has"> = new Set();
   connect: ReadonlySet<NodeId> = new Set();
   #fetch: SnapshotFetch | null = null;
   /**
@@ -178,8 +179,9 @@ export class SimHost {
       later: (delayMs, run) => this.#later(delayMs, run),
       diskDelayMs: () => this.#diskDelayMs(),
     });
-    const { members, connect } = this.node.memberList.effect();
-    this.#learn(members, connect);
+    const { memberList } = this.node;
+    this.members = { has: (id) => memberList.knows(id) };
+    this.#learn(memberList.effect().connect);
     this.isSeeking = false;
     this.away.begin();
     this.engine = new MemoryEngine({
@@ -219,7 +221,7 @@ export class SimHost {
     this.#world.queue.after(everyMs, () => {
       if (this.life !== life || this.node === null) return;
       this.deliver({ kind: "tick" });
-      if (!this.isPaused) this.away.tick();
+      if (!this.isPaused && this.#world.isLarge !== true) this.away.tick();
       this.#tickLater(life);
     });
   }
@@ -340,7 +342,7 @@ export class SimHost {
         this.#watchdog.take(this.clocks.steadyGuard(effect));
         return;
       case "members":
-        this.#learn(effect.members, effect.connect);
+        this.#learn(effect.connect);
         return;
       case "yield": {
         // Applying entries takes time, and messages arrive meanwhile.
@@ -372,8 +374,7 @@ export class SimHost {
     }
   }
 
-  #learn(members: readonly Member[], connect: readonly Member[]): void {
-    this.members = new Set(members.map(({ id }) => id));
+  #learn(connect: readonly Member[]): void {
     this.connect = new Set(connect.map(({ id }) => id));
   }
 
@@ -422,11 +423,12 @@ export class SimHost {
       return;
     }
     // Encode the message, so that two nodes never share an object.
-    const frame = encodeMessage(effect.message);
+    const frame = this.#world.isLarge === true ? null : encodeMessage(effect.message);
     for (const atMs of network.arrivals(this.place, to.place, queue.nowMs)) {
       queue.after(atMs - queue.nowMs, () => {
         if (network.isCut(this.place, to.place) || !to.hears(this)) return;
-        const message = present(decodeMessage(frame), "what a node sends can be read");
+        const read = frame === null ? effect.message : decodeMessage(frame);
+        const message = present(read, "what a node sends can be read");
         to.deliver({ kind: "message", from: this.id, message });
       });
     }
