@@ -6,7 +6,7 @@ import { isoTime } from "../../../lib/time.ts";
 import type { KeyPair } from "./kinds.ts";
 import { blocksOf, factsOf, keyPem } from "./pem.ts";
 
-/** The clock of whoever made the certificate may be a little ahead. */
+/** An issuer's clock may be ahead of this one, so a certificate is accepted this much too early. */
 const CLOCK_SLACK_MS = 5 * 60_000;
 const MIN_RSA_BITS = 2048;
 const CURVES: ReadonlySet<string> = new Set(["prime256v1", "secp384r1", "secp521r1"]);
