@@ -2,7 +2,7 @@ import type { IngressView, ProxyView } from "../../contract/ingress.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { same } from "../../state/equal.ts";
-import type { IngressSettings } from "../../state/ingress/routes.ts";
+import { type IngressSettings, PROXY_LIMITS } from "../../state/ingress/routes.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../errors.ts";
@@ -15,8 +15,6 @@ import { poll } from "../wait/poll.ts";
 
 const PATH = "/v1/ingress";
 const DEFAULT_WAIT_MS = 60_000;
-/** A node repeats a failed start, and reports the result, within this time. */
-const RETRY_MS = 8_000;
 const STATUS_HINT = "`orch ingress status` shows the state of each proxy.";
 
 type State = ProxyView["state"];
@@ -31,10 +29,7 @@ export async function ingressEnable(context: CommandContext, flags: EnableFlags)
   const settings = enabledSettings(old.settings, flags, root);
   if (flags.label !== undefined) await requireLabelled(client, settings);
   await client.write("PUT", PATH, settings);
-  if (namesOf(old, ["failing"]) !== "") {
-    const timeoutMs = Math.min(context.timeoutMs ?? Infinity, RETRY_MS);
-    await waitWhile({ ...context, timeoutMs }, ["starting", "failing"], "tries again");
-  }
+  // Equal settings count as new, so a failed proxy is `starting` until it has tried again.
   const view = await waitWhile(context, ["starting"], "applies the settings");
   if (json) printJson(view);
   else if (!quiet) printProxies(view);
@@ -148,6 +143,8 @@ export async function ingressStatus({ client, json, quiet }: CommandContext): Pr
   if (loadBalancers.length > 0) print(`PROXY protocol:  from ${loadBalancers.join(", ")}`);
   const port = httpPort === 80 ? "" : `:${httpPort}`;
   print(`Health address:  http://NODE${port}/.well-known/orch/health`);
+  const connections = `${PROXY_LIMITS.connections.toLocaleString("en")} connections on each node`;
+  print(`Limits:          ${connections}, ${PROXY_LIMITS.headersKb} kB of headers in a request`);
   print("");
   printProxies(view);
 }

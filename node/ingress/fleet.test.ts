@@ -6,6 +6,7 @@ import { overlayShop } from "../../test/fixtures/overlay-shop.ts";
 import { Fleet } from "./fleet.ts";
 import { Offers } from "./plan.ts";
 import type { ProxyReport } from "./proxy.ts";
+import { SETTINGS_NAME } from "./records.ts";
 
 const RUNS: ProxyReport = { version: "3.0", problem: null, refused: [] };
 const FAILS: ProxyReport = { version: null, problem: { message: "No", hint: "" }, refused: [] };
@@ -44,7 +45,7 @@ function fleetOf(answers: Record<string, ProxyReport | null>, first = SETTINGS) 
     await turn();
     return world.asked.splice(0);
   };
-  return { fleet, world, tell };
+  return { fleet, world, tell, cluster };
 }
 
 test("a node is told once of each plan", async () => {
@@ -55,6 +56,19 @@ test("a node is told once of each plan", async () => {
   expect(fleet.whyUnready("b.test")).not.toBeNull();
   world.settings = { ...SETTINGS, isEnabled: false };
   expect([await tell(), await tell(60_000)]).toEqual([["a", "b"], []]);
+});
+
+test("equal settings make a failed proxy try again at once", async () => {
+  const answers = { a: FAILS, b: FAILS };
+  const { fleet, tell, cluster } = fleetOf(answers);
+  for (const name of ["a", "b"]) cluster.admitWith(name, { featureLevel: 2 });
+  cluster.apply({ kind: "feature-level", level: 2 });
+  await tell();
+  cluster.apply({ kind: "config-put", name: SETTINGS_NAME, data: "e30", ifVersion: null });
+  expect(fleet.whyUnready("a.test")).not.toBeNull();
+  answers.a = RUNS;
+  expect(await tell()).toEqual(["a", "b"]);
+  expect(fleet.whyUnready("a.test")).toBeNull();
 });
 
 test("orders begin when a proxy has recovered, although nobody looks", async () => {

@@ -18,6 +18,7 @@ import {
   markOf,
   retireOthers,
   setupOf,
+  shortageOf,
   startHaproxy,
 } from "./haproxy/process.ts";
 import type { Plan } from "./plan.ts";
@@ -40,10 +41,14 @@ const HEALTHY_S = 60;
 /** New addresses of tasks wait for at most this many certificates. */
 const CERTIFICATES_PER_ROUND = 25;
 
+const problemSchema = z.object({ message: z.string(), hint: z.string() });
+
 export const proxyReportSchema = z.object({
   /** Of the HAProxy that runs. Null if none does. */
   version: z.string().nullable(),
-  problem: z.object({ message: z.string(), hint: z.string() }).nullable(),
+  problem: problemSchema.nullable(),
+  /** Why the proxy takes fewer connections than usual. */
+  shortage: problemSchema.optional(),
   /** The digests of the certificates that HAProxy refuses, each with its reason. */
   refused: z.array(z.tuple([z.string(), z.string()])),
 });
@@ -73,6 +78,7 @@ export class Proxy {
   #supply: Supply | null = null;
   #process: Adopted | null = null;
   #problem: IngressProblem | null = null;
+  #shortage: IngressProblem | undefined;
   /** Null until the overlay has spoken. Before that, a HAProxy that runs may have newer rows. */
   #rows: { routing?: Routing } | null = null;
   #hasMore = false;
@@ -129,7 +135,8 @@ export class Proxy {
 
   #known(): ProxyReport {
     const version = this.#process?.version ?? null;
-    return { version, problem: this.#problem, refused: [...this.#refused] };
+    const shortage = this.#shortage && { shortage: this.#shortage };
+    return { version, problem: this.#problem, ...shortage, refused: [...this.#refused] };
   }
 
   async #round(): Promise<number> {
@@ -182,6 +189,7 @@ export class Proxy {
   async #check(plan: Plan): Promise<void> {
     this.#checkAtMs = performance.now() + CHECK_MS;
     const setup = setupOf(plan.settings, this.#parts.publish);
+    this.#shortage = shortageOf(setup);
     const running = this.#process === null ? null : await this.#admin.info();
     if (running?.mark === markOf(setup) && !(await isOutdated(running.pid)))
       return this.#note(null);

@@ -3,6 +3,7 @@ import type { CertificateView, ProxyView } from "../../contract/ingress.ts";
 import { present } from "../../lib/assert.ts";
 import { idOf, serviceSpec } from "../../test/fixtures/cluster.ts";
 import { overlayShop } from "../../test/fixtures/overlay-shop.ts";
+import { shortageOf } from "./haproxy/process.ts";
 import { type DomainFacts, domainViews, proxyView } from "./views.ts";
 
 const DAY_MS = 86_400_000;
@@ -96,4 +97,16 @@ test.for([
   const node = present(cluster.state.nodes.get(idOf("a")), "it is a member");
   const facts = { isWanted: true, isSettled: true, report: RUNS, ...changes };
   expect(proxyView(cluster.state, node, facts).state).toBe(state);
+});
+
+test.for([
+  [20_000, undefined],
+  [1_638, expect.stringContaining("only 1,638 connections instead of 20,000")],
+] as const)("a proxy for %i connections serves, and says if that is few", ([count, message]) => {
+  const { state } = overlayShop();
+  const node = present(state.nodes.get(idOf("a")), "it is a member");
+  const shortage = shortageOf({ maxConnections: count });
+  const report = { ...RUNS, ...(shortage && { shortage }) };
+  const view = proxyView(state, node, { isWanted: true, isSettled: true, report });
+  expect([view.state, view.problem?.message]).toEqual(["serving", message]);
 });

@@ -60,7 +60,7 @@ export function proxyView(state: ClusterState, node: NodeRecord, facts: ProxyFac
     const message = `The node reaches no task. It has no overlay, because ${whyNoOverlay(node)}`;
     return view("failing", { message, hint: `See \`orch node inspect ${node.name}\`.` });
   }
-  if (unhealthy === null) return view("serving");
+  if (unhealthy === null) return view("serving", report.shortage);
   const message = "The node is drained, so its health address sends load balancers away";
   return view("serving", { message, hint: "A node that is only cordoned stays healthy." });
 }

@@ -4,12 +4,13 @@ import { existsSync, readFileSync } from "node:fs";
 import { readFile, readlink, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import type { IngressProblem } from "../../../contract/ingress.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { plain } from "../../../lib/plain.ts";
 import { findProcesses, killProcess } from "../../../runtime/daemon/processes.ts";
 import { runtimeFolder } from "../../../runtime/engines.ts";
 import { makeOwnFolder, secretFolder } from "../../../runtime/file-store.ts";
-import type { IngressSettings } from "../../../state/ingress/routes.ts";
+import { type IngressSettings, PROXY_LIMITS } from "../../../state/ingress/routes.ts";
 import type { ServiceRow } from "../../../state/overlay/rows.ts";
 import { hasProgram, PROGRAM_PATH, run } from "../../overlay/command.ts";
 import type { KeyPair } from "../certificates/kinds.ts";
@@ -22,7 +23,8 @@ import { MAP_NAMES, type Maps, mapText } from "./maps.ts";
 /** Loading some thousand certificates on a busy machine may take this long. */
 const START_MS = 120_000;
 const TAKEOVER_MS = 10_000;
-const MAX_CONNECTIONS = 20_000;
+/** A connection needs a file for each side, and listeners and threads need some more. */
+const FILES_PER_CONNECTION = 2.5;
 const NOWHERE = "/dev/null/orch";
 const NOBODY = 65_534;
 
@@ -43,8 +45,21 @@ export function setupOf(settings: IngressSettings, publish: string): ProxySetup 
     loadBalancers,
     addresses: ["0.0.0.0", "::"].includes(publish) ? all : [publish],
     userId: process.getuid?.() === 0 ? NOBODY : null,
-    // A connection needs a file for each side, and listeners and threads need some more.
-    maxConnections: Math.min(MAX_CONNECTIONS, Math.floor(files * 0.4)),
+    maxConnections: Math.min(PROXY_LIMITS.connections, Math.floor(files / FILES_PER_CONNECTION)),
+  };
+}
+
+/** Says if the node's limit of open files leaves its proxy fewer connections than usual. */
+export function shortageOf({
+  maxConnections,
+}: Pick<ProxySetup, "maxConnections">): IngressProblem | undefined {
+  const { connections } = PROXY_LIMITS;
+  if (maxConnections >= connections) return undefined;
+  const [own, usual] = [maxConnections, connections].map((each) => each.toLocaleString("en"));
+  const files = connections * FILES_PER_CONNECTION;
+  return {
+    message: `The proxy takes only ${own} connections instead of ${usual}, because the node may open too few files`,
+    hint: `Start the node again with \`ulimit -n ${files}\`, or with \`LimitNOFILE=${files}\` in its systemd unit.`,
   };
 }
 
