@@ -142,6 +142,10 @@ async function runHere(
   } else if (asked.kind === "join-again") {
     await (await import("./entry/join-again.ts")).joinAgain(settings, asked, log);
   } else mode = asked;
+  if (asked.kind === "init") {
+    const aside = await (await import("./entry/rejoin.ts")).forgetLeftCluster(settings.dataDir);
+    if (aside !== null) log(`This machine has left a cluster. The log of that one is in ${aside}`);
+  }
   const node = await prepareNode(settings, mode, { log, fatal: die, left: leaving.resolve });
   // React to signals before the node starts, because other processes may ask the node to end as
   // soon as they hear from it.

@@ -4,7 +4,7 @@ import { doctorSchema, type DoctorView, type Finding } from "../../contract/doct
 import { askNode } from "../machine/readiness.ts";
 import { loadRows } from "../overlay/saved-rows.ts";
 import { wasRemoved } from "../recovery/removed.ts";
-import { isRoot } from "../service/systemd.ts";
+import { isRoot, isService } from "../service/systemd.ts";
 import { ROOT_DATA_DIR } from "../service/unit.ts";
 import { type NodeSettings, SETTINGS_FILE } from "../settings/settings.ts";
 import { runningPid } from "../stop.ts";
@@ -33,7 +33,9 @@ export async function examine(settings: NodeSettings, timeoutMs: number): Promis
   const view = doctorSchema.safeParse(answer).data;
   if (view !== undefined) return view;
   const unchecked = answer?.code === "not-found" ? oldNode : isAlive ? slowNode : silentNode;
-  const [node, found] = unchecked(settings);
+  // A service runs in the background anyway.
+  const detach = (await isService(dataDir).catch(() => false)) ? "" : " --detach";
+  const [node, found] = unchecked(settings, detach);
   const { checkMachine } = await import("./machine.ts");
   const subject = { settings, node, site: savedSite(dataDir), overlay: null, isAlone: false };
   const { findings } = await checkMachine(subject, "full");
@@ -44,9 +46,9 @@ export async function examine(settings: NodeSettings, timeoutMs: number): Promis
   );
 }
 
-function oldNode(settings: NodeSettings): [Subject["node"], Finding[]] {
+function oldNode(settings: NodeSettings, detach: string): [Subject["node"], Finding[]] {
   const message = "The node runs an older release, so the other nodes were not checked";
-  const fix = `${nodeCommand("stop", settings)} && ${nodeCommand("start --detach", settings)}`;
+  const fix = `${nodeCommand("stop", settings)} && ${nodeCommand(`start${detach}`, settings)}`;
   return ["runs", [note("node", message, fix, "This upgrades it: see docs/guides/upgrade.md.")]];
 }
 
@@ -56,17 +58,17 @@ function slowNode(): [Subject["node"], Finding[]] {
   return ["runs", [problem("node", message, "orch doctor --timeout 2m", hint)]];
 }
 
-function silentNode(settings: NodeSettings): [Subject["node"], Finding[]] {
+function silentNode(settings: NodeSettings, detach: string): [Subject["node"], Finding[]] {
   const { dataDir } = settings;
   const pid = runningPid(resolve(dataDir));
-  const start = nodeCommand("start --detach", settings);
+  const start = nodeCommand(`start${detach}`, settings);
   if (pid !== null) {
     const message = `The node runs as process ${pid}, but does not answer`;
     const hint = "If it has only just started, wait. Killing it loses no data.";
     return ["runs", [problem("node", message, `kill -9 ${pid} && sleep 1 && ${start}`, hint)]];
   }
   if (wasRemoved(dataDir)) {
-    const fix = nodeCommand("rejoin --detach", settings);
+    const fix = nodeCommand(`rejoin${detach}`, settings);
     return ["stopped", [problem("node", "The node is no longer a member of its cluster", fix)]];
   }
   if (existsSync(join(dataDir, SETTINGS_FILE)))

@@ -98,8 +98,8 @@ function whySilent({ name, status }: NodeView, reason: string, inbound: readonly
   const [first] = inbound;
   if (first === undefined || inbound.some(({ failure }) => failure === null))
     return problem("node", reason === "" ? start : `${start} (${reason})`, LOOK_THERE, gone);
-  const fix = first.failure === "connection refused" ? "orch node start --detach" : LOOK_THERE;
-  return problem("node", `${start} (${first.address}: ${first.failure})`, fix, gone);
+  // Only the machine itself knows how its node is started.
+  return problem("node", `${start} (${first.address}: ${first.failure})`, LOOK_THERE, gone);
 }
 
 function judgePort(visit: Visit, inbound: readonly Tried[]): Finding[] {

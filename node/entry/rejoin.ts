@@ -105,6 +105,24 @@ export async function joinAfresh(
   return aside;
 }
 
+/**
+ * If the folder's node is no longer a member, moves its log aside, so that it can create a cluster.
+ * Returns the subfolder that keeps the old log, or null if nothing was changed. Throws OrchError.
+ */
+export async function forgetLeftCluster(dataDir: string): Promise<string | null> {
+  const path = resolve(dataDir);
+  if (!wasRemoved(path)) return null;
+  await untilFree(path);
+  const unlock = lockDataDir(path);
+  try {
+    const aside = renewLog(path, orchVersion());
+    clearRemoved(path);
+    return aside;
+  } finally {
+    unlock();
+  }
+}
+
 /** Throws OrchError unless the log of the folder is damaged. */
 async function refuseHealthy(path: string, log: (line: string) => void): Promise<void> {
   let identity: Identity | null;

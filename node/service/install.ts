@@ -119,7 +119,7 @@ export async function startService(
 async function entranceNow(asked: Entrance, dataDir: string): Promise<Entrance> {
   // This throws if the node runs. A node that has just left still runs for a moment.
   if (asked.kind === "rejoin" && !wasRemoved(dataDir)) lockDataDir(dataDir)();
-  if (asked.kind === "start" || asked.kind === "rejoin") return asked;
+  if (asked.kind === "start" || asked.kind === "rejoin" || wasRemoved(dataDir)) return asked;
   const token = asked.kind === "init" || asked.token === "" ? null : parseToken(asked.token);
   if (token !== null && "code" in token) throw new OrchError(token);
   if (!existsSync(dataDir)) return asked;

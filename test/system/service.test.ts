@@ -14,6 +14,7 @@ import { testMachines } from "../fixtures/test-machines.ts";
 const machines = testMachines(2);
 const [one, two] = [machines.at(1), machines.at(2)];
 const READY = "orch runs as a service";
+const EXIT = "until [ -s /run/systemd/orch.exit ]; do sleep 0.1; done; cat /run/systemd/orch.exit";
 const JOB = {
   services: {
     web: server(one, {
@@ -165,14 +166,26 @@ test("start --service takes over from --detach and a handwritten unit, and touch
 test("a member must leave before it is uninstalled, and its unit then does not loop", async () => {
   const refused = await attempt(two, "orch node uninstall --delete-data");
   expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("orch node leave") });
-  const exit =
-    "until [ -s /run/systemd/orch.exit ]; do sleep 0.1; done; cat /run/systemd/orch.exit";
-  expect(await sh(two, `orch node leave -q >/dev/null; ${exit}`)).toBe("0");
-  expect(await sh(two, `systemctl start; ${exit}`)).toBe("77");
+  expect(await sh(two, `orch node leave -q >/dev/null; ${EXIT}`)).toBe("0");
+  expect(await sh(two, `systemctl start; ${EXIT}`)).toBe("77");
+});
+
+test("a machine that has left can create a cluster, and its doctor knows the service", async () => {
+  const fixes = async (): Promise<string[]> =>
+    (await attempt(two, "orch doctor")).stdout.match(/orch node (start|rejoin)( --detach)?/g) ?? [];
+  expect(await fixes()).toEqual(["orch node rejoin"]);
+  expect(await sh(two, "orch node init --service")).toContain("founded cluster");
+  expect(await sh(two, "orch node ls -q | wc -l; orch job ls -q")).toBe("1");
+  await sh(two, "orch node stop");
+  expect(await fixes()).toEqual(["orch node start"]);
+  await sh(two, "orch node start");
+});
+
+test("uninstall leaves nothing but the data folder", async () => {
   await sh(two, "orch node uninstall; test -e orch/identity.key");
   expect(await two.sh(SURVEY)).toBe(fresh.get(two));
   await sh(two, "orch node uninstall --delete-data; test ! -e orch");
-  expect(await sh(two, `systemctl start; ${exit}`)).toBe("78");
+  expect(await sh(two, `systemctl start; ${EXIT}`)).toBe("78");
 });
 
 test("uninstall ends tasks only with --force, also with a damaged folder, and keeps volumes", async () => {
