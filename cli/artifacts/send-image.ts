@@ -15,18 +15,17 @@ import { findHeld, type Report, sendArtifact, type Source } from "./send.ts";
 
 /**
  * Sends the layers that the cluster lacks, and returns the pin with which any node finds the image.
- * `sources` name images of the user's engine, one for each architecture. Throws OrchError.
+ * `images` are in the user's engine, one for each architecture. Throws OrchError.
  */
 export async function sendImage(
   client: Client,
   {
     name,
-    sources,
+    images,
     origin,
-  }: Pick<ArtifactAbout, "name" | "origin"> & { readonly sources: readonly string[] },
+  }: Pick<ArtifactAbout, "name" | "origin"> & { readonly images: readonly ImageDetails[] },
   report: Report,
 ): Promise<ImagePin> {
-  const images = await Promise.all(sources.map(inspectImage));
   const key = keyOf(images);
   for (const image of images) {
     const architecture = nodeArchitecture(image.architecture);
@@ -60,7 +59,12 @@ export function keyOf(images: readonly { readonly content?: string | undefined }
 export async function inspectImage(source: string): Promise<ImageDetails> {
   const chunks = await Array.fromAsync(dockerOutput(["image", "inspect", "--", source]));
   const answer: unknown = JSON.parse(Buffer.concat(chunks).toString());
-  const details = detailsOf(inspectionSchema.parse(Array.isArray(answer) ? answer[0] : null));
+  const found = inspectionSchema.parse(Array.isArray(answer) ? answer[0] : null);
+  return withFiles(source, detailsOf(found));
+}
+
+/** Throws OrchError `invalid` for an image without files, which has no details. */
+export function withFiles(source: string, details: ImageDetails | null): ImageDetails {
   if (details !== null) return details;
   throw new OrchError(fault("invalid", `The image ${source} has no files`, "", { image: source }));
 }

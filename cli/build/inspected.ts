@@ -1,10 +1,14 @@
 import { z } from "zod";
 import type { ImageOffer } from "../../contract/image-advice.ts";
-import { describe, inspectionSchema } from "../../runtime/docker/images/inspection.ts";
+import { describe, detailsOf, inspectionSchema } from "../../runtime/docker/images/inspection.ts";
+import type { ImageDetails } from "../../runtime/engine.ts";
 import { isSameName } from "../../state/services/image.ts";
 
 /** An image of the user's engine. */
-export type OwnImage = NonNullable<ImageOffer["local"]>;
+export interface OwnImage extends NonNullable<ImageOffer["local"]> {
+  /** What is needed to send it. Null if it has no files. */
+  readonly details: ImageDetails | null;
+}
 
 const listSchema = z.array(inspectionSchema.extend({ RepoTags: z.array(z.string()).nullish() }));
 
@@ -18,7 +22,7 @@ export function imagesIn(output: string, names: readonly string[]): ReadonlyMap<
       );
       if (found === undefined) return [];
       const platform = `${found.Os}/${found.Architecture}`;
-      return [[name, { ...describe(found, name), platform }] as const];
+      return [[name, { ...describe(found, name), platform, details: detailsOf(found) }] as const];
     }),
   );
 }

@@ -46,7 +46,7 @@ export async function prepareImages(
   const progress = new Progress({ json: false, quiet: options.quiet });
   const pull = options.pull === true;
   try {
-    const offers = await offersOf(job, options, progress);
+    const { offers, own } = await offersOf(job, options, progress);
     if (offers.length === 0 && !pull) return {};
     const advice = await askAdvice(client, job, offers, pull);
     if (advice === null) return withOldCluster(job, options, progress);
@@ -60,11 +60,11 @@ export async function prepareImages(
       const { service, action, offer, pin } = each;
       if (action === "pin" && pin !== null) images.push({ service, pin });
       if (action !== "build" && action !== "send") continue;
-      const own = offers.find((other) => other.service === offer)?.local;
+      const offered = own.get(job.images.get(offer ?? "") ?? "");
       const sources =
         action === "build"
           ? (built.get(offer ?? "") ?? [])
-          : [present(own ?? null, "an offered image")];
+          : [present(offered ?? null, "an offered image")];
       const key = sources.map(({ id }) => id).join();
       const known =
         sent.get(key) ??
@@ -88,7 +88,7 @@ async function offersOf(
   job: JobRequest,
   flags: ImageFlags,
   progress: Progress,
-): Promise<readonly ImageOffer[]> {
+): Promise<{ offers: readonly ImageOffer[]; own: ReadonlyMap<string, OwnImage> }> {
   const tags = [...job.images].filter(([, image]) => TAG.test(image));
   const mayFallBack = flags.build === undefined && job.builds.some(({ mayPull }) => mayPull);
   const [own, problem] = await Promise.all([
@@ -98,8 +98,8 @@ async function offersOf(
     ),
     mayFallBack ? engineProblem() : null,
   ]);
-  return tags.flatMap(([service, image]) => {
-    const local = own.get(image) ?? null;
+  const offers = tags.flatMap(([service, image]) => {
+    const local = asOffered(own.get(image));
     const build = job.builds.find((each) => each.service === service);
     const when = build === undefined ? null : whenToBuild(build, flags);
     // The file may have come to a server without its sources, and then only names an image.
@@ -111,6 +111,13 @@ async function offersOf(
     const offer = { service, image, local, build: obstacle === null ? when : null };
     return offer.build === null && (local === null || isPublished(local)) ? [] : offer;
   });
+  return { offers, own };
+}
+
+function asOffered(image: OwnImage | undefined): ImageOffer["local"] {
+  if (image === undefined) return null;
+  const { details: _details, ...local } = image;
+  return local;
 }
 
 function whenToBuild({ mayPull }: Build, { build }: ImageFlags): ImageOffer["build"] {
@@ -179,9 +186,9 @@ async function send(
   sources: readonly OwnImage[],
   progress: Progress,
 ): Promise<ImagePin> {
-  const { sendImage } = await import("../artifacts/send-image.ts");
-  const ids = sources.flatMap(({ id }) => id ?? []);
-  const pin = await sendImage(client, { name: image, sources: ids, origin: "job" }, (line) =>
+  const { sendImage, withFiles } = await import("../artifacts/send-image.ts");
+  const images = sources.map(({ details }) => withFiles(image, details));
+  const pin = await sendImage(client, { name: image, images, origin: "job" }, (line) =>
     progress.set({ ...line, key: service }),
   );
   progress.finish(service, `the cluster has ${image} from this machine`);

@@ -3,6 +3,7 @@ import type { NodeView } from "../../contract/nodes.ts";
 import { nodeArchitecture } from "../../lib/architecture.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
+import type { ImageDetails } from "../../runtime/engine.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
 import { usageError } from "../errors.ts";
@@ -22,12 +23,17 @@ export async function imagePush(context: CommandContext, names: readonly string[
     import("../output/progress.ts"),
   ]);
   const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
-  for (const name of names) requireFit(name, (await inspectImage(name)).architecture, nodes);
+  const found = new Map<string, ImageDetails>();
+  for (const name of names) {
+    const image = await inspectImage(name);
+    requireFit(name, image.architecture, nodes);
+    found.set(name, image);
+  }
   const progress = new Progress(context);
   const pushed: { name: string; key: string }[] = [];
   try {
-    for (const name of names) {
-      const pin = await sendImage(client, { name, sources: [name], origin: "push" }, progress.set);
+    for (const [name, image] of found) {
+      const pin = await sendImage(client, { name, images: [image], origin: "push" }, progress.set);
       const key = pin.content ?? "";
       progress.finish(name, `pushed as ${shortKey(key)}`);
       pushed.push({ name, key });
