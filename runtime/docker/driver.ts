@@ -162,7 +162,7 @@ export class DockerDriver implements Driver {
     this.#watching = watchContainers(
       this.#client,
       this.#options,
-      { survey: this.#survey, interruptions: this.#interruptions },
+      { survey: this.#survey, interruptions: this.#interruptions, settings: this.#settings },
       this.#closing.signal,
     );
   }

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type Docker from "dockerode";
 import type { HostConfig } from "dockerode";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { taskId } from "../../state/ids.ts";
 import { specOf } from "../../test/compliance/engine.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
@@ -51,6 +51,29 @@ test.each([
 ])("the engine logs with %s, and the service names %j and %j", async (own, driver, options, to) => {
   const fields = { options: { logging: { driver, options } } };
   expect((await requested({ LoggingDriver: own }, fields)).LogConfig).toEqual(to);
+});
+
+test("an engine is asked again only if it may have restarted", async () => {
+  vi.useFakeTimers({ toFake: ["performance"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const facts = { LoggingDriver: "json-file" };
+  const settings = new EngineSettings(await engineWith(facts));
+  const spec = { ...SPEC, image: "a" };
+  /** Whether a container gets the log driver that the engine has named since the last call. */
+  const notices = async (driver: string): Promise<boolean> => {
+    facts.LoggingDriver = driver;
+    vi.advanceTimersByTime(60_000);
+    const finish = await settings.finisher(spec, undefined);
+    const { HostConfig } = finish(createOptions(spec, ownerOf("a"), []));
+    return HostConfig?.LogConfig?.Type === (driver === "json-file" ? driver : "");
+  };
+  settings.noteStream(true);
+  expect([await notices("json-file"), await notices("journald")]).toEqual([true, false]);
+  settings.noteStream(false);
+  settings.noteStream(true);
+  expect([await notices("journald"), await notices("json-file")]).toEqual([true, false]);
+  settings.noteStream(false);
+  expect([await notices("json-file"), await notices("journald")]).toEqual([true, true]);
 });
 
 test("under SELinux, orch's own files get a label, and the user's folders do not", async () => {

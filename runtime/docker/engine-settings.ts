@@ -16,7 +16,10 @@ interface Settings {
   readonly hasSelinux: boolean;
 }
 
-/** The operator may restart the engine with other settings, so an answer is used only this long. */
+/**
+ * The operator may restart the engine with other settings. So an answer is used only this long,
+ * unless an unbroken stream of events shows that the same engine still runs.
+ */
 const FRESH_MS = 5_000;
 /** During a pull, the engine may need many seconds to answer. Then its last answer is used. */
 const BUSY_MS = 1_000;
@@ -28,15 +31,23 @@ const infoSchema = z.object({
   SecurityOptions: z.array(z.string()).catch([]),
 });
 
-/** Asks an engine for its settings, once for all containers that are created together. */
+/** Asks an engine for its settings. It asks rarely, because Docker starts programs to answer. */
 export class EngineSettings {
   readonly #client: Docker;
   #last: Settings | null = null;
   #answer: Promise<Settings> | null = null;
   #askedAtMs = 0;
+  /** The open stream of the engine's events, and the one during which the engine last answered. */
+  #stream: symbol | null = null;
+  #answeredIn: symbol | null = null;
 
   constructor(client: Docker) {
     this.#client = client;
+  }
+
+  /** Call this when the stream of the engine's events has opened, and when it has ended. */
+  noteStream(isOpen: boolean): void {
+    this.#stream = isOpen ? Symbol("stream") : null;
   }
 
   /**
@@ -57,8 +68,9 @@ export class EngineSettings {
   }
 
   #read(): Promise<Settings> {
-    if (this.#answer !== null && performance.now() - this.#askedAtMs < FRESH_MS)
-      return this.#answer;
+    const isSameEngine = this.#stream !== null && this.#stream === this.#answeredIn;
+    const isFresh = isSameEngine || performance.now() - this.#askedAtMs < FRESH_MS;
+    if (this.#answer !== null && isFresh) return this.#answer;
     this.#askedAtMs = performance.now();
     this.#answer = this.#ask().catch((error: unknown) => {
       if (this.#last !== null) return this.#last;
@@ -73,12 +85,15 @@ export class EngineSettings {
     // it chooses journald without being told to.
     if (await isPodman(this.#client))
       return { logDriver: LOG_DRIVER, hasSelinux: existsSync("/sys/fs/selinux/enforce") };
-    return withTimeout(this.#last === null ? 2 * CALL_MS : BUSY_MS, async () => {
+    const stream = this.#stream;
+    const settings = await withTimeout(this.#last === null ? 2 * CALL_MS : BUSY_MS, async () => {
       const { LoggingDriver, SecurityOptions } = infoSchema.parse(await this.#client.info());
       const hasSelinux = SecurityOptions.some((option) => /^name=selinux\b/u.test(option));
       this.#last = { logDriver: LoggingDriver, hasSelinux };
       return this.#last;
     });
+    this.#answeredIn = stream;
+    return settings;
   }
 }
 

@@ -3,6 +3,7 @@ import type Docker from "dockerode";
 import { exitMessage } from "../exit-message.ts";
 import { withTimeout, CALL_MS } from "./client.ts";
 import type { Owner } from "../owner.ts";
+import type { EngineSettings } from "./engine-settings.ts";
 import { isExit, parseEvent } from "./events.ts";
 import type { Interruptions } from "./interruptions.ts";
 import { ownLabels } from "./spec.ts";
@@ -17,6 +18,8 @@ interface Listeners {
   readonly interruptions: Interruptions;
 }
 
+type Watchers = Listeners & { readonly settings: Pick<EngineSettings, "noteStream"> };
+
 /**
  * Reports every start, end and removal of the owner's containers until the signal aborts. After
  * each reconnect, it lists the containers to find changes that it has missed.
@@ -24,14 +27,20 @@ interface Listeners {
 export async function watchContainers(
   client: Docker,
   owner: Owner,
-  { survey, interruptions }: Listeners,
+  { survey, interruptions, settings }: Watchers,
   signal: AbortSignal,
 ): Promise<void> {
   void survey.repeat(signal);
   let waitMs: number = RECONNECT_MS.first;
+  const connected = (stream: NodeJS.ReadableStream): Promise<void> => {
+    settings.noteStream(true);
+    // The loop below may be busy with an event for a while.
+    stream.once("close", () => settings.noteStream(false));
+    return survey.look();
+  };
   while (!signal.aborted) {
     try {
-      for await (const line of eventLines(client, owner, signal, () => survey.look())) {
+      for await (const line of eventLines(client, owner, signal, connected)) {
         waitMs = RECONNECT_MS.first;
         await handleEvent(line, { survey, interruptions });
       }
@@ -49,7 +58,7 @@ async function* eventLines(
   client: Docker,
   owner: Owner,
   signal: AbortSignal,
-  connected: () => Promise<void>,
+  connected: (stream: NodeJS.ReadableStream) => Promise<void>,
 ): AsyncGenerator<string, void, undefined> {
   const stop = new AbortController();
   const abort = (): void => stop.abort();
@@ -59,7 +68,7 @@ async function* eventLines(
     const stream = await withTimeout(CALL_MS, () =>
       client.getEvents({ filters, abortSignal: stop.signal }),
     );
-    await connected();
+    await connected(stream);
     let rest = "";
     for await (const chunk of stream) {
       const lines = (rest + chunk.toString()).split("\n");
