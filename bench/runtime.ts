@@ -10,7 +10,8 @@ import { measureStarts } from "./runtime/starts.ts";
 /**
  * Measures what orch adds to the work of a Docker engine. Needs root, docker.io and busybox-static.
  *
- *     npm run bench:runtime -- [starts] [crowd] [logs] [--sizes 1,10,100] [--containers 500]
+ *     npm run bench:runtime -- [starts] [crowd] [logs] [--sizes 1,10,100] [--rounds N]
+ *       [--containers 500]
  *
  * - `starts`: starting and stopping containers, compared with the Engine API and Docker Swarm.
  * - `crowd`: the CPU and memory of a node with many containers, idle and during `orch stats`.
@@ -23,10 +24,13 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     sizes: { type: "string", default: "1,10,100" },
+    rounds: { type: "string" },
     containers: { type: "string", default: "500" },
   },
 });
 const sizes = values.sizes.split(",").map((word) => count(word, "--sizes"));
+const rounds = values.rounds === undefined ? null : count(values.rounds, "--rounds");
+if (rounds === 0) refuse("--rounds must be at least 1");
 const containers = count(values.containers, "--containers");
 const parts = positionals.length === 0 ? PARTS : positionals;
 if (!parts.every((part) => PARTS.includes(part))) refuse(`The parts are ${PARTS.join(", ")}`);
@@ -35,7 +39,7 @@ bound(LIMIT_MS);
 
 const machine = await startMachine();
 say(`Docker ${await machine.engine.api.version()}, load ${loadavg()[0]?.toFixed(1)}`);
-if (parts.includes("starts")) await measureStarts(machine, sizes);
+if (parts.includes("starts")) await measureStarts(machine, sizes, rounds);
 if (parts.includes("logs")) await measureLogs(machine);
 if (parts.includes("crowd")) await measureCrowd(machine, containers);
 process.exit(0);

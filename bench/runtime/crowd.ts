@@ -33,7 +33,7 @@ export async function measureCrowd(machine: Machine, scale: number): Promise<voi
   say(`Statistics through another node: ${measured} of ${rows.length} tasks in ${answerMs} ms`);
   const missing = rows.find(({ usage }) => usage === null);
   if (missing !== undefined) say(`${missing.slot}: ${missing.message}`);
-  const stats = spawnOrch(["stats"], talkingTo(node), "pipe");
+  const stats = spawnOrch(["stats"], talkingTo(node), "pipe", node.plan.launcher);
   stats.stdout?.resume();
   stats.stderr?.resume();
   await watch(`${scale} containers, during orch stats`, WATCH_MS);

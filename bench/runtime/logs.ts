@@ -35,7 +35,7 @@ export async function measureLogs(machine: Machine): Promise<void> {
     const [container] = await docker.listContainers({ all: true });
     const words = ["-H", `unix://${engine.socketPath}`, "logs", present(container, "it ran").Id];
     const orchLogs = (): ChildProcess =>
-      spawnOrch(["logs", "-q", "loud"], talkingTo(other), "pipe");
+      spawnOrch(["logs", "-q", "loud"], talkingTo(other), "pipe", other.plan.launcher);
     const rows = [
       ["docker logs", ...(await read(machine, spawn("docker", words), bytes, 0))],
       ["orch logs on another node", ...(await read(machine, orchLogs(), bytes, 0))],

@@ -10,6 +10,7 @@ import { type NodeProcess, until } from "../../test/fixtures/node-process.ts";
 import { orch } from "../../test/fixtures/orch-process.ts";
 import { ProcessCluster } from "../../test/fixtures/process-cluster.ts";
 import { onDisk } from "../consensus/processes.ts";
+import { install } from "../installation.ts";
 import { SwarmEngine } from "../node-loss/swarm-engine.ts";
 
 export const IMAGE = "bench/busybox:1";
@@ -28,7 +29,7 @@ export interface Machine {
   readonly other: NodeProcess;
 }
 
-/** Starts the engine in a network namespace of its own. Everything ends with this program. */
+/** Starts the engine in a network namespace, and orch from its bundle. All end with this one. */
 export async function startMachine(): Promise<Machine> {
   const folder = mkdtempSync(join(onDisk(), "orch-runtime-"));
   const [place] = new Namespaces(1).places;
@@ -48,6 +49,7 @@ export async function startMachine(): Promise<Machine> {
     parent: null,
     places: null,
     docker: [`unix://${engine.socketPath}`],
+    launcher: await install(),
   });
   const node = present(cluster.nodes[0], "there are two");
   return { engine, docker, cluster, node, other: present(cluster.nodes[1], "there are two") };
@@ -61,9 +63,9 @@ export function composeFile(keys: object): string {
   });
 }
 
-/** The environment in which the command `orch` talks to this node. */
-export function talkingTo({ dataDir }: NodeProcess): Record<string, string> {
-  return { ORCH_HOST: `unix://${join(dataDir, "orch.sock")}` };
+/** The environment of a user on the machine of this node. `orch run` also asks the user's engine. */
+export function talkingTo({ dataDir, plan }: NodeProcess): Record<string, string> {
+  return { ORCH_HOST: `unix://${join(dataDir, "orch.sock")}`, DOCKER_HOST: plan.docker ?? "" };
 }
 
 /** Runs `orch <words>`. Throws if it fails. */
@@ -72,7 +74,7 @@ export async function runOrch(
   words: readonly string[],
   input = "",
 ): Promise<void> {
-  const { code, stderr } = await orch(words, talkingTo(node), input);
+  const { code, stderr } = await orch(words, talkingTo(node), input, node.plan.launcher);
   if (code !== 0) throw new Error(`orch ${words.join(" ")}: ${stderr}`);
 }
 

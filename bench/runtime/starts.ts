@@ -36,15 +36,21 @@ interface Contender {
 
 /**
  * Prints how long each contender takes to start and to stop each number of containers in `sizes`.
+ * If `rounds` is null, fewer containers get more rounds.
  */
-export async function measureStarts(machine: Machine, sizes: readonly number[]): Promise<void> {
+export async function measureStarts(
+  machine: Machine,
+  sizes: readonly number[],
+  rounds: number | null,
+): Promise<void> {
   await machine.engine.api.init(machine.engine.host);
   await runDocker(machine, ["network", "create", "--scope=swarm", "-d=bridge", SWARM_NETWORK]);
-  for (const size of sizes) await measureSize(machine, size);
+  for (const size of sizes)
+    await measureSize(machine, size, rounds ?? Math.max(3, Math.round(15 / Math.sqrt(size))));
   await runDocker(machine, ["swarm", "leave", "--force"]);
 }
 
-async function measureSize(machine: Machine, size: number): Promise<void> {
+async function measureSize(machine: Machine, size: number, rounds: number): Promise<void> {
   const { docker } = machine;
   const parallelisms = new Set(PARALLELISMS.map((each) => Math.min(each, size)));
   const floors = [...parallelisms].map((each) => engineApi(docker, each));
@@ -54,7 +60,6 @@ async function measureSize(machine: Machine, size: number): Promise<void> {
     startsMs: Array<number>(),
     stopsMs: Array<number>(),
   }));
-  const rounds = Math.max(3, Math.round(15 / Math.sqrt(size)));
   // The contenders take turns, so that a busy minute of the machine harms all of them.
   for (let round = 0; round < rounds; round++) {
     for (const [index, { by, startsMs, stopsMs }] of runs.entries()) {

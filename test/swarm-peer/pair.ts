@@ -1,4 +1,5 @@
 import { join } from "node:path";
+import { install } from "../../bench/installation.ts";
 import { IMAGE } from "../fixtures/machine-image.ts";
 import { Machines } from "../fixtures/machines.ts";
 import type { OrchFinished } from "../fixtures/orch-process.ts";
@@ -41,7 +42,7 @@ export class Pair {
     await first.sh(`docker swarm init --advertise-addr ${first.host}`);
     const token = await first.sh("docker swarm join-token -q manager");
     await swarm.at(2).sh(`docker swarm join --token ${token} ${first.host}`);
-    await orch.form(2);
+    await orch.form(2, await install());
     for (const side of ["swarm", "orch"] as const) {
       await this.#machines[side]
         .at(1)
