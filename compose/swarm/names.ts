@@ -1,12 +1,15 @@
+import { z } from "zod";
 import { isPlainServiceName, jobNameFrom, NAME } from "../../state/names.ts";
 import { STACK_LABEL, stackLabels } from "../../state/swarm/names.ts";
-import type { References } from "./references.ts";
+import type { References, ServiceReference } from "./references.ts";
 import { type Identity, unlessEmpty } from "./row.ts";
-import { type DockerSpec, dockerSpecSchema } from "./shape.ts";
+import { type DockerSpec, dockerSpecSchema, struct } from "./shape.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
 export const MAX_NAME = 63;
+
+const nameSchema = struct({ Name: z.string() });
 
 /** Returns what follows `<stack>_` in a name, or null if the name has another form. */
 export function nameInStack(stack: string, name: string): string | null {
@@ -39,11 +42,12 @@ export function newIdentity({ services }: References, spec: DockerSpec): Identit
   );
   if (twin !== undefined) return identityIn(twin.job, twin.service, spec);
   const stack = spec.Labels[STACK_LABEL] ?? "";
-  const sibling = stack === "" ? undefined : services(stack).find((each) => each.stack === stack);
+  const sibling = (): ServiceReference | undefined =>
+    stack === "" ? undefined : services(stack).find((each) => each.stack === stack);
   const jobs = (name: string): readonly string[] => services(name).map(({ job }) => job);
   const job = NAME.test(stack)
     ? stack
-    : (sibling?.job ?? freeName(jobNameFrom(stack) || jobNameFrom(spec.Name), jobs));
+    : (sibling()?.job ?? freeName(jobNameFrom(stack) || jobNameFrom(spec.Name), jobs));
   const short = nameInStack(stack, spec.Name) ?? "";
   const taken = services(job)
     .filter((each) => each.job === job)
@@ -57,6 +61,8 @@ export function newIdentity({ services }: References, spec: DockerSpec): Identit
 
 /** Gives the body of a request this name if it has none. */
 export function withName(body: unknown, Name: string): unknown {
+  // To parse the whole spec is slow, and nearly every body has a name.
+  if (nameSchema.safeParse(body).data?.Name) return body;
   const { data } = dockerSpecSchema.safeParse(body);
   return data?.Name === "" ? { ...data, Name } : body;
 }

@@ -12,13 +12,20 @@ export function struct<Shape extends z.ZodRawShape>(
   shape: Shape,
 ): z.ZodType<z.output<z.ZodObject<Shape>>> {
   const names = new Map(Object.keys(shape).map((name) => [name.toLowerCase(), name]));
-  const named = ([key, value]: [string, unknown]): [string, unknown][] =>
-    value === null ? [] : [[names.get(key.toLowerCase()) ?? "", value]];
+  const named = (given: unknown): unknown => {
+    if (!isObject(given)) return given;
+    const fields: Record<string, unknown> = {};
+    for (const key of Object.keys(given)) {
+      const name = names.get(key.toLowerCase());
+      if (name !== undefined && given[key] !== null) fields[name] = given[key];
+    }
+    return fields;
+  };
   return z.preprocess(
-    (value) => (isObject(value) ? Object.fromEntries(Object.entries(value).flatMap(named)) : value),
+    named,
     z.object(shape).overwrite((fields) => {
-      for (const [name, value] of Object.entries(fields))
-        if (value === undefined) Reflect.deleteProperty(fields, name);
+      for (const name in fields)
+        if (fields[name] === undefined) Reflect.deleteProperty(fields, name);
       return fields;
     }),
   );

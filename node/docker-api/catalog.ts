@@ -1,3 +1,4 @@
+import { oncePer } from "../../lib/once-per.ts";
 import { presentData } from "../../state/apply/pins.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import { type Config, configKey } from "../../state/services/config.ts";
@@ -48,7 +49,7 @@ export interface NetworkEntry extends Entry {
   readonly members: readonly { readonly service: ServiceEntry; readonly network: NetworkSpec }[];
 }
 
-const serviceIds = new WeakMap<ServiceRecord, string>();
+const serviceId = oncePer<ServiceRecord, string>(swarmServiceId);
 
 function found<Key, Row>(
   rows: Rows<Key, Row>,
@@ -74,12 +75,6 @@ function termsOfJob({ name, spec }: Job): readonly string[] {
 /** Finds the services of a job, whatever the case of its name. */
 export function jobTerm(job: string): string {
   return `job ${job.toLowerCase()}`;
-}
-
-function serviceId(record: ServiceRecord): string {
-  const id = serviceIds.get(record) ?? swarmServiceId(record);
-  serviceIds.set(record, id);
-  return id;
 }
 
 function termsOfRecord(record: ServiceRecord): readonly string[] {
@@ -179,16 +174,17 @@ function termsOfNetwork(record: NetworkRecord): readonly string[] {
   return [...idTerms(swarmNetworkId(name, record)), nameTerm(name), stack];
 }
 
-function joinedBy({ name, spec }: Job): readonly string[] {
-  return spec.services.flatMap(shownNetworks).map((network) => networkKey(name, network));
-}
+/** Names each network once, however many services join it. */
+const joinedBy = oncePer(({ name, spec }: Job): readonly string[] => [
+  ...new Set(spec.services.flatMap(shownNetworks).map((network) => networkKey(name, network))),
+]);
 
 function termsOfJoined(job: string, network: string): readonly string[] {
   return [...idTerms(swarmNetworkId(network, undefined)), nameTerm(network), stackTerm(job)];
 }
 
 function joinedTermsOfJob(job: Job): readonly string[] {
-  return [...new Set(joinedBy(job))].flatMap((network) => termsOfJoined(job.name, network));
+  return joinedBy(job).flatMap((network) => termsOfJoined(job.name, network));
 }
 
 export function networkEntries(state: ClusterState, search: Search): readonly NetworkEntry[] {

@@ -146,3 +146,22 @@ test.each([false, true])("silent holders (%s) may have a pushed image", async (i
   const { remarks } = await resolver.resolve(jobPut("j", serviceSpec("s")).spec, 10_000);
   expect(remarks).toHaveLength(Number(isDoubtful));
 });
+
+test("the holders are asked once about each tag, and never about a digest", async () => {
+  const asked: unknown[] = [];
+  const resolver = new ImageResolver({
+    local: NodeWorld.founded(2).a,
+    job: () => Promise.resolve(undefined),
+    network: { isConnected: () => false },
+    engines: {},
+    vault: { login: () => Promise.resolve(null) },
+    ask: () => expect.unreachable(),
+    survey: async () => [],
+    artifacts: { find: async ({ names }) => (asked.push(names), { held: [], blobs: [] }) },
+  });
+  const pinned = serviceSpec("pinned", { image: `db:1@${hash("1")}` });
+  const tagged = ["a", "b"].map((name) => serviceSpec(name, { image: "app:1" }));
+  await resolver.resolve(jobPut("j", pinned).spec, 10_000);
+  await resolver.resolve(jobPut("j", pinned, ...tagged).spec, 10_000);
+  expect(asked).toEqual([["app:1"]]);
+});

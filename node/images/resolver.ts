@@ -300,7 +300,9 @@ export class ImageResolver {
 
   /** The images that clients have sent under the job's names, the latest first. */
   async #pushed({ services }: JobSpec, leftMs: number): Promise<readonly Manifest[] | null> {
-    const names = services.flatMap(({ image }) => image ?? []);
+    // A digest needs no choice, and `docker stack deploy` usually adds one to every image.
+    const tags = services.flatMap(({ image }) => image ?? []);
+    const names = [...new Set(tags)].filter((image) => parseImage(image).digest === null);
     if (this.#parts.local.node.featureLevel < 2 || names.length === 0) return [];
     const { held, isDoubtful } = await this.#parts.artifacts.find(
       { names },

@@ -1,6 +1,7 @@
 import { type Fault, fault } from "../../lib/errors.ts";
-import { isTooLarge } from "../schemas/service.ts";
-import type { JobSpec } from "../spec.ts";
+import { oncePer } from "../../lib/once-per.ts";
+import { isTooLarge, MAX_SERVICE_CHARACTERS } from "../schemas/service.ts";
+import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Job, Origin } from "../jobs/job.ts";
 import { plain } from "../../lib/plain.ts";
 
@@ -12,7 +13,9 @@ const MAX_GROWN_JOB_MIB = 3;
  * could read a snapshot that contains it.
  */
 export function checkServiceSizes({ name: job, services }: JobSpec): Fault | null {
-  const service = services.find(isTooLarge)?.name;
+  const service = services.find(
+    (each) => bytesOfService(each) > MAX_SERVICE_CHARACTERS && isTooLarge(each),
+  )?.name;
   if (service === undefined) return null;
   const message = `Service "${service}" of job "${job}" would be larger than 32 KiB`;
   return fault("invalid", message, "Put large values into a config or a volume.", { job, service });
@@ -26,8 +29,18 @@ export function checkGrowth(old: JobSpec | undefined, spec: JobSpec): Fault | nu
   return fault("too-large", message, "Split it into several stacks.", { job: spec.name });
 }
 
+/** The length of the spec as JSON. */
 function bytesOf(spec: JobSpec): number {
-  return new TextEncoder().encode(JSON.stringify(spec)).length;
+  const commas = Math.max(0, spec.services.length - 1);
+  const frame = jsonBytes({ ...spec, services: [] }) + commas;
+  return spec.services.reduce((sum, service) => sum + bytesOfService(service), frame);
+}
+
+/** The versions of a job share their unchanged services. */
+const bytesOfService = oncePer<ServiceSpec, number>(jsonBytes);
+
+function jsonBytes(value: object): number {
+  return new TextEncoder().encode(JSON.stringify(value)).length;
 }
 
 /**

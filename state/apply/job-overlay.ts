@@ -85,8 +85,9 @@ function isNew(service: ServiceSpec): boolean {
 export function withoutOverlay(spec: JobSpec, only?: string): JobSpec {
   if (spec.services.every(({ overlay }) => overlay === undefined)) return spec;
   const services = spec.services.map((service) => {
-    const { overlay, ...bare } = service;
-    return overlay === undefined || (only ?? service.name) !== service.name ? service : bare;
+    if (service.overlay === undefined || (only ?? service.name) !== service.name) return service;
+    const { overlay: _overlay, ...bare } = service;
+    return bare;
   });
   return { ...spec, services };
 }

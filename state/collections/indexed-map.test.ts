@@ -12,7 +12,9 @@ const TAGS = ["a", "b", "c"];
 const tagsOf = ({ tags }: Row): readonly string[] => tags;
 
 /** Null stands for a removal. */
-const changes = fc.array(fc.tuple(fc.nat(5), fc.option(fc.subarray(TAGS), { freq: 3 })));
+const changes = fc.array(
+  fc.tuple(fc.nat(5), fc.option(fc.array(fc.constantFrom(...TAGS), { maxLength: 4 }), { freq: 3 })),
+);
 type Changes = readonly (readonly [number, readonly string[] | null])[];
 
 function change(maps: readonly WritableMap<number, Row>[], all: Changes): void {

@@ -28,8 +28,10 @@ export interface WritableRows<Key, Row> extends Rows<Key, Row>, WritableMap<Key,
   draft(): WritableRows<Key, Row>;
 }
 
-interface Index<Key> {
+interface Index<Key, Row> {
   readonly keys: Map<string, Set<Key>>;
+  /** The row that was set last, because the next change is often to the same one. */
+  last: { readonly row: Row; readonly terms: readonly string[] } | null;
   /** Null until somebody calls `takeChanged`. */
   changed: Set<string> | null;
 }
@@ -40,7 +42,7 @@ interface Index<Key> {
  * results as all others.
  */
 export class IndexedMap<Key, Row> extends Map<Key, Row> implements WritableRows<Key, Row> {
-  readonly #indexes = new Map<IndexOf<Row>, Index<Key>>();
+  readonly #indexes = new Map<IndexOf<Row>, Index<Key, Row>>();
   /** Ascending in the order of the map. Null until somebody needs that order. */
   #positions: Map<Key, number> | null = null;
   #nextPosition = 0;
@@ -58,7 +60,9 @@ export class IndexedMap<Key, Row> extends Map<Key, Row> implements WritableRows<
   }
 
   where(index: IndexOf<Row>, ...terms: readonly string[]): readonly Row[] {
-    return this.inOrder(new Set(terms.flatMap((term) => [...this.keysWith(index, term)])));
+    const keys = new Set<Key>();
+    for (const term of terms) for (const key of this.keysWith(index, term)) keys.add(key);
+    return this.inOrder(keys);
   }
 
   hasAny(index: IndexOf<Row>, term: string): boolean {
@@ -70,7 +74,8 @@ export class IndexedMap<Key, Row> extends Map<Key, Row> implements WritableRows<
   }
 
   inOrder(keys: ReadonlySet<Key>): readonly Row[] {
-    return this.sorted(keys).flatMap((key) => present(this.get(key)));
+    const ordered = keys.size > 1 ? this.sorted(keys) : [...keys];
+    return ordered.map((key) => this.get(key)).filter((row) => row !== undefined);
   }
 
   takeChanged(of: IndexOf<Row>): readonly string[] {
@@ -97,38 +102,46 @@ export class IndexedMap<Key, Row> extends Map<Key, Row> implements WritableRows<
     return [...keys].toSorted((a, b) => (positions.get(a) ?? 0) - (positions.get(b) ?? 0));
   }
 
-  #index(termsOf: IndexOf<Row>): Index<Key> {
+  #index(termsOf: IndexOf<Row>): Index<Key, Row> {
     let index = this.#indexes.get(termsOf);
     if (index !== undefined) return index;
-    index = { keys: new Map(), changed: null };
+    index = { keys: new Map(), last: null, changed: null };
     this.#indexes.set(termsOf, index);
-    for (const [key, row] of this) enter(index, termsOf(row), key);
+    for (const [key, row] of this) replaceTerms(index, [], termsOf(row), key);
     return index;
   }
 
   #follow(key: Key, row: Row | undefined): void {
     const old = this.get(key);
     for (const [termsOf, index] of this.#indexes) {
-      if (old !== undefined) leave(index, termsOf(old), key);
-      if (row !== undefined) enter(index, termsOf(row), key);
+      const { last } = index;
+      const known = last !== null && last.row === old ? last.terms : null;
+      const before = old === undefined ? [] : (known ?? termsOf(old));
+      index.last = row === undefined ? null : { row, terms: termsOf(row) };
+      replaceTerms(index, before, index.last?.terms ?? [], key);
     }
   }
 }
 
-function enter<Key>({ keys, changed }: Index<Key>, terms: readonly string[], key: Key): void {
-  for (const term of terms) {
-    keys.set(term, (keys.get(term) ?? new Set<Key>()).add(key));
-    changed?.add(term);
-  }
-}
-
-function leave<Key>({ keys, changed }: Index<Key>, terms: readonly string[], key: Key): void {
-  for (const term of terms) {
+/** A job may have thousands of terms, so those at the start that stay are not touched. */
+function replaceTerms<Key>(
+  { keys, changed }: Pick<Index<Key, unknown>, "keys" | "changed">,
+  before: readonly string[],
+  after: readonly string[],
+  key: Key,
+): void {
+  if (changed !== null) for (const term of [...before, ...after]) changed.add(term);
+  let kept = 0;
+  while (kept < before.length && before[kept] === after[kept]) kept++;
+  // A row may have a term twice.
+  const staying = kept < before.length && after.length > 0 ? new Set(after) : null;
+  for (const term of before.slice(kept)) {
+    if (staying?.has(term) === true) continue;
     const others = keys.get(term);
     others?.delete(key);
     if (others?.size === 0) keys.delete(term);
-    changed?.add(term);
   }
+  for (const term of after.slice(kept)) keys.set(term, (keys.get(term) ?? new Set<Key>()).add(key));
 }
 
 function present<Row>(row: Row | undefined): Row[] {

@@ -65,6 +65,7 @@ export interface DependencyProblem {
 export function dependencyProblems(
   services: readonly DependingService[],
 ): readonly DependencyProblem[] {
+  if (services.every(({ dependsOn }) => dependsOn.length === 0)) return [];
   const names = new Set(services.map(({ name }) => name));
   const problems = services.flatMap(({ dependsOn }, service) =>
     dependsOn.flatMap((each, dependency) => {

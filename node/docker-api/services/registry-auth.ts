@@ -46,6 +46,7 @@ export function lookupWithLogin({ headers, node }: DockerCall): DigestLookup {
 
 /** Returns null for a header that is empty or not valid, because Docker ignores it too. */
 export function loginIn(header: string): Login | null {
+  if (header === "") return null;
   const { auth, identitytoken, registrytoken, ...plain } = authSchema.parse(fieldsIn(header));
   const [username, ...rest] = Buffer.from(auth, "base64").toString().split(":");
   const forms = [

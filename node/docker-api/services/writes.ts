@@ -54,6 +54,9 @@ const draftSchema: z.ZodType<Draft> = z.object({
   staysStopped: z.boolean(),
 });
 
+const updateSchema = z.object({ body: z.unknown(), minor: z.int() });
+const writtenSchema = z.object({ version: z.int() });
+
 const CREATION: Question<Draft> = {
   name: "service-creation",
   schema: draftSchema,
@@ -82,7 +85,7 @@ const UPDATE: Question<Draft> = {
   name: "service-update",
   schema: draftSchema,
   answer: ({ state }, request, input) => {
-    const { body, minor } = z.object({ body: z.unknown(), minor: z.int() }).parse(input);
+    const { body, minor } = updateSchema.parse(input);
     const scene = sceneOf(state);
     const ifIndex = versionOf(request, "service");
     const old = scene.pick(request.id);
@@ -217,7 +220,7 @@ async function write(
 ): Promise<number> {
   try {
     const { body } = await writeWithLogin(call, command);
-    return z.object({ version: z.int() }).parse(body).version;
+    return writtenSchema.parse(body).version;
   } catch (error) {
     // If another client was faster, the question now throws the refusal in Swarm's words.
     if (["conflict", "invalid", "not-found"].includes(faultOf(error).code))
