@@ -1,13 +1,16 @@
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
-import { expect, test, vi } from "vitest";
+import { dirname, join } from "node:path";
+import { afterAll, expect, test, vi } from "vitest";
+import { install } from "../../bench/installation.ts";
 import type { Machine } from "../fixtures/machine.ts";
+import { MemoryLimit } from "../fixtures/memory-limit.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 import { need } from "../needs/need.ts";
 
 /**
  * Runs the commands of the tutorial as they stand, and compares their exit codes and outputs with
- * the text. Only the images, the power switch and what `standIn` replaces are not the reader's.
+ * the text. Only the images, the power switch and what `standIn` replaces are not the reader's. orch
+ * runs from its bundle, and each node shares 256 MiB with its helper programs.
  */
 
 const ROOT = join(import.meta.dirname, "../..");
@@ -35,7 +38,13 @@ const SETTINGS: Readonly<Record<string, string>> = {
 const REPEATED = new Set(["orch ps", "orch node ls"]);
 
 need("private-engine", "script", "nginx", "redis-server");
+const limits = new Map<Machine, MemoryLimit>();
+// This hook runs after the later one, which ends the machines.
+afterAll(async () => {
+  for (const limit of limits.values()) await vi.waitFor(() => limit.remove(), 10_000);
+});
 const machines = testMachines(3);
+const launcher = await install();
 
 async function importImages(machine: Machine): Promise<void> {
   for (const [, name = "", tag] of COMPOSE.matchAll(/image: (\w+):(\S+)/g)) {
@@ -60,7 +69,9 @@ async function type(
 ): Promise<{ readonly code: number | null; readonly output: string }> {
   const asks = command.startsWith("orch node join");
   const script = asks ? `script -qec '${command}' /dev/null` : command;
-  const { code, stdout } = await machine.attempt(`exec 2>&1\n${script}`, asks ? `${token}\n` : "");
+  const limit = /^orch node (?:init|join|start)/.test(command) ? limits.get(machine)?.entry : "";
+  const lines = ["exec 2>&1", `PATH=${dirname(launcher)}:$PATH`, limit, script];
+  const { code, stdout } = await machine.attempt(lines.join("\n"), asks ? `${token}\n` : "");
   return { code, output: stdout };
 }
 
@@ -87,10 +98,11 @@ function exitCodeOf(command: string, shown: string): number {
   return /^Error: /m.test(shown) ? 1 : 0;
 }
 
-test("the tutorial works as it is written", { timeout: 600_000 }, async () => {
+test("the tutorial works as it is written", { timeout: 600_000 }, async ({ annotate }) => {
   expect(STEPS.filter(({ groups }) => groups?.["power"] !== undefined)).toHaveLength(2);
   await machines.start(PROGRAMS);
   await Promise.all(machines.all.map(importImages));
+  for (const machine of machines.all) limits.set(machine, new MemoryLimit(machine.name, 256));
   let token = "";
   for (const { groups: { prompt, command = "", shown = "", plug, power } = {} } of STEPS) {
     const machine = machines.at(Number(prompt ?? plug));
@@ -109,4 +121,9 @@ test("the tutorial works as it is written", { timeout: 600_000 }, async () => {
     else await check();
   }
   expect(token).not.toBe("");
+  const uses = [...limits.values()].map((limit) => limit.use());
+  await annotate(`Peaks in MiB: ${uses.map(({ peakMib }) => peakMib).join(", ")}`);
+  expect(uses.map(({ peakMib, kills }) => [peakMib > 30, kills])).toEqual(
+    uses.map(() => [true, 0]),
+  );
 });
