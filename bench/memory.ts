@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
+import type { NodeProcess } from "../test/fixtures/node-process.ts";
 import { bound, ProcessCluster } from "../test/fixtures/process-cluster.ts";
 import { count } from "./arguments.ts";
 import { install } from "./installation.ts";
@@ -33,16 +34,20 @@ const launcher = values.orch ?? (await install());
 const plan = { nodes: 3, flags: [], parent: null, places: null, docker: null, launcher };
 const { nodes } = await ProcessCluster.start(plan);
 
-/** The resident memory of each node, without the pages of files, which the kernel can drop. */
-function ownMib(): number[] {
-  return nodes.map(({ pid }) => {
-    const status = readFileSync(`/proc/${pid}/status`, "latin1");
-    return Number(/RssAnon:\s*(\d+)/.exec(status)?.[1]) / 1_024;
-  });
+/** The resident memory of a node, and the part of it that is not from files, such as Node.js. */
+interface Size {
+  readonly residentMib: number;
+  readonly ownMib: number;
 }
 
-function show(label: string, sizes: readonly number[]): void {
-  row(label, ...sizes.map((mib) => mib.toFixed(0)));
+function sizeOf({ pid }: NodeProcess): Size {
+  const status = readFileSync(`/proc/${pid}/status`, "latin1");
+  const mib = (field: RegExp): number => Number(field.exec(status)?.[1]) / 1_024;
+  return { residentMib: mib(/VmRSS:\s*(\d+)/), ownMib: mib(/RssAnon:\s*(\d+)/) };
+}
+
+function show(label: string, sizes: readonly Size[]): void {
+  row(label, ...sizes.map((size) => `${size.residentMib.toFixed(0)} (${size.ownMib.toFixed(0)})`));
 }
 
 async function term(): Promise<number> {
@@ -52,23 +57,25 @@ async function term(): Promise<number> {
 
 /** Runs a load and waits. Returns the largest ratio of a node's size to its quiet size. */
 async function measure(name: string, load: () => Promise<void>): Promise<number> {
-  let peak = ownMib();
+  let peak = nodes.map(sizeOf);
   const sampler = setInterval(() => {
-    peak = ownMib().map((mib, at) => Math.max(mib, peak[at] ?? 0));
+    peak = nodes
+      .map(sizeOf)
+      .map((size, at) => (peak[at] && peak[at].ownMib > size.ownMib ? peak[at] : size));
   }, 250);
   const startMs = performance.now();
   await load();
   clearInterval(sampler);
   show(`${name}, for ${((performance.now() - startMs) / 1_000).toFixed(0)} s: peak`, peak);
   await sleep(settleMs);
-  const after = ownMib();
+  const after = nodes.map(sizeOf);
   show(`  ${settleMs / 1_000} s later`, after);
-  return Math.max(...after.map((mib, at) => mib / (quiet[at] ?? 0)));
+  return Math.max(...after.map((size, at) => size.residentMib / (quiet[at]?.residentMib ?? 0)));
 }
 
 await sleep(settleMs);
-const [quiet, firstTerm] = [ownMib(), await term()];
-heading("anonymous memory in MiB", ...nodes.map(({ name }) => name));
+const [quiet, firstTerm] = [nodes.map(sizeOf), await term()];
+heading("resident MiB (of these, not from files)", ...nodes.map(({ name }) => name));
 show("quiet", quiet);
 const ratios = new Map<string, number>();
 if (churnMs > 0) ratios.set("deploys", await measure("deploys", () => churn(nodes, churnMs)));

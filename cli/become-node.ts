@@ -1,3 +1,4 @@
+import { withLeanAllocator } from "../runtime/allocator.ts";
 import { programFile } from "../runtime/installation.ts";
 
 /**
@@ -24,7 +25,10 @@ export function isRecover(words: readonly string[]): boolean {
  * reach the node. `words` are the node's command and all its arguments.
  */
 export function becomeNode(words: readonly string[]): never {
-  return replaceProcess([...NODE_FLAGS, programFile("node"), ...words], process.env);
+  return replaceProcess(
+    [...NODE_FLAGS, programFile("node"), ...words],
+    withLeanAllocator(process.env),
+  );
 }
 
 /**

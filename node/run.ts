@@ -156,6 +156,7 @@ async function runHere(
   else for (const line of lines) process.stdout.write(`${plain(line)}\n`);
   const isAwaited = order !== null || process.send !== undefined;
   tellStarter();
+  (await import("./machine/heap.ts")).tendHeap();
   // In a checkout, Node.js would write its cache only at a clean exit, which a crash is not.
   flushCompileCache();
   // A command that waits for this node tells the name itself.

@@ -26,6 +26,7 @@ import { requestJoin } from "../../node/network/libp2p/join.ts";
 import { createNetwork } from "../../node/network/libp2p/libp2p.ts";
 import { isIgnorableNetworkError } from "../../node/network/libp2p/ignorable-errors.ts";
 import { formatToken, parseToken } from "../../node/network/libp2p/token.ts";
+import { tendHeap } from "../../node/machine/heap.ts";
 import { usageMeter } from "../../node/machine/usage.ts";
 import {
   afterWrite,
@@ -85,6 +86,7 @@ const told = argumentsOf(process.argv[2]);
 const driver = await start(told);
 const port = await serve(driver);
 answerParent(driver, port);
+tendHeap();
 process.send?.({ kind: "ready" });
 
 function argumentsOf(text: string | undefined): NodeArguments {

@@ -1,4 +1,4 @@
-import { type ChildProcess, fork, spawn } from "node:child_process";
+import { type ChildProcess, fork, type ForkOptions, spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, statfsSync } from "node:fs";
 import { createServer } from "node:net";
@@ -35,10 +35,16 @@ export class Processes {
    * Starts a module in its own process, and waits for its first message. A relative path begins in
    * this folder.
    */
-  async fork<First>(module: string, words: readonly string[], log: string): Promise<Forked<First>> {
+  async fork<First>(
+    module: string,
+    words: readonly string[],
+    log: string,
+    options: ForkOptions = {},
+  ): Promise<Forked<First>> {
     const fd = openSync(join(this.folder, log), "a");
     const child = fork(resolvePath(import.meta.dirname, module), words, {
       stdio: ["ignore", fd, fd, "ipc"],
+      ...options,
     });
     closeSync(fd);
     this.#keep(child, log);

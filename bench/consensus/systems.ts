@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { NODE_FLAGS } from "../../cli/become-node.ts";
+import { withLeanAllocator } from "../../runtime/allocator.ts";
 import type { LaneTarget } from "./lane.ts";
 import type { ClientProtocol, NodeArguments, NodeStatus } from "./messages.ts";
 import { type Child, freePort, type Processes, until } from "./processes.ts";
@@ -46,7 +47,10 @@ export async function startOrch(processes: Processes, build: Build = CHECKOUT): 
     const port = await freePort();
     const name = `${nameOf("orch", build, "-")}-${number}`;
     const told: NodeArguments = { name, dataDir: `${processes.folder}/${name}`, port, join: entry };
-    const { child, pid } = await processes.fork(module, [JSON.stringify(told)], `${name}.log`);
+    const { child, pid } = await processes.fork(module, [JSON.stringify(told)], `${name}.log`, {
+      execArgv: [...NODE_FLAGS],
+      env: withLeanAllocator(process.env),
+    });
     nodes.push(child);
     pids.push(pid);
     peerPorts.push(port);

@@ -1,0 +1,32 @@
+import { expect, test } from "vitest";
+import { HeapPolicy } from "./heap-policy.ts";
+
+/** Takes a look for each letter, calm or busy, and returns the first letters of the steps. */
+function steps(policy: HeapPolicy, looks: string, residentBytes: number): string {
+  return looks.replaceAll(/./g, (look) =>
+    policy.look(look === "B" ? 0.9 : 0.05, residentBytes).charAt(0),
+  );
+}
+
+function settled(): HeapPolicy {
+  const policy = new HeapPolicy();
+  expect(steps(policy, ".......", 100)).toBe("wwwwccs");
+  return policy;
+}
+
+test("a node collects only after a burst has ended, and not in its short pauses", () => {
+  expect(steps(settled(), "B....B........", 200)).toBe("wwwwwwwwwwccss");
+});
+
+test("a burst that left nothing behind costs no collection", () => {
+  expect(steps(settled(), "B......", 104)).toBe("wwwwwss");
+});
+
+test("slow growth is collected too, counted from the smallest size", () => {
+  const policy = settled();
+  expect([80, 83, 86].map((bytes) => steps(policy, ".", bytes))).toEqual(["s", "s", "c"]);
+});
+
+test("collections that keep the node busy and free nothing do not go on for ever", () => {
+  expect(steps(settled(), ".B.....B......", 200)).toBe("cwwwwwcwwwwwss");
+});

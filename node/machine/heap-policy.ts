@@ -1,0 +1,31 @@
+/* Decides when a node gives memory back to the system. See decision 0093. */
+
+/** A node is busy if its event loop works for more than this share of the time between looks. */
+const BUSY_SHARE = 0.3;
+/** So many calm looks in a row end a burst. */
+const CALM_LOOKS = 5;
+/** A collection is worth its time if the process has grown by this factor since the last one. */
+const GROWTH = 1.05;
+/** The first collection finds the garbage, and the second one closes the gaps that it has left. */
+const COLLECTIONS = 2;
+
+export type HeapStep = "work" | "save" | "collect";
+
+export class HeapPolicy {
+  #calmLooks = 0;
+  #collections = 0;
+  /** The smallest size since the last collection. */
+  #floorBytes = 0;
+
+  /** `busyShare` is for the time since the last look. `collect` implies `save`. */
+  look(busyShare: number, residentBytes: number): HeapStep {
+    this.#calmLooks = busyShare > BUSY_SHARE ? 0 : this.#calmLooks + 1;
+    if (this.#calmLooks < CALM_LOOKS) return "work";
+    this.#floorBytes = Math.min(this.#floorBytes, residentBytes);
+    if (residentBytes > GROWTH * this.#floorBytes) this.#collections = COLLECTIONS;
+    if (this.#collections === 0) return "save";
+    this.#collections -= 1;
+    this.#floorBytes = Infinity;
+    return "collect";
+  }
+}

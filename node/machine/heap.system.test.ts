@@ -1,0 +1,24 @@
+import { spawnSync } from "node:child_process";
+import { expect, test } from "vitest";
+
+/** Leaves garbage, and ends when half of it is back. V8's own timer for that is switched off. */
+const PROGRAM = `
+  import { tendHeap } from ${JSON.stringify(new URL("heap.ts", import.meta.url))};
+  const quiet = process.memoryUsage.rss();
+  globalThis.kept = Array.from({ length: 1_000_000 }, (_, at) => ({ at, more: [at] }));
+  const peak = process.memoryUsage.rss();
+  globalThis.kept = null;
+  tendHeap(20);
+  setInterval(() => process.memoryUsage.rss() < (quiet + peak) / 2 && process.exit(0), 50);`;
+
+test("this version of V8 gives the memory of a calm process back, in steps", () => {
+  const words = ["--no-memory-reducer", "--trace-gc", "--input-type=module", "--eval", PROGRAM];
+  const { status, stdout } = spawnSync(process.execPath, words, {
+    encoding: "utf8",
+    timeout: 25_000,
+  });
+  expect(status).toBe(0);
+  const collections = stdout.split("\n").filter((line) => line.includes("(reduce)"));
+  expect(collections).not.toEqual([]);
+  expect(collections.filter((line) => !line.includes("steps since start of marking"))).toEqual([]);
+});

@@ -1,0 +1,44 @@
+import { performance } from "node:perf_hooks";
+import { setFlagsFromString } from "node:v8";
+import { HeapPolicy } from "./heap-policy.ts";
+
+/*
+ * V8 lets a heap grow to four times its content, and a process that handles heartbeats rarely looks
+ * idle enough to give that back. V8's mode for saving memory does, but it slows a busy node down.
+ */
+
+const LOOK_MS = 2_000;
+/** V8 starts a full collection when buffers have grown by more than 64 MiB. */
+const BAIT_BYTES = 65 << 20;
+
+/** From now on, this process gives memory back to the system whenever it is calm. */
+export function tendHeap(lookMs: number = LOOK_MS): void {
+  const policy = new HeapPolicy();
+  let before = performance.eventLoopUtilization();
+  let isSaving = false;
+  setInterval(() => {
+    const now = performance.eventLoopUtilization();
+    const { utilization } = performance.eventLoopUtilization(now, before);
+    before = now;
+    const step = policy.look(utilization, process.memoryUsage.rss());
+    if (isSaving !== (step !== "work")) {
+      isSaving = !isSaving;
+      setFlagsFromString(isSaving ? "--memory-saver-mode" : "--no-memory-saver-mode");
+    }
+    if (step === "collect") startCollection();
+  }, lookMs).unref();
+}
+
+/**
+ * Starts a collection that runs in small steps. `gc` would stop the node for all of it, and
+ * `vm.measureMemory` would keep the empty pages. Nothing writes to the buffer, so it takes only
+ * addresses and no memory.
+ */
+function startCollection(): void {
+  try {
+    Buffer.allocUnsafeSlow(BAIT_BYTES);
+  } catch (error) {
+    // If addresses are short, V8 has already collected all that it could.
+    if (!(error instanceof RangeError)) throw error;
+  }
+}
