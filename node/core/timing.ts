@@ -13,7 +13,7 @@ export const HEARTBEAT_TICKS = 1;
 
 /**
  * The same while nothing is written, and the follower answers. A heartbeat without an answer is
- * repeated at the next tick, so seven of them must be lost in a row before a follower campaigns.
+ * repeated at the next tick, so a follower campaigns only after seven were lost in a row.
  */
 export const QUIET_TICKS = 3;
 
