@@ -1,5 +1,6 @@
-const POOL_BYTES = 32 * 1024;
-const MAX_POOLED_BYTES = POOL_BYTES / 8;
+/** The C library maps a buffer of this size by itself, and so gives it back when it is freed. */
+const POOL_BYTES = 128 * 1024;
+const MAX_POOLED_BYTES = 4 * 1024;
 
 /** Returns bytes that are all zero. No byte is handed out twice. */
 export type Allocate = (length: number) => Uint8Array;

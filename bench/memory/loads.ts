@@ -42,10 +42,7 @@ export async function churn(nodes: readonly NodeProcess[], durationMs: number): 
     };
     await node.put("shop", { services: { web } });
     const tasks = await node.get<readonly TaskView[]>("/v1/tasks");
-    const streams = [
-      "/v1/events?follow=true",
-      ...tasks.map(({ id }) => `/v1/tasks/${id}/logs?follow=true`),
-    ];
+    const streams = ["/v1/events", ...tasks.map(({ id }) => `/v1/tasks/${id}/logs?follow=true`)];
     await Promise.all([sleep(ROUND_MS), ...streams.map((path) => follow(node, path))]);
   }
   for (const job of ["shop", "chores"])
