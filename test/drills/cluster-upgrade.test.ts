@@ -54,6 +54,8 @@ const BUILDS_SCRIPT = `
   bundle=tree/usr/lib/orch/dist/bundle
   name() {
     sed -i -E '/"release": "/{n;s/"id": "[^"]+"/"id": "'$1'"/}' $bundle/*.mjs
+    # Another mark keeps builds from sharing compiled code. No edit may change the length of a part.
+    sed -i -E "s#// [0-9a-f]{64}#// $(echo $1 | sha256sum | cut -c1-64)#" $bundle/*.mjs $bundle/*.parts
     sed -i "s/^Version: .*/Version: ${release}+$1/" tree/DEBIAN/control
   }
   deb() { dpkg-deb -Zzstd -z1 --build tree $1.deb; }
@@ -64,7 +66,7 @@ const BUILDS_SCRIPT = `
   deb new; archive new
   name faulty; printf '\\n%s\\n' "$FAULT" | cat - $bundle/node.mjs >edited; mv edited $bundle/node.mjs
   deb faulty; archive faulty
-  name ancient; sed -i -E 's/dataFormat: [0-9]+/dataFormat: 2/' $bundle/cli.mjs
+  name ancient; sed -i -E 's/dataFormat: [0-9]+/dataFormat: 2/' $bundle/cli.parts
   deb ancient; archive ancient
   name foreign; head -c 4096 tree/usr/lib/orch/libexec/node >program
   printf '\\${ARCHITECTURE === "amd64" ? "267" : "076"}' | dd of=program bs=1 seek=18 conv=notrunc
