@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { jobView } from "../../node/core/views/job.ts";
 import type { JobView } from "../../contract/jobs.ts";
+import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
 import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";
 import { assess } from "../wait/job-progress.ts";
 import { serviceLines } from "../wait/service-lines.ts";
@@ -52,4 +53,20 @@ test("an update that waits for a slot without a node says what helps", () => {
   cluster.apply({ kind: "job-scale", job: "j", ifVersion: null, replicas: { web: 2 } });
   cluster.run(20);
   expect(cluster).toMatchObject({ images: "v2 v2", rollout: { state: "done" } });
+});
+
+test("an update says that it waits for Traefik when nothing else is left", () => {
+  const labels = { "traefik.enable": "true" };
+  const cluster = new RollingCluster({ labels }, { overlay: OVERLAY_ON });
+  cluster.drainMs = 18_000;
+  cluster.update("v2");
+  const texts = [6, 10, 15].map((seconds) => {
+    cluster.run(seconds);
+    return serviceLines(viewOf(cluster), [])[0]?.text;
+  });
+  expect(texts).toEqual([
+    "updating, 1 of 3 done: the new task of slot 2 is on trial",
+    "updating, 3 of 3 done: keeps 3 old tasks until Traefik has polled",
+    "updating, 3 of 3 done: keeps an old task until Traefik has polled",
+  ]);
 });

@@ -92,8 +92,22 @@ export class Room {
     if (draft === undefined) return false;
     const isHome = reason.code === "data-elsewhere" && reason.nodeName === draft.record.name;
     if (!isHome && reason.code !== "no-node-fits") return false;
-    const [free, replicas] = this.#without(old, draft);
+    const [free, replicas] = this.#without(old.service, [old], draft);
     return exclusionOf(free, spec, replicas) === null;
+  }
+
+  /** Whether a task fits beside `old` only once the `leaving` tasks of its service have ended. */
+  isCrowded(old: Task, spec: ServiceSpec, leaving: readonly Task[]): boolean {
+    const draft = this.#placer().draftOf(old.node);
+    if (draft === undefined || !leaving.some(({ node }) => node === old.node)) return false;
+    const [free, replicas] = this.#without(old.service, leaving, draft);
+    const [, present] = this.#without(old.service, [], draft);
+    return exclusionOf(draft, spec, present) !== null && exclusionOf(free, spec, replicas) === null;
+  }
+
+  /** Whether the task's node has measured that its memory is nearly full. */
+  lacksMemory({ node }: Task): boolean {
+    return this.#placer().draftOf(node)?.load.lacks === "memory";
   }
 
   /**
@@ -109,7 +123,7 @@ export class Room {
     const { id } = draft.record;
     if (old.moving !== undefined || this.#failed.has(id)) return place.node;
     const isNear = placer.isNearFiles(old.slot, this.#failed, id);
-    const [free, replicas] = this.#without(old, draft);
+    const [free, replicas] = this.#without(old.service, [old], draft);
     const hasFiles = old.hasVolumes === true || spec.volumes.some((v) => v.kind === "anonymous");
     const stays = hasFiles
       ? exclusionOf(free, spec, replicas) === null
@@ -117,14 +131,14 @@ export class Room {
     return stays ? id : place.node;
   }
 
-  /** Returns the node as it is without `old`, and how many tasks of the service it then has. */
-  #without(old: Task, draft: NodeDraft): readonly [NodeDraft, number] {
+  /** Returns the node as it is without `gone`, and how many tasks of the service it then has. */
+  #without(service: string, gone: readonly Task[], draft: NodeDraft): readonly [NodeDraft, number] {
     const others = new NodeAllocation();
     let replicas = 0;
     for (const task of this.#state.tasksOfNode(draft.record.id)) {
-      if (task === old || isTerminal(task.state)) continue;
+      if (gone.includes(task) || isTerminal(task.state)) continue;
       others.take(task);
-      if (task.job === old.job && task.service === old.service) replicas += 1;
+      if (task.job === this.#job.name && task.service === service) replicas += 1;
     }
     return [draft.withOnly(others), replicas];
   }

@@ -26,6 +26,7 @@ import { hasWaitedOut, portWait } from "./ports.ts";
 import type { Room } from "./room.ts";
 import { deadlineOf, failureOf, passesAt, patienceMs, startOf, type Terms } from "./trial.ts";
 import { needsAddress } from "../../state/overlay/membership.ts";
+import { waitsForProxy } from "../../state/overlay/traefik/waiting.ts";
 
 /** How long a rollout waits for room before it fails. Other tasks may just be stopping. */
 export const ROOM_WAIT_MS = 15_000;
@@ -63,6 +64,8 @@ interface Slot {
   readonly current: Task;
   /** The last task that was started beside `current` to replace it. It may have ended. */
   readonly successor: Task | undefined;
+  /** Its replaced tasks that only wait for a proxy, on nodes with room for that (decision 0095). */
+  readonly awaitingPoll: readonly Task[];
 }
 
 /** Plans the next steps of a service's rollout, and of the moves of its tasks. */
@@ -85,7 +88,7 @@ class Replacements {
     this.#context = context;
     this.#rollout = openRollout(context.job, context.service.name);
     this.#rules = rulesOf(context.service, this.#rollout);
-    const { job, service, wait, slots } = context;
+    const { job, service, wait, slots, room } = context;
     const hasCompleted = (task: Task): boolean =>
       task.state === "complete" &&
       task.desired === "running" &&
@@ -99,7 +102,10 @@ class Replacements {
       const successor =
         tasks.find(isSuccessor) ??
         tasks.findLast(({ trial, previous }) => trial === "beside" && previous === current.id);
-      return { tasks, current, successor };
+      const awaitingPoll = tasks.filter(
+        (task) => waitsForProxy(task, tasks, service) && !room.lacksMemory(task),
+      );
+      return { tasks, current, successor, awaitingPoll };
     });
     for (const { current } of this.#slots)
       if (current.promotedAtMs !== undefined && this.#isNew(current)) {
@@ -244,8 +250,14 @@ class Replacements {
 
   /** Whether a replacement in the slot has begun, and is not over. */
   #hasTurn(slot: Slot): boolean {
-    const { tasks, current } = slot;
-    if (tasks.some((task) => task !== current && !isTerminal(task.state))) return true;
+    return slot.awaitingPoll.length > 0 || this.#isBusy(slot);
+  }
+
+  /** Whether the slot's turn needs more than a proxy's poll. */
+  #isBusy(slot: Slot): boolean {
+    const { tasks, current, awaitingPoll } = slot;
+    const others = tasks.filter((task) => task !== current && !awaitingPoll.includes(task));
+    if (others.some(({ state }) => !isTerminal(state))) return true;
     if (current.hasTurn === true) return true;
     if (current.trial === undefined || this.#hasFailed(slot) || hasNoPlace(slot)) return false;
     return !["failed", "complete", "stopped"].includes(current.state);
@@ -291,6 +303,8 @@ class Replacements {
     for (const { current } of disposable) this.#retire(current, promised);
     if (disposable.length > 0) return;
     let turns = this.#slots.filter((slot) => this.#hasTurn(slot)).length;
+    let busy = this.#slots.filter((slot) => this.#isBusy(slot)).length;
+    const awaitingPoll = this.#slots.flatMap((slot) => slot.awaitingPoll);
     const healthy = new Set(
       this.#slots.filter(({ current }) => counts(current) && this.#isSeen(current)),
     );
@@ -298,22 +312,27 @@ class Replacements {
     const mayUpdate = this.#context.mayUpdate && this.#isDue(nextMs);
     const waiting = this.#slots.filter((slot) => {
       const { current } = slot;
-      if (this.#hasTurn(slot)) return false;
+      if (this.#isBusy(slot)) return false;
       if (this.#needsUpdate(slot)) return mayUpdate && (isLive(current) || isIdle(current));
       return current.moving !== undefined && isLive(current);
     });
     let failure: RolloutFailure | null = null;
     let isHeld = false;
     for (const slot of waiting.toSorted((a, b) => rank(a) - rank(b))) {
-      if (turns >= parallelism) break;
+      if (busy >= parallelism) break;
       if (isIdle(slot.current) && (turns > 0 || failure !== null)) break;
       const others = healthy.size - Number(healthy.has(slot));
-      const begun = this.#begin(slot, promised, others >= promised || !counts(slot.current));
+      const mayStop = others >= promised || !counts(slot.current);
+      const isEarly = turns >= parallelism || slot.awaitingPoll.length > 0;
+      const begun = this.#begin(slot, promised, mayStop, isEarly ? awaitingPoll : null);
       if (begun === "full") return;
       if (begun === "stopped") healthy.delete(slot);
       if (typeof begun === "object") failure ??= begun;
       else if (begun === "held") isHeld ||= this.#needsUpdate(slot);
-      else if (begun !== "cannot") turns += 1;
+      else if (begun !== "cannot") {
+        busy += 1;
+        if (slot.awaitingPoll.length === 0) turns += 1;
+      }
     }
     if (turns > 0) return;
     const sinceMs = Math.max(nextMs, this.#rollout?.startedAtMs ?? 0);
@@ -342,12 +361,14 @@ class Replacements {
 
   /**
    * Begins to replace the task of a slot. Returns a failure if an update fits on no node, and
-   * `held` if the promised healthy count forbids it.
+   * `held` if the promised healthy count forbids it. `aheadOf`: the tasks that await a poll, if
+   * the turn begins ahead of their end. It then stops nothing, and lack of room only delays it.
    */
   #begin(
     slot: Slot,
     promised: number,
     mayStop: boolean,
+    aheadOf: readonly Task[] | null,
   ): "started" | "stopped" | "soon" | "cannot" | "held" | "full" | RolloutFailure {
     const { job, service, room, add } = this.#context;
     const { current, successor, tasks } = slot;
@@ -362,6 +383,8 @@ class Replacements {
     } else if (!isRetry && !this.#isDue(burstEndsAt(tasks, current))) return "soon";
     const { order } = this.#rules;
     const isStartFirst = startsFirst(job, current, spec, order);
+    if (aheadOf !== null && (!isStartFirst || room.isCrowded(current, spec, aheadOf)))
+      return "cannot";
     if (!isStartFirst && !mayStop) return "held";
     const place = room.place(current, spec);
     const rejections = isRetry ? successor.rejections + 1 : 0;
@@ -375,7 +398,7 @@ class Replacements {
       if (!isStartFirst) return stopFor(room.nodeAfter(current, spec, place));
       return add(room.successor(current, place, rejections)) ? "started" : "full";
     }
-    if (!isUpdate || place.code === "waits-for") return "cannot";
+    if (!isUpdate || aheadOf !== null || place.code === "waits-for") return "cannot";
     const insists = isStartFirst && order !== null && !hasHostPort(spec);
     if (insists || !room.fitsInstead(current, spec, place))
       return { slot: current.slot, cause: "no-room", detail: place };
@@ -408,7 +431,7 @@ function isIdle({ state }: Task): boolean {
 export function hasNoPlace({
   tasks,
   current: { state, message },
-}: Omit<Slot, "successor">): boolean {
+}: Pick<Slot, "tasks" | "current">): boolean {
   if (state !== "pending") return false;
   if (tasks.every(({ node }) => node === null)) return true;
   if (typeof message === "string" || message.code !== "data-elsewhere") return false;

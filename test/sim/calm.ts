@@ -31,6 +31,7 @@ export const CALM = {
   hasSidecars: false,
   hasDevices: false,
   hasOverlay: false,
+  hasProxy: false,
   losesFolder: false,
   removesJobs: false,
   mixedLevels: false,

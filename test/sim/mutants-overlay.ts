@@ -44,4 +44,18 @@ export const OVERLAY_MUTANTS: readonly Mutant[] = [
     find: "addresses.shift()",
     replace: "addresses[0]",
   },
+  {
+    rule: "decision 0095",
+    name: "a replaced task stops before a proxy has polled",
+    file: "node/core/overlay/feed.ts",
+    find: "earliestMs: now + waitMs,",
+    replace: "earliestMs: now,",
+  },
+  {
+    rule: "decision 0095",
+    name: "a turn that begins during the wait for a proxy does not count",
+    file: "scheduler/rollout/steps.ts",
+    find: "busy += 1;",
+    replace: "busy += Number(!isEarly);",
+  },
 ];

@@ -97,6 +97,8 @@ export interface SimOptions {
   readonly hasDevices: boolean;
   /** Whether the nodes carry the overlay. */
   readonly hasOverlay: boolean;
+  /** Whether the services have labels for Traefik. This matters only in the overlay. */
+  readonly hasProxy: boolean;
   /** Whether users also remove jobs. */
   readonly removesJobs: boolean;
   /**
@@ -244,6 +246,7 @@ export function drawOptions(seed: number): SimOptions {
     hasSidecars: new Prng(seed ^ 0x51de).chance(200),
     hasDevices: new Prng(seed ^ 0xde71).chance(200),
     hasOverlay: new Prng(seed ^ 0x0e71).chance(400),
+    hasProxy: new Prng(seed ^ 0x7aef).chance(400),
     hasOrder: new Prng(seed ^ 0x0dde).chance(600),
     losesFolder: seed % 3 === 0,
     removesJobs: prng.chance(500),

@@ -13,6 +13,8 @@ import { Violation } from "./violation.ts";
 
 /** The 10 s of a drain, less what a fast clock takes off. */
 const SURE_DRAIN_MS = 9_000;
+/** The 7.5 s of the wait for a proxy, less what a fast clock takes off. */
+const SURE_POLL_MS = 6_750;
 /** How long a kernel may refuse new tables. */
 const BROKEN_MS = 14_000;
 
@@ -32,6 +34,8 @@ export class SimOverlay {
   readonly #drained: Set<TaskId> = new Set();
   /** When this node first saw that a task is to stop. */
   readonly #stopsAtMs: Map<TaskId, number> = new Map();
+  /** When this node saw that a task which a proxy may know was replaced. */
+  readonly #replacedAtMs: Map<TaskId, number> = new Map();
   /** Until when this node had a reason not to wait for another one. */
   readonly #excusedUntilMs: Map<NodeId, number> = new Map();
 
@@ -51,9 +55,14 @@ export class SimOverlay {
     for (const { type, node, task } of events) {
       if (type === "node" && node !== null)
         this.#excusedUntilMs.set(node, Math.max(nowMs, this.#excusedUntilMs.get(node) ?? 0));
-      if (task !== null && state.tasks.get(task)?.desired === "stopped")
-        this.#stopsAtMs.set(task, this.#stopsAtMs.get(task) ?? nowMs);
+      const stopped = task === null ? undefined : state.tasks.get(task);
+      if (stopped?.desired !== "stopped" || this.#stopsAtMs.has(stopped.id)) continue;
+      this.#stopsAtMs.set(stopped.id, nowMs);
+      if (isJustReplaced(state, stopped)) this.#replacedAtMs.set(stopped.id, nowMs);
     }
+    for (const [task, atMs] of this.#replacedAtMs)
+      if (nowMs - atMs >= SURE_POLL_MS || !servesProxy(state, task))
+        this.#replacedAtMs.delete(task);
     const lost = inputs.flatMap((input) => (input.kind === "peer-lost" ? input.peer : []));
     for (const peer of lost) this.#excusedUntilMs.set(peer, Infinity);
     for (const effect of effects) {
@@ -101,6 +110,11 @@ export class SimOverlay {
       this.#excusedUntilMs.set(to, this.#world.queue.nowMs);
     if (message.kind !== "session-update") return;
     for (const { desired, container } of message.tasks?.upsert ?? []) {
+      if (desired === "stopped" && this.#replacedAtMs.has(container.task))
+        throw new Violation(
+          "poll before stop",
+          `${container.task} stops before a proxy has polled`,
+        );
       if (desired === "stopped" && state.tasks.get(container.task)?.state === "running")
         this.#checkDrained(state, container.task);
     }
@@ -144,6 +158,21 @@ export class SimOverlay {
     if (wrong !== undefined) return `${id} lacks the present row of ${wrong.id}`;
     return endpoints.size > needed.length ? `${id} has rows that it does not need` : null;
   }
+}
+
+/** Whether the last change of the task was the promotion of its successor. */
+function isJustReplaced(state: ClusterState, { job, service, slot, modifiedIndex }: Task): boolean {
+  const current = state.tasksOfSlot(job, service, slot).at(-1);
+  return current?.desired === "running" && current.currentIndex === modifiedIndex;
+}
+
+/** Whether the task would answer a proxy that still has its address. */
+function servesProxy(state: ClusterState, id: TaskId): boolean {
+  const task = state.tasks.get(id);
+  if (task?.state !== "running" || task.healthy === false || task.address === null) return false;
+  const job = state.jobs.get(task.job);
+  const service = job?.spec.services.find(({ name }) => name === task.service);
+  return service?.labels?.["traefik.enable"] === "true" && !job?.stopped.includes(task.service);
 }
 
 function isSteady({ state, desired, pause, spec, trial }: Task): boolean {

@@ -11,9 +11,10 @@ const RULES: readonly RolloutConfig[] = [
   { monitorMs: 300, failureAction: "continue", parallelism: 2 },
 ];
 
-/** Gives the services of a job the rules that `turn` chooses. */
-export function withRolloutRules(spec: JobSpec, turn: number): JobSpec {
+/** Gives the services of a job the rules that `turn` chooses, and labels for a proxy. */
+export function withRolloutRules(spec: JobSpec, turn: number, hasProxy: boolean): JobSpec {
   const update = RULES[turn % RULES.length] ?? {};
-  const rules = { update, rollback: { monitorMs: 300 } };
+  const labels = hasProxy && { labels: { "traefik.enable": "true" } };
+  const rules = { update, rollback: { monitorMs: 300 }, ...labels };
   return { ...spec, services: spec.services.map((service) => ({ ...service, ...rules })) };
 }

@@ -51,6 +51,7 @@ export class Workload {
   readonly #removesJobs: boolean;
   readonly #editsServices: boolean;
   readonly #usesVerbs: boolean;
+  readonly #hasProxy: boolean;
   /** The jobs that a user has tried to remove. */
   readonly #removed: Set<string> = new Set();
   readonly #writes: Written[] = [];
@@ -84,6 +85,7 @@ export class Workload {
       | "usesVerbs"
       | "editsServices"
       | "hasDevices"
+      | "hasProxy"
     >,
   ) {
     this.#prng = prng;
@@ -101,6 +103,7 @@ export class Workload {
     this.#removesJobs = removesJobs;
     this.#editsServices = options.editsServices;
     this.#usesVerbs = options.usesVerbs;
+    this.#hasProxy = options.hasProxy;
   }
 
   /** The next request of a user. */
@@ -121,7 +124,7 @@ export class Workload {
     if (roll < 57 && this.#removesJobs) return this.#remove(job);
     if (roll >= 85 && this.#usesVerbs) return this.#write(job, jobVerb(prng, job));
     if (job === FILES) return this.#mayRemove() ? this.#files() : this.#read(job);
-    const spec = withRolloutRules(jobSpec(prng, job), this.#keys);
+    const spec = withRolloutRules(jobSpec(prng, job), this.#keys, this.#hasProxy);
     return this.#write(job, {
       kind: "job-put",
       spec,
@@ -138,7 +141,7 @@ export class Workload {
     );
     if (rival !== undefined && this.#prng.chance(250)) return this.#write(rival.job, rival.command);
     const job = ["alpha", "fixed", ONCE, DATA].includes(drawn) ? drawn : STACK;
-    const spec = withRolloutRules(jobSpec(this.#prng, job), this.#keys);
+    const spec = withRolloutRules(jobSpec(this.#prng, job), this.#keys, this.#hasProxy);
     const command = serviceCommand(this.#prng, state, spec);
     if (command.kind === "service-remove") this.#removed.add(job);
     return this.#write(job, command);

@@ -252,6 +252,19 @@ test("a stop waits for a proxy, unless the whole service stops", () => {
   expect(sessions.desiredAfter(0, second)).toBe("stopped");
 });
 
+test("a new manager keeps a replaced task for a proxy, even if it sees no other one serve", () => {
+  const web = { labels: { "traefik.enable": "true" }, update: { monitorMs: 0 } };
+  const { cluster, task } = running(web);
+  cluster.put("j", on("a", "web", { ...web, image: "nginx:2" }));
+  cluster.pass();
+  cluster.work();
+  cluster.pass();
+  cluster.report(cluster.task("j", "web", 1), "running", { pause: "unseen" });
+  const sessions = new Sessions(cluster);
+  expect(sessions.desiredAfter(PROXY_DRAIN_MS - 1, task)).toBe("running");
+  expect(sessions.desiredAfter(1, task)).toBe("stopped");
+});
+
 test.each([true, false])("a stop outlasts a poll of the Docker API (slow node: %s)", (isSlow) => {
   const { cluster, sessions, task } = running({
     replicas: 2,

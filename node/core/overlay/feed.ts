@@ -4,6 +4,7 @@ import type { NodeId, TaskId } from "../../../state/ids.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import type { OverlayUpdate } from "../../../state/overlay/rows.ts";
 import { isProxied } from "../../../state/overlay/traefik/labels.ts";
+import { waitsForProxy } from "../../../state/overlay/traefik/waiting.ts";
 import { PRIMARY_SLOT } from "../../../state/schemas/sidecar.ts";
 import type { Task } from "../../../state/tasks/task.ts";
 import { DRAIN_MS, PROXY_DRAIN_MS, SWARM_PROXY_DRAIN_MS } from "../timing.ts";
@@ -71,11 +72,14 @@ export class OverlayFeed {
   }
 
   /** Whether a proxy may know the task's address, and has another task to turn to. */
-  #isProxied({ job, service, healthy }: Task, state: ClusterState): boolean {
+  #isProxied(task: Task, state: ClusterState): boolean {
+    const { job, service, slot, healthy } = task;
     const record = state.jobs.get(job);
     if (record === undefined || record.stopped.includes(service)) return false;
     const spec = record.spec.services.find(({ name }) => name === service);
     if (healthy === false || spec === undefined || !isProxied(spec)) return false;
+    // A new manager may see no task that serves, while a proxy still knows only the replaced ones.
+    if (waitsForProxy(task, state.tasksOfSlot(job, service, slot), spec)) return true;
     const siblings = this.rows.directory.endpointsOf(`${job}.${service}`);
     return siblings.some((row) => row.state === "serving");
   }

@@ -12,6 +12,7 @@ import {
   type RolloutFailure,
   rulesOf,
 } from "../../../state/jobs/rollout.ts";
+import { waitsForProxy } from "../../../state/overlay/traefik/waiting.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { isLive, isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
 import { messageText } from "./reason.ts";
@@ -47,7 +48,7 @@ export function rolloutField(
     running: () => {
       const wait =
         roomText(state, job, service, slots) ??
-        stepText(job, slots) ??
+        stepText(job, service, slots) ??
         (updated === slots.length
           ? "checks that the tasks stay up"
           : waitText(state, job, service, slots, rollout));
@@ -89,10 +90,13 @@ function roomText(
   return null;
 }
 
-function stepText(job: Job, slots: Slots): string | null {
+function stepText(job: Job, service: ServiceSpec, slots: Slots): string | null {
+  const awaitingPoll = slots.flatMap((all) =>
+    all.filter((task) => waitsForProxy(task, all, service)),
+  );
   for (const [task, tasks] of slots.flatMap((all) => all.map((each) => [each, all] as const))) {
     const { slot, state, trial } = task;
-    if (isTerminal(state)) continue;
+    if (isTerminal(state) || awaitingPoll.includes(task)) continue;
     if (!isLive(task)) return `a task of slot ${slot} is stopping`;
     if (trial === undefined || isOutdated(job, task)) continue;
     const port = isUp(task) ? portWait(task, tasks)?.port : undefined;
@@ -102,7 +106,9 @@ function stepText(job: Job, slots: Slots): string | null {
     const word = isUp(task) ? "on trial" : state === "running" ? "not healthy yet" : state;
     return `the new task of slot ${slot} is ${word}`;
   }
-  return null;
+  if (awaitingPoll.length === 0) return null;
+  const which = awaitingPoll.length === 1 ? "an old task" : `${awaitingPoll.length} old tasks`;
+  return `keeps ${which} until Traefik has polled`;
 }
 
 function waitText(
