@@ -76,6 +76,7 @@ export function measureDecisions(nodes: number, clock: Clock): Decisions {
 export function warmUp(): void {
   const run = new Run(1000, () => 0);
   run.placeMs(2000, mixed);
+  run.placeMs(2000, unique);
   run.placeMs(2, spread);
   run.placeMs(5, large);
 }

@@ -46,7 +46,7 @@ export function mixed(n: number): ServiceSpec {
   return sized(n >> 2, { constraints: CONSTRAINTS[n % CONSTRAINTS.length] ?? [] });
 }
 
-/** The worst case: each service is of a new class, so all nodes are ranked for it. */
+/** Each service is of a new class, so no ranking of the nodes can serve two of them. */
 export function unique(n: number): ServiceSpec {
   return { ...mixed(n), reservations: { cpuMilli: 100, memoryMib: 100 + n, diskMib: 0 } };
 }

@@ -105,7 +105,7 @@ test("slow spread: a placement does not look at all nodes again", () => {
       return 1;
     },
   };
-  const service = serviceSpec("s", { spread: [ZONE], affinity: [wish] });
+  const service = serviceSpec("s", { replicas: 300, spread: [ZONE], affinity: [wish] });
   const choice = new NodeChoice(new NodePool(cluster.state, new Map()), service, []);
   for (let i = 0; i < 300; i++) choice.takeBest(() => BEST);
   expect(choice.replicas.live.size).toBe(300);

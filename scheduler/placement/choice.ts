@@ -2,11 +2,13 @@ import type { NodeId } from "../../state/ids.ts";
 import type { Decision, Exclusion, Tie } from "../../state/tasks/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task, TaskPort } from "../../state/tasks/task.ts";
+import { DECISION_NODES } from "./decision.ts";
 import { exclusionOf, fits, type NoNodeFits } from "./filter.ts";
 import type { NodeDraft } from "./node-draft.ts";
 import type { NodePool } from "./node-pool.ts";
 import type { Ranking } from "./ranking.ts";
 import { Replicas } from "./replicas.ts";
+import { Scan } from "./scan.ts";
 
 export interface Placement {
   readonly node: NodeId;
@@ -22,9 +24,6 @@ export interface Placement {
 export type Rating = number | null;
 export const BEST = -2;
 export const SPARE = -1;
-
-/** How many nodes a decision lists with their scores. */
-const DECISION_NODES = 3;
 
 /** Chooses nodes for one service by filters and scores alone. */
 export class NodeChoice {
@@ -72,14 +71,17 @@ export class NodeChoice {
   /** Whether the node fits, and no other one is better by the terms before `busy`. */
   isAmongBest(draft: NodeDraft): boolean {
     if (!this.fits(draft)) return false;
-    const { ranking } = this;
-    const own = ranking.figuresOf(draft).slice(0, ranking.termNames.indexOf("busy"));
-    const best = ranking.figuresOf(ranking.best ?? draft);
+    const order = this.#scan() ?? this.ranking;
+    const own = order.figuresOf(draft).slice(0, order.termNames.indexOf("busy"));
+    const best = order.figuresOf(order.best ?? draft);
     return own.every((figure, i) => figure === best[i]);
   }
 
   /** Places a task on the best of the nodes with the lowest rating. Null if there is none. */
   takeBest(rate: (draft: NodeDraft) => Rating): Placement | null {
+    const scan = this.#scan();
+    if (scan?.best !== undefined && rate(scan.best) === BEST)
+      return this.take(scan.best, scan.decision());
     const { ranking } = this;
     const seen: NodeDraft[] = [];
     let lowest = Infinity;
@@ -98,6 +100,14 @@ export class NodeChoice {
     const listed = avoided === 0 ? seen : [chosen, ...seen.toSpliced(avoided, 1)];
     const decision = ranking.decision(listed.slice(0, DECISION_NODES));
     return this.take(chosen, avoided === 0 ? decision : { ...decision, avoided });
+  }
+
+  /** Looks at the nodes as they are now. Null if the ranking is the faster way. */
+  #scan(): Scan | null {
+    const order = this.#ranking ?? this.#pool.scanOrRanking(this.#service, this.replicas);
+    if (order instanceof Scan) return order;
+    this.#ranking = order;
+    return null;
   }
 
   /** Reserves on a node what one more task needs. */

@@ -13,6 +13,7 @@ export function claimRules(service: ServiceSpec): readonly Rule[] {
   return [
     {
       name: "claimed",
+      sparesPlain: true,
       passes: ({ claimants }) => claimants.length === 0 || !claimants.some(isKeptAway),
       exclusion: ({ length }) => ({ filter: "claimed", nodes: length }),
     },

@@ -13,8 +13,8 @@ import type { NodeDraft, Rule } from "./node-draft.ts";
 /** Returns the rules of a service. It may read only those fields that `classOf` lists. */
 type Filter = (service: ServiceSpec) => readonly Rule[];
 
-/** The filters that read only the record of a node. They run first, in this order. */
-const NODE_FILTERS: readonly Filter[] = [
+/** The filters that run first, in this order. They may read only what `commonClassOf` lists. */
+const COMMON_FILTERS: readonly Filter[] = [
   (service) => [
     plain("down", ({ record }) => record.liveness === "ready"),
     plain("leaving", ({ record }) => !record.leaving),
@@ -26,24 +26,51 @@ const NODE_FILTERS: readonly Filter[] = [
     plain("takes-no-tasks", ({ record }) => record.mayWork),
   ],
   driverRules,
+];
+
+/**
+ * The other filters that read only the record of a node. They run next, in this order, and may read
+ * only what `nodeClassOf` lists.
+ */
+const NODE_FILTERS: readonly Filter[] = [
   constraintRules,
   deviceFilter("device"),
   ({ overlay }) => (overlay ? [plain("overlay", ({ record }) => carries(record))] : []),
+];
+
+/** They run in this order, with no rule between them. `Amounts` repeats them. */
+const RESOURCE_FILTERS: readonly Filter[] = [
+  resourceFilter("cpu", "cpuMilli"),
+  resourceFilter("memory", "memoryMib"),
+  resourceFilter("disk", "diskMib"),
 ];
 
 /** The filters that run again whenever the tasks of a node change, in this order. */
 const ROOM_FILTERS: readonly Filter[] = [
   maxReplicasRules,
   addressRules,
-  resourceFilter("cpu", "cpuMilli"),
-  resourceFilter("memory", "memoryMib"),
-  resourceFilter("disk", "diskMib"),
+  ...RESOURCE_FILTERS,
   deviceFilter("free-device"),
   hostPortRules,
   portRangeRules,
   claimRules,
-  () => [{ ...plain("disk-pressure", (draft) => !draft.hasDiskPressure), isSoft: true }],
+  () => [
+    {
+      ...plain("disk-pressure", (draft) => !draft.hasDiskPressure),
+      isSoft: true,
+      sparesPlain: true,
+    },
+  ],
 ];
+
+export function commonClassOf(service: ServiceSpec): string {
+  return `${neededDriver(service)} ${isGlobal(service)}`;
+}
+
+export function nodeClassOf(service: ServiceSpec): string {
+  const needs = [constraintsOf(service), asksOf(service), service.overlay !== undefined];
+  return commonClassOf(service) + JSON.stringify(needs);
+}
 
 /**
  * Returns the class of a service: a text with all that filters and terms read from it. Services of
@@ -94,6 +121,8 @@ function constraintRules(service: ServiceSpec): readonly Rule[] {
     const constraint = constraintText(each);
     return {
       name: constraint,
+      // A node has several addresses, and `node.ip` looks at all of them.
+      attribute: each.attribute === "node.ip" ? undefined : each.attribute,
       passes: ({ record }) => holds(each, record),
       exclusion: ({ length }) => ({ filter: "constraint", nodes: length, constraint }),
     };
@@ -102,14 +131,14 @@ function constraintRules(service: ServiceSpec): readonly Rule[] {
 
 function maxReplicasRules({ maxPerNode }: ServiceSpec): readonly Rule[] {
   if (maxPerNode === undefined) return [];
-  return [plain("max-replicas", (_, replicas) => replicas < maxPerNode)];
+  return [{ ...plain("max-replicas", (_, replicas) => replicas < maxPerNode), sparesPlain: true }];
 }
 
 function addressRules(service: ServiceSpec): readonly Rule[] {
   if (service.overlay === undefined) return [];
   const passes = ({ record, addresses }: NodeDraft): boolean =>
     !carries(record) || overlayHasRoom(record, addresses, service);
-  return [plain("addresses", passes)];
+  return [{ ...plain("addresses", passes), sparesPlain: true }];
 }
 
 function freeOf(draft: NodeDraft, resource: keyof Resources): number {
@@ -149,10 +178,15 @@ function portRangeRules(service: ServiceSpec): readonly Rule[] {
   return [plain("port-range", (draft) => draft.choosePorts(service) !== null)];
 }
 
-/** The rules of one service. The first `ofNode` of them come from NODE_FILTERS. */
+/** The rules of one service. */
 export interface Rules {
   readonly all: readonly Rule[];
+  /** How many of the first rules come from COMMON_FILTERS. */
+  readonly ofCommon: number;
+  /** How many of the first rules read only the record of a node. */
   readonly ofNode: number;
+  /** Whether only the resources can exclude an eligible node that is plain. */
+  readonly sparePlain: boolean;
 }
 
 const KNOWN_RULES = new WeakMap<ServiceSpec, Rules>();
@@ -161,9 +195,19 @@ const KNOWN_RULES = new WeakMap<ServiceSpec, Rules>();
 export function rulesOf(service: ServiceSpec): Rules {
   const known = KNOWN_RULES.get(service);
   if (known !== undefined) return known;
-  const first = NODE_FILTERS.flatMap((filter) => filter(service));
-  const all = [...first, ...ROOM_FILTERS.flatMap((filter) => filter(service))];
-  const rules = { all, ofNode: first.length };
+  const all: Rule[] = [];
+  for (const filter of COMMON_FILTERS) all.push(...filter(service));
+  const ofCommon = all.length;
+  for (const filter of NODE_FILTERS) all.push(...filter(service));
+  const ofNode = all.length;
+  let sparePlain = true;
+  for (const filter of ROOM_FILTERS) {
+    for (const rule of filter(service)) {
+      all.push(rule);
+      sparePlain &&= rule.sparesPlain === true || RESOURCE_FILTERS.includes(filter);
+    }
+  }
+  const rules = { all, ofCommon, ofNode, sparePlain };
   KNOWN_RULES.set(service, rules);
   return rules;
 }

@@ -1,5 +1,6 @@
 import { type Allocation, isFromNodeRange, portKey } from "../../state/jobs/allocation.ts";
 import type { NodeRecord } from "../../state/nodes/node-record.ts";
+import { TASKS_PER_SUBNET } from "../../state/overlay/addresses.ts";
 import { ingressHost, needsAddress } from "../../state/overlay/membership.ts";
 import type { GpuShape } from "../../state/services/gpu-mix.ts";
 import { type DeviceUse, grantsOn, withGrants } from "../../state/services/devices.ts";
@@ -136,6 +137,13 @@ export class NodeDraft {
     this.#owner.changed(this.index);
   }
 
+  /** Whether the node is in the usual condition, in which the rules with `sparesPlain` pass it. */
+  get isPlain(): boolean {
+    return (
+      !this.hasDiskPressure && this.claimants.length === 0 && this.addresses < TASKS_PER_SUBNET
+    );
+  }
+
   get gpuMix(): readonly GpuShape[] {
     return this.#owner.gpuMix;
   }
@@ -224,4 +232,8 @@ export interface Rule {
   readonly exclusion: (drafts: readonly NodeDraft[]) => Exclusion;
   /** Whether the rule is ignored for a slot that is tied to the node. */
   readonly isSoft?: boolean;
+  /** Whether the rule passes each node that `isPlain` and has no task of the service. */
+  readonly sparesPlain?: boolean;
+  /** Set if the rule reads nothing but the value of this attribute. */
+  readonly attribute?: string | undefined;
 }

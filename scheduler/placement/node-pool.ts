@@ -1,5 +1,5 @@
 import { ChangeLog } from "../../lib/change-log.ts";
-import { NOTHING_ALLOCATED, portKey } from "../../state/jobs/allocation.ts";
+import { portKey } from "../../state/jobs/allocation.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Job } from "../../state/jobs/job.ts";
@@ -9,13 +9,19 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { same } from "../../state/equal.ts";
 import type { GpuShape } from "../../state/services/gpu-mix.ts";
 import { type BusyNodes, NO_LOAD } from "../busy-nodes.ts";
-import { classOf, needsPortChoice, rulesOf } from "./filter.ts";
+import { Amounts } from "./amounts.ts";
+import { classOf, needsPortChoice } from "./filter.ts";
 import { type DraftOwner, NodeDraft } from "./node-draft.ts";
 import { type RankedNodes, Ranking } from "./ranking.ts";
+import { RecordCache } from "./record-cache.ts";
+import type { Replicas } from "./replicas.ts";
+import { canScan, Scan } from "./scan.ts";
 
 /** All rankings together hold at most this many nodes, which takes about 50 MB. */
 const RANKED_NODES_MAX = 1_000_000;
 const RANKINGS_MAX = 1000;
+/** A new ranking takes about as long as this many scans for the replicas of one service. */
+const SCANS_PER_RANKING = 4;
 
 /**
  * The drafts of all nodes, and their rankings. A pool can serve many passes, until the record of a
@@ -24,15 +30,17 @@ const RANKINGS_MAX = 1000;
 export class NodePool implements RankedNodes, DraftOwner {
   gpuMix: readonly GpuShape[];
   readonly changes: ChangeLog<number>;
+  readonly records: RecordCache;
   readonly #state: ClusterState;
   readonly #drafts: NodeDraft[];
   readonly #indexes = new Map<NodeId, number>();
   /** By class, the oldest first. */
   readonly #rankings = new Map<string, Ranking>();
-  /** See `firstRulesPassed`. Classes that differ only in their reservations share an entry. */
-  readonly #passed = new Map<string, Int16Array>();
+  /** How many scans each class without a ranking has had. */
+  readonly #scans = new Map<string, number>();
   /** The drafts that the current pass has changed. */
   readonly #planned = new Set<number>();
+  #amounts: Amounts | null = null;
   #busy: BusyNodes;
   #seenAllocations: number;
 
@@ -46,6 +54,7 @@ export class NodePool implements RankedNodes, DraftOwner {
     const records = [...state.nodes.values()].toSorted((a, b) => (a.id < b.id ? -1 : 1));
     this.#drafts = records.map((record, index) => this.#draft(record, index, busy));
     for (const { record, index } of this.#drafts) this.#indexes.set(record.id, index);
+    this.records = new RecordCache(this.#drafts);
   }
 
   /** Sorted by id. */
@@ -71,9 +80,25 @@ export class NodePool implements RankedNodes, DraftOwner {
     return index === undefined ? undefined : this.#drafts[index];
   }
 
-  /** Returns the ranking for the service's class. Call its `update` before each use. */
-  rankingOf(service: ServiceSpec): Ranking {
+  /**
+   * Returns a scan of the nodes as they are now, or the ranking if that is the faster way: once the
+   * scans of the class have cost as much as a ranking, or if the service's replicas alone would.
+   */
+  scanOrRanking(service: ServiceSpec, replicas: Replicas): Scan | Ranking {
     const key = classOf(service);
+    const scans = (this.#scans.get(key) ?? 0) + 1;
+    const isWorthRanking = Math.max(scans, service.replicas) > SCANS_PER_RANKING;
+    if (this.#rankings.has(key) || isWorthRanking || !canScan(service))
+      return this.rankingOf(service, key);
+    if (this.#scans.size >= RANKINGS_MAX) this.#scans.clear();
+    this.#scans.set(key, scans);
+    this.#amounts ??= new Amounts(this.#drafts, this.changes);
+    this.#amounts.update();
+    return new Scan(this, this.#amounts, service, replicas);
+  }
+
+  /** Returns the ranking for the service's class. Call its `update` before each use. */
+  rankingOf(service: ServiceSpec, key: string = classOf(service)): Ranking {
     const known = this.#rankings.get(key);
     if (known !== undefined) return known;
     const [oldest = ""] = this.#rankings.keys();
@@ -81,28 +106,13 @@ export class NodePool implements RankedNodes, DraftOwner {
       this.#rankings.delete(oldest);
     const ranking = new Ranking(this, service);
     this.#rankings.set(key, ranking);
+    this.#scans.delete(key);
     return ranking;
   }
 
   changed(index: number): void {
     this.#planned.add(index);
     this.changes.add(index);
-  }
-
-  firstRulesPassed(service: ServiceSpec): Int16Array {
-    const key = classOf({ ...service, reservations: NOTHING_ALLOCATED.resources });
-    const known = this.#passed.get(key);
-    if (known !== undefined) return known;
-    const { all, ofNode } = rulesOf(service);
-    const passed = new Int16Array(this.#drafts.length);
-    for (const draft of this.#drafts) {
-      let count = 0;
-      while (count < ofNode && all[count]?.passes(draft, 0) === true) count += 1;
-      passed[draft.index] = count;
-    }
-    if (this.#passed.size >= RANKINGS_MAX) this.#passed.clear();
-    this.#passed.set(key, passed);
-    return passed;
   }
 
   #followAllocations(busy: BusyNodes): void {

@@ -287,9 +287,8 @@ export class ServicePlacer {
     const beside = this.#primaries.nodeBeside(this.#service.name, slot, data.group.services);
     const isFree = beside !== null && !data.isTakenOn(beside) && !failed.has(beside);
     const placement = isFree ? this.#placeOnBest(({ id }) => (id === beside ? BEST : null)) : null;
-    const mayStay = this.#drafts.some(
-      ({ record }) => record.id === before && data.isForAll(record) && !data.isTakenOn(record.id),
-    );
+    const last = this.#pool.draftOf(before)?.record;
+    const mayStay = last !== undefined && data.isForAll(last) && !data.isTakenOn(last.id);
     const first =
       placement ??
       this.#placeNearFiles(slot, failed, mayStay ? before : null, earlier) ??
@@ -430,7 +429,8 @@ export class ServicePlacer {
    * node and its data, as under Compose, only if no other node can run the service.
    */
   #placeFirst(data: ServiceData, failed: FailedNodes): Placement | Reason {
-    const isOnlyNode = this.#drafts.filter(({ record }) => data.isForAll(record)).length === 1;
+    const possible = this.#drafts.values().filter(({ record }) => data.isForAll(record));
+    const isOnlyNode = possible.take(2).toArray().length === 1;
     const mayShare = isOnlyNode && !data.isSpread() && !data.mayLoseFound();
     const isTaken = ({ id }: NodeRecord): boolean => !mayShare && data.isTakenOn(id);
     const best = this.#placeOnBest((node) => {

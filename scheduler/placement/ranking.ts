@@ -3,8 +3,10 @@ import type { ChangeReader } from "../../lib/change-log.ts";
 import type { NodeId } from "../../state/ids.ts";
 import type { Decision } from "../../state/tasks/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
+import { excludedBy } from "./decision.ts";
 import { type NoNodeFits, type Rules, rulesOf } from "./filter.ts";
 import type { NodeDraft } from "./node-draft.ts";
+import type { RecordCache } from "./record-cache.ts";
 import { Replicas } from "./replicas.ts";
 import { type ServiceTerm, termsOf } from "./score.ts";
 import { type SpreadOrder, spreadOrder } from "./spread.ts";
@@ -14,15 +16,10 @@ import { Tournament } from "./tournament.ts";
 export interface RankedNodes {
   readonly drafts: readonly NodeDraft[];
   readonly draftOf: (node: NodeId) => NodeDraft | undefined;
-  /** For each draft, how many of the rules about its record it passes before one excludes it. */
-  readonly firstRulesPassed: (service: ServiceSpec) => Int16Array;
+  readonly records: RecordCache;
   /** The indexes of the drafts that have changed. */
   readonly changes: ChangeReader<number>;
 }
-
-/** A decision goes into the log with each task, so it names only a few rules, and briefly. */
-const DECISION_RULES = 8;
-const RULE_CHARACTERS = 80;
 
 /**
  * The cells of a node's row: how many rules it passes before one excludes it, its two counts of
@@ -51,7 +48,7 @@ export class Ranking {
   /** One row for each position. It is in one piece, because reading memory is slow. */
   readonly #cells: Int32Array;
   readonly #width: number;
-  /** See `firstRulesPassed`. It is much smaller than the rows, and so faster to read. */
+  /** See `Eligibility`. It is much smaller than the rows, and so faster to read. */
   readonly #firstPassed: Int16Array;
   /** How many nodes each rule excludes. The last number counts the nodes that fit. */
   readonly #tally: number[];
@@ -78,7 +75,7 @@ export class Ranking {
     this.#cells = new Int32Array(size * width);
     this.#tally = [0, ...this.#rules.all.map(() => 0)];
     this.#tournament = new Tournament(size, refereeOf(levels, this.#cells, width));
-    this.#firstPassed = nodes.firstRulesPassed(service);
+    this.#firstPassed = nodes.records.eligibilityOf(service).passed;
     for (let at = 0; at < size; at++) {
       const index = this.#positions === null ? at : (drafts[at]?.index ?? 0);
       if (this.#positions !== null) this.#positions[index] = at;
@@ -130,10 +127,7 @@ export class Ranking {
 
   /** Describes the choice of the first of these nodes. */
   decision(best: readonly NodeDraft[]): Decision {
-    this.#excluded ??= this.#rules.all
-      .map(({ name }, i) => [name.slice(0, RULE_CHARACTERS), this.#tally[i] ?? 0] as const)
-      .filter(([, nodes]) => nodes > 0)
-      .slice(0, DECISION_RULES);
+    this.#excluded ??= excludedBy(this.#rules, this.#tally);
     return {
       nodes: this.#nodes.drafts.length,
       fitting: this.#tally.at(-1) ?? 0,

@@ -17,14 +17,14 @@ interface Term {
 
 /**
  * The terms of the score. The first one in which two nodes differ decides. Spread preferences come
- * before all terms, and the lower id wins if all are equal.
+ * before all terms, and the lower id wins if all are equal. `Scan` repeats this order.
  */
 const TERMS: readonly Term[] = [
   { name: "affinity", prefers: "more", of: affinityOf },
   { name: "gpu-sharing", prefers: "less", of: gpuSharingOf },
   { name: "gpu-waste", prefers: "less", of: gpuWasteOf },
   { name: "replicas", prefers: "less", of: spreading(() => (_, replicas) => replicas) },
-  { name: "busy", prefers: "less", of: () => (draft) => (draft.load.lacks === null ? 0 : 1) },
+  { name: "busy", prefers: "less", of: () => busy },
   {
     name: "room",
     prefers: "more",
@@ -53,28 +53,42 @@ function spreading(of: Term["of"]): Term["of"] {
   return (service) => (service.strategy === "pack" ? null : of(service));
 }
 
-function affinityOf({ affinity }: ServiceSpec): Measure | null {
+export function affinityOf({ affinity }: ServiceSpec): Measure | null {
   if (affinity === undefined) return null;
   return ({ record }) =>
     affinity.reduce((sum, each) => sum + (holds(each, record) ? each.weight : 0), 0);
+}
+
+export function busy({ load }: NodeDraft): number {
+  return load.lacks === null ? 0 : 1;
 }
 
 /**
  * Rates how empty a node would be with one more task. CPU, memory and disk give up to 1000 points
  * each, in proportion to the share that is not reserved. Measured load takes some points away.
  */
-function room(draft: NodeDraft, ask: Resources): number {
+export function room(draft: NodeDraft, ask: Resources): number {
   const { cpuMilli, memoryMib, diskMib } = draft;
+  const weight = weightOf(ask);
   return (
-    freeShare(cpuMilli, draft.weightCpuMilli + (ask.cpuMilli || DEFAULT_ASK.cpuMilli)) +
-    freeShare(memoryMib, draft.weightMemoryMib + (ask.memoryMib || DEFAULT_ASK.memoryMib)) +
-    freeShare(diskMib, diskMib - draft.freeDiskMib + ask.diskMib) -
+    freeShare(cpuMilli, draft.weightCpuMilli + weight.cpuMilli) +
+    freeShare(memoryMib, draft.weightMemoryMib + weight.memoryMib) +
+    freeShare(diskMib, diskMib - draft.freeDiskMib + weight.diskMib) -
     draft.load.points
   );
 }
 
+/** Returns what `room` counts for a task with these reservations. */
+export function weightOf({ cpuMilli, memoryMib, diskMib }: Resources): Resources {
+  return {
+    cpuMilli: cpuMilli || DEFAULT_ASK.cpuMilli,
+    memoryMib: memoryMib || DEFAULT_ASK.memoryMib,
+    diskMib,
+  };
+}
+
 /** Returns the free share of a resource in thousandths, or 0 if the node does not have it. */
-function freeShare(capacity: number, used: number): number {
-  if (capacity <= 0) return 0;
-  return Math.max(0, Math.floor(((capacity - used) * 1000) / capacity));
+export function freeShare(capacity: number, used: number): number {
+  // `| 0` rounds down, and is much faster than `Math.floor`.
+  return used < capacity ? (((capacity - used) * 1000) / capacity) | 0 : 0;
 }

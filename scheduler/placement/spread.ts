@@ -1,4 +1,4 @@
-import { attributeOf } from "../../state/services/constraint.ts";
+import { attributeReader } from "../../state/services/constraint.ts";
 import type { NodeDraft } from "./node-draft.ts";
 
 /** The nodes with the same values for a spread preference, and for all preferences before it. */
@@ -24,8 +24,8 @@ export function spreadOrder(
 ): SpreadOrder {
   let parts = [drafts];
   const levels = attributes.map((attribute) => {
-    const valueOf = ({ record }: NodeDraft): string =>
-      attributeOf(record, attribute)?.toLowerCase() ?? "";
+    const read = attributeReader(attribute);
+    const valueOf = ({ record }: NodeDraft): string => read(record)?.toLowerCase() ?? "";
     parts = parts.flatMap((part) => [...Map.groupBy(part, valueOf).values()]);
     const groups: SpreadGroup[] = [];
     for (const { length } of parts) {

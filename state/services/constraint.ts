@@ -100,11 +100,18 @@ export function attributeOf(node: NodeRecord, name: string): string | null {
       return node.os;
     case "node.platform.arch":
       return node.arch;
-    default: {
-      const label = name.startsWith(LABEL) ? name.slice(LABEL.length) : null;
-      return label !== null && Object.hasOwn(node.labels, label)
-        ? (node.labels[label] ?? null)
-        : null;
-    }
+    default:
+      return name.startsWith(LABEL) ? labelOf(node, name.slice(LABEL.length)) : null;
   }
+}
+
+/** Like `attributeOf`, but faster for many nodes. */
+export function attributeReader(name: string): (node: NodeRecord) => string | null {
+  if (!name.startsWith(LABEL)) return (node) => attributeOf(node, name);
+  const label = name.slice(LABEL.length);
+  return (node) => labelOf(node, label);
+}
+
+function labelOf({ labels }: NodeRecord, label: string): string | null {
+  return Object.hasOwn(labels, label) ? (labels[label] ?? null) : null;
 }
