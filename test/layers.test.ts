@@ -177,6 +177,11 @@ test("the agent, the relay and the everyday commands do not load zod, which is s
   expect(loadedBy(PROGRAMS.node)).toContain("zod");
 });
 
+test("no command loads the library for live lines before it draws one, because that is slow", () => {
+  const commands = PRODUCT.filter((file) => file.startsWith("cli/commands/"));
+  expect(commands.filter((file) => loadedBy(file).has("log-update"))).toEqual([]);
+});
+
 test("violations of the rules are found", () => {
   expect(BREACHES.filter(([file, code]) => problems(file, code).length === 0)).toEqual([]);
   const [there, back]: [Edge, Edge] = [

@@ -1,4 +1,4 @@
-import { createLogUpdate } from "log-update";
+import type { createLogUpdate } from "log-update";
 import { note, type Part } from "./output.ts";
 import { isNews, liveLines, plainLine, type ProgressLine } from "./progress-lines.ts";
 
@@ -18,8 +18,7 @@ export class Progress {
   readonly #isSilent: boolean;
   /** In a pipe, this holds the line that was last printed for each key. */
   readonly #lines = new Map<string, { line: ProgressLine; atMs: number }>();
-  // The cursor stays visible, so that no signal can leave the terminal without one.
-  readonly #screen = createLogUpdate(process.stderr, { showCursor: true });
+  #screen: ReturnType<typeof createLogUpdate> | "loading" | null = null;
   #timer: NodeJS.Timeout | null = null;
 
   constructor({ json, quiet }: { readonly json: boolean; readonly quiet: boolean }) {
@@ -60,7 +59,7 @@ export class Progress {
   /** Prints a line that stays, above the live lines. */
   note(...parts: readonly Part[]): void {
     if (this.#isSilent) return;
-    if (this.isLive) this.#screen.clear();
+    this.#clear();
     note(...parts);
     this.#draw();
   }
@@ -77,7 +76,22 @@ export class Progress {
     if (!this.isLive) return;
     const lines = [...this.#lines.values()].map(({ line }) => line);
     const mark = FRAMES.charAt(Math.floor(performance.now() / FRAME_MS) % FRAMES.length);
-    if (lines.length === 0) this.#screen.clear();
-    else this.#screen(liveLines(lines, mark, process.stderr).join("\n"));
+    if (lines.length === 0) this.#clear();
+    else if (this.#screen === null) void this.#loadScreen();
+    else if (this.#screen !== "loading")
+      this.#screen(liveLines(lines, mark, process.stderr).join("\n"));
+  }
+
+  #clear(): void {
+    if (typeof this.#screen === "function") this.#screen.clear();
+  }
+
+  /** The library needs as long to load as Node.js to start, so only a live line loads it. */
+  async #loadScreen(): Promise<void> {
+    this.#screen = "loading";
+    const { createLogUpdate: create } = await import("log-update");
+    // The cursor stays visible, so that no signal can leave the terminal without one.
+    this.#screen = create(process.stderr, { showCursor: true });
+    this.#draw();
   }
 }

@@ -17,14 +17,13 @@ export const STATS_HEADER: readonly string[] = [
   "PROCESSES",
 ];
 
-/** Puts web.2 before web.10. */
-const byNumber = new Intl.Collator("en", { numeric: true });
-
 /** Compares two answers of the API. Both may contain tasks that the other does not have. */
 export function statsRows(
   before: readonly TaskStatsView[],
   now: readonly TaskStatsView[],
 ): StatsRow[] {
+  // Puts web.2 before web.10. The first collator is slow to make, and many commands load this file.
+  const byNumber = new Intl.Collator("en", { numeric: true });
   const earlier = new Map(before.map((row) => [row.task, row.usage]));
   return now
     .toSorted((a, b) => byNumber.compare(a.slot, b.slot))
