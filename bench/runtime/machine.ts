@@ -63,7 +63,7 @@ export function composeFile(keys: object): string {
   });
 }
 
-/** The environment of a user on the machine of this node. `orch run` also asks the user's engine. */
+/** The environment of a user on this node's machine. `orch run` also asks the user's engine. */
 export function talkingTo({ dataDir, plan }: NodeProcess): Record<string, string> {
   return { ORCH_HOST: `unix://${join(dataDir, "orch.sock")}`, DOCKER_HOST: plan.docker ?? "" };
 }

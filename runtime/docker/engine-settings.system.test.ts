@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type Docker from "dockerode";
 import type { HostConfig } from "dockerode";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { taskId } from "../../state/ids.ts";
 import { specOf } from "../../test/compliance/engine.ts";
 import { ownerOf } from "../../test/fixtures/owner.ts";
@@ -54,15 +54,12 @@ test.each([
 });
 
 test("an engine is asked again only if it may have restarted", async () => {
-  vi.useFakeTimers({ toFake: ["performance"] });
-  onTestFinished(() => void vi.useRealTimers());
   const facts = { LoggingDriver: "json-file" };
-  const settings = new EngineSettings(await engineWith(facts));
+  const settings = new EngineSettings(await engineWith(facts), 0);
   const spec = { ...SPEC, image: "a" };
   /** Whether a container gets the log driver that the engine has named since the last call. */
   const notices = async (driver: string): Promise<boolean> => {
     facts.LoggingDriver = driver;
-    vi.advanceTimersByTime(60_000);
     const finish = await settings.finisher(spec, undefined);
     const { HostConfig } = finish(createOptions(spec, ownerOf("a"), []));
     return HostConfig?.LogConfig?.Type === (driver === "json-file" ? driver : "");

@@ -34,6 +34,7 @@ const infoSchema = z.object({
 /** Asks an engine for its settings. It asks rarely, because Docker starts programs to answer. */
 export class EngineSettings {
   readonly #client: Docker;
+  readonly #freshMs: number;
   #last: Settings | null = null;
   #answer: Promise<Settings> | null = null;
   #askedAtMs = 0;
@@ -41,8 +42,9 @@ export class EngineSettings {
   #stream: symbol | null = null;
   #answeredIn: symbol | null = null;
 
-  constructor(client: Docker) {
+  constructor(client: Docker, freshMs: number = FRESH_MS) {
     this.#client = client;
+    this.#freshMs = freshMs;
   }
 
   /** Call this when the stream of the engine's events has opened, and when it has ended. */
@@ -69,7 +71,7 @@ export class EngineSettings {
 
   #read(): Promise<Settings> {
     const isSameEngine = this.#stream !== null && this.#stream === this.#answeredIn;
-    const isFresh = isSameEngine || performance.now() - this.#askedAtMs < FRESH_MS;
+    const isFresh = isSameEngine || performance.now() - this.#askedAtMs < this.#freshMs;
     if (this.#answer !== null && isFresh) return this.#answer;
     this.#askedAtMs = performance.now();
     this.#answer = this.#ask().catch((error: unknown) => {
