@@ -3,7 +3,7 @@ import { SourceMap } from "node:module";
 /** A line of bundled code, counted from 1, and the source file that begins there. */
 export type SourceStart = readonly [line: number, path: string];
 
-/** Where each source file begins in `code`, if that has `linesBefore` other lines in front of it. */
+/** Where each source file begins in `code`, which comes after `linesBefore` other lines. */
 export function sourceStarts(code: string, mapText: string, linesBefore: number): SourceStart[] {
   const map = new SourceMap(JSON.parse(mapText));
   const starts: SourceStart[] = [];

@@ -4,7 +4,7 @@ import { createServer, type RequestListener } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Duplex, duplexPair } from "node:stream";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { reasonOf } from "./faults.ts";
 import { dialPath, Pool, type PoolRequest } from "./pool.ts";
 
@@ -58,15 +58,14 @@ test.each<[string, Partial<PoolRequest>, RequestListener]>([
 
 test("a slow reader is not taken for a silent node", async () => {
   const more = Promise.withResolvers<void>();
-  const [pool] = await serve((_, response) => {
+  const [pool] = await serve(({ url }, response) => {
+    if (url === "/never") return;
     response.write("first");
     void more.promise.then(() => response.end("second"));
   });
-  const pieces = (await pool.send(GET)).pieces();
-  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
-  onTestFinished(() => void vi.useRealTimers());
+  const pieces = (await pool.send({ ...GET, silenceMs: 200 })).pieces();
   await pieces.next();
-  vi.advanceTimersByTime(2 * GET.silenceMs);
   more.resolve();
+  await expect(pool.send({ ...GET, path: "/never", answerMs: 400 })).rejects.toThrow("in time");
   expect(String((await pieces.next()).value)).toBe("second");
 });

@@ -9,8 +9,8 @@ import { need } from "../needs/need.ts";
 
 /**
  * Runs the commands of the tutorial as they stand, and compares their exit codes and outputs with
- * the text. Only the images, the power switch and what `standIn` replaces are not the reader's. orch
- * runs from its bundle, and each node shares 256 MiB with its helper programs.
+ * the text. Only the images, the power switch and what `standIn` replaces are not the reader's.
+ * orch runs from its bundle, and each node shares 256 MiB with its helper programs.
  */
 
 const ROOT = join(import.meta.dirname, "../..");
