@@ -19,7 +19,7 @@ import { Histogram } from "../lib/histogram.ts";
 import type { Engines } from "../runtime/engines.ts";
 import type { WatchdogClient } from "../runtime/lease-watchdog/client.ts";
 import type { StateEvent } from "../state/outcome.ts";
-import { TICK_MS } from "./core/timing.ts";
+import { FULL_MESH_NODES, TICK_MS } from "./core/timing.ts";
 import type { Effect, NodeInput } from "./core/effect.ts";
 import { leftFault } from "./core/shutdown.ts";
 import { knownMembersFor } from "./core/membership/member-sync.ts";
@@ -475,7 +475,14 @@ export class NodeLoop implements LocalNode, Inbox {
     const { members, connect, joinSecret } = this.#members ?? this.node.memberList.effect();
     const secrets = secretsOf({ ...this.#parts.config.identity, joinSecret });
     network.admit(new Set(members.map(({ id }) => id)), secrets);
-    network.connect(connect.map(({ id, addresses }) => ({ id, addresses })));
+    const isLarge = members.length > FULL_MESH_NODES;
+    network.connect(
+      connect.map(({ id, addresses, holdsLog }) => ({
+        id,
+        addresses,
+        canWait: isLarge && !holdsLog,
+      })),
+    );
     // A manager must know which of the other log holders can be dialled. Every log holder can
     // become the manager, so each of them tries to dial the others.
     const holders = members.filter(({ holdsLog }) => holdsLog).map(({ id }) => id);

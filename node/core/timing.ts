@@ -317,9 +317,10 @@ export const REQUESTS_MAX = 10_000;
 export const EVENTS_KEPT = 10_000;
 
 /**
- * How many digests all nodes together gossip per second, unless one of the next two limits applies.
+ * How many digests all nodes together gossip per second if they are more than FULL_MESH_NODES. It
+ * is few, because every node checks the signature of each digest, and forwards it.
  */
-export const GOSSIP_PER_SECOND = 20;
+export const GOSSIP_PER_SECOND = 2;
 /** The shortest time between two digests of a node. */
 export const GOSSIP_MIN_MS = 2_000;
 /** The longest time between two digests of a node. */
@@ -365,6 +366,14 @@ export const PROBE_RTT_MS = 20_000;
  * observer has sent three probes by then, and TCP had time to repeat lost packets.
  */
 export const PROBE_SILENT_MS = 3_000;
+
+/**
+ * In a large cluster, connecting to a new subject may take NEW_SUBJECT_MS. Until then, others are
+ * asked to probe it only every NEW_SUBJECT_ASK_MS. The log holders do most of that work, and would
+ * have to do it for all nodes at once when these start together.
+ */
+export const NEW_SUBJECT_MS = 120_000;
+export const NEW_SUBJECT_ASK_MS = 15_000;
 
 /** How many other nodes an observer asks to probe a silent subject. */
 export const INDIRECT_PROBES = 2;

@@ -2,7 +2,7 @@ import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { MemberList } from "../membership/member-list.ts";
 import type { NodeMessage } from "../message.ts";
-import { RESTART_GRACE_MS, START_GRACE_MS } from "../timing.ts";
+import { FULL_MESH_NODES, RESTART_GRACE_MS, START_GRACE_MS } from "../timing.ts";
 import { Alerts, type Suspicion } from "./alerts.ts";
 import { Observer, type ObserverMessage } from "./observer.ts";
 import { type Neighbours, Rings } from "../membership/rings.ts";
@@ -57,7 +57,8 @@ export class FailureDetector {
     this.#self = self;
     this.#memberList = memberList;
     this.#send = send;
-    this.#observer = new Observer({ self, send, holders: () => this.#holders }, now);
+    const isLarge = (): boolean => memberList.members.length > FULL_MESH_NODES;
+    this.#observer = new Observer({ self, send, holders: () => this.#holders, isLarge }, now);
     this.#refresh(now);
   }
 

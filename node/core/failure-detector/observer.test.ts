@@ -7,6 +7,7 @@ import {
   ALERT_MS,
   INDIRECT_PROBE_MS,
   INDIRECT_PROBES,
+  NEW_SUBJECT_ASK_MS,
   PROBE_MS,
   PROBE_RTT_MS,
   PROBE_SILENT_MS,
@@ -18,6 +19,22 @@ const [A, B, C] = [idOf("a"), idOf("b"), idOf("c")];
 const [D, E, F] = [idOf("d"), idOf("e"), idOf("f")];
 
 describe("an observer", () => {
+  it("in a large cluster seldom asks about a new subject, and as usual once it was heard", () => {
+    const s = new ObserverBench([A, B], [C]);
+    const askedIn = (ms: number): number => {
+      s.clear();
+      s.pass(ms);
+      return s.of("probe-indirect").filter(({ to }) => to === C).length;
+    };
+    s.isLarge = true;
+    s.mute.add(A);
+    s.says.set(C, true);
+    expect(askedIn(4 * NEW_SUBJECT_ASK_MS)).toBe(4);
+    s.observer.heard(A, s.now);
+    s.pass(PROBE_SILENT_MS);
+    expect(askedIn(10 * PROBE_MS)).toBe(10);
+  });
+
   it("probes each subject once a second", () => {
     const s = new ObserverBench([A, B], []);
     s.pass(10 * PROBE_MS);

@@ -7,6 +7,8 @@ import {
   ALERT_VALID,
   INDIRECT_PROBE_MS,
   INDIRECT_PROBES,
+  NEW_SUBJECT_ASK_MS,
+  NEW_SUBJECT_MS,
   PROBE_MS,
   PROBE_RTT_MS,
   PROBE_SILENT_MS,
@@ -25,6 +27,8 @@ export type ObserverMessage = Extract<
 interface Subject {
   readonly watchedAtMs: Millis;
   heardAtMs: Millis;
+  /** Whether any message has come since `watchedAtMs`. */
+  wasHeard: boolean;
   /** The last probe: its number, when it was sent, and when it was answered. */
   probe: { readonly n: number; readonly atMs: Millis; answeredAtMs: Millis | null } | null;
   /** The smoothed round trip time; null before the first reply. */
@@ -71,6 +75,8 @@ export interface ObserverContext {
    * go to them.
    */
   readonly holders: () => readonly NodeId[];
+  /** Whether the cluster has more than FULL_MESH_NODES. */
+  readonly isLarge: () => boolean;
 }
 
 /** Each new sample has a weight of 1/8 in the smoothed round trip time, as in TCP. */
@@ -175,7 +181,9 @@ export class Observer {
   heard(from: NodeId, now: Millis): void {
     this.#heardAtMs = now;
     const subject = this.#subjects.get(from);
-    if (subject !== undefined) subject.heardAtMs = now;
+    if (subject === undefined) return;
+    subject.heardAtMs = now;
+    subject.wasHeard = true;
   }
 
   message(from: NodeId, m: ObserverMessage, now: Millis): void {
@@ -330,7 +338,9 @@ export class Observer {
     // While others reach the subject, keep asking every second, because it may still fail at any
     // time. Once nobody reaches it, ask less and less often.
     const signAtMs = Math.max(subject.heardAtMs, subject.heardByOthersAtMs ?? 0);
-    if (indirect === null || now - indirect.atMs >= paceMs(now - signAtMs)) {
+    const isNew = !subject.wasHeard && now - subject.watchedAtMs < NEW_SUBJECT_MS;
+    const everyMs = isNew && this.#context.isLarge() ? NEW_SUBJECT_ASK_MS : paceMs(now - signAtMs);
+    if (indirect === null || now - indirect.atMs >= everyMs) {
       this.#probeIndirectly(id, subject, now);
     }
     const isHeardByOthers =
@@ -421,6 +431,7 @@ function newSubject(now: Millis): Subject {
   return {
     watchedAtMs: now,
     heardAtMs: now,
+    wasHeard: false,
     probe: null,
     rttMs: null,
     indirect: null,

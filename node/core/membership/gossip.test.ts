@@ -2,7 +2,13 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { idOf, USAGE } from "../../../test/fixtures/cluster.ts";
 import type { Digest } from "../message.ts";
-import { DIGEST_LATE_MS, GOSSIP_MAX_MS, GOSSIP_MIN_MS, GOSSIP_PER_SECOND } from "../timing.ts";
+import {
+  DIGEST_LATE_MS,
+  FULL_MESH_NODES,
+  GOSSIP_MAX_MS,
+  GOSSIP_MIN_MS,
+  GOSSIP_PER_SECOND,
+} from "../timing.ts";
 import { Digests } from "./gossip.ts";
 
 const [A, B] = [idOf("a"), idOf("b")];
@@ -65,19 +71,19 @@ describe("a node's own digest", () => {
     const nodes = all.map(({ id }) => new Digests(id, "0.1.0"));
     for (const node of nodes) node.measured(USAGE, 0, START);
     const everyMs = (1_000 * all.length) / GOSSIP_PER_SECOND;
-    const bySecond = new Map<number, number>();
-    for (let now = START; now < START + 10 * everyMs; now += 100) {
+    const byPeriod = new Map<number, number>();
+    for (let now = START; now < START + 3 * everyMs; now += 100) {
       const said = nodes.filter((node) => node.due(all, now) !== null).length;
-      const second = Math.floor((now - START) / 1_000);
-      bySecond.set(second, (bySecond.get(second) ?? 0) + said);
+      const period = Math.floor((now - START) / 10_000);
+      byPeriod.set(period, (byPeriod.get(period) ?? 0) + said);
     }
-    bySecond.delete(0);
-    expect(Math.max(...bySecond.values())).toBeLessThan(2 * GOSSIP_PER_SECOND);
+    byPeriod.delete(0);
+    expect(Math.max(...byPeriod.values())).toBeLessThan(2 * 10 * GOSSIP_PER_SECOND);
   });
 
   it("is published so rarely that all nodes together stay within the budget", () => {
     fc.assert(
-      fc.property(fc.integer({ min: 1, max: 20_000 }), (nodes) => {
+      fc.property(fc.integer({ min: FULL_MESH_NODES + 1, max: 20_000 }), (nodes) => {
         const durationMs = 3 * GOSSIP_MAX_MS;
         const each = published(nodes, durationMs);
         expect(each).toBeGreaterThanOrEqual(3);

@@ -5,6 +5,7 @@ import { shareOf } from "./rings.ts";
 import type { Digest, Member } from "../message.ts";
 import {
   DIGEST_LATE_MS,
+  FULL_MESH_NODES,
   GOSSIP_MAX_MS,
   GOSSIP_MIN_MS,
   GOSSIP_PER_SECOND,
@@ -57,7 +58,8 @@ export class Digests {
    * Also drops the digests of removed members.
    */
   due(members: readonly Pick<Member, "id">[], now: Millis): Digest | null {
-    const spread = (members.length * 1000) / GOSSIP_PER_SECOND;
+    const spread =
+      members.length > FULL_MESH_NODES ? (members.length * 1000) / GOSSIP_PER_SECOND : 0;
     const everyMs = Math.min(Math.max(spread, GOSSIP_MIN_MS), GOSSIP_MAX_MS);
     const quietMs = Math.max(everyMs, Math.min(GOSSIP_QUIET_FACTOR * everyMs, GOSSIP_QUIET_MAX_MS));
     // News are repeated, because gossip needs a moment to reach a new peer.

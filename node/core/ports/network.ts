@@ -5,6 +5,8 @@ import type { NodeId } from "../../../state/ids.ts";
 export interface PeerAddress {
   readonly id: NodeId;
   readonly addresses: readonly string[];
+  /** Set if no work waits for this connection, so that it may be opened seconds later. */
+  readonly canWait?: boolean;
 }
 
 export interface NetworkHandlers {

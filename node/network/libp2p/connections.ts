@@ -39,6 +39,7 @@ interface Peer {
   readonly id: NodeId;
   addresses: readonly string[];
   desired: boolean;
+  canWait: boolean;
   /** The stream that carries the messages; null while the peer is not connected. */
   peerStream: PeerStream | null;
   failures: number;
@@ -75,6 +76,9 @@ export class Connections {
   readonly #peerStreams = new Set<PeerStream>();
   /** The last hint for each member. Non-members have no hints. */
   readonly #hints = new Map<NodeId, Hint>();
+  /** The peers that can wait and are due for a dial, oldest first, and how many are dialled. */
+  readonly #queue = new Set<Peer>();
+  #unhurriedDials = 0;
   readonly #better = new WeakSet<Connection>();
   readonly #incarnation = randomBytes(12).toString("hex");
   readonly #stopTicks: () => void;
@@ -105,13 +109,15 @@ export class Connections {
    */
   connect(wanted: readonly PeerAddress[]): void {
     const before = new Map([...this.#peers].filter(([, peer]) => peer.desired));
-    for (const { id, addresses } of wanted) {
+    for (const { id, addresses, canWait = false } of wanted) {
       if (id === this.#init.self) continue;
       before.delete(id);
       const peer = this.#peer(id);
       const changed = addresses.join() !== peer.addresses.join();
       peer.addresses = [...addresses];
-      if (peer.desired && !changed) continue;
+      const hurries = peer.canWait && !canWait;
+      peer.canWait = canWait;
+      if (peer.desired && !changed && !hurries) continue;
       if (!peer.desired) peer.peerStream?.tellWanted(true);
       peer.desired = true;
       peer.failures = 0;
@@ -167,7 +173,8 @@ export class Connections {
       if (!this.#init.isMember(peer.id)) {
         peer.dialling?.abort();
         peer.peerStream?.abort(new StreamLostError("no longer a member"));
-      } else if (peer.desired && peer.timer === null) this.#schedule(peer, this.#delayMs(peer));
+      } else if (peer.desired && peer.timer === null && !this.#queue.has(peer))
+        this.#schedule(peer, this.#delayMs(peer));
     }
   }
 
@@ -222,7 +229,8 @@ export class Connections {
     const peer = this.#peers.get(id);
     if (peer === undefined || peer.peerStream !== null || peer.dialling !== null) return;
     peer.failures = 0;
-    this.#schedule(peer, this.#init.limits.inboundWaitMs);
+    const { inboundWaitMs, unhurriedMs } = this.#init.limits;
+    this.#schedule(peer, peer.canWait ? unhurriedMs : inboundWaitMs);
   }
 
   onInboundStream(id: NodeId, stream: Stream, connection: Connection): void {
@@ -256,6 +264,7 @@ export class Connections {
         id,
         addresses: [],
         desired: false,
+        canWait: false,
         peerStream: null,
         failures: 0,
         timeouts: 0,
@@ -272,6 +281,7 @@ export class Connections {
 
   #forgetIfUnused(peer: Peer): void {
     if (peer.desired) return;
+    this.#queue.delete(peer);
     if (peer.timer !== null) clearTimeout(peer.timer);
     peer.timer = null;
     peer.dialling?.abort();
@@ -282,17 +292,41 @@ export class Connections {
   #schedule(peer: Peer, delayMs: number): void {
     if (peer.timer !== null) clearTimeout(peer.timer);
     peer.timer = null;
-    if (this.#closed || !peer.desired || peer.peerStream !== null || peer.dialling !== null) return;
-    if (!this.#init.isMember(peer.id)) return;
+    this.#queue.delete(peer);
+    if (!this.#needsDial(peer)) return;
     peer.timer = setTimeout(() => {
       peer.timer = null;
-      void this.#attempt(peer);
+      if (!peer.canWait) return void this.#attempt(peer);
+      this.#queue.add(peer);
+      this.#dialQueued();
     }, delayMs);
   }
 
+  #needsDial(peer: Peer): boolean {
+    return !this.#closed && peer.dialling === null && this.isMissing(peer.id);
+  }
+
+  /** The slower the handshakes are, the fewer begin. So they cannot crowd out the node's work. */
+  #dialQueued(): void {
+    for (const peer of this.#queue) {
+      if (this.#unhurriedDials >= this.#init.limits.unhurriedDials) return;
+      this.#queue.delete(peer);
+      if (!this.#needsDial(peer)) continue;
+      this.#unhurriedDials += 1;
+      void this.#attempt(peer).finally(() => {
+        this.#unhurriedDials -= 1;
+        this.#dialQueued();
+      });
+    }
+  }
+
   #delayMs(peer: Peer): number {
-    const { backoffFirstMs, backoffLastMs, inboundWaitMs } = this.#init.limits;
+    const { backoffFirstMs, backoffLastMs, inboundWaitMs, unhurriedMs } = this.#init.limits;
     const jitter = 0.5 + Math.random() / 2;
+    if (peer.canWait) {
+      const waitMs = this.#init.self < peer.id ? inboundWaitMs * 2 ** peer.failures : Infinity;
+      return Math.min(waitMs, unhurriedMs) * jitter;
+    }
     // Let the node with the smaller id dial first. If the peer was never connected, it may not know
     // this node's address, so wait only briefly.
     if (peer.failures === 0 && this.#init.self > peer.id)

@@ -1,7 +1,7 @@
 import { performance } from "node:perf_hooks";
 import { every } from "../../../runtime/pulse.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import type { Limits } from "./network-limits.ts";
+import { dialLimitMs, type Limits } from "./network-limits.ts";
 import type { PeerStream } from "./peer-stream.ts";
 
 export interface DialBackInit {
@@ -87,7 +87,8 @@ export class DialBack {
     const { limits, dial, peerStreamWith } = this.#init;
     let dialable = true;
     try {
-      const late = AbortSignal.timeout(limits.dialMs);
+      // A peer that is only busy must not count as undialable, because it would lose its vote.
+      const late = AbortSignal.timeout(dialLimitMs(limits, trial.failures));
       await dial(peer, AbortSignal.any([late, this.#closing.signal]));
     } catch {
       dialable = false;

@@ -9,9 +9,9 @@ import { GOSSIP_PROTOCOLS, METRICS_TOPIC } from "./protocols.ts";
 
 /**
  * How old a connection must be before a missing gossip stream is opened again. On a younger
- * connection, gossipsub may still be opening it.
+ * connection, gossipsub may still be opening it, because identify may take this long on a busy node.
  */
-const REPAIR_AFTER_MS = 1_000;
+const REPAIR_AFTER_MS = 5_000;
 
 /** Exchanges metrics with the other members, in signed messages on one gossip topic. */
 export class Gossip {

@@ -387,6 +387,22 @@ test("a peer that is too busy for a handshake in the usual time is reached with 
   await vi.waitFor(() => expect(a.log.up).toEqual([b.network.self]), patient);
 });
 
+test("peers that can wait are dialled a few at a time, and hold up no other peer", async () => {
+  const limits = { ...LIMITS, inboundWaitMs: 10, unhurriedMs: 10 };
+  const [a, b] = [await member(limits), await member()];
+  const { port, calls } = await networks.trap();
+  const keys = await Promise.all(Array.from({ length: 10 }, () => generateKeyPair("Ed25519")));
+  const addresses = [`/ip4/127.0.0.1/tcp/${port}`];
+  const slow = keys.map((key) => ({ id: nodeIdOf(key), addresses, canWait: true }));
+  const members = new Set([a.network.self, b.network.self, ...slow.map(({ id }) => id)]);
+  for (const { network } of [a, b]) network.admit(members, CLUSTER_SECRETS);
+  a.network.connect(slow);
+  await until(() => calls() >= limits.unhurriedDials);
+  a.network.connect([...slow, { id: b.network.self, addresses: b.network.addresses() }]);
+  await until(() => a.log.up.length === 1);
+  expect(calls()).toBe(limits.unhurriedDials);
+});
+
 test("a peer that cannot be dialled is reported, and reported again when it can be", async () => {
   const limits = { ...LIMITS, dialBackFirstMs: 100, dialBackLastMs: 200 };
   const [a, b] = [await member(limits), await member(limits)];

@@ -85,6 +85,13 @@ export interface Limits {
    */
   readonly inboundWaitMs: number;
   /**
+   * For a peer that can wait, this replaces `backoffLastMs` and `inboundWaitMs`, and only
+   * `unhurriedDials` such peers are dialled at once. While many nodes start, most quick dials would
+   * be refused or cross a dial of the peer, and each would cost a whole handshake.
+   */
+  readonly unhurriedMs: number;
+  readonly unhurriedDials: number;
+  /**
    * A stream that ends before this age counts as a failed dial. If a second stream to the same
    * process begins before this age, both nodes have dialled at the same time, and the first stream
    * is kept.
@@ -259,6 +266,8 @@ export const LIMITS: Limits = {
   backoffFirstMs: 50,
   backoffLastMs: 2_000,
   inboundWaitMs: 1_000,
+  unhurriedMs: 10_000,
+  unhurriedDials: 2,
   minUptimeMs: 2_000,
   idleCloseMs: 5_000,
   unusedMs: 10_000,
