@@ -85,8 +85,8 @@ async function measure(nodes: number): Promise<ScaleResult> {
       const name = `${who}, ${how === "reset" ? "stream reset" : "silent"}`;
       losses.set(name, [await step(world, name, () => lose(world, pick(), how, alarmMs))]);
     }
+    if (how === "reset") await step(world, "kill all, and start all", () => restart(world));
   }
-  await step(world, "kill all, and start all", () => restart(world));
   world.meter.end();
   const [first, last] = [joins.endMs, world.queue.nowMs].map((ms) => Math.floor(ms / 1000));
   const seconds = Array.from(

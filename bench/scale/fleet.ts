@@ -10,7 +10,7 @@ import { NodeProcess, until } from "../../test/fixtures/node-process.ts";
 const ASK_MS = 20_000;
 const SETTLE_MS = 240_000;
 const NOTE_MS = 10_000;
-const LOOK_MS = 500;
+const LOOK_MS = 1_000;
 /** The kernel's unit of CPU time in /proc. */
 const TICKS_PER_SECOND = 100;
 
@@ -31,6 +31,8 @@ export class Fleet {
   readonly nodes: readonly NodeProcess[];
   /** The node to ask. The manager answers without forwarding, so no answer is too long. */
   #asked: NodeProcess | undefined;
+  #joinWords: readonly string[] = [];
+  joinsRepeated = 0;
 
   constructor(count: number, folder: string, launcher: string) {
     this.nodes = Array.from({ length: count }, (_, i) => {
@@ -55,8 +57,7 @@ export class Fleet {
     let problem = "";
     let notedMs = performance.now();
     const look = async (): Promise<Settled | null> => {
-      for (const node of this.nodes)
-        if (node.death !== null) throw new Error(`${node.name}: ${node.death}\n${node.logEnd()}`);
+      for (const node of this.nodes) if (node.death !== null) this.#onDeath(node);
       try {
         return await this.#check(wanted);
       } catch (error) {
@@ -69,6 +70,22 @@ export class Fleet {
       }
     };
     return until(() => `The cluster does not settle: ${problem}`, look, SETTLE_MS, LOOK_MS);
+  }
+
+  /** Starts all other nodes at once, to join through the first. */
+  join(words: readonly string[]): void {
+    this.#joinWords = words;
+    for (const node of this.nodes.slice(1)) node.start("join", ...words);
+  }
+
+  /** Repeats a join that has given up, as an operator would. Throws for any other end of a node. */
+  #onDeath(node: NodeProcess): void {
+    const log = node.logEnd();
+    if (!log.split("\n").at(-2)?.startsWith("Error: Cannot reach a node"))
+      throw new Error(`${node.name}: ${node.death}\n${log}`);
+    node.death = null;
+    this.joinsRepeated += 1;
+    node.start("join", ...this.#joinWords);
   }
 
   /** Asks the cheap questions first, so that waiting takes little of the manager's processor. */

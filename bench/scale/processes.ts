@@ -69,9 +69,10 @@ async function measure(fleet: Fleet): Promise<void> {
     "plain node: %, MiB",
   );
   const steps = new Steps(fleet);
-  await steps.run("join all at once", { tasks: 0, image: "" }, () => {
-    for (const node of nodes.slice(1)) node.start("join", founder.listen, "--token", token);
-  });
+  await steps.run("join all at once", { tasks: 0, image: "" }, () =>
+    fleet.join([founder.listen, "--token", token]),
+  );
+  if (fleet.joinsRepeated > 0) say(`${fleet.joinsRepeated} joins gave up, and were repeated`);
   const [first, second] = [
     { tasks, image: "app:1" },
     { tasks, image: "app:2" },
@@ -95,7 +96,11 @@ async function deploy(node: NodeProcess, { tasks, image }: Wanted): Promise<void
   const service = { image, deploy: { replicas, update_config: update } };
   const names = Array.from({ length: SERVICES_PER_JOB }, (_, i) => `service-${i}`);
   const services = Object.fromEntries(names.map((name) => [name, service]));
-  await Promise.all(Array.from({ length: JOBS }, (_, i) => node.put(`job-${i}`, { services })));
+  for (let i = 0; i < JOBS; i++) {
+    // A manager that is starved may not answer in time. The same job does no harm twice.
+    const put = (): Promise<void> => node.put(`job-${i}`, { services });
+    await put().catch(put).catch(put);
+  }
 }
 
 /** Measures one step after the other, and prints a row for each. */

@@ -19,8 +19,8 @@ import type { ScaleWorld } from "./world.ts";
 const FOUNDERS = 9;
 const TASKS_PER_NODE = 2;
 const FORM_MS = 600_000;
-const CALM_MS = 3_000;
-const MEASURE_MS = 5_000;
+const CALM_MS = 2_000;
+const MEASURE_MS = 4_000;
 const LOSS_MS = 60_000;
 const SECOND_MS = 1_000;
 

@@ -175,7 +175,8 @@ export class ScaleWorld implements HostWorld {
 
   #host(n: number): SimHost {
     const facts = factsOf(n);
-    const host = new SimHost(this, this.prng.fork(), idOf(n), facts);
+    // The network looks up both places for each message, so they are short.
+    const host = new SimHost(this, this.prng.fork(), idOf(n), facts, { place: String(n) });
     this.hosts.set(host.id, host);
     return host;
   }
