@@ -28,7 +28,8 @@ const OPTIONAL = [/\.node$/, "cpu-features", "bufferutil", "utf-8-validate"];
 
 /**
  * Libraries load these files for features that orch does not use: engines behind ssh, BuildKit's
- * sessions, and Fastify's own schemas, logger and test client. They would be a quarter of a node.
+ * sessions, parts of undici, and Fastify's own schemas, logger and test client. They would be a
+ * quarter of a node.
  */
 const NO_PROCESSES = join(import.meta.dirname, "../node_modules/commander/child-processes.js");
 const UNUSED = new RegExp(
@@ -38,6 +39,7 @@ const UNUSED = new RegExp(
     "@fastify/(ajv-compiler|fast-json-stringify-compiler)/index",
     "commander/child-processes",
     "light-my-request/index",
+    "undici/lib/(dispatcher/(client-h2|parser-h1)|web/fetch/(body|formdata)|web/webidl/index)",
   ].join("|")})\\.js$`,
 );
 

@@ -1,13 +1,14 @@
 import type { Duplex } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
+import type { Dispatcher } from "undici";
 import { type Fault, OrchError } from "../../lib/errors.ts";
 import { parseAnswer } from "../boundary.ts";
 import { codeOf } from "../errors.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { splitLines } from "../streams.ts";
-import { ownSocket } from "./own-socket.ts";
-import { type Logins, Tunnels } from "./tunnels.ts";
-import { type Answer, dialOrigin, dialPath, Pool } from "./pool.ts";
+import { ownSocketConnector } from "./own-socket.ts";
+import { type Logins, streamConnector, Tunnels } from "./tunnels.ts";
+import { newPool, type RequestPool } from "./undici.ts";
 import {
   parseFault,
   nobodyFault,
@@ -43,7 +44,7 @@ interface Call {
 }
 
 type Attempt =
-  | { readonly kind: "answered"; readonly response: Answer }
+  | { readonly kind: "answered"; readonly response: Dispatcher.ResponseData }
   /** The node refused the call, and a retry would not help. */
   | { readonly kind: "refused"; readonly fault: Fault }
   /** The node has left its cluster, but another node may answer. */
@@ -65,7 +66,7 @@ const CONNECT_ERRORS = new Set([
   "EAI_AGAIN",
   "EHOSTUNREACH",
   "ENETUNREACH",
-  "CONNECT_TIMEOUT",
+  "UND_ERR_CONNECT_TIMEOUT",
 ]);
 
 /**
@@ -97,7 +98,7 @@ const ROUND_WAIT_MS = { first: 100, last: 1_000 } as const;
  */
 export class Client {
   readonly #options: ClientOptions;
-  readonly #pools = new Map<Endpoint, Pool>();
+  readonly #pools = new Map<Endpoint, RequestPool>();
   readonly #tunnels: Tunnels;
   /** The endpoint that answered last comes first. */
   #endpoints: readonly Endpoint[];
@@ -231,26 +232,26 @@ export class Client {
     yield* this.#lines(await this.#send(call), new AbortController().signal);
   }
 
-  async *#lines(response: Answer, signal: AbortSignal): AsyncGenerator<string> {
+  async *#lines(response: Dispatcher.ResponseData, signal: AbortSignal): AsyncGenerator<string> {
     const stop = (): void => {
-      response.close();
+      response.body.destroy();
     };
     signal.addEventListener("abort", stop, { once: true });
     try {
       if (signal.aborted) return;
-      yield* splitLines(response.pieces());
+      yield* splitLines(response.body);
     } catch (error) {
       if (!signal.aborted) throw lostFault(this.#endpoints[0], reasonOf(error));
     } finally {
       signal.removeEventListener("abort", stop);
-      response.close();
+      response.body.destroy();
     }
   }
 
   /** Closes all connections. Calls that are under way fail within a second. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const pool of this.#pools.values()) pool.destroy();
+    await Promise.all([...this.#pools.values()].map((pool) => pool.destroy()));
     this.#tunnels.close();
   }
 
@@ -258,7 +259,7 @@ export class Client {
     for (let broken = 1; ; broken++) {
       const response = await this.#send(call, broken > 1);
       try {
-        return await response.text();
+        return await response.body.text();
       } catch (error) {
         if (broken < MAX_BROKEN_ANSWERS) continue;
         if (!isWrite(call)) throw lostFault(this.#endpoints[0], reasonOf(error));
@@ -271,7 +272,7 @@ export class Client {
    * Tries all endpoints in turn until one answers or the time is up. Gives up early if no endpoint
    * was reachable in the first round, or if all nodes reached in a round have left the cluster.
    */
-  async #send(call: Call, wasAnswered: boolean = false): Promise<Answer> {
+  async #send(call: Call, wasAnswered: boolean = false): Promise<Dispatcher.ResponseData> {
     const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
     const deadlineMs = performance.now() + timeoutMs;
     let waitMs: number = ROUND_WAIT_MS.first;
@@ -331,7 +332,7 @@ export class Client {
     const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
     const shareMs = this.#endpoints.length > 1 ? Math.min(leftMs, timeoutMs / 3) : leftMs;
     try {
-      const response = await this.#pool(endpoint).send({
+      const response = await this.#pool(endpoint).request({
         method: call.method,
         path: call.path,
         headers: {
@@ -340,15 +341,16 @@ export class Client {
           ...(endpoint.token === null ? {} : { authorization: `Bearer ${endpoint.token}` }),
         },
         body: call.body,
-        answerMs: Math.max(1, Math.ceil(shareMs)),
-        silenceMs: call.silenceMs ?? BODY_TIMEOUT_MS,
+        headersTimeout: Math.max(1, Math.ceil(shareMs)),
+        bodyTimeout: call.silenceMs ?? BODY_TIMEOUT_MS,
       });
-      if (response.status < 300) return { kind: "answered", response };
-      const refusal = parseFault(response.status, await response.text(), endpoint);
+      if (response.statusCode < 300) return { kind: "answered", response };
+      const refusal = parseFault(response.statusCode, await response.body.text(), endpoint);
       if (refusal.code === "removed") return { kind: "left", fault: refusal };
       // The call needs another node, which is down. All endpoints would give the same answer.
       if (refusal.details["isDown"] === true) return { kind: "refused", fault: refusal };
-      if (![429, 503, 504].includes(response.status)) return { kind: "refused", fault: refusal };
+      if (![429, 503, 504].includes(response.statusCode))
+        return { kind: "refused", fault: refusal };
       const retryAfterMs = Number(response.headers["retry-after"] ?? 0) * 1_000;
       return {
         kind: "unavailable",
@@ -369,15 +371,16 @@ export class Client {
     this.#options.onConnected(endpoint, this.#tunnels);
   }
 
-  #pool(endpoint: Endpoint): Pool {
+  #pool(endpoint: Endpoint): RequestPool {
     const known = this.#pools.get(endpoint);
     if (known !== undefined) return known;
-    const { origin, socketPath, ssh } = endpoint;
-    const pool = new Pool(origin, async () => {
-      if (ssh !== undefined) return this.#tunnels.dial(ssh);
-      if (socketPath === null) return dialOrigin(origin, CONNECT_TIMEOUT_MS);
-      return dialPath(ownSocket(socketPath), CONNECT_TIMEOUT_MS);
-    });
+    const { socketPath, ssh } = endpoint;
+    const direct =
+      socketPath === null
+        ? { timeout: CONNECT_TIMEOUT_MS }
+        : ownSocketConnector(socketPath, CONNECT_TIMEOUT_MS);
+    const connect = ssh === undefined ? direct : streamConnector(() => this.#tunnels.dial(ssh));
+    const pool = newPool(endpoint.origin, { connect });
     this.#pools.set(endpoint, pool);
     return pool;
   }

@@ -121,14 +121,13 @@ const REASONS: Readonly<Record<string, string>> = {
   ENOENT: "no such socket",
   EACCES: "permission denied",
   ECONNRESET: "connection reset",
-  CONNECT_TIMEOUT: "no connection in time",
+  UND_ERR_SOCKET: "connection closed",
+  UND_ERR_HEADERS_TIMEOUT: "no answer in time",
+  UND_ERR_CONNECT_TIMEOUT: "no connection in time",
   ENOTFOUND: "unknown host name",
 };
 
 export function reasonOf(error: unknown): string {
   const code = codeOf(error);
-  // Node.js also gives this code to an orderly close in the middle of a call.
-  if (code === "ECONNRESET" && /^(?:socket hang up|aborted)$/.test(messageOf(error)))
-    return "connection closed";
   return (code === null ? undefined : REASONS[code]) ?? messageOf(error);
 }

@@ -1,5 +1,6 @@
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import type { buildConnector } from "undici";
 import { type Fault, OrchError } from "../../lib/errors.ts";
 import type { Patience } from "../ssh/login.ts";
 import type { SshEndpoint, Tunnel } from "../ssh/tunnel.ts";
@@ -58,7 +59,17 @@ export class Tunnels {
   }
 }
 
-/** ws works with any stream, but its types ask for a socket. */
+/** Lets a pool of undici take its connections from `dial`. */
+export function streamConnector(dial: () => Promise<Duplex>): buildConnector.connector {
+  return (_options, callback) => {
+    dial().then(
+      (stream) => callback(null, asSocket(stream)),
+      (error: unknown) => callback(error instanceof Error ? error : new Error(String(error)), null),
+    );
+  };
+}
+
+/** undici and ws work with any stream, but their types ask for a socket. */
 export function asSocket(stream: Duplex): Socket {
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- see above
   return stream as Socket;

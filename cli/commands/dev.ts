@@ -1,12 +1,12 @@
 import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
-import { request } from "undici";
 import { messageOf } from "../../lib/errors.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { launcherFile } from "../../runtime/installation.ts";
 import { codeOf, usageError } from "../errors.ts";
 import { Client } from "../client/client.ts";
+import { newPool } from "../client/undici.ts";
 import type { GlobalFlags } from "../context.ts";
 import { type DevCluster, startDevCluster } from "../dev/cluster.ts";
 import { removeDevPointer, writeDevPointer } from "../dev/pointer.ts";
@@ -248,9 +248,14 @@ async function showAnswers(tasks: readonly TaskView[], signal: AbortSignal): Pro
 
 async function fetchFirstLine(url: string, signal: AbortSignal): Promise<Part> {
   const deadlineMs = performance.now() + FETCH_MS;
+  const { origin, pathname } = new URL(url);
+  // Without pipelining, each connection is closed after its answer.
+  const pool = newPool(origin, { pipelining: 0 });
   for (;;) {
     try {
-      const response = await request(url, {
+      const response = await pool.request({
+        method: "GET",
+        path: pathname,
         signal: AbortSignal.any([signal, AbortSignal.timeout(FETCH_MS)]),
       });
       const [line = ""] = (await response.body.text()).split("\n", 1);

@@ -4,10 +4,10 @@ import { existsSync } from "node:fs";
 import { open, readFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { Client } from "undici";
 import { assert } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { launcherFile } from "../../runtime/installation.ts";
+import { newPool } from "../client/undici.ts";
 
 export interface DevNodePlan {
   readonly name: string;
@@ -235,7 +235,7 @@ export class DevNode {
  * within a second.
  */
 async function statusOf(socketPath: string, path: string): Promise<number | null> {
-  const client = new Client("http://localhost", { connect: { socketPath, timeout: 1_000 } });
+  const client = newPool("http://localhost", { connect: { socketPath, timeout: 1_000 } });
   try {
     const response = await client.request({
       method: "GET",

@@ -1,29 +1,27 @@
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { RunningContainer } from "../../compose/swarm/shape.ts";
 import { parseAnswer } from "../boundary.ts";
-import { dialOrigin, dialPath, Pool } from "../client/pool.ts";
+import { newPool, type RequestPool } from "../client/undici.ts";
 import { usageError } from "../errors.ts";
 import type { Inventory, Network, Orch, OrchNode, Service, Spec, Swarm } from "./shapes.ts";
 
 /** The config that exists in Swarm while an import moves services. */
 export const LOCK_CONFIG = "orch-import-lock";
-const CONNECT_MS = 10_000;
 const CALL_MS = 60_000;
 const MAX_UPDATE_TRIES = 5;
 
 /** A client of the Docker API, for both Swarm and orch. All methods throw OrchError. */
 export class Docker {
   readonly address: string;
-  readonly #pool: Pool;
+  readonly #pool: RequestPool;
 
   constructor(address: string) {
     this.address = address;
     const socketPath = /^(?:unix:\/\/)?(\/.+)$/.exec(address)?.[1];
-    const origin = address.replace("tcp", "http");
     if (socketPath !== undefined)
-      this.#pool = new Pool("http://localhost", () => dialPath(socketPath, CONNECT_MS));
+      this.#pool = newPool("http://localhost", { connect: { socketPath } });
     else if (/^tcp:\/\/[^/]+:\d+$/.test(address) && URL.canParse(address))
-      this.#pool = new Pool(origin, () => dialOrigin(origin, CONNECT_MS));
+      this.#pool = newPool(address.replace("tcp", "http"), {});
     else {
       const hint =
         "Write unix:///path/to/docker.sock, or tcp://host:port for an engine without TLS.";
@@ -34,15 +32,14 @@ export class Docker {
   /** Names no API version, because an older one would drop fields of the specs. */
   async call<Body>(method: "GET" | "POST" | "DELETE", path: string, body?: object): Promise<Body> {
     const [status, text] = await this.#pool
-      .send({
+      .request({
         method,
         path,
         headers: { "content-type": "application/json" },
         body: body === undefined ? null : JSON.stringify(body),
-        answerMs: CALL_MS,
-        silenceMs: CALL_MS,
+        signal: AbortSignal.timeout(CALL_MS),
       })
-      .then(async (response) => [response.status, await response.text()] as const)
+      .then(async (response) => [response.statusCode, await response.body.text()] as const)
       .catch((error: unknown) => {
         const message = `Cannot reach ${this.address}: ${messageOf(error)}`;
         throw new OrchError(
@@ -93,8 +90,8 @@ export class Docker {
     };
   }
 
-  close(): void {
-    this.#pool.destroy();
+  close(): Promise<void> {
+    return this.#pool.destroy();
   }
 }
 

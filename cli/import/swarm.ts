@@ -90,8 +90,7 @@ export async function importSwarm(
     else if (quiet) for (const { path } of files) print(path);
   } finally {
     await unlock?.();
-    swarm.close();
-    orch?.close();
+    await Promise.all([swarm.close(), orch?.close()]);
   }
 }
 

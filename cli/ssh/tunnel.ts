@@ -42,7 +42,7 @@ export class Tunnel {
       answer.resolve(headers[":status"] === 200 ? null : String(headers[ERROR_HEADER])),
     );
     stream.once("close", () => answer.resolve("ECONNRESET"));
-    const limit = setTimeout(answer.resolve, this.#patience.timeoutMs, "CONNECT_TIMEOUT");
+    const limit = setTimeout(answer.resolve, this.#patience.timeoutMs, "UND_ERR_CONNECT_TIMEOUT");
     const code = await answer.promise;
     clearTimeout(limit);
     if (code === null) return stream;
