@@ -1,23 +1,30 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { every } from "./pulse.ts";
 
-test("periodic work shares one timer, which ends with the last of it", () => {
-  vi.useFakeTimers();
-  onTestFinished(() => void vi.useRealTimers());
-  const calls = { 100: 0, 500: 0, 30: 0 };
-  const count = (ms: 100 | 500 | 30) => every(ms, () => (calls[ms] += 1));
-  const stops = [count(100), count(500), count(30)] as const;
-  expect(vi.getTimerCount()).toBe(2);
-  vi.advanceTimersByTime(3_000);
-  expect(calls).toEqual({ 100: 30, 500: 6, 30: 100 });
-  stops[0]();
-  stops[0]();
-  vi.advanceTimersByTime(3_000);
-  expect(calls).toEqual({ 100: 30, 500: 12, 30: 200 });
-  // The process stalls, so the next pulse finds all work overdue.
-  vi.spyOn(performance, "now").mockReturnValue(performance.now() + 1_000);
-  vi.advanceTimersByTime(100);
-  expect(calls[500]).toBe(13);
+test("periodic work shares one timer, which ends with the last of it", async () => {
+  const [started, ended] = [
+    vi.spyOn(globalThis, "setInterval"),
+    vi.spyOn(globalThis, "clearInterval"),
+  ];
+  onTestFinished(() => void vi.restoreAllMocks());
+  const [often, rare] = [vi.fn<() => void>(), Promise.withResolvers<void>()];
+  const [stopOften, stopRare] = [every(100, often), every(300, rare.resolve)];
+  await rare.promise;
+  expect(often).toHaveBeenCalled();
+  expect(started).toHaveBeenCalledOnce();
+  stopOften();
+  stopOften();
+  expect(ended).not.toHaveBeenCalled();
+  stopRare();
+  expect(ended).toHaveBeenCalledExactlyOnceWith(started.mock.results[0]?.value);
+});
+
+test("work that is overdue after a stall runs at the next pulse, and other work does not", async () => {
+  const [early, late] = [Promise.withResolvers<void>(), vi.fn<() => void>()];
+  const stops = [every(7_200_000, late), every(3_600_000, early.resolve)];
+  const clock = vi.spyOn(performance, "now").mockReturnValue(performance.now() + 3_600_000);
+  await early.promise;
+  clock.mockRestore();
   for (const stop of stops) stop();
-  expect(vi.getTimerCount()).toBe(0);
+  expect(late).not.toHaveBeenCalled();
 });

@@ -20,7 +20,9 @@ async function parserOf(program: string): Promise<Command> {
   commander.Command.prototype.parseAsync = async function (this: Command): Promise<void> {
     parser.resolve(this);
   };
-  await import(join(build, program));
+  // The programs of older releases begin when they are imported.
+  const { main } = await import(join(build, program));
+  void main?.();
   return parser.promise;
 }
 
