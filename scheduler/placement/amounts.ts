@@ -22,8 +22,8 @@ const WIDTH = 10;
 const NOT_PLAIN = -Infinity;
 
 /** What one step of a term adds to a cost. All steps of the later terms together add less. */
-const PER_ROOM = 2 ** 32;
-const PER_BUSY = PER_ROOM * 2 ** 16;
+const PER_ROOM = 0x1_0000_0000;
+const PER_BUSY = PER_ROOM * 0x1_0000;
 
 /** The terms `busy`, `room` and `tasks` as one number. Lower is better. */
 export function costOf(draft: NodeDraft, ask: Resources): number {
