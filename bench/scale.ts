@@ -19,7 +19,7 @@ import { ScaleWorld } from "./scale/world.ts";
  * good.
  *
  * `--processes` starts real nodes from the bundle on loopback instead, with a hundred tasks of the
- * memory driver each. That needs Linux and /usr/bin/setpriv. `--orch` runs an installed orch instead,
+ * memory driver each. That needs Linux and /usr/bin/setpriv. `--orch` runs an installed orch,
  * and `--logs` keeps the logs of the nodes.
  */
 const OPTIONS = {

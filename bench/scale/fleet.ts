@@ -118,7 +118,7 @@ export class Fleet {
   }
 }
 
-/** Each slot has one task, and each node has as many containers as the manager says it has tasks. */
+/** Each slot has one task, and each node has a container for each of its tasks. */
 function checkTasks(all: readonly TaskView[], views: Settled["views"], wanted: Wanted): void {
   const tasks = all.filter(({ state, pause }) => state === "running" && pause === null);
   expect("running tasks", tasks.length, wanted.tasks);

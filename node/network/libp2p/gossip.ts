@@ -9,7 +9,7 @@ import { GOSSIP_PROTOCOLS, METRICS_TOPIC } from "./protocols.ts";
 
 /**
  * How old a connection must be before a missing gossip stream is opened again. On a younger
- * connection, gossipsub may still be opening it, because identify may take this long on a busy node.
+ * connection, gossipsub may still be opening it, because identify may take this long.
  */
 const REPAIR_AFTER_MS = 5_000;
 

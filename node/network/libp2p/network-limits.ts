@@ -61,7 +61,7 @@ export interface Limits {
   readonly slowDialMs: number;
   /**
    * How long the first messages on a new stream may take. They need one round trip, but a machine
-   * may be busy. The hellos of a peer stream have `silenceMs`, because a whole dial depends on them.
+   * may be busy. The hellos of a peer stream have `silenceMs`, because a dial depends on them.
    */
   readonly helloMs: number;
   /**
