@@ -217,8 +217,8 @@ export class Raft {
     return this.#s.pendingChangeIndex > this.#s.log.applied || isJoint(this.#s.membership);
   }
 
-  /** Reports that one unit of time has passed. */
-  tick(): void {
+  /** Reports that one unit of time has passed, or more than that if the tick `isLate`. */
+  tick(isLate: boolean = false): void {
     const s = this.#s;
     s.ticks += 1;
     s.electionElapsed += 1;
@@ -242,6 +242,8 @@ export class Raft {
       checkQuorum(s);
       if (this.role !== "leader") return;
     }
+    // The followers' ticks may be on time, so a slow leader can leave no heartbeat out.
+    if (isLate) for (const progress of s.progress.values()) progress.heartbeat = null;
     if (s.heartbeatElapsed >= s.settings.heartbeatTicks) {
       s.heartbeatElapsed = 0;
       this.#reads.heartbeat();

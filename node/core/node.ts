@@ -29,7 +29,7 @@ import type { Request } from "./request.ts";
 import { MemberList } from "./membership/member-list.ts";
 import { SessionClient } from "./session-client.ts";
 import { StateAuditor } from "./state-audit.ts";
-import { LIST_PATIENCE_MS } from "./timing.ts";
+import { LATE_TICK_MS, LIST_PATIENCE_MS } from "./timing.ts";
 import { dateOf } from "./views/date.ts";
 import { staleAnswer } from "./views/stale.ts";
 import type { LocalView } from "../../contract/local.ts";
@@ -73,6 +73,7 @@ export class Node {
   readonly #leftovers: Leftovers;
   readonly #clock: ClusterClock = new ClusterClock();
   #firstTickMs: Millis | null = null;
+  #lastTickMs: Millis = 0;
   #now: Millis;
 
   /** `state`: the content of the image's snapshot, or an empty state if it has none. */
@@ -309,7 +310,8 @@ export class Node {
 
   #tick(): void {
     this.diskGuard.tick();
-    this.#replica.tick();
+    this.#replica.tick(this.#now - this.#lastTickMs > LATE_TICK_MS);
+    this.#lastTickMs = this.#now;
     this.#requests.tick(this.#now);
     this.#detector.tick(this.isManager || this.#session.manager !== null, this.#now);
     this.#role.tick(this.#now);

@@ -162,8 +162,8 @@ export class Replica {
    * Call this every TICK_MS. A leader steps down if a disk write hangs for an election timeout.
    * Otherwise it would continue to send heartbeats, and no other node could take over (etcd#13527).
    */
-  tick(): void {
-    this.raft.tick();
+  tick(isLate: boolean = false): void {
+    this.raft.tick(isLate);
     if (this.#inFlight === null) return;
     this.#inFlight.ticks += 1;
     const { voters, outgoing } = this.membership;

@@ -16,6 +16,8 @@ export const HEARTBEAT_TICKS = 1;
  * repeated at the next tick, so a follower campaigns only after seven were lost in a row.
  */
 export const QUIET_TICKS = 3;
+/** A tick that comes more than this long after the last one sends a heartbeat in any case. */
+export const LATE_TICK_MS = 150;
 
 /**
  * The shortest election timeout, in ticks. A follower campaigns after it has heard no leader for
