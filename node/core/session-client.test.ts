@@ -188,6 +188,19 @@ describe("finding the manager", () => {
     expect(worker.said()).toEqual(["session-open b", "session-open c"]);
   });
 
+  it.each([1, 2, 3])("loses its patience with the slow manager, after %i openings", (turns) => {
+    const worker = new Worker();
+    worker.tick();
+    const first = worker.opened();
+    for (let turn = 0; turn < turns; turn++) worker.tick(3_000);
+    worker.accept(first, 1, true);
+    worker.client.refused(worker.opened(), A, worker.now);
+    worker.client.peerLost(A);
+    worker.sent();
+    for (const _ of worker.holders) worker.tick(SESSION_OPEN_MS);
+    expect(new Set(worker.sent().map(({ to }) => to))).toEqual(new Set(worker.holders));
+  });
+
   it("sends nothing while it knows no other node", () => {
     const worker = new Worker();
     worker.holders = [];

@@ -339,6 +339,9 @@ export class SessionClient {
   }
 
   peerLost(peer: NodeId): void {
-    if (peer === this.#manager) this.#state = "closed";
+    if (peer !== this.#manager) return;
+    this.#state = "closed";
+    // The search for the next manager may begin with this peer, which may be dead.
+    this.#patienceMs = SESSION_OPEN_MS;
   }
 }
