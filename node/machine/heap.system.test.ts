@@ -22,3 +22,16 @@ test("this version of V8 gives the memory of a calm process back, in steps", () 
   expect(collections).not.toEqual([]);
   expect(collections.filter((line) => !line.includes("steps since start of marking"))).toEqual([]);
 });
+
+test("a process that may open no more files lives on", () => {
+  const program = `
+    import { openSync } from "node:fs";
+    import { tendHeap } from ${JSON.stringify(new URL("heap.ts", import.meta.url))};
+    tendHeap(20);
+    try { for (;;) openSync("/dev/null"); } catch {}
+    let looks = 0;
+    setInterval(() => ++looks === 10 && process.exit(0), 20);`;
+  const words = [process.execPath, "--input-type=module", "--eval", program];
+  const limited = ["-c", 'ulimit -n 64; exec "$@"', "sh", ...words];
+  expect(spawnSync("/bin/sh", limited, { encoding: "utf8" })).toMatchObject({ status: 0 });
+});

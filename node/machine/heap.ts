@@ -17,16 +17,27 @@ export function tendHeap(lookMs: number = LOOK_MS): void {
   let before = performance.eventLoopUtilization();
   let isSaving = false;
   setInterval(() => {
+    const bytes = residentBytes();
+    if (bytes === null) return;
     const now = performance.eventLoopUtilization();
     const { utilization } = performance.eventLoopUtilization(now, before);
     before = now;
-    const step = policy.look(utilization, process.memoryUsage.rss());
+    const step = policy.look(utilization, bytes);
     if (isSaving !== (step !== "work")) {
       isSaving = !isSaving;
       setFlagsFromString(isSaving ? "--memory-saver-mode" : "--no-memory-saver-mode");
     }
     if (step === "collect") startCollection();
   }, lookMs).unref();
+}
+
+/** Null while this process may open no more files, because the size is read from one. */
+function residentBytes(): number | null {
+  try {
+    return process.memoryUsage.rss();
+  } catch {
+    return null;
+  }
 }
 
 /**
