@@ -78,7 +78,8 @@ function readCache(name: string): Buffer | undefined {
  * run. V8 would crash on damaged code, so a file gets its name only when it is on the disk.
  */
 async function writeCache(name: string, script: Script): Promise<void> {
-  const draft = `${cachePath(name)}.${process.pid}`;
+  // Containers that share the folder may also have the same pid.
+  const draft = `${cachePath(name)}.${Math.random()}`;
   try {
     await fs.promises.writeFile(draft, [mark, script.createCachedData()], { flush: true });
     await fs.promises.rename(draft, cachePath(name));

@@ -96,3 +96,15 @@ test("compiled code is used again, but only by its own build", async () => {
   await bundle(folder, late("new"));
   expect(run(folder)).toBe("new\n");
 });
+
+test("a process with the same pid in another container keeps its draft of the cache", async () => {
+  const folder = newFolder();
+  const cache = `process.getBuiltinModule("node:module").getCompileCacheDir()`;
+  const draft = `${cache} + "/own.parts-main." + process.pid`;
+  await bundle(
+    folder,
+    late("old", `fs.writeFileSync("other", ""); fs.linkSync("other", ${draft})`),
+  );
+  expect(run(folder)).toBe("old\n");
+  expect(fs.statSync(join(folder, "other")).size).toBe(0);
+});
