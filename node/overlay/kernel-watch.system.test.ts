@@ -77,3 +77,13 @@ test("a monitor that dies counts as a change, and none outlives its node", async
   child.kill("SIGKILL");
   await expect.poll(pids).toEqual([]);
 });
+
+test("a watch whose monitors the kernel refuses to start trusts nothing", async () => {
+  // Node.js throws at once for a variable that is too long, as it does for a lack of memory.
+  const script = `
+    process.env.PATH = "x".repeat(200_000);
+    const { KernelWatch } = await import(${JSON.stringify(join(import.meta.dirname, "kernel-watch.ts"))});
+    const watch = new KernelWatch();
+    console.log(Array.from({ length: 10 }, () => watch.mayHaveChanged()).every(Boolean));`;
+  expect(await run(process.execPath, ["--input-type=module", "-e", script])).toBe("true\n");
+});

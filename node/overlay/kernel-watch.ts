@@ -29,7 +29,12 @@ export class KernelWatch {
   /** Call this every few seconds. False: nothing has changed since the call before. */
   mayHaveChanged(): boolean {
     if (hasLegacyIptables()) return true;
-    if (this.#looks === 0) this.#start();
+    try {
+      if (this.#looks === 0) this.#start();
+    } catch {
+      // The machine lacks memory for another process. The next look tries again.
+      return true;
+    }
     // Monitors need a moment until they listen, so the look after their start trusts nothing.
     const isTrusted = this.#looks > 1 && this.#looks % TRUSTED_LOOKS !== 0;
     this.#looks += 1;
