@@ -135,6 +135,9 @@ test.for([
   ["the rules of iptables", "iptables -P FORWARD DROP; iptables -F"],
   ["all rules", "nft flush ruleset"],
 ] as const)("if another tool removes %s, that is repaired within 10 s", async ([, harm]) => {
+  // By then, the node looks for damage only if the kernel reports a change.
+  const monitorAgeS = async () => Number((await two.attempt("ps -C nft -o etimes=")).stdout);
+  await expect.poll(monitorAgeS, { timeout: 40_000, interval: 500 }).toBeGreaterThan(5);
   const [before, startMs] = [two.log("node").length, performance.now()];
   await two.sh(harm);
   await expect.poll(() => two.log("node").slice(before)).toContain("Overlay repaired");
