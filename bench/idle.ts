@@ -1,6 +1,4 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { loadavg, tmpdir } from "node:os";
-import { join } from "node:path";
+import { loadavg } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { Machines } from "../test/fixtures/machines.ts";
@@ -8,7 +6,7 @@ import { until } from "../test/fixtures/node-process.ts";
 import { bound } from "../test/fixtures/process-cluster.ts";
 import { count, refuse } from "./arguments.ts";
 import { type Cost, costBetween, readMeter } from "./idle/meter.ts";
-import { install } from "./install.ts";
+import { install } from "./installation.ts";
 import { imageAdditions } from "./network/image.ts";
 import { heading, row } from "./network/table.ts";
 import { say } from "./runtime/machine.ts";
@@ -65,9 +63,7 @@ async function measure(contenderOn: (machines: Machines) => Contender): Promise<
   }
 }
 
-const folder = mkdtempSync(join(tmpdir(), "orch-idle-"));
-process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
-const launcher = await install(folder);
+const launcher = await install();
 say(`${seconds} s, after ${settleS} s of quiet; load ${loadavg()[0]?.toFixed(1)}`);
 const own = await measure((machines) => ({
   ...orch(machines),

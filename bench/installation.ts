@@ -1,11 +1,15 @@
-import { mkdtempSync, rmSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { install as installInto } from "./install.ts";
+import { CHECKOUT, writeBundle } from "../packaging/bundle.ts";
 
 /** Lays out the files of a package until this program ends, and returns its command `orch`. */
-export function install(): Promise<string> {
+export async function install(): Promise<string> {
   const root = mkdtempSync(join(tmpdir(), "orch-installed-"));
   process.on("exit", () => rmSync(root, { recursive: true, force: true }));
-  return installInto(root);
+  await writeBundle(root);
+  cpSync(join(CHECKOUT, "bin/orch"), join(root, "bin/orch"));
+  mkdirSync(join(root, "libexec"));
+  symlinkSync(process.execPath, join(root, "libexec/node"));
+  return join(root, "bin/orch");
 }

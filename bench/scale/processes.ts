@@ -7,7 +7,7 @@ import { present } from "../../lib/assert.ts";
 import type { NodeProcess } from "../../test/fixtures/node-process.ts";
 import { quantile } from "../consensus/numbers.ts";
 import { onDisk } from "../consensus/processes.ts";
-import { install } from "../install.ts";
+import { install } from "../installation.ts";
 import { Events } from "../node-loss/events.ts";
 import { cpuMs, Fleet, rssMib, type Settled, type Wanted } from "./fleet.ts";
 import { row, say } from "./report.ts";
@@ -37,7 +37,7 @@ export async function measureProcesses(
     end();
     rmSync(root, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
   });
-  const launcher = orch ?? (await install(join(root, "installed")));
+  const launcher = orch ?? (await install());
   for (const size of sizes) {
     end();
     const fleet = new Fleet(size, mkdtempSync(join(root, "nodes-")), launcher);
