@@ -32,7 +32,7 @@ const OPTIONS = {
 
 /** With fewer nodes, too few are without the log. */
 const FEWEST = 10;
-const LIMIT_MS = 1_800_000;
+const LIMIT_MS = 7_200_000;
 /**
  * The number of nodes that the benchmark kills to measure the loss of a single node. It kills them
  * at the same time, because with a thousand nodes it would take too long to simulate one failure

@@ -19,7 +19,10 @@ declare const ORCH_PARTS: {
 // An `import` would also load everything that these modules export lazily.
 const fs = process.getBuiltinModule("node:fs");
 const vm = process.getBuiltinModule("node:vm");
+const { crc32 } = process.getBuiltinModule("node:zlib");
 const { createRequire, getCompileCacheDir } = process.getBuiltinModule("node:module");
+
+const CHECKSUM_DIGITS = 10;
 
 const { file, mark, places } = ORCH_PARTS;
 const filename = `${import.meta.dirname}/${file}`;
@@ -62,26 +65,30 @@ function cachePath(name: string): string {
   return `${cacheFolder}/${file}-${name.slice("./".length)}`;
 }
 
-/** V8 compares only the length of the source, so the mark tells the builds apart. */
+/** V8 compares only the length of the source, and would crash on damaged code. */
+function stampOf(code: Buffer): string {
+  return mark + String(crc32(code)).padStart(CHECKSUM_DIGITS);
+}
+
 function readCache(name: string): Buffer | undefined {
   if (cacheFolder === undefined) return undefined;
   try {
     const data = fs.readFileSync(cachePath(name));
-    return data.toString("utf8", 0, mark.length) === mark ? data.subarray(mark.length) : undefined;
+    const at = mark.length + CHECKSUM_DIGITS;
+    const code = data.subarray(at);
+    return data.toString("utf8", 0, at) === stampOf(code) ? code : undefined;
   } catch {
     return undefined;
   }
 }
 
-/**
- * Node.js's own cache has only the top level of a file. This one also has the functions that have
- * run. V8 would crash on damaged code, so a file gets its name only when it is on the disk.
- */
+/** Node.js's own cache has only the top level of a file. This has all functions that have run. */
 async function writeCache(name: string, script: Script): Promise<void> {
   // Containers that share the folder may also have the same pid.
   const draft = `${cachePath(name)}.${Math.random()}`;
   try {
-    await fs.promises.writeFile(draft, [mark, script.createCachedData()], { flush: true });
+    const code = script.createCachedData();
+    await fs.promises.writeFile(draft, [stampOf(code), code]);
     await fs.promises.rename(draft, cachePath(name));
   } catch {
     // Without a cache, the next start is only slower.

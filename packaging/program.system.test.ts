@@ -97,6 +97,19 @@ test("compiled code is used again, but only by its own build", async () => {
   expect(run(folder)).toBe("new\n");
 });
 
+test("compiled code that was damaged on the disk is not used, and is replaced", async () => {
+  const folder = newFolder();
+  await bundle(folder, late("whole"));
+  expect(run(folder)).toBe("whole\n");
+  const paths = fs.globSync(join(folder, "cache/*/own.parts-*"));
+  for (const path of paths) {
+    const data = fs.readFileSync(path);
+    fs.writeFileSync(path, data.fill("junk", data.length >> 1));
+  }
+  expect(run(folder)).toBe("whole\n");
+  expect(paths.filter((path) => fs.readFileSync(path).includes("junk"))).toEqual([]);
+});
+
 test("a process with the same pid in another container keeps its draft of the cache", async () => {
   const folder = newFolder();
   const cache = `process.getBuiltinModule("node:module").getCompileCacheDir()`;

@@ -379,7 +379,7 @@ export class Overlay {
       this.#hasNewLinks = false;
       await plane?.bindLinks();
     }
-    if (isDue) await plane?.repair();
+    if (isDue) await plane?.repair().then(() => void this.#linking.now());
     if (!same(this.facts, this.#told)) {
       this.#told = this.facts;
       this.#host?.deliver({ kind: "new-facts", facts: { overlay: this.#told } });
