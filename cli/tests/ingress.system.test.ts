@@ -84,9 +84,9 @@ test.each([
 });
 
 test("`ingress enable` does not take an old failure for the result", async () => {
-  const failing = ingress("failing");
+  // After the write, the manager shows a failed proxy as starting: see node/ingress/fleet.test.ts.
   api = await TestApi.start({
-    "GET /v1/ingress": inTurn(failing, failing, ingress("serving")),
+    "GET /v1/ingress": inTurn(ingress("failing"), ingress("starting"), ingress("serving")),
     "PUT /v1/ingress": sendJson(WRITTEN),
   });
   expect((await run("ingress", "enable")).code).toBe(0);

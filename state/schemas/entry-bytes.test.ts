@@ -8,8 +8,8 @@ function sum(parts: readonly { byteLength: number }[]): number {
 
 test("log entries keep little more memory than their size, whatever is sent between them", () => {
   const command = { kind: "feature-level", level: 2 } as const;
-  const entries = Array.from({ length: 1_000 }, (_, timeMs) => {
-    for (let i = 0; i < 10; i++) utf8Bytes("x".repeat(4_000));
+  const entries = Array.from({ length: 10_000 }, (_, timeMs) => {
+    utf8Bytes("x".repeat(4_000));
     return encodeEnvelope({ command, timeMs, key: null, since: null });
   });
   expect(sum([...new Set(entries.map(({ buffer }) => buffer))])).toBeLessThan(2 * sum(entries));

@@ -122,7 +122,7 @@ test("the archive has a checksum and licences, and runs where it is unpacked", a
   const checked = await inside(`tar -xf out/${name}.tar.gz; cd out; sha256sum -c SHA256SUMS`);
   expect(checked.split("\n")).toHaveLength(2);
   const licences = readFileSync(join(home, name, "THIRD-PARTY-LICENSES.txt"), "utf8");
-  for (const part of ["Node.js", "libp2p", "fastify", "@grpc/grpc-js", "preact", "uplot"])
+  for (const part of ["Node.js", "libp2p", "fastify", "dockerode", "preact", "uplot"])
     expect(licences).toContain(`==== ${part}`);
   await expectExampleToRun(`${home}/${name}/bin/orch`);
 });

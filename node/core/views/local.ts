@@ -44,7 +44,10 @@ export function localView(
     get log() {
       return logView(replica);
     },
-    containers: worker.running(),
+    // Every request reads this view, and most need no count.
+    get containers() {
+      return worker.running();
+    },
     stateHash: replica.state.hash(),
     // The node is ready if it has a manager and has applied every entry that it knows to be
     // committed.
