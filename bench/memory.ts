@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
+import { present } from "../lib/assert.ts";
 import type { NodeProcess } from "../test/fixtures/node-process.ts";
 import { bound, ProcessCluster } from "../test/fixtures/process-cluster.ts";
 import { count } from "./arguments.ts";
@@ -70,7 +71,13 @@ async function measure(name: string, load: () => Promise<void>): Promise<number>
   await sleep(settleMs);
   const after = nodes.map(sizeOf);
   show(`  ${settleMs / 1_000} s later`, after);
-  return Math.max(...after.map((size, at) => size.residentMib / (quiet[at]?.residentMib ?? 0)));
+  return Math.max(...after.map((size, at) => growthOf(present(quiet[at], "it was quiet"), size)));
+}
+
+/** The kernel may take pages of files away, which must not hide that the node's own have grown. */
+function growthOf(before: Size, after: Size): number {
+  const keptMib = before.residentMib + after.ownMib - before.ownMib;
+  return Math.max(after.residentMib, keptMib) / before.residentMib;
 }
 
 await sleep(settleMs);
