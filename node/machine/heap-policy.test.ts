@@ -10,23 +10,23 @@ function steps(policy: HeapPolicy, looks: string, residentBytes: number): string
 
 function settled(): HeapPolicy {
   const policy = new HeapPolicy();
-  expect(steps(policy, ".......", 100)).toBe("wwwwccs");
+  expect(steps(policy, ".......", 100)).toBe("wwwwccw");
   return policy;
 }
 
 test("a node collects only after a burst has ended, and not in its short pauses", () => {
-  expect(steps(settled(), "B....B........", 200)).toBe("wwwwwwwwwwccss");
+  expect(steps(settled(), "B....B........", 200)).toBe("wwwwwwwwwwccww");
 });
 
 test("a burst that left nothing behind costs no collection", () => {
-  expect(steps(settled(), "B......", 104)).toBe("wwwwwss");
+  expect(steps(settled(), "B......", 104)).toBe("wwwwwww");
 });
 
 test("slow growth is collected too, counted from the smallest size", () => {
   const policy = settled();
-  expect([80, 83, 86].map((bytes) => steps(policy, ".", bytes))).toEqual(["s", "s", "c"]);
+  expect([80, 83, 86].map((bytes) => steps(policy, ".", bytes))).toEqual(["w", "w", "c"]);
 });
 
 test("collections that keep the node busy and free nothing do not go on for ever", () => {
-  expect(steps(settled(), ".B.....B......", 200)).toBe("cwwwwwcwwwwwss");
+  expect(steps(settled(), ".B.....B......", 200)).toBe("cwwwwwcwwwwwww");
 });

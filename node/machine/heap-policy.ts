@@ -9,7 +9,7 @@ const GROWTH = 1.05;
 /** The first collection finds the garbage, and the second one closes the gaps that it has left. */
 const COLLECTIONS = 2;
 
-export type HeapStep = "work" | "save" | "collect";
+export type HeapStep = "wait" | "collect";
 
 export class HeapPolicy {
   #calmLooks = 0;
@@ -17,13 +17,13 @@ export class HeapPolicy {
   /** The smallest size since the last collection. */
   #floorBytes = 0;
 
-  /** `busyShare` is for the time since the last look. `collect` implies `save`. */
+  /** `busyShare` is for the time since the last look. */
   look(busyShare: number, residentBytes: number): HeapStep {
     this.#calmLooks = busyShare > BUSY_SHARE ? 0 : this.#calmLooks + 1;
-    if (this.#calmLooks < CALM_LOOKS) return "work";
+    if (this.#calmLooks < CALM_LOOKS) return "wait";
     this.#floorBytes = Math.min(this.#floorBytes, residentBytes);
     if (residentBytes > GROWTH * this.#floorBytes) this.#collections = COLLECTIONS;
-    if (this.#collections === 0) return "save";
+    if (this.#collections === 0) return "wait";
     this.#collections -= 1;
     this.#floorBytes = Infinity;
     return "collect";

@@ -23,6 +23,29 @@ test("this version of V8 gives the memory of a calm process back, in steps", () 
   expect(collections.filter((line) => !line.includes("steps since start of marking"))).toEqual([]);
 });
 
+test("work that follows a calm time is not collected in the slow mode", () => {
+  const program = `
+    import { tendHeap } from ${JSON.stringify(new URL("heap.ts", import.meta.url))};
+    import { writeSync } from "node:fs";
+    tendHeap(20);
+    let looks = 0;
+    setInterval(() => {
+      if (++looks < 30) return;
+      gc();
+      writeSync(1, "the work begins\\n");
+      for (let round = 0; round < 5; round++)
+        globalThis.kept = Array.from({ length: 500_000 }, (_, at) => ({ at, more: [at] }));
+      process.exit(0);
+    }, 20);`;
+  const flags = ["--no-memory-reducer", "--trace-gc", "--expose-gc", "--input-type=module"];
+  const { stdout } = spawnSync(process.execPath, [...flags, "--eval", program], {
+    encoding: "utf8",
+  });
+  const [, work = ""] = stdout.split("the work begins");
+  expect(work).toContain("Mark-Compact");
+  expect(work).not.toContain("(reduce)");
+});
+
 test("a process that may open no more files lives on", () => {
   const program = `
     import { openSync } from "node:fs";

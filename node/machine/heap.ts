@@ -15,19 +15,13 @@ const BAIT_BYTES = 65 << 20;
 export function tendHeap(lookMs: number = LOOK_MS): void {
   const policy = new HeapPolicy();
   let before = performance.eventLoopUtilization();
-  let isSaving = false;
   setInterval(() => {
     const bytes = residentBytes();
     if (bytes === null) return;
     const now = performance.eventLoopUtilization();
     const { utilization } = performance.eventLoopUtilization(now, before);
     before = now;
-    const step = policy.look(utilization, bytes);
-    if (isSaving !== (step !== "work")) {
-      isSaving = !isSaving;
-      setFlagsFromString(isSaving ? "--memory-saver-mode" : "--no-memory-saver-mode");
-    }
-    if (step === "collect") startCollection();
+    if (policy.look(utilization, bytes) === "collect") startCollection();
   }, lookMs).unref();
 }
 
@@ -46,10 +40,14 @@ function residentBytes(): number | null {
  * addresses and no memory.
  */
 function startCollection(): void {
+  // A collection keeps the mode in which it began. Any later one in this mode would slow work down.
+  setFlagsFromString("--memory-saver-mode");
   try {
     Buffer.allocUnsafeSlow(BAIT_BYTES);
   } catch (error) {
     // If addresses are short, V8 has already collected all that it could.
     if (!(error instanceof RangeError)) throw error;
+  } finally {
+    setFlagsFromString("--no-memory-saver-mode");
   }
 }
