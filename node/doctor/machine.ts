@@ -1,6 +1,7 @@
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { faultOf, messageOf } from "../../lib/errors.ts";
+import { lostChainsHint } from "../../runtime/docker/network-options.ts";
 import { within } from "../waits.ts";
 import type { CheckName, Finding } from "../../contract/doctor.ts";
 import { findListeners } from "../overlay/inspection/listeners.ts";
@@ -105,7 +106,7 @@ function checkOverlay({ settings, overlay }: Subject, other: readonly Finding[])
         "node",
         `The overlay is out of date, because ${error}`,
         null,
-        "The node tries again by itself.",
+        lostChainsHint(error) ?? "The node tries again by itself.",
       ),
     );
   const isExplained = other.some(

@@ -68,6 +68,8 @@ export interface OverlayStatus {
   readonly error: string | null;
 }
 
+type Chore = "links" | "rows";
+
 type Standing =
   | Obstacle
   | { readonly kind: "on"; readonly publicKey: string; readonly isUserspace: boolean };
@@ -87,8 +89,9 @@ export class Overlay {
   /** The directory and the firewall change only here, one step after the other. */
   readonly #rounds: Repeated = new Repeated(() => this.#round());
   /** The engine and the disk may be slow, so their work must not delay a change of the tables. */
-  readonly #linking: Repeated = this.#chore(() => this.#tendLinks());
-  readonly #saving: Repeated = this.#chore(() => this.#save());
+  readonly #linking: Repeated = this.#chore("links", () => this.#tendLinks());
+  readonly #saving: Repeated = this.#chore("rows", () => this.#save());
+  readonly #failures: Record<Chore, string | null> = { links: null, rows: null };
   readonly #settled: PromiseWithResolvers<void> = Promise.withResolvers();
   #standing: Standing = obstacle("it is starting", "");
   #host: OverlayHost | null = null;
@@ -237,13 +240,14 @@ export class Overlay {
 
   async status(): Promise<OverlayStatus> {
     const refused = [...(this.#plane?.agent.refusedPorts ?? [])];
+    const { links } = this.#failures;
     return {
       facts: this.facts,
       isUserspace: this.#standing.kind === "on" && this.#standing.isUserspace,
       peers: (await this.#plane?.tunnel.status()) ?? [],
       ports: (await this.#plane?.firewall.readPorts()) ?? [],
       refusedPorts: refused.map(([port, reason]) => ({ port, reason })),
-      error: this.#plane?.error ?? null,
+      error: this.#plane?.error ?? (links && `the links of containers cannot be updated: ${links}`),
     };
   }
 
@@ -420,13 +424,12 @@ export class Overlay {
   }
 
   /** Repeats work, and logs each new kind of failure. */
-  #chore(work: () => Promise<void>): Repeated {
-    let logged: string | null = null;
+  #chore(chore: Chore, work: () => Promise<void>): Repeated {
     return new Repeated(async () => {
       const text = await work().then(() => null, messageOf);
-      if (text !== null && text !== logged)
+      if (text !== null && text !== this.#failures[chore])
         this.#parts.log(`The overlay cannot be maintained: ${text}`);
-      logged = text;
+      this.#failures[chore] = text;
       return CHECK_MS;
     });
   }

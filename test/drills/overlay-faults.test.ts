@@ -162,6 +162,16 @@ test("a frozen agent and a frozen wireguard-go do not hold up the firewall", asy
   await works();
 });
 
+test("if the engine cannot make the bridge again, `orch doctor` says what helps", async () => {
+  const findings = async () => (await two.attempt("orch doctor")).stdout.replaceAll(/\s+/g, " ");
+  await two.sh("nft flush ruleset; ip link del $(ls /sys/class/net | grep orchb-)");
+  await expect.poll(findings, { timeout: 30_000 }).toContain("Restart the engine");
+  await two.end("engine", "TERM");
+  await two.startEngine();
+  await works();
+  await expect.poll(findings).not.toContain("The overlay is out of date");
+});
+
 test("after a restart of the engine, a service has the same address", async () => {
   const before = await web.lookup("db");
   await two.end("engine", "TERM");
