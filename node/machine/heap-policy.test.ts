@@ -8,18 +8,21 @@ function steps(policy: HeapPolicy, looks: string, residentBytes: number): string
   );
 }
 
+/** The calm looks that are one too few to end a burst, and the steps for them. */
+const [PAUSE, WAITS] = [".".repeat(14), "w".repeat(14)];
+
 function settled(): HeapPolicy {
   const policy = new HeapPolicy();
-  expect(steps(policy, ".......", 100)).toBe("wwwwccw");
+  expect(steps(policy, `${PAUSE}...`, 100)).toBe(`${WAITS}ccw`);
   return policy;
 }
 
 test("a node collects only after a burst has ended, and not in its short pauses", () => {
-  expect(steps(settled(), "B....B........", 200)).toBe("wwwwwwwwwwccww");
+  expect(steps(settled(), `B${PAUSE}B${PAUSE}....`, 200)).toBe(`w${WAITS}w${WAITS}ccww`);
 });
 
 test("a burst that left nothing behind costs no collection", () => {
-  expect(steps(settled(), "B......", 104)).toBe("wwwwwww");
+  expect(steps(settled(), `B${PAUSE}..`, 104)).toBe(`w${WAITS}ww`);
 });
 
 test("slow growth is collected too, counted from the smallest size", () => {
@@ -28,5 +31,5 @@ test("slow growth is collected too, counted from the smallest size", () => {
 });
 
 test("collections that keep the node busy and free nothing do not go on for ever", () => {
-  expect(steps(settled(), ".B.....B......", 200)).toBe("cwwwwwcwwwwwww");
+  expect(steps(settled(), `.B${PAUSE}.B${PAUSE}..`, 200)).toBe(`cw${WAITS}cw${WAITS}ww`);
 });

@@ -2,8 +2,8 @@
 
 /** A node is busy if its event loop works for more than this share of the time between looks. */
 const BUSY_SHARE = 0.3;
-/** So many calm looks in a row end a burst. */
-const CALM_LOOKS = 5;
+/** So many calm looks in a row end a burst. Work that follows a collection is slower at first. */
+const CALM_LOOKS = 15;
 /** A collection is worth its time if the process has grown by this factor since the last one. */
 const GROWTH = 1.05;
 /** The first collection finds the garbage, and the second one closes the gaps that it has left. */

@@ -30,7 +30,7 @@ test("work that follows a calm time is not collected in the slow mode", () => {
     tendHeap(20);
     let looks = 0;
     setInterval(() => {
-      if (++looks < 30) return;
+      if (++looks < 50) return;
       gc();
       writeSync(1, "the work begins\\n");
       for (let round = 0; round < 5; round++)
@@ -53,7 +53,7 @@ test("a process that may open no more files lives on", () => {
     tendHeap(20);
     try { for (;;) openSync("/dev/null"); } catch {}
     let looks = 0;
-    setInterval(() => ++looks === 10 && process.exit(0), 20);`;
+    setInterval(() => ++looks === 30 && process.exit(0), 20);`;
   const words = [process.execPath, "--input-type=module", "--eval", program];
   const limited = ["-c", 'ulimit -n 64; exec "$@"', "sh", ...words];
   expect(spawnSync("/bin/sh", limited, { encoding: "utf8" })).toMatchObject({ status: 0 });
