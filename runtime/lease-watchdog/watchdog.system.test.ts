@@ -118,13 +118,15 @@ test("a leased task runs as long as the lease is renewed, and is then stopped", 
     null,
   );
   const kept = watchdog();
-  const untilMs = performance.now() + 8_000;
   kept.update(guard(5_000));
+  // A node also renews the lease while its watchdog starts, which may take seconds.
+  const renewals = setInterval(() => kept.update(guard(5_000)), 500);
+  closers.unshift(() => clearInterval(renewals));
   await kept.whenReady();
+  const untilMs = performance.now() + 8_000;
   await until(
     () => "time passes",
     async () => {
-      kept.update(guard(5_000));
       await kept.whenReady();
       expect((await bench.status(TASK))?.state).toBe("running");
       return performance.now() > untilMs ? true : null;
@@ -132,6 +134,7 @@ test("a leased task runs as long as the lease is renewed, and is then stopped", 
     SOON_MS,
     500,
   );
+  clearInterval(renewals);
   await ended(bench);
 });
 

@@ -20,7 +20,7 @@ const JOB = {
     web: server(one, {
       ports: ["8080:80"],
       volumes: ["data:/data", "/anonymous"],
-      "x-orch": { partition: "at-most-one", docker_api: "swarm" },
+      "x-orch": { docker_api: "swarm" },
     }),
     plain: { command: ["sleep", "3600"], deploy: on(one) },
   },
@@ -189,8 +189,11 @@ test("uninstall leaves nothing but the data folder", async () => {
 });
 
 test("uninstall ends tasks only with --force, also with a damaged folder, and keeps volumes", async () => {
+  // This task starts only now, because it must stop if a slow restart outlasts its lease.
+  const leased = server(one, { "x-orch": { partition: "at-most-one" } });
+  await one.run("once", { services: { leased } });
   const refused = await attempt(one, "orch node uninstall");
-  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("2 tasks still run") });
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("3 tasks still run") });
   const volumes = await one.sh("docker volume ls -q");
   expect(volumes.split("\n")).toHaveLength(2);
   const programs = await one.sh("cat /proc/[0-9]*/cmdline || true");
