@@ -69,11 +69,3 @@ test("a service that others wait for to complete never runs again after a succes
     ),
   ]);
 });
-
-test("restart: no has no effect beside deploy, and says so", () => {
-  const file = "services: {web: {image: a, restart: 'no', deploy: {replicas: 2}}}";
-  expect(parseText(file)).toMatchObject({
-    spec: { services: [{ restart: { condition: "any" } }] },
-  });
-  expect(warningsOf(file)).toEqual([expect.stringContaining("as under Docker Swarm")]);
-});

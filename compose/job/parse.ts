@@ -104,8 +104,8 @@ export function parseDocument(
     datacenters: readDatacenters(reading, root) ?? [],
     moveRules: readMoveRules(reading, root),
     standing: readStanding(reading, root),
-    // At feature level 1, a change of the restart policy would repeat completed work.
-    obeysRestart: (type) => isBatch({ type }) && options.featureLevel !== 1,
+    // Until an upgrade is finalized, old and new nodes must make the same job of a file.
+    obeysRestart: (type) => (options.featureLevel ?? Infinity) >= (isBatch({ type }) ? 2 : 3),
   };
   const name = readJobName(reading, root, fields.get("name"), options.defaultName);
   const services = fields.get("services");

@@ -228,8 +228,8 @@ function chooseDriver(
 
 /**
  * Chooses the restart policy as Docker does. A service with `deploy` counts as a Swarm service, and
- * always restarts. Any other counts as a Compose service, and restarts only after a failure. Batch
- * work obeys `restart: no` in both cases, because a second start may do harm.
+ * always restarts. Any other counts as a Compose service, and restarts only after a failure. An
+ * explicit `restart` counts in both cases.
  */
 function chooseRestart(
   reading: Reading,
@@ -242,8 +242,9 @@ function chooseRestart(
   const restart = field === undefined ? null : readRestart(reading, field);
   const isIgnored = hasDeploy && !obeysRestart && restart?.condition === "none";
   if (field !== undefined && policy === null && isIgnored) {
-    const message = "restart: no has no effect on a service with deploy, as under Docker Swarm";
-    const hint = "Write `restart_policy: {condition: none}` under deploy.";
+    const message = "beside deploy, restart: no has no effect at this cluster's feature level";
+    const hint =
+      "Write `restart_policy: {condition: none}` under deploy, or finish the upgrade with `orch cluster finalize`.";
     warn(reading, field, message, hint);
     return DEFAULT_RESTART;
   }

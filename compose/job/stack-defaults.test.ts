@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { warningsOf } from "../../test/fixtures/compose.ts";
+import { parseText, warningsOf } from "../../test/fixtures/compose.ts";
+import { parseCompose } from "./parse.ts";
 
 const STACKED = "page: {image: a, deploy: {replicas: 2}}";
 
@@ -10,10 +11,41 @@ test("one warning names the services of a stack that would restart only under Sw
 });
 
 test.each([
-  "page: {image: a, deploy: {resources: {limits: {cpus: 1}}}}, loop: {image: a}",
+  "page: {image: a, restart: always, deploy: {resources: {limits: {cpus: 1}}}}, loop: {image: a}",
   `${STACKED}, loop: {image: a, restart: on-failure}`,
   `${STACKED}, loop: {image: a, x-orch: {type: batch}}`,
   "once: {image: a}, page: {image: a, deploy: {replicas: 2}, depends_on: {once: {condition: service_completed_successfully}}}",
 ])("there is no such warning for %s", (services) => {
   expect(warningsOf(`services: {${services}}`)).toEqual([]);
+});
+
+const LIMITED = "{resources: {limits: {memory: 64m}}}";
+
+function restarting(condition: string): object {
+  return { spec: { services: [{ restart: { condition } }] } };
+}
+
+test.each([
+  [LIMITED, []],
+  ["{}", []],
+  ["{replicas: 2}", [expect.stringContaining("once will stay down after any exit")]],
+  ["{labels: {a: b}}", [expect.stringContaining("unlike under Docker Swarm")]],
+])("restart: no is obeyed beside deploy: %s", (deploy, warnings) => {
+  const file = `services: {once: {image: a, restart: "no", deploy: ${deploy}}}`;
+  expect(parseText(file)).toMatchObject(restarting("none"));
+  expect(warningsOf(file)).toEqual(warnings);
+  const options = { file: "compose.yaml", defaultName: "a", environment: {}, featureLevel: 2 };
+  expect(parseCompose(file, options)).toMatchObject({
+    ...restarting("any"),
+    warnings: [{ message: expect.stringContaining("has no effect") }],
+  });
+});
+
+test("limits without restart keep a service restarting, and one warning names them all", () => {
+  const limited = `{image: a, deploy: ${LIMITED}}`;
+  expect(parseText(`services: {seed: ${limited}}`)).toMatchObject(restarting("any"));
+  expect(warningsOf(`services: {seed: ${limited}, load: ${limited}}`)).toEqual([
+    expect.stringContaining("seed and load will start again even after exit code 0"),
+  ]);
+  expect(warningsOf(`services: {${STACKED}, seed: ${limited}}`)).toEqual([]);
 });
