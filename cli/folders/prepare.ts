@@ -4,11 +4,13 @@ import { type DocumentData, documentData, readDocumentData } from "../../compose
 import { invalidFault, type Problem } from "../../compose/document/problem.ts";
 import {
   type Place,
+  problemAtMount,
   type RelativeMount,
   relativeMounts,
   withPlaces,
 } from "../../compose/document/relative-mounts.ts";
-import { textAt, type Tree, valueAt } from "../../compose/document/tree.ts";
+import { stayingFileWarnings } from "../../compose/document/staying-files.ts";
+import { textAt, type Tree } from "../../compose/document/tree.ts";
 import type { JobSpecView } from "../../contract/jobs.ts";
 import type { MachineView } from "../../contract/local.ts";
 import type { VolumeView } from "../../contract/volumes.ts";
@@ -19,6 +21,7 @@ import { jobNameFrom } from "../../state/names.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { note } from "../output/output.ts";
 import { Progress } from "../output/progress.ts";
+import { lookAtPath } from "../submit/travelling-paths.ts";
 import type { Fate, Situation } from "./fates.ts";
 import { type Listing, listEntries } from "./listing.ts";
 import type { Away } from "./notes.ts";
@@ -50,12 +53,16 @@ export async function prepareFolders<S extends Submission>(
   const read = "document" in submission.content && readDocumentData(submission.content.document);
   if (read === false || read.kind === "invalid") return unchanged;
   const mounts = relativeMounts(read.document);
+  const withStaying = (here: readonly RelativeMount[]): S => ({
+    ...submission,
+    warnings: [...submission.warnings, ...stayingFileWarnings(read.document, here, lookAtPath)],
+  });
   const situation = mounts.length === 0 ? null : await survey(client, submission, read.document);
-  if (situation === null) return unchanged;
+  if (situation === null) return { ...unchanged, submission: withStaying(mounts) };
   const { fatesOf } = await import("./fates.ts");
   const fates = [...fatesOf(mounts, situation)];
   const problems = fates.flatMap(([mount, fate]) =>
-    fate.kind === "refused" ? problemOf(mount, fate.message, fate.hint) : [],
+    fate.kind === "refused" ? problemAtMount(mount, fate.message, fate.hint) : [],
   );
   if (problems.length > 0) throw new OrchError(invalidFault(submission.file, problems));
   const progress = new Progress({ json: false, quiet });
@@ -65,16 +72,8 @@ export async function prepareFolders<S extends Submission>(
   const away = fates.flatMap(([mount, fate]): Away[] =>
     fate.kind === "away" ? [[mount, fate]] : [],
   );
-  // The warning about a mount without `:ro` assumes that it stays on this machine.
-  const isAway = ({ path, line, message }: Problem): boolean =>
-    away.some(([mount]) => {
-      const own = problemOf(mount, "", "");
-      return own.path === path && own.line === line && message.startsWith(mount.written);
-    });
-  const warnings = [
-    ...submission.warnings.filter((each) => !isAway(each)),
-    ...fates.flatMap(stayWarning),
-  ];
+  const here = fates.flatMap(([mount, { kind }]) => (kind === "here" ? mount : []));
+  const warnings = [...withStaying(here).warnings, ...fates.flatMap(stayWarning)];
   const content = { document: documentData(withPlaces(read.document, places)) };
   const tell = async (): Promise<void> => {
     if (quiet || away.length === 0) return;
@@ -142,10 +141,5 @@ async function placesOf(
 function stayWarning([mount, fate]: readonly [RelativeMount, Fate]): readonly Problem[] {
   if (fate.kind !== "here" || fate.reason === null) return [];
   const message = `${mount.written} and its service stay on this machine, because ${fate.reason}`;
-  return [problemOf(mount, message, "")];
-}
-
-function problemOf({ service, tree }: RelativeMount, message: string, hint: string): Problem {
-  const { at } = valueAt(tree, "source") ?? tree;
-  return { path: `services.${service}.volumes`, ...at, message, hint };
+  return [problemAtMount(mount, message, "")];
 }

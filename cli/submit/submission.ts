@@ -12,7 +12,6 @@ import {
   type Problem,
   type Reading,
 } from "../../compose/document/problem.ts";
-import { stayingFileWarnings } from "../../compose/document/staying-files.ts";
 import { textAt, type Tree, valueAt } from "../../compose/document/tree.ts";
 import { withTravellingFiles } from "../../compose/document/travelling-files.ts";
 import { valueOf, type Variables } from "../../compose/document/variables.ts";
@@ -22,7 +21,6 @@ import type { PlanView } from "../../contract/history.ts";
 import type { JobPutView } from "../../contract/jobs.ts";
 import type { Origin } from "../../state/jobs/job.ts";
 import { jobNameFrom } from "../../state/names.ts";
-import { problemText } from "../boundary.ts";
 import { type ImageFlags, prepareImages } from "../build/prepare.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { usageError } from "../errors.ts";
@@ -32,6 +30,7 @@ import { fileOrigin } from "./origin.ts";
 import { lookAtPath } from "./travelling-paths.ts";
 import { note } from "../output/output.ts";
 import { proxyWarnings } from "./proxy-warning.ts";
+import { warningLines } from "./warning-lines.ts";
 import { requireName } from "../target.ts";
 
 /** A job with everything that the node needs to parse it. */
@@ -102,8 +101,7 @@ function imagesOf(document: Tree): ReadonlyMap<string, string> {
  */
 export async function readJob(choice: ComposeChoice): Promise<ReadJob> {
   const job = await withBuilds(await readComposeFiles(choice));
-  const warnings = [...job.warnings, ...stayingFileWarnings(job.document, lookAtPath)];
-  return { ...job, warnings, document: withTravellingFiles(job.document, lookAtPath) };
+  return { ...job, document: withTravellingFiles(job.document, lookAtPath) };
 }
 
 type ReadProject = Omit<ReadJob, "builds"> & Project;
@@ -272,6 +270,6 @@ function withWarnings<Answer extends Pick<JobPutView, "warnings">>(
 ): Answer {
   const warnings = [...own, ...answer.warnings];
   warnings.push(...proxyWarnings(JSON.stringify(content), process.env));
-  if (!quiet) for (const warning of warnings) note(`Warning: ${problemText({ ...warning }, file)}`);
+  if (!quiet) for (const line of warningLines(warnings, file)) note(line);
   return answer;
 }

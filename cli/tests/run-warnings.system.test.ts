@@ -27,8 +27,12 @@ afterEach(async () => {
 });
 
 function run(web: string, rest = ""): Promise<OrchFinished> {
+  return runFile(`name: shop\nservices: {web: {image: web, ${web}}}\n${rest}`);
+}
+
+function runFile(text: string): Promise<OrchFinished> {
   const file = join(folder, "compose.yaml");
-  writeFileSync(file, `name: shop\nservices: {web: {image: web, ${web}}}\n${rest}`);
+  writeFileSync(file, text);
   const host = `unix://${server.api.addresses.socketPath}`;
   const environment = { ORCH_HOST: host, XDG_STATE_HOME: folder, DOCKER_CONFIG: folder };
   return orch(["run", "--no-wait", file], environment);
@@ -46,6 +50,19 @@ test("a proxy that cannot see its services", async () => {
 test("a file of settings that is mounted without :ro", async () => {
   writeFileSync(join(folder, "app.ini"), "a=b\n");
   expect(await run("volumes: ['./app.ini:/app.ini']")).toMatchObject(saying("without `:ro`"));
+});
+
+test("equal warnings are printed once, with their places", async () => {
+  for (const name of ["a.ini", "b.ini"]) writeFileSync(join(folder, name), "a=b\n");
+  const service = (name: string): string =>
+    `\n  ${name}: {image: web, deploy: {replicas: 0}, volumes: ['./${name}.ini:/app.ini']}`;
+  const { stderr } = await runFile(`name: shop\nservices:${service("a")}${service("b")}`);
+  expect(stderr.split("\n").filter((line) => /^(?:Warning| {2}Also)/.test(line))).toEqual([
+    expect.stringMatching(/:3:\d+: .*a\.ini and \.\/b\.ini are mounted without `:ro`/),
+    expect.stringMatching(/Also at \S+:4 \(services\.b\.volumes\)$/),
+    expect.stringMatching(/:3:\d+: .*with 0 replicas/),
+    expect.stringMatching(/Also at \S+:4 \(services\.b\.deploy\.replicas\)$/),
+  ]);
 });
 
 test("a proxy that only Docker's client passes on", async () => {

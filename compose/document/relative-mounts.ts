@@ -1,4 +1,5 @@
 import { posix } from "node:path";
+import type { Problem } from "./problem.ts";
 import { mapTree, staysBecause, travelMark, writtenPaths } from "./travelling-files.ts";
 import { textAt, textTree, type Tree, valueAt, withEntries } from "./tree.ts";
 
@@ -52,6 +53,15 @@ export function relativeMounts(root: Tree): readonly RelativeMount[] {
       };
     }),
   );
+}
+
+export function problemAtMount(
+  { service, tree }: RelativeMount,
+  message: string,
+  hint: string,
+): Problem {
+  const { at } = valueAt(tree, "source") ?? tree;
+  return { path: `services.${service}.volumes`, ...at, message, hint };
 }
 
 /** Moves the mounts that have a content to `x-orch.folders`, and gives others their new source. */

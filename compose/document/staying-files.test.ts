@@ -3,6 +3,7 @@ import { present } from "../../lib/assert.ts";
 import { NO_FILES } from "./files.ts";
 import { loadDocument } from "./load.ts";
 import { ProblemList } from "./problem.ts";
+import { relativeMounts } from "./relative-mounts.ts";
 import { stayingFileWarnings } from "./staying-files.ts";
 import type { FoundPath } from "./travelling-files.ts";
 
@@ -20,7 +21,11 @@ function warningsOf(mount: string, deploy = "{}"): readonly string[] {
   const reading = { problems: new ProblemList(), warnings: new ProblemList() };
   const source = { main, folder: "/shop", defaultName: "shop", files: NO_FILES, variables: {} };
   const root = present(loadDocument(source, reading), "the file is valid");
-  const warnings = stayingFileWarnings(root, (path) => MACHINE[path] ?? { kind: "other" });
+  const warnings = stayingFileWarnings(
+    root,
+    relativeMounts(root),
+    (path) => MACHINE[path] ?? { kind: "other" },
+  );
   return warnings.map(({ message }) => message);
 }
 
@@ -33,7 +38,7 @@ test.each(["./app.ini:/app.ini", "./app.ini:/app.ini:z", "./few:/etc/app", "./fe
 
 test("a global service is told about its other nodes", () => {
   expect(warningsOf("./app.ini:/app.ini", "{mode: global}")).toEqual([
-    expect.stringContaining("its tasks on other nodes do not start"),
+    expect.stringContaining("tasks of app on other nodes do not start"),
   ]);
 });
 
