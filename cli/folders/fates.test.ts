@@ -8,7 +8,7 @@ const HOME = "/var/lib/orch-data/shop";
 const LAPTOP = {};
 const NODE = { isNode: true };
 
-/** `./huge` cannot travel, and `./file` is a file. */
+/** `./huge` cannot travel, `./gone` is missing, and `./file` is a file. */
 function fates(volumes: string, changes: Partial<Situation>): string {
   const text = `services: {web: {image: a, volumes: [${volumes}]}}`;
   const { document } = loadFolder({ "compose.yaml": text });
@@ -19,7 +19,10 @@ function fates(volumes: string, changes: Partial<Situation>): string {
     services: [],
     recorded: [],
     list: (path) =>
-      path.endsWith("huge") ? { kind: "obstacle", reason: "no" } : { kind: "entries", entries: [] },
+      /huge$|gone$/.test(path)
+        ? { kind: "obstacle", reason: "no", ...(path.endsWith("gone") && { isMissing: true }) }
+        : { kind: "entries", entries: [] },
+    emptyKey: "empty",
     isFile: (path) => path.endsWith("file"),
     ...changes,
   });
@@ -33,11 +36,20 @@ function marked(source: string, marks: string): string {
 /** The job has the relative path `data` at `source` already. */
 function having(source: string, readOnly: boolean, name = "web"): Partial<Situation> {
   const bind = { kind: "bind", source, relative: "data", target: "/d", shared: false } as const;
-  return { services: [{ name, volumes: [{ ...bind, readOnly }] }], recorded: [`shop:${source}`] };
+  return {
+    services: [{ name, files: [], volumes: [{ ...bind, readOnly }] }],
+    recorded: [`shop:${source}`],
+  };
 }
 
 test.each([
   ["./data:/d:ro", "copy", "copy"],
+  ["./gone:/d:ro", "here", "empty"],
+  [
+    "{type: bind, source: gone, target: /d, read_only: true, bind: {create_host_path: false}}",
+    "here",
+    "refused",
+  ],
   ["./huge:/d:ro", "here", "refused"],
   [marked("huge", "travel: true"), "refused", "refused"],
   [marked("data", "travel: false"), "here", `${HOME}/data`],
@@ -58,6 +70,18 @@ test("a path that a job reads on a node begins to travel only if the file says s
   expect(fates("./data:/d:ro", old)).toBe("/root/shop/data");
   expect(fates("./data:/d:ro", having("/root/shop/data", true, "renamed"))).toBe("/root/shop/data");
   expect(fates(marked("data", "travel: true"), old)).toBe("copy");
+});
+
+test("a missing folder never replaces the files that a job has", () => {
+  const web = { name: "web", volumes: [], files: [] };
+  const copied = (content: string): Partial<Situation> => ({
+    services: [{ ...web, folders: [{ source: "./gone", target: "/d", content }] }],
+  });
+  expect(fates("./gone:/d:ro", copied("full"))).toBe("refused");
+  expect(fates("./gone:/d:ro", { services: [{ ...web, files: [{ target: "/d" }] }] })).toBe(
+    "refused",
+  );
+  expect(fates("./gone:/d:ro", copied("empty"))).toBe("empty");
 });
 
 test("a writable path travels when the user adds :ro", () => {

@@ -14,15 +14,21 @@ export interface Situation {
   /** Whether this machine is that of the node that answers. */
   readonly isNode: boolean;
   /** The services that the job has now. */
-  readonly services: readonly Pick<ServiceSpec, "name" | "volumes">[];
+  readonly services: readonly (Pick<ServiceSpec, "name" | "volumes" | "folders"> & {
+    readonly files: readonly { readonly target: string }[];
+  })[];
   /** The names of all data whose node the cluster knows. */
   readonly recorded: readonly string[];
   readonly list: (path: string) => Listing;
   readonly isFile: (path: string) => boolean;
+  /** The key of `EMPTY_FOLDER`. */
+  readonly emptyKey: string;
 }
 
 export type Fate =
   | { readonly kind: "copy"; readonly entries: readonly FolderEntry[] }
+  /** It does not exist, so an empty folder travels in its place. */
+  | { readonly kind: "empty" }
   /** It stays this machine's path. `reason` is set if it would otherwise have travelled. */
   | { readonly kind: "here"; readonly reason: string | null }
   /** It is a path on a node, which does not get this machine's files. */
@@ -64,6 +70,7 @@ function fateOf(mount: RelativeMount, before: readonly Bind[], situation: Situat
   const homed = known === undefined ? recorded : [pathName(job, known)];
   const isHere = isNode && !homed.some((name) => isInHome(job, name));
   if (listing !== null && (mount.mustTravel || (!isHere && known === undefined))) {
+    if (!mount.mustExist && listing.isMissing === true) return missingFate(mount, situation);
     const message = `${mount.written} cannot travel to the nodes, because ${listing.reason}`;
     return { kind: "refused", message, hint: `Correct that, or ${ABSOLUTE}.` };
   }
@@ -74,6 +81,16 @@ function fateOf(mount: RelativeMount, before: readonly Bind[], situation: Situat
   const message = `${mount.written} is a file that counts as data, and the nodes do not have it`;
   const hint = `If no service writes to it, mount it with \`:ro\`, and it travels. Otherwise ${ABSOLUTE}.`;
   return { kind: "refused", message, hint };
+}
+
+/** A checkout that lacks a generated folder must not empty it for a service that runs. */
+function missingFate({ service, target, written }: RelativeMount, situation: Situation): Fate {
+  const { files = [], folders = [] } =
+    situation.services.find(({ name }) => name === service) ?? {};
+  const copies = [...files, ...folders.filter(({ content }) => content !== situation.emptyKey)];
+  if (copies.every((copy) => copy.target !== target)) return { kind: "empty" };
+  const message = `${written} does not exist, and would replace the files that ${service} has at ${target}`;
+  return { kind: "refused", message, hint: "Create it. It may be an empty folder." };
 }
 
 /** The same for every checkout of the project, and for every user. */

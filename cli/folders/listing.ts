@@ -7,10 +7,15 @@ import type { FolderEntry } from "../../runtime/folder-archive.ts";
 const LIMITS = { gib: 2, entries: 200_000 } as const;
 const PERMISSIONS = 0o7777;
 
+/** As Docker creates it for a missing path. */
+export const EMPTY_FOLDER: readonly FolderEntry[] = [
+  { path: "", type: "directory", mode: 0o755, uid: 0, gid: 0, size: 0, linkname: null },
+];
+
 export type Listing =
   | { readonly kind: "entries"; readonly entries: readonly FolderEntry[] }
   /** `reason` continues "it cannot travel, because". */
-  | { readonly kind: "obstacle"; readonly reason: string };
+  | { readonly kind: "obstacle"; readonly reason: string; readonly isMissing?: true };
 
 /** Lists a folder or file in a fixed order. It reads no content, and stops at the limits. */
 export function listEntries(
@@ -22,7 +27,7 @@ export function listEntries(
   let bytes = 0;
   try {
     if (statSync(root, { throwIfNoEntry: false }) === undefined)
-      return obstacle("it does not exist");
+      return { kind: "obstacle", reason: "it does not exist", isMissing: true };
     for (const path of paths) {
       const entry = entryAt(root, path);
       if (entry === null) return obstacle(`${join(root, path)} is a socket, a pipe or a device`);

@@ -15,6 +15,7 @@ import type { JobSpecView } from "../../contract/jobs.ts";
 import type { MachineView } from "../../contract/local.ts";
 import type { VolumeView } from "../../contract/volumes.ts";
 import { faultOf, OrchError } from "../../lib/errors.ts";
+import { someInWords } from "../../lib/words.ts";
 import { bootId } from "../../runtime/local/boot-id.ts";
 import type { Origin } from "../../state/jobs/job.ts";
 import { jobNameFrom } from "../../state/names.ts";
@@ -23,7 +24,7 @@ import { note } from "../output/output.ts";
 import { Progress } from "../output/progress.ts";
 import { lookAtPath } from "../submit/travelling-paths.ts";
 import type { Fate, Situation } from "./fates.ts";
-import { type Listing, listEntries } from "./listing.ts";
+import { EMPTY_FOLDER, type Listing, listEntries } from "./listing.ts";
 import type { Away } from "./notes.ts";
 
 /* Sends the relative folders of a job, or gives them a home on a node. See decision 0086. */
@@ -73,7 +74,11 @@ export async function prepareFolders<S extends Submission>(
     fate.kind === "away" ? [[mount, fate]] : [],
   );
   const here = fates.flatMap(([mount, { kind }]) => (kind === "here" ? mount : []));
-  const warnings = [...withStaying(here).warnings, ...fates.flatMap(stayWarning)];
+  const warnings = [
+    ...withStaying(here).warnings,
+    ...fates.flatMap(stayWarning),
+    ...emptyWarnings(fates),
+  ];
   const content = { document: documentData(withPlaces(read.document, places)) };
   const tell = async (): Promise<void> => {
     if (quiet || away.length === 0) return;
@@ -98,6 +103,7 @@ async function survey(
     client.get<JobSpecView>(pathOf("jobs", job, "/spec")).catch(unlessMissing),
     client.get<readonly VolumeView[]>("/v1/volumes"),
   ]);
+  const { keyOf } = await import("./send.ts");
   const listings = new Map<string, Listing>();
   return {
     job,
@@ -111,6 +117,7 @@ async function survey(
       return listing;
     },
     isFile: (path) => statSync(path, { throwIfNoEntry: false })?.isFile() === true,
+    emptyKey: await keyOf("", EMPTY_FOLDER),
   };
 }
 
@@ -128,14 +135,22 @@ async function placesOf(
   const keys = new Map<string, string>();
   for (const [mount, fate] of fates) {
     if (fate.kind === "away") places.set(mount, { source: fate.source });
-    if (fate.kind !== "copy") continue;
+    if (fate.kind !== "copy" && fate.kind !== "empty") continue;
+    const entries = fate.kind === "copy" ? fate.entries : EMPTY_FOLDER;
     const { sendFolder } = await import("./send.ts");
-    const content =
-      keys.get(mount.path) ?? (await sendFolder(client, mount, fate.entries, progress));
+    const content = keys.get(mount.path) ?? (await sendFolder(client, mount, entries, progress));
     keys.set(mount.path, content);
     places.set(mount, { content });
   }
   return places;
+}
+
+function emptyWarnings(fates: readonly (readonly [RelativeMount, Fate])[]): readonly Problem[] {
+  const mounts = fates.flatMap(([mount, { kind }]) => (kind === "empty" ? mount : []));
+  const names = [...new Set(mounts.map(({ written }) => written))];
+  const message = `${someInWords(names)} ${names.length === 1 ? "does" : "do"} not exist, so tasks get an empty folder instead`;
+  const hint = "Check the path, or create the folder.";
+  return mounts.map((mount) => problemAtMount(mount, message, hint));
 }
 
 function stayWarning([mount, fate]: readonly [RelativeMount, Fate]): readonly Problem[] {

@@ -15,6 +15,13 @@ import { withTemporaryFolder } from "../temporary-folder.ts";
 /** The longest name of an artifact. */
 const MAX_NAME = 512;
 
+/** Returns the hash of the entries' archive. Throws if a file cannot be read. */
+export async function keyOf(root: string, entries: readonly FolderEntry[]): Promise<string> {
+  const sum = createHash("sha256");
+  for await (const chunk of packEntries(root, entries)) sum.update(chunk);
+  return `sha256:${sum.digest("hex")}`;
+}
+
 /** Returns the key of a folder. With a client, the cluster has it afterwards. Throws OrchError. */
 export async function sendFolder(
   client: Client | null,
@@ -27,11 +34,7 @@ export async function sendFolder(
     const hint = `Run this again when nothing writes to it, and ${tmpdir()} has room for a copy.`;
     throw new OrchError(fault("invalid", `Cannot pack ${name}: ${messageOf(error)}`, hint), error);
   };
-  const sum = createHash("sha256");
-  await pipeline(packEntries(path, entries), async (chunks) => {
-    for await (const chunk of chunks) sum.update(chunk);
-  }).catch(unpackable);
-  const key = `sha256:${sum.digest("hex")}`;
+  const key = await keyOf(path, entries).catch(unpackable);
   if (client === null) return key;
   if ((await findHeld(client, [], [key])).blobs.length > 0) {
     // This keeps the holders from deleting it before the job arrives.

@@ -18,6 +18,8 @@ export interface RelativeMount {
   readonly stays: ReturnType<typeof staysBecause>;
   /** Whether the file says `x-orch: {travel: true}`. */
   readonly mustTravel: boolean;
+  /** Whether the file says `create_host_path: false`. */
+  readonly mustExist: boolean;
   readonly tree: Tree;
 }
 
@@ -39,6 +41,7 @@ export function relativeMounts(root: Tree): readonly RelativeMount[] {
       const spreads = /slave|shared/.test(
         textAt(valueAt(tree, "bind") ?? source, "propagation") ?? "",
       );
+      const creates = valueAt(valueAt(tree, "bind") ?? source, "create_host_path");
       const stays =
         staysBecause(tree, source.source, writes) ?? (spreads && !mustTravel ? "changes" : null);
       return {
@@ -49,6 +52,7 @@ export function relativeMounts(root: Tree): readonly RelativeMount[] {
         path: source.source,
         stays,
         mustTravel,
+        mustExist: creates?.kind === "scalar" && String(creates.value) === "false",
         tree,
       };
     }),

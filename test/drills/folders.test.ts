@@ -19,7 +19,7 @@ const SLEEPER = {
 const SERVICES = {
   web: {
     ...SLEEPER,
-    volumes: ["./site:/site:ro", "./site/large:/large:ro"],
+    volumes: ["./site:/site:ro", "./site/large:/large:ro", "./plugins:/plugins:ro"],
     deploy: { ...QUICK, mode: "global" },
   },
   db: {
@@ -72,6 +72,8 @@ test("a plan sends nothing, and a run brings the folder to every node", async ()
   expect(said).toContain(`rsync -a '/run/shop/data/' 'root@m2:${HOME}/data/'`);
   expect(await pages()).toEqual(["one", "one"]);
   const [web] = await machines.containers("shop.web", 2);
+  expect(said).toContain("./plugins does not exist");
+  expect(await web?.sh("ls -A /plugins && echo empty")).toBe("empty");
   const look = "stat -c '%u:%g %a' /site/key; wc -c </large; touch /site/new 2>&1 || true";
   expect(await web?.sh(look)).toMatch(/^1234:5678 640\n3000000\n.*Read-only/);
   await expect.poll(() => onLaptop("orch logs shop.process"), WAIT).toContain("one");
@@ -105,7 +107,7 @@ test("an edit is an update that can be rolled back, and unused folders are delet
   await two.startEngine();
   await two.startNode("start");
   await expect.poll(pages, WAIT).toEqual(["one", "one"]);
-  await expect.poll(() => one.sh("ls orch/runtime/folders | wc -l"), WAIT).toBe("2");
+  await expect.poll(() => one.sh("ls orch/runtime/folders | wc -l"), WAIT).toBe("3");
 }, 240_000);
 
 test("a folder above the limit is refused", async () => {
