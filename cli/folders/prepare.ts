@@ -22,7 +22,7 @@ import { jobNameFrom } from "../../state/names.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { note } from "../output/output.ts";
 import { Progress } from "../output/progress.ts";
-import { lookAtPath } from "../submit/travelling-paths.ts";
+import { lookAtPath } from "./travelling-paths.ts";
 import type { Fate, Situation } from "./fates.ts";
 import { EMPTY_FOLDER, type Listing, listEntries } from "./listing.ts";
 import type { Away } from "./notes.ts";

@@ -27,7 +27,7 @@ import { usageError } from "../errors.ts";
 import { prepareFolders } from "../folders/prepare.ts";
 import { findComposeFiles, MACHINE_FILES, nameOf } from "./compose-files.ts";
 import { fileOrigin } from "./origin.ts";
-import { lookAtPath } from "./travelling-paths.ts";
+import { lookAtPath } from "../folders/travelling-paths.ts";
 import { note } from "../output/output.ts";
 import { proxyWarnings } from "./proxy-warning.ts";
 import { warningLines } from "./warning-lines.ts";

@@ -54,9 +54,10 @@ test("a file of settings that is mounted without :ro", async () => {
 
 test("equal warnings are printed once, with their places", async () => {
   for (const name of ["a.ini", "b.ini"]) writeFileSync(join(folder, name), "a=b\n");
-  const service = (name: string): string =>
-    `\n  ${name}: {image: web, deploy: {replicas: 0}, volumes: ['./${name}.ini:/app.ini']}`;
-  const { stderr } = await runFile(`name: shop\nservices:${service("a")}${service("b")}`);
+  const services = ["a", "b"].map(
+    (name) => `  ${name}: {image: web, deploy: {replicas: 0}, volumes: ['./${name}.ini:/app.ini']}`,
+  );
+  const { stderr } = await runFile(["name: shop", "services:", ...services].join("\n"));
   expect(stderr.split("\n").filter((line) => /^(?:Warning| {2}Also)/.test(line))).toEqual([
     expect.stringMatching(/:3:\d+: .*a\.ini and \.\/b\.ini are mounted without `:ro`/),
     expect.stringMatching(/Also at \S+:4 \(services\.b\.volumes\)$/),
