@@ -1,9 +1,6 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
-import { mkdtemp, readFile, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import type { Build } from "../../compose/build/build.ts";
@@ -13,10 +10,11 @@ import { present } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import type { Progress } from "../output/progress.ts";
-import { type BuildCommand, buildWords, type Platform, taggedFor } from "./command.ts";
+import { type BuildCommand, buildKey, buildWords, type Platform, taggedFor } from "./command.ts";
 import { engineProblem, hasBuildx, ownImages } from "./docker.ts";
 import type { OwnImage } from "./inspected.ts";
 import { stepOf } from "./output.ts";
+import type { BuildTags } from "./tags.ts";
 
 const PARALLEL_BUILDS = 4;
 /** How much of the builder's output an error shows. */
@@ -24,6 +22,13 @@ const KEPT = { lines: 100, characters: 2_000 } as const;
 
 export interface BuildOptions extends Pick<BuildCommand, "pull" | "flags"> {
   readonly progress: Progress;
+  /** The caller removes the temporary tags when it no longer needs the images. */
+  readonly tags: BuildTags;
+}
+
+interface Shared extends BuildOptions, Pick<BuildCommand, "hasBuildx"> {
+  /** The builds that have started, by their `buildKey`. */
+  readonly started: Map<string, Promise<Built>>;
 }
 
 /** One image that was built, and its tag in the user's engine. */
@@ -37,7 +42,8 @@ export function hasContext({ context }: Build): boolean {
 
 /**
  * Builds the `wanted` services for their platforms, and before them the services that they use as
- * contexts. The first failure ends all builds. Throws OrchError `engine-refused`.
+ * contexts. Equal builds run once. The first failure ends all builds. Throws OrchError
+ * `engine-refused`.
  */
 export async function buildImages(
   all: readonly Build[],
@@ -51,14 +57,9 @@ export async function buildImages(
   const done = new Map<string, readonly Built[]>();
   const failed = new AbortController();
   const running = new Set<Promise<void>>();
+  const shared: Shared = { ...options, hasBuildx: isBuildx, started: new Map() };
   const start = (build: Build, platforms: readonly Platform[]): void => {
-    const task = buildService(
-      build,
-      platforms,
-      done,
-      { ...options, hasBuildx: isBuildx },
-      failed.signal,
-    )
+    const task = buildService(build, platforms, done, shared, failed.signal)
       .then((images) => void done.set(build.service, images))
       .catch((error: unknown) => failed.abort(error))
       .finally(() => running.delete(task));
@@ -128,7 +129,7 @@ async function buildService(
   build: Build,
   platforms: readonly Platform[],
   done: ReadonlyMap<string, readonly Built[]>,
-  options: BuildOptions & Pick<BuildCommand, "hasBuildx">,
+  options: Shared,
   signal: AbortSignal,
 ): Promise<readonly Built[]> {
   const startedMs = performance.now();
@@ -144,8 +145,21 @@ async function buildService(
       const fitting = built.find((each) => isFor(platform, architectureOf(each.platform)));
       return [name, present(fitting ?? built[0], "the image of a base").tag] as const;
     });
-    const command = { ...options, build, platform, tags, bases: new Map(bases) };
-    images.push(await buildOne(command, options.progress, signal));
+    const command = { ...options, build, platform, bases: new Map(bases) };
+    const key = buildKey(command);
+    const making =
+      options.started.get(key) ??
+      buildOne({ ...command, tag: options.tags.temporary() }, options.progress, signal);
+    options.started.set(key, making);
+    const image = await making;
+    const problem = await options.tags.name(image.tag, tags);
+    if (problem !== null)
+      throw failure(
+        build,
+        `its image cannot be named: ${problem}`,
+        "Check `image` and `build.tags`.",
+      );
+    images.push({ ...image, tag: tags[0] ?? build.image });
   }
   const seconds = ((performance.now() - startedMs) / 1_000).toFixed(1);
   const where = listInWords(images.map(({ platform }) => platform));
@@ -158,37 +172,27 @@ function isFor(platform: Platform, architecture: string): boolean {
 }
 
 async function buildOne(
-  command: Omit<BuildCommand, "idFile">,
+  command: BuildCommand,
   progress: Progress,
   signal: AbortSignal,
 ): Promise<Built> {
-  const { build, platform } = command;
-  const [tag = build.image] = command.tags;
-  const folder = await mkdtemp(join(tmpdir(), "orch-build-"));
-  try {
-    const idFile = join(folder, "id");
-    await runBuilder({ ...command, idFile }, progress, signal);
-    // Another build may have moved the tag already. But with some versions of buildx, the
-    // containerd store does not know the id in the file.
-    const id = (await readFile(idFile, "utf8")).trim();
-    const found = await ownImages([id, tag], (reason) => progress.note(`Warning: ${reason}`));
-    const image = found.get(id) ?? found.get(tag);
-    if (image === undefined)
-      throw failure(
-        build,
-        `the engine does not have ${tag} after the build`,
-        "Check the builder with `docker buildx ls`.",
-      );
-    if (!isFor(platform, architectureOf(image.platform)))
-      throw failure(
-        build,
-        `Docker has made an image for ${image.platform} instead of ${platform}`,
-        "Install Docker's plugin buildx, and check `FROM --platform` in the Dockerfile.",
-      );
-    return { ...image, digest: null, tag };
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+  const { build, platform, tag } = command;
+  await runBuilder(command, progress, signal);
+  const found = await ownImages([tag], (reason) => progress.note(`Warning: ${reason}`));
+  const image = found.get(tag);
+  if (image === undefined)
+    throw failure(
+      build,
+      `the engine does not have ${build.image} after the build`,
+      "Check the builder with `docker buildx ls`.",
+    );
+  if (!isFor(platform, architectureOf(image.platform)))
+    throw failure(
+      build,
+      `Docker has made an image for ${image.platform} instead of ${platform}`,
+      "Install Docker's plugin buildx, and check `FROM --platform` in the Dockerfile.",
+    );
+  return { ...image, digest: null, tag };
 }
 
 async function runBuilder(

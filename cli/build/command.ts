@@ -38,7 +38,7 @@ export function taggedFor(image: string, platform: string): string {
 export interface BuildCommand {
   readonly build: Build;
   readonly platform: Platform;
-  readonly tags: readonly string[];
+  readonly tag: string;
   /** The images of the services that are its contexts, by the names of these contexts. */
   readonly bases: ReadonlyMap<string, string>;
   readonly hasBuildx: boolean;
@@ -46,21 +46,24 @@ export interface BuildCommand {
   readonly pull: boolean;
   /** More words from the command line. */
   readonly flags: readonly string[];
-  /** The file to which Docker writes the id of the image. */
-  readonly idFile: string;
+}
+
+/** Two commands with the same key make the same image, whatever their services are called. */
+export function buildKey(command: Omit<BuildCommand, "tag">): string {
+  const { inline, environment } = command.build;
+  return JSON.stringify([buildWords({ ...command, tag: "" }), inline, environment]);
 }
 
 /** Returns the words after `docker`. */
 export function buildWords(command: BuildCommand): readonly string[] {
-  const { build, platform, tags, bases } = command;
+  const { build, platform, tag, bases } = command;
   // With --pull, the builder would look for the image of another service in a registry.
   const pulls = (build.pull || command.pull) && bases.size === 0;
   return [
     ...(command.hasBuildx
       ? ["buildx", "build", "--load", "--progress=plain"]
       : ["build", "--force-rm"]),
-    `--iidfile=${command.idFile}`,
-    ...tags.map((tag) => `--tag=${tag}`),
+    `--tag=${tag}`,
     ...(platform === null ? [] : [`--platform=${platform}`]),
     ...(pulls ? ["--pull"] : []),
     ...(build.inline === null ? [] : ["--file=-"]),

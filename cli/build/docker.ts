@@ -15,7 +15,7 @@ interface Outcome {
   readonly isLate: boolean;
 }
 
-function docker(words: readonly string[]): Promise<Outcome> {
+export function docker(words: readonly string[]): Promise<Outcome> {
   const limits = { timeout: LIMIT_MS, killSignal: "SIGKILL", maxBuffer: MAX_OUTPUT_BYTES } as const;
   return new Promise((resolve) => {
     execFile("docker", words, limits, (error, stdout, stderr) => {

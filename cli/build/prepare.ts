@@ -11,6 +11,7 @@ import { buildImages, hasContext } from "./builder.ts";
 import { type Platform, platformsOf } from "./command.ts";
 import { engineProblem, ownImages } from "./docker.ts";
 import type { OwnImage } from "./inspected.ts";
+import { BuildTags } from "./tags.ts";
 
 /* Gets the images of a job from this machine into the cluster. See decision 0083. */
 
@@ -45,6 +46,7 @@ export async function prepareImages(
 ): Promise<Pick<JobSubmission, "images">> {
   const progress = new Progress({ json: false, quiet: options.quiet });
   const pull = options.pull === true;
+  const tags = new BuildTags();
   try {
     const { offers, own } = await offersOf(job, options, progress);
     if (offers.length === 0 && !pull) return {};
@@ -53,7 +55,7 @@ export async function prepareImages(
     for (const { service, remark } of advice)
       if (remark !== "") progress.note(`${service}: ${remark}`);
     const wanted = wantedBuilds(job.builds, advice);
-    const built = await buildImages(job.builds, wanted, { progress, pull, flags: [] });
+    const built = await buildImages(job.builds, wanted, { progress, tags, pull, flags: [] });
     const sent = new Map<string, ImagePin>();
     const images: NonNullable<JobSubmission["images"]>[number][] = [];
     for (const each of advice) {
@@ -77,6 +79,7 @@ export async function prepareImages(
     return images.length === 0 ? {} : { images };
   } finally {
     progress.close();
+    await tags.remove();
   }
 }
 

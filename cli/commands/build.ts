@@ -3,6 +3,7 @@ import { listInWords } from "../../lib/words.ts";
 import { buildImages } from "../build/builder.ts";
 import { type Platform, platformsOf } from "../build/command.ts";
 import { askAdvice, wantedBuilds } from "../build/prepare.ts";
+import { BuildTags } from "../build/tags.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../errors.ts";
@@ -30,6 +31,7 @@ export async function build(
 ): Promise<void> {
   const job = await readFor(services, flags);
   const progress = new Progress(context);
+  const tags = new BuildTags();
   try {
     for (const warning of job.warnings)
       if (warning.path.includes(".build"))
@@ -41,6 +43,7 @@ export async function build(
     ];
     const built = await buildImages(job.builds, wanted, {
       progress,
+      tags,
       pull: flags.pull === true,
       flags: words,
     });
@@ -51,6 +54,7 @@ export async function build(
     else if (context.quiet) for (const { image } of images) print(image);
   } finally {
     progress.close();
+    await tags.remove();
   }
 }
 

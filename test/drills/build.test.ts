@@ -1,4 +1,5 @@
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -111,6 +112,39 @@ test("an image that cannot be pulled is built, and an old copy takes nothing bac
   expect(await said(["run", file])).toMatch(/older build.*has not changed/su);
   await said(["run", "--name", "own", "--image", "older"]);
   await expectWord("own", "older");
+});
+
+/** A `docker` that notes its arguments and, like that from snap, has a temporary folder of its own. */
+function confinedDocker(): { readonly environment: Record<string, string>; readonly log: string } {
+  const own = mkdtempSync(join(folder, "client-"));
+  const [log, temporary] = [join(own, "log"), join(own, "tmp")];
+  mkdirSync(temporary);
+  const script = `#!/bin/sh
+echo "$*" >>${log}
+exec unshare --mount sh -c 'mount -t tmpfs none ${temporary} && exec "$0" "$@"' ${pathOf("docker")} "$@"
+`;
+  writeFileSync(join(own, "docker"), script, { mode: 0o755 });
+  const host = `unix://${present(cluster, "the cluster").node(1).socketPath}`;
+  const path = `${own}:${process.env["PATH"]}`;
+  return {
+    environment: { PATH: path, TMPDIR: temporary, DOCKER_HOST: laptop(), ORCH_HOST: host },
+    log,
+  };
+}
+
+test("equal builds run once, also through a client with its own temporary folder", async () => {
+  const same = { image: "same:1", build: "." };
+  const other = { image: "same:1", build: { labels: { other: "yes" } } };
+  const file = project("same", "same", { a: same, b: same, c: { build: "." }, d: other });
+  const { environment, log } = confinedDocker();
+  const { code, stdout, stderr } = await orch(["build", "--json", "-f", file], environment);
+  expect({ code, stderr }).toMatchObject({ code: 0 });
+  expect(readFileSync(log, "utf8").match(/^(buildx )?build /gmu)).toHaveLength(2);
+  expect(new Set(stdout.match(/sha256:\w+/gu)).size).toBe(2);
+  const words = ["-H", laptop(), "images", "--format={{.Repository}}:{{.Tag}}"];
+  const tags = execFileSync("docker", words, { encoding: "utf8" });
+  expect(tags.split("\n")).toEqual(expect.arrayContaining(["same:1", "same-c:latest"]));
+  expect(tags).not.toContain("/build:");
 });
 
 test("a build for another processor is refused before it starts", async () => {
