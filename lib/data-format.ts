@@ -1,5 +1,5 @@
 /** The newest format of data folders that this version of orch reads and writes. */
-export const DATA_FORMAT = 3;
+export const DATA_FORMAT = 4;
 
 /**
  * The format of a new or migrated folder. The folder keeps it until its node writes at feature
@@ -7,7 +7,10 @@ export const DATA_FORMAT = 3;
  */
 export const STARTING_DATA_FORMAT = 2;
 
-/** The format that a folder needs before its node writes at this feature level. */
+/**
+ * The format that a folder needs before its node writes at this feature level. Each level has its
+ * own, so that an older orch refuses the folder and does not take it for damaged.
+ */
 export function dataFormatAt(featureLevel: number): number {
-  return featureLevel >= 2 ? 3 : STARTING_DATA_FORMAT;
+  return Math.min(Math.max(featureLevel + 1, STARTING_DATA_FORMAT), DATA_FORMAT);
 }
