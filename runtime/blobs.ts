@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
-import { open } from "node:fs/promises";
+import { type FileHandle, open } from "node:fs/promises";
 import { pipeline, type Readable, type Transform } from "node:stream";
 import { constants, createGunzip, createZstdCompress, createZstdDecompress } from "node:zlib";
 
@@ -16,7 +16,7 @@ const ZSTD = { chunkSize, params: { [constants.ZSTD_c_compressionLevel]: 1 } };
 
 /** The bytes of a layer as a blob. A layer that the engine has compressed stays as it is. */
 export async function* layerAsBlob(path: string): Bytes {
-  yield* through(path, (await decompressorOf(path)) === null ? createZstdCompress(ZSTD) : null);
+  yield* through(path, (await compressionOf(path)) === null ? createZstdCompress(ZSTD) : null);
 }
 
 /** The bytes of any file as a blob. */
@@ -27,7 +27,9 @@ export function fileAsBlob(path: string): Bytes {
 /** The uncompressed bytes of a blob. Throws at the end if they do not have the hash. */
 export async function* contentOfBlob(path: string, hash: string): Bytes {
   const sum = createHash("sha256");
-  for await (const chunk of through(path, await decompressorOf(path))) {
+  const compression = await compressionOf(path);
+  const gunzip = compression === "gzip" ? createGunzip({ chunkSize }) : null;
+  for await (const chunk of compression === "zstd" ? unzstd(path) : through(path, gunzip)) {
     sum.update(chunk);
     yield chunk;
   }
@@ -46,9 +48,33 @@ function through(path: string, transform: Transform | null): Readable & Bytes {
   return transform === null ? file : pipeline(file, transform, () => undefined);
 }
 
-async function decompressorOf(path: string): Promise<Transform | null> {
+/** Node.js stops at the end of a frame, but a layer may have many, as in `zstd:chunked`. */
+async function* unzstd(path: string): Bytes {
+  await using file = await open(path);
+  const { size } = await file.stat();
+  for (let start = 0; start < size;) {
+    const frame = createZstdDecompress({ chunkSize });
+    yield* pipeline(bytesFrom(file, start), frame, () => undefined);
+    if (frame.bytesWritten === 0) throw new Error(`it has no zstd frame at byte ${start}`);
+    start += frame.bytesWritten;
+  }
+}
+
+/** Unlike a stream, this leaves the file open when its reader stops early. */
+async function* bytesFrom(file: FileHandle, start: number): Bytes {
+  for (let position = start; ;) {
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(chunkSize), { position });
+    if (bytesRead === 0) return;
+    position += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
+}
+
+async function compressionOf(path: string): Promise<"gzip" | "zstd" | null> {
   await using file = await open(path);
   const { buffer } = await file.read(Buffer.alloc(4), 0, 4, 0);
-  if (buffer.readUInt16BE() === 0x1f8b) return createGunzip({ chunkSize });
-  return buffer.readUInt32LE() === 0xfd2fb528 ? createZstdDecompress({ chunkSize }) : null;
+  if (buffer.readUInt16BE() === 0x1f8b) return "gzip";
+  const magic = buffer.readUInt32LE();
+  // Skippable frames have 16 magic numbers. See RFC 8878, 3.1.2.
+  return magic === 0xfd2fb528 || magic >>> 4 === 0x184d2a5 ? "zstd" : null;
 }
