@@ -22,10 +22,10 @@ import { Repeated } from "../repeated.ts";
 import type { NodeSettings } from "../settings/settings.ts";
 import { whileWaiting } from "../waits.ts";
 import { type Held, heldOf } from "./plan.ts";
-import { Room } from "./room.ts";
+import { type Claims, Room } from "./room.ts";
 import { ArtifactStore } from "./store.ts";
 import { type Amount, Transfers } from "./transfers.ts";
-import { spareOf, wantsOf } from "./wants.ts";
+import { spareOf, type Wants, wantsOf } from "./wants.ts";
 
 /** How long nodes have to say what they hold. */
 const ASK_MS = 3_000;
@@ -110,7 +110,7 @@ export class Artifacts {
     const sweeps = new Repeated(async () => {
       try {
         await this.store.sweep(Date.now());
-        if (this.store.keptBlobs.length > 0) await this.room.trim(() => this.#spare(null));
+        if (this.store.keptBlobs.length > 0) await this.room.trim(this.#claims(null));
       } catch (error) {
         this.#parts.log(`Cannot tidy ${this.store.folder}: ${messageOf(error)}`);
       }
@@ -123,6 +123,11 @@ export class Artifacts {
   /** False while the cluster may have nodes that know no artifacts. */
   get areKnown(): boolean {
     return this.#parts.local.node.featureLevel >= 2;
+  }
+
+  /** The cluster's date, which is the same on all nodes. */
+  get dateMs(): number {
+    return this.#parts.local.node.dateMs;
   }
 
   /** Throws OrchError `too-old` unless `areKnown`. */
@@ -195,7 +200,7 @@ export class Artifacts {
     const { blobs, key } = manifest;
     const work = (): Promise<void> => fill().then(() => this.store.keep(manifest));
     return this.store.using(hashesOf(blobs), () =>
-      this.room.holding(blobs, () => this.#spare(key), work),
+      this.room.holding(blobs, this.#claims(key), work),
     );
   }
 
@@ -244,13 +249,24 @@ export class Artifacts {
   }
 
   /** What may be deleted for the artifact with this key. Only a log holder can tell. */
-  #spare(key: string | null): readonly Manifest[] {
+  #claims(key: string | null): Claims {
     const { node } = this.#parts.local;
-    if (!node.holdsLog || node.manager === null) return [];
-    const wants = wantsOf(node.replica.state);
+    if (!node.holdsLog || node.manager === null)
+      return { isPulled: false, spare: () => [], isNeeded: () => true };
+    // The jobs are read when they are asked for, because one may be submitted in the meantime.
+    const wants = (): Wants => wantsOf(node.replica.state);
+    const isPulled = key !== null && wants().get(key)?.isPulled === true;
     // Without a budget, a node has a pulled image only because the holders are about to fetch it.
-    const keepsPulled = !this.room.mayHold || wants.get(key ?? "")?.isPulled === true;
-    return spareOf(this.store.manifests(), wants, keepsPulled, Date.now());
+    const keepsPulled = !this.room.mayHold || isPulled;
+    const { store } = this;
+    return {
+      isPulled,
+      spare: (isUrgent) =>
+        spareOf(store.manifests(), wants(), keepsPulled || !isUrgent, (each) =>
+          store.ageMsOf(each),
+        ),
+      isNeeded: (manifest) => wants().get(manifest.key)?.isNeeded === true,
+    };
   }
 }
 

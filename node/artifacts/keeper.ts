@@ -7,6 +7,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import type { Asker } from "../peers/request.ts";
 import { Repeated } from "../repeated.ts";
 import { pause } from "../waits.ts";
+import { Ages } from "./times.ts";
 import type { ArtifactParts, Artifacts } from "./artifacts.ts";
 import { type Inventory, noManager } from "./inventory.ts";
 import type { CarryOut } from "./orders.ts";
@@ -54,6 +55,7 @@ export class Keeper {
   readonly #parts: KeeperParts;
   readonly #asker: Asker<Wanted, Outlook>;
   readonly #passes = new Repeated(() => this.#pass());
+  readonly #ages = new Ages();
   /** Each node carries out one order at a time. */
   readonly #busy = new Set<NodeId>();
   /** By key, and then by node. */
@@ -148,7 +150,8 @@ export class Keeper {
       local.node.replica.state.nodes.get(node)?.liveness === "ready" &&
       !isWaiting(this.#failures.get(key)?.get(node));
     const failures = (key: string): number => waiting(key).length;
-    const orders = plan({ ...stock, wants, mayTry, failures, nowMs: Date.now() });
+    const ageMsOf = this.#ages.measure(stock.held, nowMs);
+    const orders = plan({ ...stock, wants, mayTry, failures, ageMsOf });
     this.#coming = orders.filter(({ kind }) => kind !== "drop");
     this.#dueMs = this.#failures
       .keys()

@@ -5,6 +5,7 @@ import { type NodeId, nodeId } from "../../state/ids.ts";
 import { serviceSpec } from "../../test/fixtures/cluster.ts";
 import { imageViews } from "./image-list.ts";
 import { heldOf, plan, UNUSED_MS } from "./plan.ts";
+import { Ages, stampOf } from "./times.ts";
 import type { Want } from "./wants.ts";
 
 const NODES = ["a", "b", "c", "d", "e", "f"].map((name) => nodeId(name));
@@ -20,7 +21,7 @@ const MANIFEST: Manifest = {
   addedAtMs: 0,
 };
 
-const CALM = { unwilling: [], failures: () => 0, mayTry: () => true, nowMs: 0 };
+const CALM = { unwilling: [], failures: () => 0, mayTry: () => true, ageMsOf: () => 0 };
 
 function want(changes: Partial<Want> = {}): Map<string, Want> {
   const plain = { key: "k", name: "app", service: serviceSpec("s"), isPulled: false };
@@ -38,7 +39,7 @@ test("a needed image ends on three holders, and no order leaves it with fewer", 
       const mayTry = (node: NodeId) => !broken.includes(node);
       const next = () => {
         const held = heldOf([...having].map((node) => [node, [MANIFEST]]));
-        return plan({ ...CALM, wants, held, holders, mayTry, nowMs: 2 * UNUSED_MS });
+        return plan({ ...CALM, wants, held, holders, mayTry, ageMsOf: () => 2 * UNUSED_MS });
       };
       const copies = () => holders.filter((node) => having.has(node)).length;
       for (let round = 0; round < 3; round++)
@@ -68,9 +69,9 @@ test.each([
     0,
     ["drop"],
   ],
-])("what becomes of %s", (_, wants, isPushed, nowMs, kinds) => {
+])("what becomes of %s", (_, wants, isPushed, ageMs, kinds) => {
   const held = heldOf([[A, [{ ...MANIFEST, origin: isPushed ? "push" : "engine" }]]]);
-  const orders = plan({ ...CALM, wants, held, holders: [A, B], nowMs });
+  const orders = plan({ ...CALM, wants, held, holders: [A, B], ageMsOf: () => ageMs });
   expect(orders.map(({ kind }) => kind)).toEqual(kinds);
 });
 
@@ -108,4 +109,26 @@ test.each([
 ])("a failure is shown only while an image has too few holders", (nodes, message) => {
   const views = imageViews([{ manifest: MANIFEST, nodes }], want(), String, () => "d is full");
   expect(views).toMatchObject([{ message }]);
+});
+
+test("an unused push stays for a week after it was first seen, whatever date it has", () => {
+  fc.assert(
+    fc.property(fc.integer({ min: 0, max: 4e12 }), (dateMs) => {
+      const ages = new Ages();
+      const orders = (addedAtMs: number, nowMs: number) => {
+        const held = heldOf([[A, [{ ...MANIFEST, origin: "push", addedAtMs }]]]);
+        const ageMsOf = ages.measure(held, 2e12 + nowMs);
+        return plan({ ...CALM, wants: new Map(), held, holders: [A], ageMsOf }).length;
+      };
+      expect([0, UNUSED_MS - 1, UNUSED_MS].map((ms) => orders(dateMs, ms))).toEqual([0, 0, 1]);
+      expect(orders(dateMs + 1, UNUSED_MS)).toBe(0);
+    }),
+  );
+});
+
+test("a push is the latest of its name, even after one from a machine whose date is ahead", () => {
+  const held = [{ ...MANIFEST, addedAtMs: 900 }];
+  expect(stampOf("app:latest", held, 100)).toBe(901);
+  expect(stampOf("app", held, 1_000)).toBe(1_000);
+  expect(stampOf("other", held, 100)).toBe(100);
 });

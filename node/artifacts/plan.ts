@@ -36,7 +36,8 @@ export interface Situation {
   readonly failures: (key: string) => number;
   /** False if the node is down, or has just failed at this key. */
   readonly mayTry: (node: NodeId, key: string) => boolean;
-  readonly nowMs: number;
+  /** For how long the manager has known this push. */
+  readonly ageMsOf: (manifest: Manifest) => number;
 }
 
 /** Joins what each node has. */
@@ -63,13 +64,13 @@ export function plan(situation: Situation): readonly Order[] {
 }
 
 function copyOrders(held: Held, situation: Situation): readonly Order[] {
-  const { wants, holders, unwilling, mayTry, nowMs } = situation;
+  const { wants, holders, unwilling, mayTry, ageMsOf } = situation;
   const { manifest, nodes } = held;
-  const { key, architecture, origin, addedAtMs } = manifest;
+  const { key, architecture, origin } = manifest;
   const want = wants.get(key);
   const isKept = want !== undefined && (want.isNeeded || !want.isPulled);
   const drop = (node: NodeId): Order => ({ kind: "drop", node, key, architecture, held });
-  if (!isKept && !(origin !== "engine" && nowMs - addedAtMs < UNUSED_MS)) return nodes.map(drop);
+  if (!isKept && !(origin !== "engine" && ageMsOf(manifest) < UNUSED_MS)) return nodes.map(drop);
   const having = holders.filter((node) => nodes.includes(node)).slice(0, COPIES);
   // A copy is surplus only beside a full set, and not because some holders are away.
   if (having.length === COPIES) return nodes.filter((node) => !having.includes(node)).map(drop);

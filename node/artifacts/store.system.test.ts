@@ -191,11 +191,7 @@ test.each([
   const room = new Room(store, { name: "n", imageBudgetMib: 6, minFreeDiskMib });
   const blob = { hash: hashOf(CONTENT), bytes: 0, storedBytes: sizeMib * MIB };
   const outcome = await room
-    .holding(
-      [blob],
-      () => spare,
-      async () => {},
-    )
+    .holding([blob], { isPulled: false, spare: () => spare, isNeeded: () => false }, async () => {})
     .then(() => null, String);
   expect(outcome ?? "accepted").toContain(error ?? "accepted");
   expect(

@@ -28,6 +28,7 @@ const SHORTAGE = /^(?:EMFILE|ENFILE|ENOMEM):/u;
 export class ArtifactStore {
   readonly folder: string;
   readonly #manifests = new Map<string, Manifest>();
+  readonly #notedAtMs = new WeakMap<Manifest, number>();
   readonly #blobs = new Map<string, BlobView>();
   readonly #uses = new Set<readonly string[]>();
   /** Renames and deletions run one after the other, so that an old deletion hits no new file. */
@@ -46,6 +47,12 @@ export class ArtifactStore {
     return [...this.#manifests.values()].filter(
       (manifest) => isAsked(manifest) && manifest.blobs.every(({ hash }) => this.blob(hash)),
     );
+  }
+
+  /** For how long this process has had one of its `manifests`, by its own steady clock. */
+  ageMsOf(manifest: Manifest): number {
+    const nowMs = performance.now();
+    return nowMs - (this.#notedAtMs.get(manifest) ?? nowMs);
   }
 
   blob(hash: string): BlobView | undefined {
@@ -194,6 +201,7 @@ export class ArtifactStore {
 
   #note(manifest: Manifest): void {
     this.#manifests.set(idOf(manifest), manifest);
+    this.#notedAtMs.set(manifest, performance.now());
     for (const blob of manifest.blobs) this.#blobs.set(blob.hash, blob);
   }
 

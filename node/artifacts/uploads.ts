@@ -11,6 +11,7 @@ import type { NodeId } from "../../state/ids.ts";
 import { whileWaiting } from "../waits.ts";
 import { type Artifacts, REPORT_MS } from "./artifacts.ts";
 import { COPIES } from "./manifest.ts";
+import { stampOf } from "./times.ts";
 
 /** A client waits for this many copies, so that the artifact survives the loss of any node. */
 const AWAITED_COPIES = 2;
@@ -65,7 +66,7 @@ export class Uploads {
     const { store, holders } = artifacts;
     for (const hash of hashes)
       if (store.partBytes(`${upload}-${hash}`) > 0) await store.admit(`${upload}-${hash}`, hash);
-    const question = { only: { keys: [about.key], names: [] }, blobs: [...hashes] };
+    const question = { only: { keys: [about.key], names: [about.name] }, blobs: [...hashes] };
     const answers = await artifacts.ask([this.#self, ...holders], question);
     const known = [...answers.values()].flatMap((answer) => answer.blobs);
     const blobs = hashes.map((hash): BlobView => {
@@ -73,11 +74,13 @@ export class Uploads {
       if (blob === undefined) throw lacks(hash);
       return blob;
     });
-    const wasPushed = [...answers.values()]
-      .flatMap(({ manifests }) => manifests)
-      .some((held) => held.name === about.name && held.origin === "push");
+    const earlier = [...answers.values()].flatMap(({ manifests }) => manifests);
+    const wasPushed = earlier.some(
+      (held) => held.key === about.key && held.name === about.name && held.origin === "push",
+    );
     const origin = wasPushed ? "push" : about.origin;
-    const manifest: Manifest = { ...about, origin, blobs, addedAtMs: Date.now() };
+    const addedAtMs = stampOf(about.name, earlier, artifacts.dateMs);
+    const manifest: Manifest = { ...about, origin, blobs, addedAtMs };
     const failures: Fault[] = [];
     const stored = (): number => [...copies.values()].filter(isStored).length;
     // If a holder fails, the next one steps in.

@@ -52,7 +52,9 @@ test("room is made with unused images, then with pulled ones, and never with a n
     addedAtMs: digit === 8 ? nowMs : i,
   }));
   const spare = (isForPulled: boolean) =>
-    spareOf(held, wants, isForPulled, nowMs).map((each) => each.key.slice(-1));
+    spareOf(held, wants, isForPulled, ({ addedAtMs }) => nowMs - addedAtMs).map((each) =>
+      each.key.slice(-1),
+    );
   expect(spare(false)).toEqual(["2", "7", "9"]);
   expect(spare(true)).toEqual(["2", "7"]);
 });

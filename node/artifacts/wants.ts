@@ -105,12 +105,12 @@ export function spareOf(
   held: readonly Manifest[],
   wants: Wants,
   keepsPulled: boolean,
-  nowMs: number,
+  ageMsOf: (manifest: Manifest) => number,
 ): readonly Manifest[] {
   const oldestFirst = held.toSorted((a, b) => a.addedAtMs - b.addedAtMs);
-  const isUnused = ({ key, addedAtMs }: Manifest): boolean => {
-    const want = wants.get(key);
-    return want === undefined ? Math.abs(nowMs - addedAtMs) > FRESH_MS : !want.isNeeded;
+  const isUnused = (manifest: Manifest): boolean => {
+    const want = wants.get(manifest.key);
+    return want === undefined ? ageMsOf(manifest) > FRESH_MS : !want.isNeeded;
   };
   const unused = oldestFirst.filter(isUnused);
   const pulled = oldestFirst.filter((each) => !isUnused(each) && wants.get(each.key)?.isPulled);

@@ -212,6 +212,11 @@ export class Node {
     return localView(this.#replica, this.#setup, this, this.#session.silentMs(this.#now), date);
   }
 
+  /** The cluster's date, as far as this node knows it. */
+  get dateMs(): number {
+    return this.timeMs + this.#clock.dateOffsetMs;
+  }
+
   /** The time by the cluster clock, as far as this node knows it. */
   get timeMs(): Millis {
     return this.#clock.at(this.#now);

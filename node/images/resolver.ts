@@ -91,7 +91,7 @@ interface Round {
 
 export interface ResolverParts {
   readonly local: {
-    readonly node: Pick<Node, "featureLevel" | "holdsLog" | "memberList" | "replica">;
+    readonly node: Pick<Node, "featureLevel" | "holdsLog" | "memberList" | "replica" | "timeMs">;
   };
   /** Reads a job as the cluster has it now. Undefined if there is none, or nobody answers. */
   readonly job: (name: string, timeoutMs: number) => Promise<KnownJob | undefined>;
@@ -282,7 +282,7 @@ export class ImageResolver {
   /** Only a log holder knows when a service was refreshed, so only its state matters. */
   #logTimeMs(): number {
     const { node } = this.#parts.local;
-    return node.holdsLog ? Date.now() - node.replica.state.dateOffsetMs : Infinity;
+    return node.holdsLog ? node.timeMs : Infinity;
   }
 
   #pinOf({ digest, id, content }: ImagePin): ImagePin {

@@ -32,10 +32,11 @@ async function captured(count: number, imageBudgetMib: number): Promise<string[]
   };
   const store = new ArtifactStore(mkdtempSync(join(root, "store-")));
   const room = new Room(store, { name: "n", imageBudgetMib, minFreeDiskMib: 0 });
+  const claims = { isPulled: false, spare: () => [], isNeeded: () => false };
   const hold = (manifest: Manifest) =>
-    room.holding(manifest.blobs, Array<Manifest>, () => store.keep(manifest));
+    room.holding(manifest.blobs, claims, () => store.keep(manifest));
   const service = { image: "app:1", imagePin: { ...pin, digest: null }, options: {} };
-  await capture({ store, room, hold }, engine, service);
+  await capture({ store, room, hold, dateMs: 0 }, engine, service);
   return store.manifests().map(({ name }) => name);
 }
 

@@ -78,7 +78,7 @@ async function load(
 
 /** Copies an image from the engine into this node's store. Throws if that is not possible. */
 export async function capture(
-  artifacts: Pick<Artifacts, "store" | "room" | "hold">,
+  artifacts: Pick<Artifacts, "dateMs" | "store" | "room" | "hold">,
   images:
     | (Pick<ImageSource, "details"> & { readonly loader: Pick<ImageLoader, "save"> })
     | undefined,
@@ -111,7 +111,12 @@ export async function capture(
         for (const { hash, path } of saved)
           blobs.push(store.blob(hash) ?? (await admitLayer(store, hash, path ?? "")));
         const about = { kind: "image", name, key, architecture, createdMs: null } as const;
-        const manifest: Manifest = { ...about, blobs, origin: "engine", addedAtMs: Date.now() };
+        const manifest: Manifest = {
+          ...about,
+          blobs,
+          origin: "engine",
+          addedAtMs: artifacts.dateMs,
+        };
         // Only this engine may have the image, so a node without a budget must still pass it on.
         await (room.mayHold ? artifacts.hold(manifest, async () => {}) : store.keep(manifest));
       });

@@ -200,7 +200,7 @@ export const SETTINGS = [
     flag: "image-budget",
     value: "SIZE",
     many: false,
-    help: "disk space for the images that this node holds for the cluster; 0: hold none (default: auto, which is a fifth of the disk)",
+    help: "disk space for the images that this node holds for the cluster; 0: hold none (default: auto, which is a fifth of the disk, or more if your own images in use need it)",
     fallback: () => "auto",
   },
   {
