@@ -35,7 +35,7 @@ echo "node=$node"
 echo "processor=$(uname -m)"
 [ ! -d /run/systemd/system ] || echo systemd=yes
 ! command -v apt-get >/dev/null || echo apt=yes
-! { command -v dockerd || command -v podman; } >/dev/null || echo engine=yes`;
+! { command -v dockerd || command -v podman || [ -d /snap/docker/current ]; } >/dev/null || echo engine=yes`;
 
 /** Runs its arguments as a command, while no other `orch node add` changes the machine. */
 export const IN_TURN: string = `exec ${LOCKED} "$@"`;

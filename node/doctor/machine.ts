@@ -11,6 +11,7 @@ import { probeAddress } from "../network/address-probe.ts";
 import { settingsObstacle, tunnelPort } from "../overlay/requirements.ts";
 import { isRoot } from "../service/systemd.ts";
 import { checkEngine, findEngine } from "./engine.ts";
+import { checkEngineSetup } from "./engine-setup.ts";
 import { note, problem, type Subject } from "./finding.ts";
 import { type Barrier, checkFirewall, checkZone } from "./firewall.ts";
 import {
@@ -64,6 +65,7 @@ export async function checkMachine(
   };
   const checks: (readonly [CheckName, boolean, () => Promise<Finding[]>])[] = [
     ["engine", true, async () => checkEngine(subject, await engine)],
+    ["engine", isFull, async () => checkEngineSetup(await engine, wantsOverlay(settings))],
     ["tools", wantsOverlay(settings), checkTools],
     ["kernel", wantsOverlay(settings), () => checkKernel(subject)],
     ["firewall", isRoot(), firewall],
