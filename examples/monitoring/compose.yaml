@@ -9,7 +9,7 @@ name: monitoring
 
 services:
   prometheus:
-    image: prom/prometheus:v3.5.0
+    image: prom/prometheus:v3.13.1
     configs:
       - { source: prometheus, target: /etc/prometheus/prometheus.yml }
       - { source: alerts, target: /etc/prometheus/alerts.yml }
