@@ -2,6 +2,7 @@ import { randomBytes, timingSafeEqual } from "node:crypto";
 import { readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
+import { release } from "node:os";
 import { isLoopbackHost } from "../../lib/loopback.ts";
 
 const TICKET_MS = 120_000;
@@ -55,6 +56,8 @@ function isSame(given: string, wanted: string): boolean {
 /** Linux lists the owner of each connection, so another user cannot be quicker with the ticket. */
 function mayBeOwn({ remotePort = 0, localPort = 0 }: Socket): boolean {
   if (process.platform !== "linux") return true;
+  // Under WSL, the browser runs on Windows, and a relay of the system owns its connections.
+  if (/microsoft/i.test(release())) return true;
   const [from, to] = [remotePort, localPort].map(
     (port) => `0100007F:${port.toString(16).toUpperCase().padStart(4, "0")}`,
   );
