@@ -17,7 +17,7 @@ export interface ApiCounters {
   unauthorized: number;
 }
 
-/** A metric in the form of prom-client's `getMetricsAsJSON`. */
+/** A metric in the form of the Prometheus client's `getMetricsAsJSON`. */
 interface Metric {
   readonly name: string;
   readonly type: "counter" | "gauge" | "histogram";
@@ -61,7 +61,7 @@ export async function metricsText(
       values: values.map((one) => ({ labels: {}, ...one })),
     }));
   // A node whose metrics nobody reads never loads the library.
-  const { AggregatorRegistry } = await import("prom-client");
+  const { AggregatorRegistry } = await import("@prometheus-io/client");
   const text = await AggregatorRegistry.aggregate([metrics]).metrics();
   return text.replaceAll("\n\n", "\n");
 }
