@@ -5,7 +5,7 @@ import { SCRIPTS } from "../cli/completion/scripts.ts";
 import { UNIT_NAME, unitText } from "../node/service/unit.ts";
 import type { Build } from "../runtime/installation.ts";
 import { git } from "./bundle.ts";
-import type { Architecture } from "./node-binary.ts";
+import type { Architecture } from "../cli/packages/package-file.ts";
 
 interface DebianPlan {
   readonly build: Build;

@@ -1,13 +1,15 @@
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { Command, Option } from "commander";
+import { writeArchive } from "../cli/packages/archive.ts";
+import { fetchNode } from "../cli/packages/node-binary.ts";
+import type { Architecture } from "../cli/packages/package-file.ts";
 import { type Build, BUNDLE_FOLDER } from "../runtime/installation.ts";
 import { CHECKOUT, LICENCES_FILE, writeBundle } from "./bundle.ts";
 import { writeDebianPackage } from "./debian.ts";
-import { type Architecture, fetchNode } from "./node-binary.ts";
 
 /* `npm run package` writes an archive and a Debian package for each architecture. */
 
@@ -31,18 +33,26 @@ async function writeCommon(root: string): Promise<Build> {
   return build;
 }
 
-function writePackages(build: Build, architecture: Architecture, work: string, out: string): void {
+async function writePackages(
+  build: Build,
+  architecture: Architecture,
+  work: string,
+  out: string,
+): Promise<void> {
   const name = `orch-${build.release}-linux-${architecture}`;
   const installation = join(work, name);
-  const node = fetchNode(architecture, join(work, `node-${architecture}`));
+  const node = await fetchNode(architecture, join(work, `node-${architecture}`));
   fs.cpSync(join(work, "common"), installation, { recursive: true });
   fs.cpSync(node.program, join(installation, "libexec/node"));
   const licence = `\n==== Node.js\n\n${fs.readFileSync(node.licence, "utf8")}`;
   fs.appendFileSync(join(installation, LICENCES_FILE), licence);
+  await writeArchive(join(out, `${name}.tar.gz`), { [name]: installation }, 6);
+  if (spawnSync("dpkg-deb", ["--version"]).error !== undefined) {
+    process.stderr.write(`No Debian package is made for ${architecture}: dpkg-deb is missing.\n`);
+    return;
+  }
   // Copies have the modes of the checkout, which may be private.
   execFileSync("chmod", ["-R", "u=rwX,go=rX", installation]);
-  const flags = ["--owner=0", "--group=0", "--numeric-owner", "--sort=name"];
-  execFileSync("tar", [...flags, "-czf", join(out, `${name}.tar.gz`), name], { cwd: work });
   writeDebianPackage({
     build,
     architecture,
@@ -80,7 +90,7 @@ try {
   // Packages of an earlier build have the same names, and would pass for this one.
   for (const name of packagesIn(out)) fs.rmSync(join(out, name));
   for (const architecture of flags.arch === undefined ? ARCHITECTURES : [flags.arch])
-    writePackages(build, architecture, work, out);
+    await writePackages(build, architecture, work, out);
   writeChecksums(out);
 } finally {
   fs.rmSync(work, { recursive: true, force: true });

@@ -1,7 +1,7 @@
 import { readFile } from "node:fs/promises";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
-import { ownArchitecture, packOwnCopy } from "../packages/own-copy.ts";
+import { packOwnCopy } from "../packages/own-copy.ts";
 import { type Architecture, type PackageFile, readPackage } from "../packages/package-file.ts";
 import { withTemporaryFolder } from "../temporary-folder.ts";
 
@@ -15,7 +15,7 @@ export interface Parcel extends PackageFile {
 /** Has the package for each machine: one that the user has named, or a copy of this orch. */
 export class Supply {
   readonly #named: readonly Parcel[];
-  #copy: Promise<Parcel> | null = null;
+  readonly #copies: Partial<Record<Architecture, Promise<Parcel>>> = {};
 
   /** Throws OrchError if a file is not an orch package. */
   static async of(paths: readonly string[]): Promise<Supply> {
@@ -38,18 +38,16 @@ export class Supply {
       const message = `${machine} has the architecture ${processor}, where orch does not run`;
       throw new OrchError(fault("invalid", message, "Use a machine with amd64 or arm64."));
     }
-    if (this.#named.length === 0 && architecture === ownArchitecture())
-      return (this.#copy ??= copy());
+    if (this.#named.length === 0) return (this.#copies[architecture] ??= copy(architecture));
     const fitting = this.#named.filter((each) => each.architecture === architecture);
     const parcel = fitting.find(({ kind }) => kind === "archive" || hasApt);
     if (parcel !== undefined) return parcel;
     const offered = this.#named.map((each) => `${each.path} is for ${each.architecture}`);
-    const own = `this orch is for ${ownArchitecture() ?? process.platform}`;
     const message =
       fitting.length > 0
         ? `${machine} has no apt, so it cannot install a Debian package`
-        : `${machine} needs a package for Linux on ${architecture}, but ${listInWords(offered) || own}`;
-    const hint = `Run \`npm run package -- --arch ${architecture}\` in a checkout of orch on Linux. Then name the .tar.gz from its folder dist with --package.`;
+        : `${machine} needs a package for Linux on ${architecture}, but ${listInWords(offered)}`;
+    const hint = `Run \`npm run package -- --arch ${architecture}\` in a checkout, and name the .tar.gz from its folder dist. Without --package, orch sends a copy of itself.`;
     throw new OrchError(fault("invalid", message, hint, { architecture }));
   }
 }
@@ -58,6 +56,6 @@ async function parcelOf(file: PackageFile): Promise<Parcel> {
   return { ...file, bytes: await readFile(file.path) };
 }
 
-function copy(): Promise<Parcel> {
-  return withTemporaryFolder(async (work) => parcelOf(await packOwnCopy(work)));
+function copy(architecture: Architecture): Promise<Parcel> {
+  return withTemporaryFolder(async (work) => parcelOf(await packOwnCopy(architecture, work)));
 }

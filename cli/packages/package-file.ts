@@ -66,7 +66,7 @@ function dataOfDeb(deb: Buffer): Buffer {
 }
 
 /** A tar file has blocks of 512 bytes. A header has the name, and the size in octal digits. */
-function fileInTar(tar: Buffer, ending: string): Buffer {
+export function fileInTar(tar: Buffer, ending: string): Buffer {
   for (let at = 0; at + 512 <= tar.length;) {
     const [name = ""] = tar.toString("latin1", at, at + 100).split("\0");
     const size = Number.parseInt(tar.toString("latin1", at + 124, at + 136), 8);

@@ -4,7 +4,7 @@ import { appendFileSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
-import { ownArchitecture } from "../../cli/packages/own-copy.ts";
+import { ownArchitecture } from "../../cli/packages/node-binary.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { releaseNumber } from "../../runtime/installation.ts";
 import { BlankLab, PASSWORD } from "../fixtures/blank-lab.ts";
@@ -79,7 +79,7 @@ test("a machine that cannot be used gets nothing", SLOW, async () => {
   await expectRefusal(`${cut}; orch node add --package cut.tar.gz root@one`, 1, /is damaged/);
   const other = ownArchitecture() === "amd64" ? "aarch64" : "x86_64";
   await fake(1, "uname", `[ "$1" = -m ] && echo ${other} || echo Linux`);
-  await expectRefusal("orch node add root@one", 1, /needs a package[^]*npm run package -- --arch/);
+  await expectRefusal(`${ADD} root@one`, 1, /needs a package[^]*npm run package -- --arch/);
   await lab.on(1, "rm /usr/local/sbin/uname; rmdir /run/systemd/system");
   await expectRefusal("orch node add root@one", 1, /does not run systemd/);
   await lab.on(1, "mkdir /run/systemd/system");
