@@ -1,25 +1,17 @@
-import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync } from "node:fs";
-import { userInfo } from "node:os";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { CACHE, cached, FIND_ARCHIVE } from "./cache.ts";
 import { MissingNeed, need } from "./need.ts";
 import { pathOf } from "./programs.ts";
 
 /** Programs that are newer than the machine's own. Nothing is installed outside the cache. */
-
-/** Delete this folder to get newer versions. */
-const CACHE = join(userInfo().homedir, ".cache/orch-test");
-const FETCH_MS = 600_000;
 
 /**
  * A script that unpacks packages into `apt/files`. It asks the machine's own Debian archive for
  * another suite, with lists of its own.
  */
 function unpack(suite: string, packages: string): string {
-  return `
-  . /etc/os-release
-  archive=$(apt-get indextargets --no-release-info --format '$(RELEASE) $(REPO_URI)' |
-    sed -n "s/^$VERSION_CODENAME //p" | head -n 1)
+  return `${FIND_ARCHIVE}
   keys=/usr/share/keyrings/debian-archive-keyring.gpg
   mkdir -p apt/lists/partial apt/parts bin
   echo "deb [signed-by=$keys] $archive ${suite} main" >apt/sources.list
@@ -37,6 +29,11 @@ const UNPACK_DOCKER = `${unpack("testing", "docker.io containerd")}
   mv apt/files/usr/sbin/docker* apt/files/usr/bin/containerd* bin/
   rm -r apt *.deb
   bin/dockerd --version`;
+
+const UNPACK_DOCKER_CLI = `${unpack("testing", "docker-cli docker-buildx docker-compose")}
+  mv apt/files/usr/bin/docker apt/files/usr/libexec/docker/cli-plugins bin/
+  rm -r apt *.deb
+  bin/docker --version`;
 
 const UNPACK_PEBBLE = `${unpack("trixie", "pebble")}
   mv apt/files/usr/bin/pebble* bin/
@@ -68,6 +65,12 @@ export function newestDockerFolder(): string {
   return cached("dockerd", UNPACK_DOCKER, "Needs the Docker engine of Debian's suite testing.");
 }
 
+/** Returns a folder with `docker` of that suite, and with buildx and Compose in `cli-plugins`. */
+export function newestDockerCliFolder(): string {
+  need("dpkg-deb");
+  return cached("docker-cli", UNPACK_DOCKER_CLI, "Needs the Docker CLI of Debian's suite testing.");
+}
+
 /** Returns a folder with `pebble` and `pebble-challtestsrv` of Debian 13, which have ARI. */
 export function pebbleFolder(): string {
   need("dpkg-deb");
@@ -86,21 +89,4 @@ export function docker29Client(): string {
   if (!existsSync(join(CACHE, "docker-29")) && pathOf("micromamba") === null)
     throw new MissingNeed(`${lack} Install micromamba.`);
   return join(cached("docker-29", UNPACK_CLIENT, lack), "docker");
-}
-
-/** Runs `script` once, in an empty folder. Returns the folder `bin` that the script has made. */
-function cached(name: string, script: string, lack: string): string {
-  const folder = join(CACHE, name);
-  if (existsSync(folder)) return folder;
-  mkdirSync(CACHE, { recursive: true });
-  process.stderr.write(`Fetching ${name} for the tests into ${folder}\n`);
-  // Another test file may have fetched it while this one waited for the lock.
-  const once = `[ ! -e "$1" ] || exit 0
-    rm -rf draft; mkdir draft; (cd draft; ${script})
-    mv draft/bin "$1"; rm -r draft`;
-  const options = { cwd: CACHE, encoding: "utf8", timeout: FETCH_MS } as const;
-  const done = spawnSync("flock", ["lock", "sh", "-ec", once, "sh", name], options);
-  if (done.status === 0) return folder;
-  const reason = done.error?.message ?? done.stderr.trim().split("\n").at(-1);
-  throw new MissingNeed(`${lack} Fetching it failed: ${reason}`);
 }

@@ -41,6 +41,11 @@ const FOR_NAMESPACES = {
 
 /** The first drill or benchmark that needs one of these installs it. */
 const RARE = {
+  mmdebstrap: "mmdebstrap",
+  "apt-ftparchive": "apt-utils",
+  "mkfs.ext4": "e2fsprogs",
+  "mkfs.xfs": "xfsprogs",
+  "mkfs.btrfs": "btrfs-progs",
   faketime: "faketime",
   socat: "socat",
   tcpdump: "tcpdump",
