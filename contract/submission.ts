@@ -85,6 +85,12 @@ export const submissionSchema = z
       .max(MAX_SERVICES)
       .nullish()
       .describe("The images that the client has chosen or sent; their tags are not resolved"),
+    only: z
+      .array(z.string().max(255))
+      .min(1)
+      .max(MAX_SERVICES)
+      .nullish()
+      .describe("Deploys only these services, and leaves the job's others as they are"),
     spec: specInputSchema.nullish().describe("The job as data, instead of a Compose file"),
   })
   .refine(

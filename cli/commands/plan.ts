@@ -4,7 +4,7 @@ import { print, printJson, printTable } from "../output/output.ts";
 import { submitPlan } from "../submit/submission.ts";
 import { requireName } from "../target.ts";
 import { printDiff } from "./job-history.ts";
-import { imageFlags, type RunFlags, submissionOf } from "./run.ts";
+import { chosenSubmission, imageFlags, type RunFlags } from "./run.ts";
 
 const HAS_CHANGES = 2;
 const MAX_ROWS = 50;
@@ -18,7 +18,7 @@ export async function plan(
   if (flags.name !== undefined) requireName("job", flags.name);
   const view = await submitPlan(
     client,
-    await submissionOf(words, flags),
+    await chosenSubmission(client, words, flags),
     json || quiet,
     imageFlags(flags),
   );

@@ -1,4 +1,5 @@
-import type { OrchError } from "../../lib/errors.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import type { ClusterView } from "../../contract/cluster.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { ImageFlags } from "../build/prepare.ts";
 import { type Client, pathOf } from "../client/client.ts";
@@ -24,6 +25,7 @@ export interface RunFlags {
   readonly build?: boolean;
   readonly pull?: boolean | string;
   readonly file?: readonly string[];
+  readonly only?: readonly string[];
   readonly profile?: readonly string[];
   readonly envFile?: readonly string[];
   readonly image?: string;
@@ -51,7 +53,12 @@ export async function run(
   const silent = json || quiet;
   const startedMs = performance.now();
   if (flags.name !== undefined) requireName("job", flags.name);
-  const written = await submit(client, await submissionOf(words, flags), silent, imageFlags(flags));
+  const written = await submit(
+    client,
+    await chosenSubmission(client, words, flags),
+    silent,
+    imageFlags(flags),
+  );
   const { name } = written;
   if (!silent && !written.changed)
     note(`Job ${name} has not changed, and stays at version ${written.version}.`);
@@ -111,8 +118,22 @@ export function imageFlags({ build, pull }: RunFlags): ImageFlags {
   return { build, pull: pull !== undefined && pull !== "missing" };
 }
 
-/** Reads the job that the command line describes. */
-export async function submissionOf(
+/** Reads the job that the command line describes, with the services that --only chooses. */
+export async function chosenSubmission(
+  client: Client,
+  words: readonly string[],
+  flags: RunFlags,
+): Promise<ComposeSubmission> {
+  const submission = await submissionOf(words, flags);
+  if (flags.only === undefined) return submission;
+  const { featureLevel } = (await client.get<ClusterView>("/v1/cluster")).log;
+  if (featureLevel >= 3) return { ...submission, only: flags.only };
+  const message = `--only needs feature level 3, but the cluster is at level ${featureLevel}`;
+  const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
+  throw new OrchError(fault("too-old", message, hint));
+}
+
+async function submissionOf(
   operands: readonly string[],
   flags: RunFlags,
 ): Promise<ComposeSubmission> {
@@ -158,6 +179,7 @@ export async function submissionOf(
 function fileOnlyFlag(flags: RunFlags): string | null {
   if (flags.file !== undefined) return "--file";
   if (flags.profile !== undefined) return "--profile";
+  if (flags.only !== undefined) return "--only";
   if (flags.build === true) return "--build";
   return flags.envFile === undefined ? null : "--env-file";
 }

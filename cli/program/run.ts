@@ -55,6 +55,11 @@ function withJobOptions(command: Command): Command {
       "[file...]",
       "the Compose file, or - for stdin (default: compose.yaml in this folder or in one above it, with compose.override.yaml); with --image, the command to run in the container, after --",
     )
+    .option(
+      "--only <service>",
+      "deploy this service, and leave the others as they run (repeatable)",
+      collect,
+    )
     .option("--build", "also build the services that have an image which could be pulled")
     .option("--no-build", "build nothing, and use the earlier builds")
     .option("--pull [always]", "use the newest image of every tag, also for the bases of builds")

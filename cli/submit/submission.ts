@@ -53,6 +53,8 @@ export interface ComposeSubmission {
   /** The image that each service names. */
   readonly images: ReadonlyMap<string, string>;
   readonly builds: readonly Build[];
+  /** The services to deploy. Without it, the whole job is deployed. */
+  readonly only?: readonly string[];
 }
 
 /** Which Compose files to read, and how. */
@@ -258,8 +260,8 @@ export function requestOf(submission: ComposeSubmission): {
   readonly path: string;
   readonly body: object;
 } {
-  const { name, content, file, defaultName, origin } = submission;
-  const body = { ...content, file, defaultName, origin, bootId: bootId() };
+  const { name, content, file, defaultName, origin, only } = submission;
+  const body = { ...content, file, defaultName, origin, bootId: bootId(), only };
   return { path: pathOf("jobs", name ?? "-"), body };
 }
 

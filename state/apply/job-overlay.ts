@@ -25,7 +25,7 @@ interface Circumstances {
   /** The places of data that come with the job, and are not in the state yet. */
   readonly volumes?: readonly VolumeRecord[] | undefined;
   /** If set, all other services stay as they are, and the job stays in or out of the overlay. */
-  readonly only?: string;
+  readonly only?: readonly string[] | undefined;
   readonly staysOutside?: boolean;
 }
 
@@ -50,7 +50,7 @@ export function joinOverlay(
   const choosePort = portChooser(tables, bare);
   const services: ServiceSpec[] = [];
   for (const service of bare.services) {
-    if (only !== undefined && service.name !== only) {
+    if (only !== undefined && !only.includes(service.name)) {
       services.push(service);
       continue;
     }
@@ -82,10 +82,10 @@ function isNew(service: ServiceSpec): boolean {
   return mayJoinOverlay(service) && service.overlay?.address === null;
 }
 
-export function withoutOverlay(spec: JobSpec, only?: string): JobSpec {
+export function withoutOverlay(spec: JobSpec, only?: readonly string[]): JobSpec {
   if (spec.services.every(({ overlay }) => overlay === undefined)) return spec;
   const services = spec.services.map((service) => {
-    if (service.overlay === undefined || (only ?? service.name) !== service.name) return service;
+    if (service.overlay === undefined || only?.includes(service.name) === false) return service;
     const { overlay: _overlay, ...bare } = service;
     return bare;
   });
@@ -188,10 +188,11 @@ export function portConflict(
   return null;
 }
 
-/** Finds a port of the service `name` that another service of the same job already has. */
-function siblingConflict(spec: JobSpec, name: string | undefined): Fault | null {
-  const claims = name === undefined ? [] : claimsOf(spec, []);
-  for (const own of claims.filter(({ service }) => service === `${spec.name}.${name}`)) {
+/** Finds a port of the services `names` that another service of the same job already has. */
+function siblingConflict(spec: JobSpec, names: readonly string[] = []): Fault | null {
+  const claims = names.length === 0 ? [] : claimsOf(spec, []);
+  const chosen = new Set(names.map((name) => `${spec.name}.${name}`));
+  for (const own of claims.filter(({ service }) => chosen.has(service))) {
     const other = claims.find(
       (each) => each.service !== own.service && each.isEverywhere && same(each.port, own.port),
     );

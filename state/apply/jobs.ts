@@ -12,6 +12,7 @@ import { checkSpace, putVersion } from "./configs.ts";
 import { isUnknown } from "../tasks/engine.ts";
 import { mustOutlast } from "../jobs/dependencies.ts";
 import { withoutSecondStarts } from "./one-start.ts";
+import { checkTogether, chosenPart, isChosen, recordsOfOthers, withOthers } from "./only.ts";
 import { type NewVersion, pinFiles } from "./pins.ts";
 import { settlePaths } from "./relative-paths.ts";
 import { restoreData } from "./volumes.ts";
@@ -27,53 +28,55 @@ import { missingJob } from "../jobs/missing-job.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
- * stopped. Nothing changes if the job already has this spec and no service was stopped.
+ * stopped. Nothing changes if the job already has this spec and no service was stopped. With
+ * `only`, all this holds for the chosen services, and the others stay as they are.
  */
 export function applyJobPut(
   tables: Tables,
   command: CommandOf<"job-put">,
   change: Change,
 ): Outcome {
-  const { ifVersion, origin, images = [] } = command;
+  const { origin, images = [], only } = command;
   const old = tables.jobs.rows.get(command.spec.name);
-  const current = old?.version ?? 0;
-  if (old?.removing === true) return refused(beingRemoved(old.name));
-  if (ifVersion !== null && ifVersion !== current) {
-    return refused(versionMismatch(command.spec.name, ifVersion, current));
-  }
-  const wrongGuess =
-    old !== undefined && command.isNameGuessed ? checkGuessedName(old, origin) : null;
-  if (wrongGuess !== null) return refused(wrongGuess);
-  const settled = settlePaths(tables, command.spec, command.caller, change);
+  const obstacle = checkReplaceable(old, command);
+  if (obstacle !== null) return refused(obstacle);
+  const chosen = chosenPart(command);
+  const settled = settlePaths(tables, chosen.spec, command.caller, change);
   if ("code" in settled) return refused(settled);
-  const pinned = pinFiles(tables, settled.spec, command.contents ?? [], false);
+  const pinned = pinFiles(tables, settled.spec, chosen.contents, false);
   if ("code" in pinned) return refused(pinned);
   const { added } = pinned;
-  const { spec: resolved, ...times } = pinImages(old, pinned.spec, images, change.timeMs);
+  const imaged = pinImages(old, pinned.spec, images, change.timeMs);
+  const { stopped, serviceVersions: kept, ...times } = recordsOfOthers(old, imaged, only);
+  const resolved = withOthers(old, imaged.spec, only);
   const problem =
+    checkTogether(resolved, only) ??
     checkStandalone(old, resolved) ??
     checkSwarmNames(tables, resolved) ??
     checkModes(old, resolved) ??
-    checkImages(tables, old, resolved) ??
+    checkImages(tables, old, imaged.spec) ??
     checkAdded(tables, added);
   if (problem !== null) return refused(problem);
-  const joined = joinOverlay(tables, old, resolved, { stopped: [], volumes: settled.records });
+  const joined = joinOverlay(tables, old, resolved, { stopped, only, volumes: settled.records });
   if ("code" in joined) return refused(joined);
-  const spec = withSwarmFields(old, joined);
+  const spec = withOthers(old, withSwarmFields(old, joined), only);
   const tooLarge = checkServiceSizes(spec);
   if (tooLarge !== null) return refused(tooLarge);
   for (const path of settled.records)
     tables.putVolume(path, change, `the relative path ${path.name} stays on ${path.nodeName}`);
   // To submit a job again resumes its paused rollouts.
-  const paused = old?.rollouts?.filter(({ state }) => state === "paused") ?? [];
-  const isUnchanged = old?.stopped.length === 0 && paused.length === 0 && same(old.spec, spec);
+  const paused = (old?.rollouts ?? []).filter(
+    ({ state, service }) => state === "paused" && isChosen(only, service),
+  );
+  const isUnchanged =
+    old?.stopped.length === stopped.length && paused.length === 0 && same(old.spec, spec);
   if (isUnchanged && !hasGotImage(tables, old, images)) {
     // If a folder was moved, one submission with the job's name is enough. After that, the name can
     // be guessed again.
     const next = { ...old, ...times, origin: origin ?? old.origin };
     if (!same(old, next))
       tables.putJob({ ...next, modifiedIndex: change.index }, change, null, null);
-    return { kind: "done", changed: false, version: current };
+    return { kind: "done", changed: false, version: old.version };
   }
   const version = (old?.version ?? tables.cluster.jobFloor) + 1;
   const job: Job = {
@@ -83,11 +86,12 @@ export function applyJobPut(
     spec,
     origin,
     ...times,
-    stopped: [],
+    stopped,
     removing: false,
     serviceVersions: {
       ...serviceVersions(tables, old, spec, version, old?.stopped ?? []),
       ...Object.fromEntries(paused.map(({ service }) => [service, version])),
+      ...kept,
     },
     createdAtMs: old?.createdAtMs ?? change.timeMs,
     updatedAtMs: change.timeMs,
@@ -97,6 +101,15 @@ export function applyJobPut(
   const started = startRollouts(tables, old, job, { kind: "update" }, change);
   tables.putJob(started, change, null, `version ${version} was submitted`);
   return { kind: "done", changed: true, version };
+}
+
+function checkReplaceable(old: Job | undefined, command: CommandOf<"job-put">): Fault | null {
+  const { spec, ifVersion, isNameGuessed, origin } = command;
+  const current = old?.version ?? 0;
+  if (old?.removing === true) return beingRemoved(old.name);
+  if (ifVersion !== null && ifVersion !== current)
+    return versionMismatch(spec.name, ifVersion, current);
+  return old !== undefined && isNameGuessed ? checkGuessedName(old, origin) : null;
 }
 
 function checkAdded(tables: Tables, added: readonly NewVersion[]): Fault | null {

@@ -200,7 +200,7 @@ function specWith(
     checkSwarmNames(tables, spec) ??
     checkSpec(old, spec) ??
     checkGrowth(old?.spec, spec) ??
-    joinOverlay(tables, old, spec, { stopped, only: name })
+    joinOverlay(tables, old, spec, { stopped, only: [name] })
   );
 }
 

@@ -143,6 +143,8 @@ export const jobPutSchema = z.object({
   ifVersion,
   origin: originSchema.nullable(),
   isNameGuessed: z.boolean(),
+  /** The services to deploy. The job's other services stay as they are. */
+  only: since(3, z.array(text.max(256)).min(1).optional()),
   images: z.array(resolvedImageSchema).optional(),
   paths: foundPathsSchema,
   contents,

@@ -1,9 +1,11 @@
 import { z } from "zod";
 import type { ImageAdvice, imageQuestionSchema } from "../../../contract/image-advice.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
+import { chosenServices, isChosen } from "../../../state/apply/only.ts";
 import type { DataOf } from "../../../state/schemas/data.ts";
 import type { Backend } from "../backend.ts";
 import type { Call } from "../call.ts";
+import { onlyOf } from "./only.ts";
 import { submissionOf } from "./submission.ts";
 
 const architecturesSchema = z.array(z.array(z.string()));
@@ -19,9 +21,16 @@ export async function adviseOnImages(
 ): Promise<readonly ImageAdvice[]> {
   requireTravel(featureLevel);
   const { spec } = submissionOf(params.name === "-" ? null : params.name, body.job, featureLevel);
+  const only = onlyOf(spec, body.job);
   const answer = await cluster.read({ kind: "architectures", spec });
-  const architectures = architecturesSchema.parse(answer.body);
-  return cluster.registries.advise(spec, { ...body, architectures }, cluster.left());
+  const architectures = architecturesSchema
+    .parse(answer.body)
+    .filter((_, index) => isChosen(only, spec.services[index]?.name ?? ""));
+  return cluster.registries.advise(
+    chosenServices(spec, only),
+    { ...body, architectures },
+    cluster.left(),
+  );
 }
 
 /** Throws OrchError `too-old` unless the cluster can take images from a client. */

@@ -1,6 +1,7 @@
 import { problemAt, type ProblemView } from "../../../contract/common.ts";
 import type { JobSubmission } from "../../../contract/submission.ts";
 import { bootId } from "../../../runtime/local/boot-id.ts";
+import { chosenServices } from "../../../state/apply/only.ts";
 import { hasRelativePaths } from "../../../state/apply/relative-paths.ts";
 import type { CommandOf } from "../../../state/command.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
@@ -12,6 +13,7 @@ import type { Call, Cluster } from "../call.ts";
 import { withChosenImages } from "./chosen-images.ts";
 import { requireTravel } from "./image-advice.ts";
 import { checkNetworking } from "./network-checks.ts";
+import { onlyOf } from "./only.ts";
 import { searchPaths } from "./path-search.ts";
 import { proxyWarnings } from "./proxy-warnings.ts";
 import { submissionOf } from "./submission.ts";
@@ -26,11 +28,15 @@ export async function prepareJobPut(
   const chosen = body.images ?? [];
   if (chosen.length > 0) requireTravel(backend.featureLevel);
   const { spec, pinned, unresolved } = withChosenImages(read.spec, chosen);
-  const job = { ...read, spec };
+  const only = onlyOf(spec, body);
+  const job = { ...read, spec, ...(only && { only }) };
   const networking = await checkNetworking(job.spec, cluster);
   const proxies = await proxyWarnings(job.spec, cluster);
   const contents = await sealContents(cluster, job.spec.name, plain);
-  const resolution = await cluster.registries.resolve(unresolved, cluster.left());
+  const resolution = await cluster.registries.resolve(
+    chosenServices(unresolved, only),
+    cluster.left(),
+  );
   const images = [...pinned, ...resolution.images];
   const brought = {
     ...(contents.length > 0 && { contents }),

@@ -1,0 +1,44 @@
+import { expect, test } from "vitest";
+import { jobPut, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
+import { clusterAtLevel } from "../../test/fixtures/node-names.ts";
+import type { Job } from "../jobs/job.ts";
+import type { ServiceSpec } from "../spec.ts";
+
+function service(name: string, tag: number, dependsOn?: string): ServiceSpec {
+  const needed = { condition: "started", isRequired: true, restarts: true } as const;
+  return serviceSpec(name, {
+    image: `app:${tag}`,
+    dependsOn: dependsOn === undefined ? [] : [{ ...needed, service: dependsOn }],
+  });
+}
+
+function deployed(): { readonly cluster: TestCluster; readonly job: () => Job | undefined } {
+  const cluster = clusterAtLevel(3);
+  cluster.apply(jobPut("j", service("db", 1), service("web", 1, "db"), service("old", 1)));
+  return { cluster, job: () => cluster.state.jobs.get("j") };
+}
+
+const CHANGED = jobPut("j", service("db", 2), service("web", 2, "db"), service("new", 2));
+
+test("services that are not chosen are not changed, restarted, started, added or removed", () => {
+  const { cluster, job } = deployed();
+  cluster.apply({ kind: "job-stop", job: "j", service: "old" });
+  cluster.apply({ ...CHANGED, only: ["db"] });
+  expect(job()?.spec.services.map(({ image }) => image)).toEqual(["app:2", "app:1", "app:1"]);
+  expect(job()).toMatchObject({ stopped: ["old"], serviceVersions: { db: 2, web: 1, old: 1 } });
+  expect(cluster.apply({ ...CHANGED, only: ["db"] })).toMatchObject({ changed: false });
+});
+
+test("two deploys of different services do not undo each other", () => {
+  const { cluster, job } = deployed();
+  cluster.apply({ ...CHANGED, only: ["db"] });
+  cluster.apply({ ...jobPut("j", service("db", 1), service("web", 3)), only: ["web"] });
+  expect(job()?.spec.services.map(({ image }) => image)).toEqual(["app:2", "app:3", "app:1"]);
+});
+
+test("a service whose dependency the job lacks is refused", () => {
+  const { cluster, job } = deployed();
+  const put = jobPut("j", service("cache", 1), service("web", 2, "cache"));
+  expect(cluster.apply({ ...put, only: ["web"] })).toMatchObject({ kind: "refused" });
+  expect(job()?.version).toBe(1);
+});

@@ -1,0 +1,76 @@
+import { type Fault, fault } from "../../lib/errors.ts";
+import type { CommandOf } from "../command.ts";
+import type { Job } from "../jobs/job.ts";
+import { jobProblems, MAX_SERVICES } from "../schemas/job.ts";
+import type { JobSpec } from "../spec.ts";
+
+/* A submission with `only` deploys some services, and the others stay as the job has them. */
+
+type Only = readonly string[] | undefined;
+
+export function isChosen(only: Only, service: string): boolean {
+  return only?.includes(service) ?? true;
+}
+
+export function chosenServices(spec: JobSpec, only: Only): JobSpec {
+  if (only === undefined) return spec;
+  return { ...spec, services: spec.services.filter(({ name }) => only.includes(name)) };
+}
+
+/** The chosen services of a submission, and the configs and secrets that they use. */
+export function chosenPart({ spec: whole, contents = [], only }: CommandOf<"job-put">): Required<
+  Pick<CommandOf<"job-put">, "spec">
+> & {
+  readonly contents: typeof contents;
+} {
+  if (only === undefined) return { spec: whole, contents };
+  const spec = chosenServices(whole, only);
+  const files = spec.services.flatMap((each) => each.files).filter(({ external }) => !external);
+  const used = contents.filter(({ kind, name }) =>
+    files.some((file) => file.kind === kind && file.name === name),
+  );
+  return { spec, contents: used };
+}
+
+/** Takes the chosen services from `spec`, and all others from the job. */
+export function withOthers(old: Job | undefined, spec: JobSpec, only: Only): JobSpec {
+  if (only === undefined) return spec;
+  const all = [...(old?.spec.services ?? []), ...chosenServices(spec, only).services];
+  return { ...spec, services: [...new Map(all.map((each) => [each.name, each])).values()] };
+}
+
+/** Refuses chosen services that do not fit those that stay, as when a dependency is missing. */
+export function checkTogether({ name, services }: JobSpec, only: Only): Fault | null {
+  if (only === undefined) return null;
+  const isMiscounted = services.length === 0 || services.length > MAX_SERVICES;
+  const [problem] = isMiscounted
+    ? [{ path: [], message: `it must have 1 to ${MAX_SERVICES} services` }]
+    : jobProblems(services);
+  if (problem === undefined) return null;
+  const where = services[Number(problem.path[0])]?.name ?? name;
+  return fault(
+    "invalid",
+    `Cannot deploy only ${only.join(", ")}, because job "${name}" would not be valid. ${where}: ${problem.message}`,
+    "Add --only for the other service, or deploy the whole job.",
+    { job: name },
+  );
+}
+
+/** What the job records about the services that stay. */
+export function recordsOfOthers(
+  old: Job | undefined,
+  next: Pick<Job, "refreshed">,
+  only: Only,
+): Pick<Job, "refreshed" | "serviceVersions" | "stopped"> {
+  const stays = (service: string): boolean => !isChosen(only, service);
+  const refreshed = [
+    ...(old?.refreshed ?? []).filter(({ service }) => stays(service)),
+    ...(next.refreshed ?? []),
+  ];
+  const versions = Object.entries(old?.serviceVersions ?? {}).filter(([name]) => stays(name));
+  return {
+    ...(refreshed.length > 0 && { refreshed }),
+    serviceVersions: Object.fromEntries(versions),
+    stopped: old?.stopped.filter(stays) ?? [],
+  };
+}
