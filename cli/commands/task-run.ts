@@ -29,7 +29,11 @@ export async function taskRun(
   flags: TaskRunFlags,
 ): Promise<void> {
   const wish = await wishOf(words, flags);
-  const { job, service } = await oneService(client, text);
+  const { job, service } = await oneService(client, text).catch(async (error: unknown) => {
+    if (faultOf(error).code !== "not-found") throw error;
+    const { undeployedError } = await import("../submit/undeployed.ts");
+    throw (await undeployedError(text)) ?? error;
+  });
   const stop = new AbortController();
   const onSignal = (signal: (typeof STOPPING)[number]): void => {
     // The cluster finishes the stop by itself.
