@@ -3,8 +3,8 @@ import { TRAVEL_HOST } from "../../state/services/image.ts";
 import { docker } from "./docker.ts";
 
 /**
- * Gives each build a tag that no other build has. It finds the image afterwards, without a file that
- * Docker's client must share with orch, and keeps the image while other builds take its names.
+ * Gives each build a tag that no other build has. It finds the image afterwards, without a file
+ * that Docker's client must share with orch, and keeps the image if other builds take its names.
  */
 export class BuildTags {
   readonly #temporary: string[] = [];

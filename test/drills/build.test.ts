@@ -114,7 +114,7 @@ test("an image that cannot be pulled is built, and an old copy takes nothing bac
   await expectWord("own", "older");
 });
 
-/** A `docker` that notes its arguments and, like that from snap, has a temporary folder of its own. */
+/** A `docker` that logs its arguments, and has its own temporary folder like that from snap. */
 function confinedDocker(): { readonly environment: Record<string, string>; readonly log: string } {
   const own = mkdtempSync(join(folder, "client-"));
   const [log, temporary] = [join(own, "log"), join(own, "tmp")];
