@@ -1,5 +1,4 @@
-import { execFile, execFileSync, spawn } from "node:child_process";
-import { createHash } from "node:crypto";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { createServer, type Server } from "node:http";
@@ -14,16 +13,16 @@ import type { EndpointRow, ServiceRow } from "../../state/overlay/rows.ts";
 import { ownHost } from "../../test/fixtures/loopback.ts";
 import { allRows, service, task } from "../../test/fixtures/named-rows.ts";
 import { until } from "../../test/fixtures/node-process.ts";
+import { curlVia, HTTP, HTTPS, selfSigned, supplyOf } from "../../test/fixtures/proxy.ts";
 import { need } from "../../test/needs/need.ts";
 import type { KeyPair } from "./certificates/kinds.ts";
 import { Admin } from "./haproxy/admin.ts";
 import { endHaproxy, proxyFolder } from "./haproxy/process.ts";
-import type { Plan } from "./plan.ts";
 import { Proxy } from "./proxy.ts";
 
 const [HOST, NOBODY, API, API_1] = [ownHost(), ownHost(), ownHost(), ownHost()];
 const [WEB, WEB_1, WEB_2] = [ownHost(), ownHost(), ownHost()];
-const [HTTP, HTTPS, PORT] = [18_080, 18_443, 18_000];
+const PORT = 18_000;
 const dataDir = mkdtempSync(join(tmpdir(), "orch-proxy-"));
 const folder = proxyFolder(dataDir);
 const directory = new Directory();
@@ -38,34 +37,7 @@ const SHOP_API = service("shop.api", API, {
 });
 const ROWS = [SHOP, task("shop.web", WEB_1), SHOP_API, task("shop.api", API_1)];
 
-function selfSigned(domain: string): KeyPair {
-  const words = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=${domain}`;
-  const both = execFileSync("openssl", words.split(" "), { encoding: "utf8", stdio: "pipe" });
-  const at = both.indexOf("-----BEGIN CERTIFICATE");
-  return { key: both.slice(0, at), chain: both.slice(at) };
-}
-
-function digest(pair: KeyPair) {
-  return createHash("sha256").update(JSON.stringify(pair)).digest("hex").slice(0, 16);
-}
-
-function supply(
-  certificates: Record<string, KeyPair | null>,
-  more: object = {},
-  rest: object = {},
-) {
-  const entries = Object.entries(certificates);
-  const ports = { httpPort: HTTP, httpsPort: HTTPS, loadBalancers: [] };
-  const plan: Plan = {
-    settings: { isEnabled: true, constraints: [], authority: { kind: "none" }, ...ports, ...more },
-    isHealthy: true,
-    thumbprint: "THUMB-print_1",
-    domains: entries.map(([domain, pair]) => [domain, pair && digest(pair)]),
-    ...rest,
-  };
-  const pairs = new Map(entries.flatMap(([, pair]) => (pair ? [[digest(pair), pair]] : [])));
-  return proxy.supply({ plan, pairs });
-}
+const supply = (...words: Parameters<typeof supplyOf>) => proxy.supply(supplyOf(...words));
 
 function newProxy() {
   const overlay = { directory, silent: new Set<never>() };
@@ -77,13 +49,7 @@ function setRows(rows: readonly (ServiceRow | EndpointRow)[]) {
   return proxy.followRows();
 }
 
-function curl(url: string, ...words: string[]): Promise<string> {
-  const all = ["-sSk", "-m", "20", "--connect-to", `::${HOST}:`, "-w", " %{http_code}", ...words];
-  return new Promise((resolve) => {
-    execFile("curl", [...all, url], (error, out, complaint) => resolve(error ? complaint : out));
-  });
-}
-
+const curl = (url: string, ...words: string[]) => curlVia(HOST, ...words, url);
 const shop = (path = "/", ...words: string[]) =>
   curl(`https://shop.test:${HTTPS}${path}`, ...words);
 const plain = (domain: string, path: string) =>

@@ -6,7 +6,7 @@ import type { JobSpec } from "../spec.ts";
 export interface Route extends DataOf<typeof routeSchema> {}
 export interface IngressSettings extends DataOf<typeof ingressSettingsSchema> {}
 
-/** What one node's proxy takes. HAProxy's buffer of 32 KiB leaves this much room for headers. */
+/** What one node's proxy takes. HAProxy's buffer of 36 KiB leaves this much room for headers. */
 export const PROXY_LIMITS = { connections: 20_000, headersKb: 30 } as const;
 
 /** Identifies a route, such as `shop.example.com/api`. Only one running service can have it. */

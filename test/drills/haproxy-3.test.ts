@@ -1,6 +1,9 @@
+import { describe } from "vitest";
 import { haproxy3Folder } from "../needs/newer.ts";
 
 /* Runs the tests of the proxy with HAProxy 3.0. orch reads PATH when its modules load. */
 
 process.env["PATH"] = `${haproxy3Folder()}:${process.env["PATH"]}`;
-await import("../../node/ingress/proxy.system.test.ts");
+describe("proxy", async () => void (await import("../../node/ingress/proxy.system.test.ts")));
+describe("requests", async () =>
+  void (await import("../../node/ingress/proxy-requests.system.test.ts")));

@@ -2,11 +2,15 @@ import type { IngressSettings } from "../../../state/ingress/routes.ts";
 
 /*
  * The configuration of HAProxy. It has no domain, path or task: these are in maps (maps.ts), which
- * change through the socket. See decision 0089.
+ * change through the socket. See decisions 0089 and 0098.
  */
 
 export const SOCKET_NAME = "admin.sock";
 export const CERTIFICATE_LIST = "certificates.list";
+/** Has the sockets over which HAProxy calls itself. They believe the headers of their callers. */
+export const INNER_FOLDER = "inner";
+/** A client's connection can need an inner one too. Port 80 and second attempts share the rest. */
+export const SLOTS_PER_CONNECTION = 2.5;
 export const HEALTH_PATH = "/.well-known/orch/health";
 const CHALLENGE_PATH = "/.well-known/acme-challenge/";
 
@@ -22,9 +26,9 @@ export interface ProxySetup extends Pick<
   readonly maxConnections: number;
 }
 
-/** `mark` identifies the setup in a running process. `secret` names its inner socket. */
-export function configText(setup: ProxySetup, mark: string, secret: string): string {
-  const parts = [globals(setup, mark), frontends(setup), backends(secret)];
+/** `mark` identifies the setup in a running process. */
+export function configText(setup: ProxySetup, mark: string): string {
+  const parts = [globals(setup, mark), frontends(setup), hop(setup), backends(setup)];
   return parts.join("").replaceAll(/^ {4}/gm, "").trimEnd().concat("\n");
 }
 
@@ -33,12 +37,14 @@ function globals({ userId, maxConnections }: ProxySetup, mark: string): string {
     # orch writes this file anew whenever it starts HAProxy.
     global
       description ${mark}
-      ${userId === null ? "" : `uid ${userId}\n      gid ${userId}`}
-      maxconn ${maxConnections}
+      ${userId === null ? "" : `uid ${userId}\n      gid ${userId}\n      chroot ${INNER_FOLDER}`}
+      maxconn ${Math.ceil(maxConnections * SLOTS_PER_CONNECTION)}
       # Otherwise it would share a port with another HAProxy without an error.
       noreuseport
       hard-stop-after 1h
-      tune.bufsize 32768
+      # These leave room for 1,000 headers with 30 kB, and for those that are added here.
+      tune.bufsize 36864
+      tune.http.maxhdr 1024
       stats socket unix@${SOCKET_NAME} mode 600 level admin expose-fd listeners
       stats timeout 1d
       ssl-default-bind-options ssl-min-ver TLSv1.2
@@ -47,6 +53,11 @@ function globals({ userId, maxConnections }: ProxySetup, mark: string): string {
     defaults
       mode http
       option idle-close-on-response
+      option abortonclose
+      # A task may close a used connection just when a request is sent. Nobody could then tell
+      # whether it was executed, so each request gets a new connection.
+      option http-server-close
+      http-reuse never
       # A peer whose machine has died must not hold a connection until the long timeouts below.
       option tcpka
       clitcpka-idle 120s
@@ -61,8 +72,7 @@ function globals({ userId, maxConnections }: ProxySetup, mark: string): string {
       timeout tunnel 24h
       timeout client-fin 30s
       http-error status 503 ${text("The service does not answer on its port.")}
-      # A connection that is idle for long may be closed by the task just when it is used again.
-      default-server pool-purge-delay 250ms
+      http-error status 502 ${text("The service gave no valid answer. It may have executed the request.")}
   `;
 }
 
@@ -71,7 +81,7 @@ const HOST = "req.fhdr(host),field(1,:),rtrim(.),lower";
 const POOL = "var(txn.host),concat(,txn.path,/),map_beg(routes.map)";
 
 function frontends(setup: ProxySetup): string {
-  const { httpPort, httpsPort, loadBalancers } = setup;
+  const { httpPort, httpsPort, loadBalancers, maxConnections } = setup;
   const proxyProtocol = `tcp-request connection expect-proxy layer4 if { src ${loadBalancers.join(" ")} }`;
   const common = `${loadBalancers.length === 0 ? "" : proxyProtocol}
       http-request set-var(txn.host) ${HOST}
@@ -85,6 +95,7 @@ function frontends(setup: ProxySetup): string {
   return `
     frontend http
       ${binds(setup, httpPort, "")}
+      maxconn ${Math.ceil(maxConnections / 4)}
       ${common}
       ${health}
       ${unknown} unless { var(txn.host),map(domains.map) -m found }
@@ -94,6 +105,7 @@ function frontends(setup: ProxySetup): string {
 
     frontend https
       ${binds(setup, httpsPort, ` ssl crt-list ${CERTIFICATE_LIST} strict-sni alpn h2,http/1.1`)}
+      maxconn ${maxConnections}
       ${common}
       ${health}
       # Tasks build links from the host, resolve dot segments, and drop what Connection names.
@@ -112,7 +124,41 @@ function frontends(setup: ProxySetup): string {
       http-request add-header x-forwarded-port ${httpsPort}
       http-request add-header x-forwarded-host %[req.fhdr(host)]
       # The maps of a process that was replaced no longer change.
-      use_backend kernel if { stopping }
+      use_backend successor if { stopping }
+      .if version_atleast(3.0)
+        default_backend tasks
+      .else
+        default_backend hop
+      .endif
+  `;
+}
+
+/**
+ * If a task closes without an answer, HAProxy before 3.0 sends a 502 only for the first request of
+ * an HTTP/1.1 connection. It tells all other clients to repeat the request. So it passes each
+ * request to itself over a new connection. After a reload, the next process has that socket.
+ */
+function hop(setup: ProxySetup): string {
+  // HAProxy 2.6 drops the client if it cannot write a body. So a small one goes with its headers.
+  const gather = "http-request wait-for-body time 1h if { req.hdr_val(content-length) 1:16000 }";
+  return `
+    backend hop
+      ${gather}
+      server hop ${innerAddress(setup, "hop")}
+
+    backend successor
+      ${gather}
+      balance first
+      retries 1
+      option redispatch 1
+      ${destination("txn.pool")}
+      server hop ${innerAddress(setup, "hop")}
+      # There may be no next process, or one of a release without that socket.
+      server service 0.0.0.0:0
+
+    ${innerFrontend("hop")}
+      maxconn ${setup.maxConnections}
+      ${gather}
       default_backend tasks
   `;
 }
@@ -121,7 +167,7 @@ function frontends(setup: ProxySetup): string {
  * A request goes to a random task. If that one refuses the connection, the request has not been
  * sent yet, and the server `again` tries the service's address, at which the kernel picks a task.
  */
-function backends(secret: string): string {
+function backends(setup: ProxySetup): string {
   return `
     backend tasks
       balance first
@@ -135,24 +181,30 @@ function backends(secret: string): string {
       http-request set-var(txn.target) var(txn.pool),concat(/0),map(targets.map) unless { var(txn.target) -m found }
       ${destination("txn.target")}
       server task 0.0.0.0:0
-      server again abns@orch-${secret}
+      server again ${innerAddress(setup, "again")}
 
-    frontend again
-      bind abns@orch-${secret}
-      http-request set-var(txn.host) ${HOST}
-      http-request set-var(txn.path) path
-      http-request set-var(txn.pool) ${POOL}
+    ${innerFrontend("again")}
       default_backend kernel
 
     backend kernel
-      # The kernel picks a task only for a new connection.
-      option http-server-close
-      http-reuse never
       retries 3
       http-request deny deny_status 503 unless { var(txn.pool) -m found }
       ${destination("txn.pool")}
       server service 0.0.0.0:0
   `;
+}
+
+/** HAProxy's folder keeps other users away. HAProxy itself gets past it by its chroot. */
+function innerFrontend(name: string): string {
+  return `frontend ${name}
+      bind unix@${INNER_FOLDER}/${name}.sock mode 666
+      http-request set-var(txn.host) ${HOST}
+      http-request set-var(txn.path) path
+      http-request set-var(txn.pool) ${POOL}`;
+}
+
+function innerAddress({ userId }: ProxySetup, name: string): string {
+  return `unix@${userId === null ? INNER_FOLDER : ""}/${name}.sock`;
 }
 
 function destination(variable: string): string {

@@ -1,7 +1,7 @@
 import { execFile } from "node:child_process";
-import { createHash, randomBytes } from "node:crypto";
+import { createHash } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
-import { readFile, readlink, rm, writeFile } from "node:fs/promises";
+import { chmod, mkdir, readFile, readlink, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { IngressProblem } from "../../../contract/ingress.ts";
@@ -15,7 +15,14 @@ import type { ServiceRow } from "../../../state/overlay/rows.ts";
 import { hasProgram, PROGRAM_PATH, run } from "../../overlay/command.ts";
 import type { KeyPair } from "../certificates/kinds.ts";
 import { Admin, certificateFile, pemOf } from "./admin.ts";
-import { CERTIFICATE_LIST, configText, type ProxySetup, SOCKET_NAME } from "./config.ts";
+import {
+  CERTIFICATE_LIST,
+  configText,
+  INNER_FOLDER,
+  type ProxySetup,
+  SLOTS_PER_CONNECTION,
+  SOCKET_NAME,
+} from "./config.ts";
 import { MAP_NAMES, type Maps, mapText } from "./maps.ts";
 
 /* Starts, finds and ends the HAProxy of a node. Its folder is its last argument. */
@@ -23,8 +30,8 @@ import { MAP_NAMES, type Maps, mapText } from "./maps.ts";
 /** Loading some thousand certificates on a busy machine may take this long. */
 const START_MS = 120_000;
 const TAKEOVER_MS = 10_000;
-/** A connection needs a file for each side, and listeners and threads need some more. */
-const FILES_PER_CONNECTION = 2.5;
+/** A slot needs a file for each side, and listeners and threads need some more. */
+const FILES_PER_CONNECTION = 2 * SLOTS_PER_CONNECTION + 1;
 const NOWHERE = "/dev/null/orch";
 const NOBODY = 65_534;
 
@@ -65,10 +72,7 @@ export function shortageOf({
 
 /** Differs for another setup, and for a version of orch with another configuration. */
 export function markOf(setup: ProxySetup): string {
-  return createHash("sha256")
-    .update(configText(setup, "", ""))
-    .digest("hex")
-    .slice(0, 16);
+  return createHash("sha256").update(configText(setup, "")).digest("hex").slice(0, 16);
 }
 
 /** Whether the package manager has replaced the program of a process. */
@@ -102,7 +106,9 @@ export async function startHaproxy(
     writeFile(join(folder, name), data, { mode: 0o600 });
   try {
     makeOwnFolder(folder);
-    await put("haproxy.cfg", configText(setup, markOf(setup), randomBytes(16).toString("hex")));
+    await mkdir(join(folder, INNER_FOLDER), { recursive: true });
+    await chmod(join(folder, INNER_FOLDER), 0o711);
+    await put("haproxy.cfg", configText(setup, markOf(setup)));
     for (const name of MAP_NAMES) await put(`${name}.map`, mapText(content.maps[name]));
     await put(
       CERTIFICATE_LIST,
