@@ -147,6 +147,8 @@ export class NodeLoop implements LocalNode, Inbox {
       folders: {
         provide: (...call) =>
           present(this.#supplies, "a node with tasks has supplies").folders.provide(...call),
+        fill: (...call) =>
+          present(this.#supplies, "a node with tasks has supplies").folders.fill(...call),
       },
     });
   }

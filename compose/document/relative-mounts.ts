@@ -1,4 +1,5 @@
 import { posix } from "node:path";
+import type { Seed } from "../../state/tasks/seeds.ts";
 import type { Problem } from "./problem.ts";
 import { mapTree, staysBecause, travelMark, writtenPaths } from "./travelling-files.ts";
 import { textAt, textTree, type Tree, valueAt, withEntries } from "./tree.ts";
@@ -24,7 +25,7 @@ export interface RelativeMount {
 }
 
 /** `content` is the key of an artifact, and `source` a path on a node. */
-export type Place = { readonly content: string } | { readonly source: string };
+export type Place = { readonly content: string } | { readonly source: string; readonly seed: Seed | null };
 
 /** Leaves out shared mounts, whose path all nodes have. */
 export function relativeMounts(root: Tree): readonly RelativeMount[] {
@@ -68,17 +69,20 @@ export function problemAtMount(
   return { path: `services.${service}.volumes`, ...at, message, hint };
 }
 
-/** Moves the mounts that have a content to `x-orch.folders`, and gives others their new source. */
+/** Moves the mounts that have a content to `x-orch.folders`. Others get their source and seed. */
 export function withPlaces(root: Tree, places: ReadonlyMap<RelativeMount, Place>): Tree {
   const change = (name: string, service: Tree): Tree => {
     const own = [...places].filter(([mount]) => mount.service === name);
     if (own.length === 0) return service;
     const folders = new Map<string, Tree>();
+    const seeds = new Map<string, Tree>();
     const items = itemsAt(service, "volumes").flatMap((tree) => {
       const [mount, place] = own.find(([each]) => each.tree === tree) ?? [];
       if (mount === undefined || place === undefined) return tree;
       const text = (value: string): Tree => textTree(value, tree.at);
       if ("source" in place) {
+        const fields = Object.entries(place.seed ?? {}).map(([key, value]) => [key, text(value)] as const);
+        if (place.seed) seeds.set(place.seed.path, mapTree(tree.at, Object.fromEntries(fields)));
         const source = { ...textTree(place.source, tree.at), relative: mount.written };
         return withEntries(tree, (key, value) => (key === "source" ? source : value));
       }
@@ -87,24 +91,26 @@ export function withPlaces(root: Tree, places: ReadonlyMap<RelativeMount, Place>
       folders.set(`${mount.path}\0${mount.target}`, folder);
       return [];
     });
-    const { at } = service;
     const rest = withEntries(service, (key, value) => {
       if (key !== "volumes") return value;
       return items.length === 0 ? null : { kind: "list", items, at: value.at };
     });
-    if (folders.size === 0) return rest;
-    const given = valueAt(service, "x-orch");
-    const orch = given?.kind === "map" ? given : mapTree(at, {});
-    const list: Tree = {
-      kind: "list",
-      items: [...itemsAt(orch, "folders"), ...folders.values()],
-      at,
-    };
-    return withEntry(rest, "x-orch", withEntry(orch, "folders", list));
+    const withFolders = withOrchItems(rest, "folders", [...folders.values()]);
+    return withOrchItems(withFolders, "seeds", [...seeds.values()]);
   };
   return withEntries(root, (key, value) =>
     key === "services" ? withEntries(value, change) : value,
   );
+}
+
+/** Adds items to a list under the service's `x-orch`. */
+function withOrchItems(service: Tree, key: string, added: readonly Tree[]): Tree {
+  if (added.length === 0) return service;
+  const { at } = service;
+  const given = valueAt(service, "x-orch");
+  const orch = given?.kind === "map" ? given : mapTree(at, {});
+  const list: Tree = { kind: "list", items: [...itemsAt(orch, key), ...added], at };
+  return withEntry(service, "x-orch", withEntry(orch, key, list));
 }
 
 function itemsAt(tree: Tree, key: string): readonly Tree[] {

@@ -53,6 +53,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
         driver: image === null ? null : service.driver,
         docker_api: service.dockerApi ?? (withDockerApi(service, []).dockerApi && "engine"),
         folders: service.folders?.map((folder) => section(folder)),
+        seeds: service.seeds?.map((seed) => section(seed)),
         swarm_name: service.swarmName,
         progress_deadline: durationText(service.progressDeadlineMs ?? null),
         rebalance: service.rebalance,

@@ -114,6 +114,7 @@ export const SERVICE_X_ORCH: SectionKeys = {
     "disk",
     "docker_api",
     "folders",
+    "seeds",
     "swarm_name",
     "partition",
     "progress_deadline",
@@ -264,6 +265,8 @@ export const FILE: SectionKeys = {
 export const ROUTE: SectionKeys = { supported: ["name", "path", "port"], refused: {} };
 
 export const FOLDER: SectionKeys = { supported: ["source", "target", "content"], refused: {} };
+
+export const SEED: SectionKeys = { supported: ["source", "path", "content", "fingerprint"], refused: {} };
 
 export const VOLUME_X_ORCH: SectionKeys = {
   supported: ["shared", "relative", "travel"],

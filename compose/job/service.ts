@@ -143,7 +143,7 @@ function noteBuild(reading: Reading, field: Field, { image, pull }: ServiceSpec)
 
 interface OrchKeys {
   readonly driver: "docker" | "process" | null;
-  readonly optional: Pick<ServiceSpec, "progressDeadlineMs" | "folders">;
+  readonly optional: Pick<ServiceSpec, "progressDeadlineMs" | "folders" | "seeds">;
   readonly diskMib: number;
   readonly partition: Partition;
 }
@@ -157,7 +157,7 @@ function readOrch(reading: Reading, field: Field | undefined): OrchKeys {
     driver: driver === undefined ? null : readChoice(reading, driver, ["docker", "process"]),
     optional: {
       ...readProgressDeadline(reading, fields?.get("progress_deadline")),
-      ...readFolders(reading, fields?.get("folders")),
+      ...readFolders(reading, fields),
     },
     diskMib:
       (disk === undefined ? null : readParsed(reading, disk, parseSizeMib)) ??

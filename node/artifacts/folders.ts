@@ -1,20 +1,20 @@
-import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { existsSync, renameSync } from "node:fs";
 import { mkdir, readdir, rename, rm } from "node:fs/promises";
-import { join } from "node:path";
-import { promisify } from "node:util";
+import { dirname, join } from "node:path";
 import { fault, faultOf, messageOf, OrchError } from "../../lib/errors.ts";
 import { FetchProgress } from "../../runtime/docker/images/pull-progress.ts";
 import type { ContainerSpec, PullContext } from "../../runtime/engine.ts";
 import { TOP, unpackEntries } from "../../runtime/folder-archive.ts";
+import { dataHome } from "../../state/tasks/volume.ts";
 import { Repeated } from "../repeated.ts";
 import { type Artifacts, REPORT_MS } from "./artifacts.ts";
 import type { Keeper } from "./keeper.ts";
+import { fillOnce, flush } from "./seeds.ts";
 
 const SWEEP_MS = 30_000;
 
-type Folder = NonNullable<ContainerSpec["folders"]>[number];
+type Folder = Pick<NonNullable<ContainerSpec["folders"]>[number], "source" | "content">;
 type Waiter = Pick<PullContext, "progress" | "isWanted">;
 
 export interface FolderParts {
@@ -37,7 +37,7 @@ export interface FolderParts {
  */
 export class Folders {
   readonly #parts: FolderParts;
-  /** By the name of the folder. */
+  /** By the name of the folder, or the path of a seed. */
   readonly #arriving = new Map<string, { waiters: Set<Waiter>; done: Promise<void> }>();
 
   constructor(parts: FolderParts) {
@@ -61,15 +61,36 @@ export class Folders {
     const name = nameOf(folder);
     const path = join(this.#parts.folder, name, TOP);
     if (existsSync(path)) return path;
+    await this.#share(name, waiter, (waiters) => this.#keep(folder, waiters));
+    return path;
+  }
+
+  /** Creates those paths of the container's seeds that are missing. Throws OrchError. */
+  async fill({ job, seeds = [] }: Pick<ContainerSpec, "job" | "seeds">, waiter: Waiter): Promise<void> {
+    for (const seed of seeds) {
+      const { path } = seed;
+      await this.#share(path, waiter, (waiters) =>
+        fillOnce(path, dataHome(job), (into) => this.#unpack(seed, waiters, into)).catch(
+          (error: unknown) => fail(seed, dirname(path), error),
+        ),
+      );
+    }
+  }
+
+  /** Lets all tasks that need `name` wait for one run of `work`. */
+  #share(
+    name: string,
+    waiter: Waiter,
+    work: (waiters: ReadonlySet<Waiter>) => Promise<void>,
+  ): Promise<void> {
     const waiters = new Set<Waiter>();
     const arrival = this.#arriving.get(name) ?? {
       waiters,
-      done: this.#fetch(folder, waiters).finally(() => this.#arriving.delete(name)),
+      done: work(waiters).finally(() => this.#arriving.delete(name)),
     };
     this.#arriving.set(name, arrival);
     arrival.waiters.add(waiter);
-    await arrival.done;
-    return path;
+    return arrival.done;
   }
 
   /** Deletes the folders that no task needs, and what a crash has left. */
@@ -87,10 +108,22 @@ export class Folders {
     }
   }
 
-  async #fetch(folder: Folder, waiters: ReadonlySet<Waiter>): Promise<void> {
-    const { artifacts } = this.#parts;
+  async #keep(folder: Folder, waiters: ReadonlySet<Waiter>): Promise<void> {
     const path = join(this.#parts.folder, nameOf(folder));
     const part = `${path}.${randomUUID()}`;
+    try {
+      await this.#unpack(folder, waiters, part);
+      await flush(part);
+      await rm(path, { recursive: true, force: true });
+      await rename(part, path);
+    } catch (error) {
+      await rm(part, { recursive: true, force: true }).catch(() => undefined);
+      fail(folder, this.#parts.folder, error);
+    }
+  }
+
+  async #unpack(folder: Folder, waiters: ReadonlySet<Waiter>, part: string): Promise<void> {
+    const { artifacts } = this.#parts;
     const progress = new FetchProgress();
     const unwanted = new AbortController();
     const reports = setInterval(() => {
@@ -105,18 +138,6 @@ export class Folders {
         await mkdir(part, { recursive: true, mode: 0o700 });
         await unpackEntries(archive, part);
       });
-      // One flush of the file system is far quicker than one for each file.
-      await promisify(execFile)("sync", ["-f", part]);
-      await rm(path, { recursive: true, force: true });
-      await rename(part, path);
-    } catch (error) {
-      await rm(part, { recursive: true, force: true }).catch(() => undefined);
-      const message = `Cannot get ${folder.source} onto this node: ${messageOf(error)}`;
-      const hint =
-        error instanceof OrchError
-          ? faultOf(error).hint
-          : `Check that ${this.#parts.folder} is writable and not full.`;
-      throw new OrchError(fault("engine-unavailable", message, hint), error);
     } finally {
       clearInterval(reports);
     }
@@ -132,6 +153,13 @@ export class Folders {
       : "no node that answers has it, so `orch run` must send it again";
     throw new OrchError(fault("not-found", message, ""));
   }
+}
+
+function fail({ source }: Folder, place: string, error: unknown): never {
+  const message = `Cannot get ${source} onto this node: ${messageOf(error)}`;
+  const hint =
+    error instanceof OrchError ? faultOf(error).hint : `Check that ${place} is writable and not full.`;
+  throw new OrchError(fault("engine-unavailable", message, hint), error);
 }
 
 function nameOf({ content }: Folder): string {

@@ -61,7 +61,7 @@ export function wantsOf(state: ClusterState): Wants {
 /** The artifacts that a service names. */
 function namedBy(service: ServiceSpec): readonly Omit<Want, "isNeeded" | "jobs" | "nodes">[] {
   const key = imageKeyOf(service);
-  const folders = (service.folders ?? []).map(({ content, source }) => ({
+  const folders = [...(service.folders ?? []), ...(service.seeds ?? [])].map(({ content, source }) => ({
     key: content,
     name: source,
     service: null,

@@ -17,7 +17,7 @@ import type { Overlay } from "../overlay/overlay.ts";
 export interface EngineStepsParts {
   readonly engines: Engines;
   readonly files: Pick<FileStore, "provide" | "sweep">;
-  readonly folders: Pick<Folders, "provide">;
+  readonly folders: Pick<Folders, "provide" | "fill">;
   readonly watchdog: WatchdogClient;
   readonly overlay: Pick<Overlay, "concerns" | "prepare" | "started" | "drain">;
   /** Gives a container the socket of the Docker API. */
@@ -67,6 +67,7 @@ export class EngineSteps {
       container !== undefined &&
       (container.files.length > 0 ||
         container.folders !== undefined ||
+        container.seeds !== undefined ||
         container.dockerApi !== undefined ||
         overlay.concerns(container));
     if (!isGuarded && !waits) {
@@ -130,6 +131,7 @@ export class EngineSteps {
     const waiter = container?.image === null ? { ...pulling, progress: () => undefined } : pulling;
     for (const folder of container?.folders ?? [])
       sources.push(await folders.provide(folder, waiter));
+    if (container?.seeds !== undefined) await folders.fill(container, waiter);
     const attachment = container === undefined ? undefined : await overlay.prepare(container);
     if (container !== undefined) this.#waiting.delete(container.task);
     if (container?.dockerApi !== undefined) await relay.prepare(container.task);

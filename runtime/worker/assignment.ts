@@ -9,6 +9,7 @@ import { deviceVariables, withDeviceIds } from "./devices.ts";
 import { containerPartSchema } from "../../state/schemas/task.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isSuccessor, isTerminal, type Task } from "../../state/tasks/task.ts";
+import { dueSeeds } from "../../state/tasks/seeds.ts";
 import { newMounts } from "../../state/tasks/volume.ts";
 import type { Assignment } from "./checkpoint.ts";
 import { fillTemplates } from "../../state/tasks/templates.ts";
@@ -43,6 +44,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
   const job = jobs.get(owner);
   const record = state.serviceRecord(task.job, task.service);
   const part = containerPartOf(spec);
+  const seeds = spec.seeds && dueSeeds(task, (key) => volumes.get(key));
   const filled = fillTemplates(
     { ...part, options: withDeviceIds(withHostname(task), task), usedVolumes: task.usedVolumes },
     { task, node, state },
@@ -74,6 +76,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
       ...(record === undefined ? {} : { volumesSinceMs: record.volumesSinceMs }),
       address: task.address ?? undefined,
       newMounts: newMounts(task, (key) => volumes.get(key)),
+      ...(seeds?.[0] && { seeds }),
       ports: task.ports.map((port, i) => {
         if (ingressHost(spec, i) !== null) return { ...port, isIngress: true };
         const address = spec.ports[i]?.address;

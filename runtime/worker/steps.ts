@@ -252,7 +252,7 @@ function withHint(message: string, { hint }: Fault): string {
  * Returns the container of a task that has run before, changed so that its data must already exist.
  * The manager requires this only for the data of earlier tasks.
  */
-function requiringData(container: ContainerSpec): ContainerSpec {
+function requiringData({ seeds: _seeds, ...container }: ContainerSpec): ContainerSpec {
   const usedVolumes = container.volumes.flatMap((volume) =>
     volume.kind === "named" && !volume.shared ? engineVolumeName(container.job, volume) : [],
   );

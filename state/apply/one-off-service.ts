@@ -40,6 +40,7 @@ export function oneOffService(
     volumes: source.volumes.map((volume) => sameVolume(job, source, volume)),
     files: source.files,
     ...(source.folders && { folders: source.folders }),
+    ...(source.seeds && { seeds: source.seeds }),
     limits: source.limits,
     stopGraceMs: source.stopGraceMs,
     options: {

@@ -42,6 +42,18 @@ export const folderSchema = z.strictObject({
   content: z.string().regex(/^sha256:[0-9a-f]{64}$/, "must be a SHA-256 hash"),
 });
 
+/** What a path in the job's home begins with, if its node does not have it. See decision 0100. */
+export const seedSchema = z.strictObject({
+  source: folderSchema.shape.source,
+  path: z
+    .string()
+    .max(MAX_PATH)
+    .regex(/^\/var\/lib\/orch-data(?:\/(?!\.\.?(?:\/|$))[^/\0]+)+$/, "must be in the home of a job"),
+  content: folderSchema.shape.content,
+  /** A hash that is equal for all checkouts with the same files. It lets clients notice edits. */
+  fingerprint: folderSchema.shape.content,
+});
+
 export const volumeSchema = z.discriminatedUnion("kind", [
   /** A volume that the engine manages. It belongs to the job and is named `<job>_<name>`. */
   z.strictObject({

@@ -25,7 +25,7 @@ import { keySchema, optionsSchema, sizeMib, textSchema as text } from "./options
 import { primariesOf } from "./sidecar.ts";
 import { imagePinSchema, imageSchema, pullPolicySchema } from "./image.ts";
 import { swarmFields } from "./swarm.ts";
-import { folderSchema, mountTargetSchema, pathSchema, volumeSchema } from "./mount.ts";
+import { folderSchema, mountTargetSchema, pathSchema, seedSchema, volumeSchema } from "./mount.ts";
 
 /*
  * These schemas describe what a user may ask for. The Compose reader, the API, the messages between
@@ -263,6 +263,8 @@ const rolloutFields = {
   progressDeadlineMs: durationSchema.min(1).optional(),
 };
 
+export const seedsSchema = since(3, z.array(seedSchema).min(1).max(MAX_VOLUMES).optional());
+
 const fields = z.strictObject({
   name: serviceNameSchema,
   /** In Compose: the modes `replicated`, `global`, `replicated-job` and `global-job`. */
@@ -313,6 +315,7 @@ const fields = z.strictObject({
   dependsOn: z.array(dependencySchema).max(MAX_DEPENDENCIES),
   /** The requests that the ingress sends to the service. */
   routes: since(2, z.array(routeSchema).min(1).max(MAX_ROUTES).optional()),
+  seeds: seedsSchema,
 });
 
 type Fields = z.infer<typeof fields>;

@@ -9,6 +9,7 @@ import { messageSchema, reasonSchema } from "./reason.ts";
 import {
   addressSchema,
   containerFields,
+  seedsSchema,
   portNumberSchema,
   protocolSchema,
   restartSchema,
@@ -219,6 +220,8 @@ export const containerSchema = containerPartSchema.extend({
   volumesSinceMs: countSchema.optional(),
   /** The targets of the mounts whose folder on the machine is created if it is missing. */
   newMounts: z.array(mountTargetSchema),
+  /** The paths that get their first content if they are missing. */
+  seeds: seedsSchema,
   /** The container's address in the overlay. Absent if it has none. */
   address: ipv4Schema.optional(),
   /**

@@ -8,6 +8,8 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   "maxConcurrent",
   // Only later tasks get it.
   "deadlineMs",
+  // Only a path that does not exist yet gets them.
+  "seeds",
   // How tasks compete for room.
   "priority",
   "strategy",

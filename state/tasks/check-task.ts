@@ -1,5 +1,6 @@
 import { isGlobal } from "../services/slots.ts";
 import type { ServiceSpec, VolumeSpec } from "../spec.ts";
+import { dueSeeds, isSeeded } from "./seeds.ts";
 import type { Task } from "./task.ts";
 import { newMounts, type VolumeRecord } from "./volume.ts";
 
@@ -21,7 +22,10 @@ export function checkSpec(
   const { platform, devices, privileged } = spec.options;
   const unused = isGlobal(spec) ? undefined : { isUsed: false };
   const created = newMounts({ job, slot, spec }, (key) => find(key) ?? unused);
-  const volumes = spec.volumes.filter(({ target }) => !created.includes(target));
+  const seeds = dueSeeds({ job, spec }, find);
+  const isFilled = (volume: VolumeSpec): boolean =>
+    volume.kind === "bind" && seeds.some((seed) => isSeeded(volume.source, seed));
+  const volumes = spec.volumes.filter((each) => !created.includes(each.target) && !isFilled(each));
   return {
     name,
     type,
