@@ -16,6 +16,7 @@ function fates(volumes: string, changes: Partial<Situation>): string {
     job: "shop",
     folder: "/shop",
     isNode: false,
+    hasSeeds: true,
     services: [],
     recorded: [],
     list: (path) =>
@@ -56,7 +57,7 @@ test.each([
   [marked("data", "shared: true"), "", ""],
   ["'./data:/d:ro,rslave'", "here", `${HOME}/data`],
   ["./data/:/d", "here", `${HOME}/data`],
-  ["./file:/d", "here", "refused"],
+  ["./file:/d", "here", `${HOME}/file`],
   [".:/src:ro, ./data:/data", "here here", `${HOME} ${HOME}/data`],
   [`${marked(".", "travel: true")}, ./data:/data`, "copy here", `copy ${HOME}/data`],
   ["../up:/d, ~/own:/e", "here here", `${HOME}/_parent/up ${HOME}/_home/own`],
@@ -82,6 +83,10 @@ test("a missing folder never replaces the files that a job has", () => {
     "refused",
   );
   expect(fates("./gone:/d:ro", copied("empty"))).toBe("empty");
+});
+
+test("below feature level 3, a writable file is refused", () => {
+  expect(fates("./file:/d", { hasSeeds: false })).toBe("refused");
 });
 
 test("a writable path travels when the user adds :ro", () => {

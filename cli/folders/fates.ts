@@ -13,8 +13,10 @@ export interface Situation {
   readonly folder: string;
   /** Whether this machine is that of the node that answers. */
   readonly isNode: boolean;
+  /** Whether new data can begin with files of this machine. That needs feature level 3. */
+  readonly hasSeeds: boolean;
   /** The services that the job has now. */
-  readonly services: readonly (Pick<ServiceSpec, "name" | "volumes" | "folders"> & {
+  readonly services: readonly (Pick<ServiceSpec, "name" | "volumes" | "folders" | "seeds"> & {
     readonly files: readonly { readonly target: string }[];
   })[];
   /** The names of all data whose node the cluster knows. */
@@ -34,6 +36,8 @@ export type Fate =
   /** It is a path on a node, which does not get this machine's files. */
   | { readonly kind: "away"; readonly source: string; readonly isNew: boolean }
   | { readonly kind: "refused"; readonly message: string; readonly hint: string };
+
+export type Away = readonly [RelativeMount, Extract<Fate, { kind: "away" }>];
 
 type Bind = Extract<VolumeSpec, { kind: "bind" }>;
 
@@ -77,9 +81,10 @@ function fateOf(mount: RelativeMount, before: readonly Bind[], situation: Situat
   if (isHere) return { kind: "here", reason: listing?.reason ?? null };
   const source = known ?? homeOf(mount, situation);
   const isNew = known === undefined && !recorded.includes(pathName(job, source));
-  if (!isNew || !situation.isFile(mount.path)) return { kind: "away", source, isNew };
+  if (!isNew || situation.hasSeeds || !situation.isFile(mount.path))
+    return { kind: "away", source, isNew };
   const message = `${mount.written} is a file that counts as data, and the nodes do not have it`;
-  const hint = `If no service writes to it, mount it with \`:ro\`, and it travels. Otherwise ${ABSOLUTE}.`;
+  const hint = `If no service writes to it, mount it with \`:ro\`, and it travels. Otherwise finish the upgrade to feature level 3, or ${ABSOLUTE}.`;
   return { kind: "refused", message, hint };
 }
 

@@ -21,6 +21,7 @@ export type Listing =
 export function listEntries(
   root: string,
   limits: Readonly<Record<keyof typeof LIMITS, number>> = LIMITS,
+  includes: (path: string) => boolean = () => true,
 ): Listing {
   const entries: FolderEntry[] = [];
   const paths = [""];
@@ -36,7 +37,7 @@ export function listEntries(
       if (bytes > limits.gib * 2 ** 30) return obstacle(`it has more than ${limits.gib} GiB`);
       if (entry.type !== "directory") continue;
       for (const name of readdirSync(join(root, path)).toSorted())
-        paths.push(posix.join(path, name));
+        if (includes(posix.join(path, name))) paths.push(posix.join(path, name));
       if (paths.length > limits.entries)
         return obstacle(`it has more than ${limits.entries} files`);
     }

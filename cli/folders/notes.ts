@@ -1,19 +1,19 @@
 import { readdirSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import type { RelativeMount } from "../../compose/document/relative-mounts.ts";
 import type { VolumeView } from "../../contract/volumes.ts";
+import { someInWords } from "../../lib/words.ts";
+import { isSeeded } from "../../state/tasks/seeds.ts";
 import { pathName } from "../../state/tasks/volume.ts";
 import type { Client } from "../client/client.ts";
 import { codeOf } from "../errors.ts";
 import { shellWord } from "../ssh/target.ts";
-import type { Fate } from "./fates.ts";
+import type { Away } from "./fates.ts";
+import type { Start } from "./seeds.ts";
 
 /* Says where the data of relative paths is, if that is not on this machine. */
 
 /** The scheduler chooses the node of new data a moment after the job has arrived. */
 const LOOKS = { count: 10, everyMs: 100 } as const;
-
-export type Away = readonly [RelativeMount, Extract<Fate, { kind: "away" }>];
 
 /** Never throws, because the job was submitted already. */
 export async function readRecords(
@@ -34,6 +34,7 @@ export function awayNotes(
   job: string,
   [{ written, path, stays }, { source, isNew }]: Away,
   records: readonly VolumeView[],
+  starts: readonly Start[],
 ): readonly string[] {
   const node = records.find(({ name }) => name === pathName(job, source))?.nodeName;
   const where = node === undefined ? "the node that `orch volume ls` will show" : `node ${node}`;
@@ -48,18 +49,56 @@ export function awayNotes(
   const older =
     isNew && namesake
       ? [
-          `  It begins empty. Earlier data of ${job} is in ${namesake.name.slice(job.length + 1)} on node ${namesake.nodeName}.`,
+          `  It is new. Earlier data of ${job} is in ${namesake.name.slice(job.length + 1)} on node ${namesake.nodeName}.`,
         ]
       : [];
-  if (!hasFiles(path)) return [place, ...older];
+  const start = starts.find((each) => isSeeded(source, each));
+  if ((!hasFiles(path) && start?.state !== "changed") || (start && start.path !== source))
+    return [place, ...older];
   const rsync = `rsync -a ${shellWord(`${path}/`)} ${shellWord(`root@${node ?? "NODE"}:${source}/`)}`;
-  const copy = `  To copy them: orch stop ${job} && ${rsync} && orch start ${job}`;
+  const copy = `  From feature level 3 on, a new folder gets those that git tracks. To copy them: orch stop ${job} && ${rsync} && orch start ${job}`;
   const travel =
     stays === "writable"
       ? "  If no service writes there, mount it with `:ro`, and it travels with the job."
       : "  If nothing writes there, give the mount `x-orch: {travel: true}`, and it travels with the job.";
+  if (start) return [place, ...older, ...startNotes(job, start, node ?? "NODE", travel)];
   // Later, a copy would overwrite what the service has written.
   return [`${place} Your files in it were not copied.`, ...older, ...(isNew ? [copy] : []), travel];
+}
+
+/** Says which of this machine's files the path gets, and how to bring it the others. */
+function startNotes(job: string, start: Start, node: string, travel: string): readonly string[] {
+  const { mount, path, state, entries, leftOut, hasGit } = start;
+  const isFile = entries[0]?.type === "file";
+  const count = entries.filter(({ type }) => type !== "directory").length;
+  const [from, to] = [mount.path, `root@${node}:${path}`].map((each) =>
+    shellWord(isFile ? each : `${each}/`),
+  );
+  const stopped = (command: string): string =>
+    `orch stop ${job} && ${command} && orch start ${job}`;
+  const rsync = `rsync -a ${from} ${to}`;
+  if (state === "same" && !start.copiesAll) return [];
+  if (state === "new") {
+    const files = isFile ? "as a copy of your file" : `with ${count} of your files`;
+    const begins = `  Unless the node has it already, it begins ${count === 0 ? "empty" : files}. Later edits are not copied.`;
+    if (leftOut.length === 0) return [begins];
+    const why = hasGit ? "git does not track them" : "git is missing, or finds no repository there";
+    return [
+      begins,
+      `  Warning: these are left out, because ${why}: ${someInWords(leftOut)}.`,
+      "  With `x-orch: {copy: all}` in its mount, a new folder gets everything.",
+      `  Once it exists: ${stopped(rsync)}`,
+      travel,
+    ];
+  }
+  const kept = "This run copies none of your files there, because orch never overwrites data.";
+  const what =
+    state === "changed" ? `Warning: ${mount.written} has changed since it was copied. ` : "";
+  if (count === 0) return [`  ${what}${kept}`, travel];
+  // Files that git does not track may be a developer's database.
+  const tracked = `git -C ${from} ls-files -z | rsync -a --from0 --files-from=- ${from} ${to}`;
+  const command = stopped(isFile || !hasGit || start.copiesAll ? rsync : tracked);
+  return [`  ${what}${kept}`, travel, `  To replace the node's files with yours: ${command}`];
 }
 
 function hasFiles(path: string): boolean {

@@ -19,13 +19,14 @@ import { someInWords } from "../../lib/words.ts";
 import { bootId } from "../../runtime/local/boot-id.ts";
 import type { Origin } from "../../state/jobs/job.ts";
 import { jobNameFrom } from "../../state/names.ts";
+import type { Seed } from "../../state/tasks/seeds.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { note } from "../output/output.ts";
 import { Progress } from "../output/progress.ts";
 import { lookAtPath } from "./travelling-paths.ts";
-import type { Fate, Situation } from "./fates.ts";
+import type { Away, Fate, Situation } from "./fates.ts";
 import { EMPTY_FOLDER, type Listing, listEntries } from "./listing.ts";
-import type { Away } from "./notes.ts";
+import type { Start } from "./seeds.ts";
 
 /* Sends the relative folders of a job, or gives them a home on a node. See decision 0086. */
 
@@ -66,12 +67,14 @@ export async function prepareFolders<S extends Submission>(
     fate.kind === "refused" ? problemAtMount(mount, fate.message, fate.hint) : [],
   );
   if (problems.length > 0) throw new OrchError(invalidFault(submission.file, problems));
-  const progress = new Progress({ json: false, quiet });
-  const places = await placesOf(sends ? client : null, fates, progress).finally(() =>
-    progress.close(),
-  );
   const away = fates.flatMap(([mount, fate]): Away[] =>
     fate.kind === "away" ? [[mount, fate]] : [],
+  );
+  const { startsOf } = await import("./seeds.ts");
+  const starts = situation.hasSeeds ? await startsOf(away, situation, submission.file) : [];
+  const progress = new Progress({ json: false, quiet });
+  const places = await placesOf(sends ? client : null, fates, starts, progress).finally(() =>
+    progress.close(),
   );
   const here = fates.flatMap(([mount, { kind }]) => (kind === "here" ? mount : []));
   const warnings = [
@@ -85,7 +88,7 @@ export async function prepareFolders<S extends Submission>(
     const { awayNotes, readRecords } = await import("./notes.ts");
     const records = await readRecords(client, situation.job, sends ? away : []);
     for (const each of new Map(away.map((one) => [one[1].source, one])).values())
-      for (const line of awayNotes(situation.job, each, records)) note(line);
+      for (const line of awayNotes(situation.job, each, records, starts)) note(line);
   };
   return { submission: { ...submission, content, warnings }, tell };
 }
@@ -109,6 +112,7 @@ async function survey(
     job,
     folder: origin === null ? process.cwd() : dirname(resolve(file)),
     isNode: machine.bootId === bootId(),
+    hasSeeds: machine.featureLevel >= 3,
     services: present?.spec.services ?? [],
     recorded: records.map((record) => record.name),
     list: (path) => {
@@ -129,12 +133,20 @@ function unlessMissing(error: unknown): null {
 async function placesOf(
   client: Client | null,
   fates: readonly (readonly [RelativeMount, Fate])[],
+  starts: readonly Start[],
   progress: Progress,
 ): Promise<ReadonlyMap<RelativeMount, Place>> {
+  const { isSeeded } = await import("../../state/tasks/seeds.ts");
+  const seeds: Seed[] = [];
+  for (const start of starts) seeds.push(...(await seedOf(client, start, progress)));
   const places = new Map<RelativeMount, Place>();
   const keys = new Map<string, string>();
   for (const [mount, fate] of fates) {
-    if (fate.kind === "away") places.set(mount, { source: fate.source });
+    if (fate.kind === "away")
+      places.set(mount, {
+        source: fate.source,
+        seed: seeds.find((each) => isSeeded(fate.source, each)) ?? null,
+      });
     if (fate.kind !== "copy" && fate.kind !== "empty") continue;
     const entries = fate.kind === "copy" ? fate.entries : EMPTY_FOLDER;
     const { sendFolder } = await import("./send.ts");
@@ -143,6 +155,18 @@ async function placesOf(
     places.set(mount, { content });
   }
   return places;
+}
+
+/** Sends the first content of a new path. Another path keeps the seed that it has, if any. */
+async function seedOf(
+  client: Client | null,
+  { mount, path, state, entries, fingerprint, earlier }: Start,
+  progress: Progress,
+): Promise<readonly Seed[]> {
+  if (state !== "new" || entries.length === 0) return earlier === null ? [] : [earlier];
+  const { sendFolder } = await import("./send.ts");
+  const content = await sendFolder(client, mount, entries, progress, "new data begins with it");
+  return [{ source: mount.written, path, content, fingerprint }];
 }
 
 function emptyWarnings(fates: readonly (readonly [RelativeMount, Fate])[]): readonly Problem[] {

@@ -28,6 +28,7 @@ export async function sendFolder(
   { path, written }: RelativeMount,
   entries: readonly FolderEntry[],
   progress: Progress,
+  use = "only `orch run` updates it",
 ): Promise<string> {
   const name = written.slice(0, MAX_NAME);
   const unpackable = (error: unknown): never => {
@@ -58,7 +59,7 @@ export async function sendFolder(
     await pipeline(packEntries(path, entries), createWriteStream(archive)).catch(unpackable);
     const sent = await sendFile(client, { kind: "folder", name, path: archive }, progress.set);
     const size = bytes(entries.reduce((all, entry) => all + entry.size, 0));
-    progress.finish(name, `the cluster has a copy (${size}); only \`orch run\` updates it`);
+    progress.finish(name, `the cluster has a copy (${size}); ${use}`);
     const closed = entries.find(({ mode }) => (mode & 0o004) === 0);
     if (closed !== undefined)
       progress.note(

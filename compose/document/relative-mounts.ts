@@ -21,11 +21,15 @@ export interface RelativeMount {
   readonly mustTravel: boolean;
   /** Whether the file says `create_host_path: false`. */
   readonly mustExist: boolean;
+  /** Whether the file says `x-orch: {copy: all}`. */
+  readonly copiesAll: boolean;
   readonly tree: Tree;
 }
 
 /** `content` is the key of an artifact, and `source` a path on a node. */
-export type Place = { readonly content: string } | { readonly source: string; readonly seed: Seed | null };
+export type Place =
+  | { readonly content: string }
+  | { readonly source: string; readonly seed: Seed | null };
 
 /** Leaves out shared mounts, whose path all nodes have. */
 export function relativeMounts(root: Tree): readonly RelativeMount[] {
@@ -53,6 +57,7 @@ export function relativeMounts(root: Tree): readonly RelativeMount[] {
         path: source.source,
         stays,
         mustTravel,
+        copiesAll: textAt(valueAt(tree, "x-orch") ?? source, "copy") === "all",
         mustExist: creates?.kind === "scalar" && String(creates.value) === "false",
         tree,
       };
@@ -81,7 +86,9 @@ export function withPlaces(root: Tree, places: ReadonlyMap<RelativeMount, Place>
       if (mount === undefined || place === undefined) return tree;
       const text = (value: string): Tree => textTree(value, tree.at);
       if ("source" in place) {
-        const fields = Object.entries(place.seed ?? {}).map(([key, value]) => [key, text(value)] as const);
+        const fields = Object.entries(place.seed ?? {}).map(
+          ([key, value]) => [key, text(value)] as const,
+        );
         if (place.seed) seeds.set(place.seed.path, mapTree(tree.at, Object.fromEntries(fields)));
         const source = { ...textTree(place.source, tree.at), relative: mount.written };
         return withEntries(tree, (key, value) => (key === "source" ? source : value));

@@ -3,7 +3,15 @@ import { folderSchema, seedSchema } from "../../state/schemas/mount.ts";
 import { MAX_VOLUMES } from "../../state/schemas/service.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Reading } from "../document/problem.ts";
-import { type Field, type Fields, listItems, parseWith, readParsed, readSection, refuse } from "./reading.ts";
+import {
+  type Field,
+  type Fields,
+  listItems,
+  parseWith,
+  readParsed,
+  readSection,
+  refuse,
+} from "./reading.ts";
 import { FOLDER, type SectionKeys, SEED } from "./sections.ts";
 
 const HINT = "Mount the folder under `volumes` with `:ro`, and send the file with `orch run`.";

@@ -266,10 +266,13 @@ export const ROUTE: SectionKeys = { supported: ["name", "path", "port"], refused
 
 export const FOLDER: SectionKeys = { supported: ["source", "target", "content"], refused: {} };
 
-export const SEED: SectionKeys = { supported: ["source", "path", "content", "fingerprint"], refused: {} };
+export const SEED: SectionKeys = {
+  supported: ["source", "path", "content", "fingerprint"],
+  refused: {},
+};
 
 export const VOLUME_X_ORCH: SectionKeys = {
-  supported: ["shared", "relative", "travel"],
+  supported: ["shared", "relative", "travel", "copy"],
   refused: {},
 };
 

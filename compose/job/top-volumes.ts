@@ -10,6 +10,7 @@ import {
   mapEntries,
   ok,
   readBoolean,
+  readChoice,
   readParsed,
   readRecord,
   readSection,
@@ -126,6 +127,8 @@ export function readOrch(
   const travel = keys?.get("travel");
   if (travel !== undefined && readBoolean(reading, travel) === true)
     refuse(reading, travel, "only a read-only mount of a relative path can travel", TRAVEL_HINT);
+  const copy = keys?.get("copy");
+  if (copy !== undefined) readChoice(reading, copy, ["tracked", "all"]);
   const written = path?.kind === "scalar" ? path.relative : undefined;
   const relative = written ?? (given === undefined ? null : readWord(reading, given));
   return {

@@ -66,7 +66,10 @@ export class Folders {
   }
 
   /** Creates those paths of the container's seeds that are missing. Throws OrchError. */
-  async fill({ job, seeds = [] }: Pick<ContainerSpec, "job" | "seeds">, waiter: Waiter): Promise<void> {
+  async fill(
+    { job, seeds = [] }: Pick<ContainerSpec, "job" | "seeds">,
+    waiter: Waiter,
+  ): Promise<void> {
     for (const seed of seeds) {
       const { path } = seed;
       await this.#share(path, waiter, (waiters) =>
@@ -158,7 +161,9 @@ export class Folders {
 function fail({ source }: Folder, place: string, error: unknown): never {
   const message = `Cannot get ${source} onto this node: ${messageOf(error)}`;
   const hint =
-    error instanceof OrchError ? faultOf(error).hint : `Check that ${place} is writable and not full.`;
+    error instanceof OrchError
+      ? faultOf(error).hint
+      : `Check that ${place} is writable and not full.`;
   throw new OrchError(fault("engine-unavailable", message, hint), error);
 }
 

@@ -61,12 +61,14 @@ export function wantsOf(state: ClusterState): Wants {
 /** The artifacts that a service names. */
 function namedBy(service: ServiceSpec): readonly Omit<Want, "isNeeded" | "jobs" | "nodes">[] {
   const key = imageKeyOf(service);
-  const folders = [...(service.folders ?? []), ...(service.seeds ?? [])].map(({ content, source }) => ({
-    key: content,
-    name: source,
-    service: null,
-    isPulled: false,
-  }));
+  const folders = [...(service.folders ?? []), ...(service.seeds ?? [])].map(
+    ({ content, source }) => ({
+      key: content,
+      name: source,
+      service: null,
+      isPulled: false,
+    }),
+  );
   if (key === null) return folders;
   return [{ key, name: service.image ?? "", service, isPulled: isPulled(service) }, ...folders];
 }

@@ -48,7 +48,10 @@ export const seedSchema = z.strictObject({
   path: z
     .string()
     .max(MAX_PATH)
-    .regex(/^\/var\/lib\/orch-data(?:\/(?!\.\.?(?:\/|$))[^/\0]+)+$/, "must be in the home of a job"),
+    .regex(
+      /^\/var\/lib\/orch-data(?:\/(?!\.\.?(?:\/|$))[^/\0]+)+$/,
+      "must be in the home of a job",
+    ),
   content: folderSchema.shape.content,
   /** A hash that is equal for all checkouts with the same files. It lets clients notice edits. */
   fingerprint: folderSchema.shape.content,

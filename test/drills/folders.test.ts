@@ -24,7 +24,7 @@ const SERVICES = {
   },
   db: {
     ...SLEEPER,
-    volumes: ["./data:/data"],
+    volumes: ["./data:/data", "./app.conf:/app.conf"],
     deploy: { ...QUICK, placement: { constraints: ["node.hostname==m2"] } },
   },
   process: {
@@ -46,7 +46,8 @@ beforeAll(async () => {
   host = `ssh://${(await laptop.startSshd({ machine: one })).address()}${one.folder}/orch`;
   const script = `mkdir /run/shop; cd /run/shop; cat >compose.yaml; mkdir site data
     head -c 3000000 /dev/urandom >site/large; echo one >site/page; ln -s page site/link
-    echo key >site/key; chown 1234:5678 site/key; chmod 640 site/key; echo mine >data/file`;
+    echo key >site/key; chown 1234:5678 site/key; chmod 640 site/key; echo mine >data/file
+    echo green >app.conf; echo schema >data/tracked; git init -q; git add data/tracked`;
   await machines.client.sh(script, JSON.stringify({ name: "shop", services: SERVICES }));
 });
 
@@ -68,7 +69,8 @@ test("a plan sends nothing, and a run brings the folder to every node", async ()
   expect(await onLaptop("orch plan || true")).toContain(`will live in ${HOME}/data`);
   expect(await one.sh("ls orch/artifacts/blobs 2>/dev/null || true")).toBe("");
   const said = await onLaptop("orch run --timeout 60s");
-  expect(said).toContain(`./data will live in ${HOME}/data on node m2. Your files in it were not`);
+  expect(said).toContain(`./data will live in ${HOME}/data on node m2.`);
+  expect(said).toContain("left out, because git does not track them: file.");
   expect(said).toContain(`rsync -a '/run/shop/data/' 'root@m2:${HOME}/data/'`);
   expect(await pages()).toEqual(["one", "one"]);
   const [web] = await machines.containers("shop.web", 2);
@@ -77,8 +79,8 @@ test("a plan sends nothing, and a run brings the folder to every node", async ()
   const look = "stat -c '%u:%g %a' /site/key; wc -c </large; touch /site/new 2>&1 || true";
   expect(await web?.sh(look)).toMatch(/^1234:5678 640\n3000000\n.*Read-only/);
   await expect.poll(() => onLaptop("orch logs shop.process"), WAIT).toContain("one");
-  await (await machines.container("shop.db")).sh("echo kept >/data/row");
-  expect(await two.sh(`ls ${HOME}/data`)).toBe("row");
+  await (await machines.container("shop.db")).sh("cat /app.conf >/data/row; echo blue >>/app.conf");
+  expect(await two.sh(`cat ${HOME}/data/*`)).toBe("green\nschema");
 }, 120_000);
 
 test("another checkout, the export and a checkout on a node keep all paths", async () => {
@@ -93,6 +95,14 @@ test("another checkout, the export and a checkout on a node keep all paths", asy
     /volumes|folders/,
   );
   expect(await onLaptop("orch cluster backup /run/backup")).toContain("large folders of shop");
+}, 120_000);
+
+test("edits of data are reported, and change neither the job nor the node's files", async () => {
+  await onLaptop("orch run");
+  const said = await onLaptop("echo red >app.conf; echo other >data/tracked; orch run");
+  expect(said).toContain("has not changed, and stays");
+  for (const name of ["app.conf", "data"]) expect(said).toContain(`./${name} has changed since`);
+  expect(await two.sh(`cd ${HOME}; cat app.conf data/tracked`)).toBe("green\nblue\nschema");
 }, 120_000);
 
 test("an edit is an update that can be rolled back, and unused folders are deleted", async () => {

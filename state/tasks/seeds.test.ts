@@ -1,0 +1,37 @@
+import { expect, test } from "vitest";
+import { present } from "../../lib/assert.ts";
+import { parseText } from "../../test/fixtures/compose.ts";
+import { hasSameTasks } from "../services/service-change.ts";
+import { dueSeeds } from "./seeds.ts";
+import { volumeKey } from "./volume.ts";
+
+const PATH = "/var/lib/orch-data/shop/data";
+const HASH = `'sha256:${"a".repeat(64)}'`;
+
+function parsed(path: string): ReturnType<typeof parseText> {
+  const seed = `{source: ./data, path: ${path}, content: ${HASH}, fingerprint: ${HASH}}`;
+  return parseText(
+    `services: {db: {image: a, volumes: ['${PATH}/db:/db'], x-orch: {seeds: [${seed}]}}}`,
+  );
+}
+
+const outcome = parsed(PATH);
+const spec = present(outcome.kind === "parsed" ? outcome.spec.services[0] : null, "it is valid");
+
+test.each([
+  [`${PATH}2`, 1],
+  [PATH, 0],
+  [`${PATH}/db`, 0],
+])("after a task has used %s, %i seeds are due", (used, count) => {
+  const key = volumeKey(`shop:${used}`, 1);
+  expect(dueSeeds({ job: "shop", spec }, (each) => ({ isUsed: each === key }))).toHaveLength(count);
+});
+
+test("a seed restarts no task", () => {
+  const { seeds: _seeds, ...without } = spec;
+  expect(hasSameTasks(spec, without)).toBe(true);
+});
+
+test.each(["/etc/app", "/var/lib/orch-data", `${PATH}/../../..`])("%s can have no seed", (path) => {
+  expect(parsed(path).kind).toBe("invalid");
+});
