@@ -105,6 +105,11 @@ test("edits of data are reported, and change neither the job nor the node's file
   expect(await two.sh(`cd ${HOME}; cat app.conf data/tracked`)).toBe("green\nblue\nschema");
 }, 120_000);
 
+test("a path that a node has without a record is reported", async () => {
+  await two.sh("mkdir -p /var/lib/orch-data/copy/data");
+  expect(await onLaptop("orch plan --name copy || true")).toContain("data exists already on m2");
+});
+
 test("an edit is an update that can be rolled back, and unused folders are deleted", async () => {
   expect(await onLaptop("echo two >site/page; orch plan || true")).toContain(
     "x-orch.folders.0.content",

@@ -16,6 +16,7 @@ import { checkNetworking } from "./network-checks.ts";
 import { onlyOf } from "./only.ts";
 import { searchPaths } from "./path-search.ts";
 import { proxyWarnings } from "./proxy-warnings.ts";
+import { seedWarnings } from "./seed-warnings.ts";
 import { submissionOf } from "./submission.ts";
 
 /** Turns a submission into its command. Changes nothing, so a plan can use the same command. */
@@ -52,6 +53,7 @@ export async function prepareJobPut(
       ...networking,
       ...proxies,
       ...search.warnings,
+      ...(await seedWarnings(job.spec, cluster)),
       ...imageWarnings(resolution),
     ],
   };
