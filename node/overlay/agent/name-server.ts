@@ -10,7 +10,7 @@ import { type EngineDns, ifAny } from "../resolv-conf.ts";
 import { NAME_SERVER_PORT, type Site } from "../site.ts";
 import { CODES, framed, framesOf, type Query, readQuery, writeAnswer } from "./dns-message.ts";
 import { FairQueue } from "./fair-queue.ts";
-import { listenTcp, listenUdp, rotated, untilQuiet } from "./sockets.ts";
+import { listenTcp, listenUdp, rotated, sendUdp, untilQuiet, withdraw } from "./sockets.ts";
 import {
   type MachineResolvers,
   isOutside,
@@ -82,7 +82,7 @@ export class NameServer {
       this.#queue.add(this.#accountOf(address), () => {
         this.#unanswered += 1;
         this.#answer(address, bytes, false)
-          .then((answer) => (answer === null ? undefined : udp.send(answer, port, address)))
+          .then((answer) => (answer === null ? undefined : sendUdp(udp, answer, port, address)))
           // A forged packet can have port 0, to which nothing can be sent.
           .catch(() => undefined)
           .finally(() => (this.#unanswered -= 1));
@@ -92,13 +92,15 @@ export class NameServer {
 
   /** Waits for a moment at which all lookups over UDP are answered. */
   quiet(): Promise<void> {
-    return untilQuiet(() => this.#unanswered === 0 && this.#queue.isIdle, FORWARD_MS);
+    return untilQuiet(() => this.#unanswered === 0 && this.#queue.isIdle, 2 * FORWARD_MS);
   }
 
   /** Leaves the lookups over UDP to the agent's successor. */
   async retire(): Promise<void> {
+    if (this.#udp === null) return;
+    withdraw(this.#udp);
     await this.quiet();
-    this.#udp?.close();
+    this.#udp.close();
   }
 
   #beginSecond(): void {

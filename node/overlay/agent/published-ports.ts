@@ -49,7 +49,7 @@ export class PublishedPorts {
   /** Leaves the ports to the agent's successor. No other call may follow. */
   retire(): void {
     for (const relay of [...this.#held.values()].flat())
-      void Promise.resolve(relay.quiet?.()).then(() => relay.close());
+      void Promise.resolve(relay.drain?.()).then(() => relay.close());
   }
 
   async #settle(ports: readonly IngressPort[]): Promise<boolean> {

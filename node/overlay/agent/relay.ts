@@ -1,7 +1,7 @@
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from "node:dgram";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { listenTcp, listenUdp, untilQuiet } from "./sockets.ts";
+import { listenTcp, listenUdp, sendUdp, untilQuiet, withdraw } from "./sockets.ts";
 
 /*
  * The kernel cannot translate what arrives over loopback or IPv6, so the agent passes it on.
@@ -31,8 +31,8 @@ type Targets = () => readonly Target[];
 export interface Relay {
   /** Frees the port. Open TCP connections go on. */
   close(): void;
-  /** Resolves when `close` would lose no answer. */
-  quiet?(): Promise<void>;
+  /** Leaves new packets to the agent's successor. Resolves when `close` would lose no answer. */
+  drain?(): Promise<void>;
 }
 
 /** Throws if the address cannot be bound. */
@@ -94,8 +94,13 @@ export async function relayUdp(address: string, port: number, targets: Targets):
     if (flows.size > MAX_FLOWS) flows.values().next().value?.close();
   });
   return {
-    quiet: () =>
-      untilQuiet(() => [...flows.values()].every((flow) => flow.isAnswered()), LAST_ANSWER_MS),
+    drain: () => {
+      withdraw(listener);
+      return untilQuiet(
+        () => [...flows.values()].every((flow) => flow.isAnswered()),
+        LAST_ANSWER_MS,
+      );
+    },
     close: () => {
       for (const flow of flows.values()) flow.close();
       listener.close();
@@ -123,7 +128,7 @@ function openFlow(
   const pass = (over: UdpSocket, bytes: Buffer, port: number, address: string): void => {
     idle.refresh();
     isAnswered = over === listener;
-    if (over.getSendQueueCount() < MAX_QUEUED_PACKETS) over.send(bytes, port, address);
+    if (over.getSendQueueCount() < MAX_QUEUED_PACKETS) sendUdp(over, bytes, port, address);
   };
   socket.on("error", close).on("message", (bytes, { address, port }) => {
     if (address === target.host && port === target.port)

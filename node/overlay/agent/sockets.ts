@@ -1,8 +1,14 @@
-import { createSocket, type Socket as UdpSocket } from "node:dgram";
+import { createSocket, type SocketOptions, type Socket as UdpSocket } from "node:dgram";
 import { once } from "node:events";
-import { isIPv6, type Server, type Socket } from "node:net";
+import { isIP, isIPv6, type Server, type Socket } from "node:net";
 import { setImmediate as nextTurn, setTimeout as delay } from "node:timers/promises";
 import { announce, isAnnounced, listen } from "../../../runtime/daemon/handover.ts";
+
+/** The sockets that leave new packets to the agent's successor. */
+const withdrawn = new WeakSet<UdpSocket>();
+
+/** All addresses are numeric. With this lookup, `send` and `connect` act before they return. */
+const lookup: SocketOptions["lookup"] = (address, _, done) => done(null, address, isIP(address));
 
 /** Throws if the address cannot be bound. Later errors concern one packet, and are ignored. */
 export async function bindUdp(
@@ -10,12 +16,13 @@ export async function bindUdp(
   port: number,
   reusePort = false,
 ): Promise<UdpSocket> {
-  const socket = createSocket(
-    isIPv6(address) ? { type: "udp6", ipv6Only: true, reusePort } : { type: "udp4", reusePort },
-  );
+  const ipv6Only = isIPv6(address);
+  const socket = createSocket({ type: ipv6Only ? "udp6" : "udp4", ipv6Only, reusePort, lookup });
   socket.on("error", () => {});
   try {
-    await once(socket.bind(port, address), "listening");
+    const listening = once(socket, "listening");
+    socket.bind(port, address);
+    await listening;
     return socket;
   } catch (error) {
     socket.close();
@@ -35,7 +42,30 @@ export async function listenUdp(address: string, port: number): Promise<UdpSocke
   return socket.once("close", announce(name));
 }
 
-/** Waits for a moment at which a UDP socket can be closed without the loss of an answer. */
+/**
+ * Makes the kernel give new packets to the successor's socket, while those that wait can still be
+ * read. Closing would drop them. A socket that is connected gets only the packets of its peer, so
+ * this one is connected to itself. From now on it can send only with `sendUdp`.
+ */
+export function withdraw(socket: UdpSocket): void {
+  const { address, port } = socket.address();
+  withdrawn.add(socket);
+  // Without IPv6 on loopback this fails, and the socket goes on receiving.
+  socket.connect(port, address, (error?: Error) => error && withdrawn.delete(socket));
+}
+
+/** Also sends on a withdrawn socket. A packet that arrives meanwhile is read as usual. */
+export function sendUdp(socket: UdpSocket, bytes: Buffer, port: number, address: string): void {
+  if (!withdrawn.has(socket)) return socket.send(bytes, port, address);
+  socket.disconnect();
+  try {
+    socket.send(bytes, port, address);
+  } finally {
+    withdraw(socket);
+  }
+}
+
+/** Waits for a moment at which a withdrawn UDP socket can be closed without the loss of an answer. */
 export async function untilQuiet(isQuiet: () => boolean, limitMs: number): Promise<void> {
   const untilMs = performance.now() + limitMs;
   do {
