@@ -1,6 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { type BundleFacts, FACTS_FILE } from "../cli/packages/bundle-facts.ts";
 import {
   type Build,
   BUNDLE_FOLDER,
@@ -9,6 +10,7 @@ import {
   releaseNumber,
   sourceDigest,
 } from "../runtime/installation.ts";
+import { debianFacts } from "./debian.ts";
 import { licenceText } from "./licences.ts";
 import { writePage } from "./page.ts";
 import { bundleInParts, bundleWhole } from "./program.ts";
@@ -29,7 +31,7 @@ const FIRST_PARTS: Readonly<Record<string, RegExp>> = {
  * Writes the bundle of this checkout into the installation `root`: the programs, the page,
  * and the licences of the libraries in them. See decision 0062.
  */
-export async function writeBundle(root: string): Promise<Build> {
+export async function writeBundle(root: string): Promise<Build & BundleFacts> {
   const build = describeBuild();
   const folder = join(root, BUNDLE_FOLDER);
   rmSync(folder, { recursive: true, force: true });
@@ -44,7 +46,17 @@ export async function writeBundle(root: string): Promise<Build> {
   }
   modules.push(...(await writePage(join(root, PAGE_FOLDER))));
   writeFileSync(join(folder, LICENCES_FILE), licenceText(modules));
-  return build;
+  const facts = bundleFacts(build);
+  writeFileSync(join(folder, FACTS_FILE), JSON.stringify(facts));
+  return { ...build, ...facts };
+}
+
+function bundleFacts(build: Build): BundleFacts {
+  const { release, id, commit } = build;
+  const seconds = Number(commit && git("show", "--no-patch", "--format=%ct", commit));
+  const commits = commit === null ? null : git("rev-list", "--max-count=5000", commit);
+  const history = commits?.split("\n").map((each) => each.slice(0, 7)) ?? [];
+  return { version: `${release}+${id}`, history, debian: debianFacts(build, seconds) };
 }
 
 /** A build is named after its commit. If that is not all of its source, a hash is added. */
@@ -58,7 +70,7 @@ function describeBuild(): Build {
 }
 
 /** The output of a git command in this checkout. Null if it fails, or if git is not installed. */
-export function git(...words: readonly string[]): string | null {
+function git(...words: readonly string[]): string | null {
   const { status, stdout } = spawnSync("git", words, { cwd: CHECKOUT, encoding: "utf8" });
   return status === 0 ? stdout.trim() : null;
 }

@@ -1,15 +1,15 @@
-import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { Command, Option } from "commander";
 import { writeArchive } from "../cli/packages/archive.ts";
+import type { BundleFacts } from "../cli/packages/bundle-facts.ts";
+import { writeDebianPackage } from "../cli/packages/debian.ts";
 import { fetchNode } from "../cli/packages/node-binary.ts";
 import type { Architecture } from "../cli/packages/package-file.ts";
 import { type Build, BUNDLE_FOLDER } from "../runtime/installation.ts";
 import { CHECKOUT, LICENCES_FILE, writeBundle } from "./bundle.ts";
-import { writeDebianPackage } from "./debian.ts";
 
 /* `npm run package` writes an archive and a Debian package for each architecture. */
 
@@ -25,7 +25,7 @@ const COPIED = [
 const PACKAGE_FILE = /^orch[-_].*\.(deb|tar\.gz)$/;
 
 /** Writes what is the same on all architectures. */
-async function writeCommon(root: string): Promise<Build> {
+async function writeCommon(root: string): Promise<Build & BundleFacts> {
   const build = await writeBundle(root);
   fs.renameSync(join(root, BUNDLE_FOLDER, LICENCES_FILE), join(root, LICENCES_FILE));
   for (const path of fs.globSync(COPIED, { cwd: CHECKOUT }))
@@ -34,7 +34,7 @@ async function writeCommon(root: string): Promise<Build> {
 }
 
 async function writePackages(
-  build: Build,
+  build: Build & BundleFacts,
   architecture: Architecture,
   work: string,
   out: string,
@@ -47,18 +47,13 @@ async function writePackages(
   const licence = `\n==== Node.js\n\n${fs.readFileSync(node.licence, "utf8")}`;
   fs.appendFileSync(join(installation, LICENCES_FILE), licence);
   await writeArchive(join(out, `${name}.tar.gz`), { [name]: installation }, 6);
-  if (spawnSync("dpkg-deb", ["--version"]).error !== undefined) {
-    process.stderr.write(`No Debian package is made for ${architecture}: dpkg-deb is missing.\n`);
-    return;
-  }
-  // Copies have the modes of the checkout, which may be private.
-  execFileSync("chmod", ["-R", "u=rwX,go=rX", installation]);
-  writeDebianPackage({
-    build,
+  await writeDebianPackage(join(out, `orch_${build.release}_${architecture}.deb`), {
+    facts: build.debian,
     architecture,
-    installation,
-    tree: join(work, `debian-${architecture}`),
-    file: join(out, `orch_${build.release}_${architecture}.deb`),
+    installation: Object.fromEntries(
+      fs.readdirSync(installation).map((part) => [part, join(installation, part)]),
+    ),
+    level: 9,
   });
 }
 

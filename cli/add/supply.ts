@@ -1,7 +1,6 @@
 import { readFile } from "node:fs/promises";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
-import { packOwnCopy } from "../packages/own-copy.ts";
 import { type Architecture, type PackageFile, readPackage } from "../packages/package-file.ts";
 import { withTemporaryFolder } from "../temporary-folder.ts";
 
@@ -57,5 +56,9 @@ async function parcelOf(file: PackageFile): Promise<Parcel> {
 }
 
 function copy(architecture: Architecture): Promise<Parcel> {
-  return withTemporaryFolder(async (work) => parcelOf(await packOwnCopy(architecture, work)));
+  return withTemporaryFolder(async (work) => {
+    const { ownCopy } = await import("../packages/own-copy.ts");
+    const own = await ownCopy(work);
+    return parcelOf(await own.pack({ kind: "archive", architecture }));
+  });
 }

@@ -1,31 +1,54 @@
 import { createWriteStream, readdirSync, readFileSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { join, posix } from "node:path";
+import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
 import { pack } from "tar-stream";
 
-/** Modes come from here, because a checkout may be private, and Windows has none. */
-const PROGRAM = /^[^/]+\/(bin\/orch|libexec\/node)$/;
+/** By paths in a tar file: a file or folder of this machine, a text, or a symbolic link. */
+export type Parts = Readonly<Record<string, string | { text: string } | { link: string }>>;
 
-/**
- * Writes an installation as the .tar.gz `file`, with gzip's `level`. `parts` maps paths in the
- * archive to files or folders of this machine. Links are followed, and root owns everything.
- */
-export async function writeArchive(
-  file: string,
-  parts: Readonly<Record<string, string>>,
-  level: number,
-): Promise<void> {
+/** Modes come from here, because a checkout may be private, and Windows has none. */
+const PROGRAM = /\/(bin\/orch|libexec\/node|postinst|prerm|postrm)$/;
+
+/** Packs the parts with the folders above them. Links on this machine are followed. */
+export function packTar(parts: Parts): { readonly tar: Readable; readonly sizeBytes: number } {
   const tar = pack();
-  const add = (name: string, path: string): void => {
-    const stats = statSync(path);
-    const { mtime } = stats;
-    if (stats.isDirectory()) {
-      tar.entry({ name: `${name}/`, type: "directory", mode: 0o755, mtime });
-      for (const child of readdirSync(path).toSorted()) add(`${name}/${child}`, join(path, child));
-    } else tar.entry({ name, mode: PROGRAM.test(name) ? 0o755 : 0o644, mtime }, readFileSync(path));
+  const folders = new Set<string>();
+  let sizeBytes = 0;
+  const addFolder = (name: string): void => {
+    if (name === "." || folders.has(name)) return;
+    folders.add(name);
+    addFolder(posix.dirname(name));
+    tar.entry({ name: `${name}/`, type: "directory", mode: 0o755 });
   };
-  for (const [name, path] of Object.entries(parts)) add(name, path);
+  const addFile = (name: string, content: Buffer): void => {
+    sizeBytes += content.length;
+    tar.entry({ name, mode: PROGRAM.test(name) ? 0o755 : 0o644 }, content);
+  };
+  const add = (name: string, part: Parts[string]): void => {
+    addFolder(posix.dirname(name));
+    if (typeof part !== "string") {
+      if ("text" in part) addFile(name, Buffer.from(part.text));
+      else tar.entry({ name, type: "symlink", linkname: part.link, mode: 0o777 });
+    } else if (statSync(part).isDirectory())
+      for (const child of readdirSync(part).toSorted()) add(`${name}/${child}`, join(part, child));
+    else addFile(name, readFileSync(part));
+  };
+  for (const [name, part] of Object.entries(parts)) add(name, part);
   tar.finalize();
-  await pipeline(tar, createGzip({ level, chunkSize: 2 ** 20 }), createWriteStream(file));
+  return { tar, sizeBytes };
+}
+
+/** Moves all parts into a folder. */
+export function under(folder: string, parts: Parts): Parts {
+  return Object.fromEntries(
+    Object.entries(parts).map(([name, part]) => [`${folder}/${name}`, part]),
+  );
+}
+
+/** Writes the .tar.gz `file`, with gzip's `level`. */
+export async function writeArchive(file: string, parts: Parts, level: number): Promise<void> {
+  const gzip = createGzip({ level, chunkSize: 2 ** 20 });
+  await pipeline(packTar(parts).tar, gzip, createWriteStream(file));
 }

@@ -1,12 +1,14 @@
 import { execFile } from "node:child_process";
-import { existsSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { BUNDLE_FOLDER, launcherFile } from "../../runtime/installation.ts";
-import { writeArchive } from "./archive.ts";
+import { under, writeArchive } from "./archive.ts";
+import { type BundleFacts, bundleFactsSchema, FACTS_FILE } from "./bundle-facts.ts";
+import { writeDebianPackage } from "./debian.ts";
 import { fetchNode, ownNode } from "./node-binary.ts";
-import { type Architecture, type PackageFile, readPackage } from "./package-file.ts";
+import { type PackageFile, readPackage } from "./package-file.ts";
 
 /** npm's package lacks some of these. */
 const PARTS = [
@@ -18,32 +20,50 @@ const PARTS = [
   "docs",
   "examples",
 ];
+/** A copy is sent once, and the default level takes three times as long. */
+const COMPRESSION_LEVEL = 1;
 
-/**
- * Packs the running installation as an archive for Linux on `architecture`, in the empty folder
- * `work`. A checkout is bundled first. Throws OrchError.
- */
-export async function packOwnCopy(architecture: Architecture, work: string): Promise<PackageFile> {
+export type Target = Pick<PackageFile, "kind" | "architecture">;
+
+/** The running installation, ready to be packed. */
+export interface OwnCopy extends BundleFacts {
+  /** Writes a package into the copy's folder. Throws OrchError. */
+  pack(target: Target): Promise<PackageFile>;
+}
+
+/** `work` is an empty folder. A checkout is bundled there. Throws OrchError. */
+export async function ownCopy(work: string): Promise<OwnCopy> {
   const root = join(launcherFile(), "../..");
-  const file = join(work, "orch.tar.gz");
-  const node = ownNode(architecture) ?? (await fetchNode(architecture, join(work, "node")));
-  try {
-    const bundler = join(root, "packaging/bundle.ts");
-    const isCheckout = existsSync(bundler);
-    if (isCheckout) await promisify(execFile)(process.execPath, [bundler, work]);
-    const parts: Record<string, string> = {
-      [`orch/${BUNDLE_FOLDER}`]: join(isCheckout ? work : root, BUNDLE_FOLDER),
-      "orch/libexec/node": node.program,
-    };
-    if (existsSync(node.licence)) parts["orch/libexec/LICENSE"] = node.licence;
-    for (const part of PARTS)
-      if (existsSync(join(root, part))) parts[`orch/${part}`] = join(root, part);
-    // The default level takes three times as long.
-    await writeArchive(file, parts, 1);
-  } catch (error) {
+  const refuse = (error: unknown): never => {
     const message = `Cannot pack a copy of ${root} in ${work}: ${messageOf(error).trim()}`;
-    const hint = "Remove the cause, or name a package with --package.";
+    const hint = "Remove the cause, or name a package that `npm run package` has made.";
     throw new OrchError(fault("invalid", message, hint), error);
-  }
-  return readPackage(file);
+  };
+  const bundler = join(root, "packaging/bundle.ts");
+  const bundle = join(existsSync(bundler) ? work : root, BUNDLE_FOLDER);
+  const readFacts = async (): Promise<BundleFacts> => {
+    if (existsSync(bundler)) await promisify(execFile)(process.execPath, [bundler, work]);
+    return bundleFactsSchema.parse(JSON.parse(readFileSync(join(bundle, FACTS_FILE), "utf8")));
+  };
+  const facts = await readFacts().catch(refuse);
+  const pack = async ({ kind, architecture }: Target): Promise<PackageFile> => {
+    const folder = mkdtempSync(join(work, "package-"));
+    const node = ownNode(architecture) ?? (await fetchNode(architecture, join(folder, "node")));
+    const installation: Record<string, string> = {
+      [BUNDLE_FOLDER]: bundle,
+      "libexec/node": node.program,
+    };
+    if (existsSync(node.licence)) installation["libexec/LICENSE"] = node.licence;
+    for (const part of PARTS)
+      if (existsSync(join(root, part))) installation[part] = join(root, part);
+    const file = join(folder, kind === "deb" ? "orch.deb" : "orch.tar.gz");
+    const level = COMPRESSION_LEVEL;
+    await (
+      kind === "deb"
+        ? writeDebianPackage(file, { facts: facts.debian, architecture, installation, level })
+        : writeArchive(file, under("orch", installation), level)
+    ).catch(refuse);
+    return readPackage(file);
+  };
+  return { ...facts, pack };
 }

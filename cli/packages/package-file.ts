@@ -20,7 +20,7 @@ export interface PackageFile {
 
 /** Several times the size of orch. The whole package is unpacked in memory. */
 const LIMIT = { maxOutputLength: 2 ** 30, chunkSize: 2 ** 20 };
-const DEB_MAGIC = "!<arch>\n";
+export const DEB_MAGIC = "!<arch>\n";
 /** By the field `e_machine` of an ELF program. */
 const MACHINES: Readonly<Record<number, Architecture>> = { 62: "amd64", 183: "arm64" };
 

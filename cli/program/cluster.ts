@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import type { RestoreFlags } from "../commands/restore.ts";
 import { handToNode, withContext } from "../context.ts";
 import type { ImportFlags } from "../import/swarm.ts";
+import type { UpgradeFlags } from "../upgrade/upgrade.ts";
 
 export function addCluster(program: Command): void {
   const cluster = program
@@ -41,15 +42,19 @@ function addUpgrades(cluster: Command): void {
   cluster
     .command("upgrade")
     .description("install another version of orch on all nodes, one after the other")
-    .argument("<file...>", "a .deb or .tar.gz for each architecture and kind of installation")
+    .argument(
+      "[file...]",
+      "a .deb or .tar.gz for each architecture and kind of installation (default: copies of this orch)",
+    )
+    .option("--allow-downgrade", "send copies of this orch even if the nodes' build may be newer")
     .option(
       "--start-timeout <duration>",
       "a node goes back if the new version is not healthy after this time",
       "40s",
     )
-    .action(async (files: string[], flags: { startTimeout: string }, command: Command) => {
+    .action(async (files: string[], flags: UpgradeFlags, command: Command) => {
       const { clusterUpgrade } = await import("../upgrade/upgrade.ts");
-      await withContext(command, (context) => clusterUpgrade(context, files, flags.startTimeout));
+      await withContext(command, (context) => clusterUpgrade(context, files, flags));
     });
   cluster
     .command("finalize")

@@ -4,8 +4,10 @@ import type { PackageFile } from "../packages/package-file.ts";
 import {
   lostNodes,
   type Member,
+  neededTargets,
   nextStep,
   planUpgrade,
+  possibleDowngrade,
   type Surveyed,
   unfitCluster,
 } from "./plan.ts";
@@ -131,4 +133,31 @@ test("the manager comes last", () => {
   const steps = ["a", "b"].map((name) => ({ node: member(name), file: DEB }));
   expect(nextStep(steps, "a")?.node.name).toBe("b");
   expect(nextStep(steps.slice(0, 1), "a")?.node.name).toBe("a");
+});
+
+test("a mixed cluster needs one package for each kind and architecture that is behind", () => {
+  const installation = { kind: "archive" } as const;
+  const surveyed = [
+    asked("a"),
+    asked("b"),
+    asked("c", { installation, architecture: "arm64" }),
+    asked("d", { installation, running: NEW }),
+  ];
+  expect(neededTargets(surveyed, NEW)).toEqual([
+    { kind: "deb", architecture: "amd64" },
+    { kind: "archive", architecture: "arm64" },
+  ]);
+});
+
+test.each([
+  ["0.9.0+unknown", false],
+  ["0.10.0+parent", false],
+  ["0.10.0+parent.changed", false],
+  ["0.10.0+head", false],
+  ["0.10.0+head.changed", true],
+  ["0.10.0+unknown", true],
+  ["0.11.0+parent", true],
+])("whether a copy of this orch may be a downgrade from %s: %s", (running, isRefused) => {
+  const own = { version: "0.10.0+head", history: ["head", "parent"] };
+  expect(possibleDowngrade([asked("a", { running })], own) !== null).toBe(isRefused);
 });

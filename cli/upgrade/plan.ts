@@ -5,6 +5,8 @@ import { isBusy, type NodeUpgradeView } from "../../contract/upgrade.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
 import { listInWords, someInWords } from "../../lib/words.ts";
 import { upgradeUnderOldManager } from "../../state/feature-level.ts";
+import type { BundleFacts } from "../packages/bundle-facts.ts";
+import type { Target } from "../packages/own-copy.ts";
 import type { PackageFile } from "../packages/package-file.ts";
 
 /* What `orch cluster upgrade` decides before it touches a node. */
@@ -72,6 +74,44 @@ Copy the package to each of them, and run this there as root, on one machine at 
   if (cluster.quorum) return null;
   const hint = "`orch cluster status` shows which voters do not answer.";
   return fault("no-manager", `The cluster has no quorum. ${UNCHANGED}`, hint);
+}
+
+/** The packages that the nodes need to get to `version`. */
+export function neededTargets(surveyed: readonly Surveyed[], version: string): readonly Target[] {
+  const views = surveyed.flatMap(({ view }) =>
+    view === null || view.running === version || isBusy(view.phase) ? [] : view,
+  );
+  return (["deb", "archive"] as const).flatMap((kind) =>
+    (["amd64", "arm64"] as const)
+      .filter((architecture) =>
+        views.some((view) => view.installation.kind === kind && view.architecture === architecture),
+      )
+      .map((architecture) => ({ kind, architecture })),
+  );
+}
+
+/** Why a copy of this orch may take a node back; null if every node is known not to be newer. */
+export function possibleDowngrade(
+  surveyed: readonly Surveyed[],
+  own: Pick<BundleFacts, "version" | "history">,
+): Fault | null {
+  const [ownRelease = ""] = own.version.split("+");
+  const mayBeNewer = (version: string): boolean => {
+    const [release = "", id = ""] = version.split("+");
+    const order = release.localeCompare(ownRelease, "en", { numeric: true });
+    if (version === own.version || order !== 0) return order > 0;
+    // An id is a commit, followed by a hash if there were changes on top of it.
+    const [commit = "", changes] = id.split(".");
+    return !own.history.includes(commit, changes === undefined ? 0 : 1);
+  };
+  const newer = surveyed
+    .map(({ node, view }) => ({ name: node.name, version: view?.running ?? node.version ?? "" }))
+    .filter(({ version }) => mayBeNewer(version));
+  if (newer.length === 0) return null;
+  const list = someInWords(newer.map(({ name, version }) => `${name} (${version})`));
+  const message = `This orch is ${own.version}, which may be older than the build on ${list}. ${UNCHANGED}`;
+  const hint = "Install a newer orch here, or add --allow-downgrade to send this one.";
+  return fault("conflict", message, hint, { newer });
 }
 
 /** Says what happens to each node, or why nothing may happen. All `files` have `version`. */

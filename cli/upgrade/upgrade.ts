@@ -11,15 +11,19 @@ import { formatAge, parseFlagDurationMs } from "../duration.ts";
 import { usageError } from "../errors.ts";
 import { note, print, printJson } from "../output/output.ts";
 import { Progress } from "../output/progress.ts";
+import { ownCopy } from "../packages/own-copy.ts";
 import { type PackageFile, readPackage } from "../packages/package-file.ts";
+import { withTemporaryFolder } from "../temporary-folder.ts";
 import { NodeSteps } from "./node-steps.ts";
 import {
   lostNodes,
   type Member,
   mixedFiles,
+  neededTargets,
   nextStep,
   type Plan,
   planUpgrade,
+  possibleDowngrade,
   type Step,
   type Surveyed,
   UNCHANGED,
@@ -38,25 +42,69 @@ interface Run {
   readonly upgraded: Member[];
 }
 
-/** `orch cluster upgrade FILE…` */
+export interface UpgradeFlags {
+  readonly startTimeout: string;
+  readonly allowDowngrade?: boolean;
+}
+
+/** Where the packages of one version come from. */
+interface Source {
+  readonly version: string;
+  /** The files that the user has named. */
+  readonly named: readonly PackageFile[];
+  filesFor(surveyed: readonly Surveyed[], progress: Progress): Promise<readonly PackageFile[]>;
+}
+
+/** `orch cluster upgrade [FILE…]` */
 export async function clusterUpgrade(
   context: CommandContext,
   paths: readonly string[],
-  startTimeout: string,
+  { startTimeout, allowDowngrade = false }: UpgradeFlags,
 ): Promise<void> {
-  const { client, json, quiet } = context;
   const startMs = Math.ceil(parseFlagDurationMs(startTimeout) ?? 0);
   if (startMs < 1 || startMs > MAX_START_MS)
     throw usageError(`Invalid --start-timeout "${startTimeout}"`, "Give a duration of up to 1h.");
-  const files: PackageFile[] = [];
-  for (const path of paths) files.push(await readPackage(path));
-  refuse(mixedFiles(files));
-  const version = files[0]?.version ?? "";
+  if (paths.length > 0) return upgradeFrom(context, await namedFiles(paths), startMs);
+  return withTemporaryFolder(async (work) =>
+    upgradeFrom(context, await ownCopies(work, allowDowngrade), startMs),
+  );
+}
+
+async function namedFiles(paths: readonly string[]): Promise<Source> {
+  const named: PackageFile[] = [];
+  for (const path of paths) named.push(await readPackage(path));
+  refuse(mixedFiles(named));
+  return { version: named[0]?.version ?? "", named, filesFor: () => Promise.resolve(named) };
+}
+
+async function ownCopies(work: string, allowDowngrade: boolean): Promise<Source> {
+  const own = await ownCopy(work);
+  const filesFor: Source["filesFor"] = async (surveyed, progress) => {
+    if (!allowDowngrade) refuse(possibleDowngrade(surveyed, own));
+    const files: PackageFile[] = [];
+    for (const target of neededTargets(surveyed, own.version)) {
+      const key = `orch-${target.kind}-${target.architecture}`;
+      progress.set({ key, text: `packing ${own.version}` });
+      files.push(await own.pack(target).finally(() => progress.finish(key)));
+    }
+    return files;
+  };
+  return { version: own.version, named: [], filesFor };
+}
+
+async function upgradeFrom(
+  context: CommandContext,
+  source: Source,
+  startMs: number,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  const { version } = source;
   const progress = new Progress(context);
   const nodeSteps = new NodeSteps(client, progress, { version, startMs });
   const run: Run = { client, progress, nodeSteps, version, upgraded: [] };
-  const plan = await makePlan(run, files);
+  let plan: Plan;
   try {
+    plan = await makePlan(run, source);
     await carryOut(run, plan);
   } finally {
     progress.close();
@@ -83,16 +131,17 @@ async function members(client: Client): Promise<readonly Member[]> {
   return nodes.filter(({ status }) => status !== "left");
 }
 
-async function makePlan(run: Run, files: readonly PackageFile[]): Promise<Plan> {
+async function makePlan(run: Run, source: Source): Promise<Plan> {
   const cluster = await run.client.get<ClusterView>("/v1/cluster");
   const nodes = await members(run.client);
-  refuse(unfitCluster({ ...cluster, level: cluster.log.featureLevel }, nodes, files));
+  refuse(unfitCluster({ ...cluster, level: cluster.log.featureLevel }, nodes, source.named));
   const surveyed: Surveyed[] = [];
   await forAll(
     nodes.map((node) => ({ node })),
     async ({ node }) => void surveyed.push({ node, view: await run.nodeSteps.survey(node) }),
   );
   surveyed.sort((a, b) => a.node.name.localeCompare(b.node.name));
+  const files = await source.filesFor(surveyed, run.progress);
   const plan = planUpgrade(surveyed, files, run.version);
   if ("code" in plan) throw new OrchError(plan);
   return plan;
