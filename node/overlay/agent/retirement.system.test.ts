@@ -31,7 +31,7 @@ async function echo(address: string, port: number): Promise<Socket> {
 }
 
 /** Each client asks just before `retire`, and after the last read of the socket that closes. */
-async function expectAllAnswered(port: number, retire: () => Promise<void>): Promise<void> {
+async function countAnswers(port: number, retire: () => Promise<void>): Promise<() => number> {
   let answers = 0;
   const clients = await Promise.all(Array.from({ length: CLIENTS }, () => bound(own, 0)));
   for (const client of clients) {
@@ -47,7 +47,7 @@ async function expectAllAnswered(port: number, retire: () => Promise<void>): Pro
   });
   ask();
   await retire();
-  await expect.poll(() => answers, { timeout: 10_000 }).toBe(2 * CLIENTS);
+  return () => answers;
 }
 
 test("a name server that retires loses no lookup", async () => {
@@ -55,15 +55,17 @@ test("a name server that retires loses no lookup", async () => {
   const old = new NameServer(site, new Names(new Directory(), own));
   await old.open();
   await echo(own, NAME_SERVER_PORT);
-  await expectAllAnswered(NAME_SERVER_PORT, () => old.retire());
+  const answers = await countAnswers(NAME_SERVER_PORT, () => old.retire());
+  await expect.poll(answers).toBe(2 * CLIENTS);
 });
 
 test("a published UDP port that retires loses no packet", async () => {
   const target = { host: own, port: (await echo(own, 0)).address().port };
   const old = await relayUdp(own, 7_380, () => [target]);
   await echo(own, 7_380);
-  await expectAllAnswered(7_380, async () => {
+  const answers = await countAnswers(7_380, async () => {
     await old.drain?.();
     old.close();
   });
+  await expect.poll(answers).toBe(2 * CLIENTS);
 });

@@ -65,7 +65,7 @@ export function sendUdp(socket: UdpSocket, bytes: Buffer, port: number, address:
   }
 }
 
-/** Waits for a moment at which a withdrawn UDP socket can be closed without the loss of an answer. */
+/** Waits until a withdrawn UDP socket can be closed without the loss of an answer. */
 export async function untilQuiet(isQuiet: () => boolean, limitMs: number): Promise<void> {
   const untilMs = performance.now() + limitMs;
   do {
