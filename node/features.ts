@@ -23,6 +23,7 @@ import { formatToken } from "./network/libp2p/token.ts";
 import { overlayInspector } from "./overlay/inspection/inspector.ts";
 import type { Overlay } from "./overlay/overlay.ts";
 import type { Peers } from "./peers/peers.ts";
+import { nodePrograms } from "./programs/node-programs.ts";
 import type { Vault } from "./secrets/vault.ts";
 import type { NodeSettings } from "./settings/settings.ts";
 import { Backups } from "./streams/backup.ts";
@@ -86,6 +87,7 @@ export function buildFeatures(parts: FeatureParts): Features {
       lookAtPaths: pathLooks(peers),
       listenersOf,
       volumes: nodeVolumes(peers, engines),
+      askProgram: nodePrograms(peers),
       askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
     },
     clusterMetrics: clusterMetrics(peers, loop, ingress),

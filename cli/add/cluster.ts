@@ -1,5 +1,6 @@
 import { execFile } from "node:child_process";
 import type { ClusterView } from "../../contract/cluster.ts";
+import type { IngressView } from "../../contract/ingress.ts";
 import type { NodeView, TokenView } from "../../contract/nodes.ts";
 import { parseAnswer } from "../boundary.ts";
 import type { Client } from "../client/client.ts";
@@ -10,6 +11,8 @@ export interface Cluster {
   readonly id: string;
   readonly token: string;
   readonly nodes: readonly NodeView[];
+  /** Null if the ingress was never enabled. */
+  readonly ingress: IngressView["settings"];
   /** The names or addresses at which this computer's ssh finds members. */
   readonly sshHosts: readonly string[];
 }
@@ -27,7 +30,8 @@ export async function askCluster(client: Client, known: readonly SshTarget[]): P
   const { id } = await client.get<ClusterView>("/v1/cluster");
   const { token } = await client.get<TokenView>("/v1/nodes/token");
   const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
-  return { id, token, nodes, sshHosts: await hostsOf(known) };
+  const ingress = await ingressOf(client.get<IngressView>("/v1/ingress"));
+  return { id, token, nodes, ingress, sshHosts: await hostsOf(known) };
 }
 
 /** Asks as root on a member, which also works if sudo needs a password. Throws OrchError. */
@@ -35,7 +39,13 @@ export async function askMember(member: Member, known: readonly SshTarget[]): Pr
   const { id } = parseAnswer<ClusterView>(await member.ask("cluster", "status"));
   const { token } = parseAnswer<TokenView>(await member.ask("node", "token"));
   const nodes = parseAnswer<readonly NodeView[]>(await member.ask("node", "ls"));
-  return { id, token, nodes, sshHosts: await hostsOf(known) };
+  const ingress = await ingressOf(member.ask("ingress", "status").then(parseAnswer<IngressView>));
+  return { id, token, nodes, ingress, sshHosts: await hostsOf(known) };
+}
+
+/** Older clusters have no ingress. A machine can join without the answer, so no failure counts. */
+async function ingressOf(answer: Promise<IngressView>): Promise<IngressView["settings"]> {
+  return (await answer.catch(() => null))?.settings ?? null;
 }
 
 function hostsOf(targets: readonly SshTarget[]): Promise<string[]> {

@@ -1,9 +1,18 @@
+import { parseArgs } from "node:util";
 import type { DoctorView, Finding, FindingView } from "../../contract/doctor.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import { versionFolder } from "../../runtime/layout.ts";
 import { findingLines } from "../../runtime/local/doctor-report.ts";
+import {
+  APT_IS_BUSY,
+  APT_WAIT_TEXT,
+  installScript,
+  PATIENTLY,
+} from "../../runtime/install-script.ts";
+import { type Family, familyOf, type Program } from "../../lib/programs.ts";
 import { parseAnswer } from "../boundary.ts";
+import { choosesLabels } from "../ingress/proxy-nodes.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Dialog } from "./dialog.ts";
 import { chooseDoor, doorsOf } from "./join-address.ts";
@@ -77,6 +86,8 @@ export class Machine {
     // Only `orch cluster upgrade` changes the version of a member.
     if (!this.holdsNode || this.#orch === "") await this.#install(cluster);
     if (!this.holdsNode) await this.#mend();
+    if (!this.holdsNode && willBeProxy(cluster, this.#wishes.settings))
+      await this.#provide("haproxy");
     const entering = peer === null ? "creating the cluster" : `joining at ${peer}`;
     this.#show(this.holdsNode ? "starting its node" : entering);
     const words = peer === null ? ["init"] : ["join", peer, "--token", "-"];
@@ -129,6 +140,7 @@ export class Machine {
       .then(parseAnswer<{ version: string; build: string }>)
       .catch(() => null);
     if (isOnPath && `${found?.version}+${found?.build}` === version) return;
+    if (kind === "archive" && !this.#facts.has("tar")) await this.#provide("tar");
     const onSent = (doneBytes: number): void => {
       if (doneBytes === bytes.length) return this.#show(`installing orch ${version}`);
       const text = `sending orch ${version}`;
@@ -164,8 +176,8 @@ export class Machine {
       const fresh = fixes.filter((fix) => !tried.has(fix));
       for (const fix of fresh) {
         tried.add(fix);
-        this.#show(`running ${fix.replace("apt-get update && ", "")}`);
-        const fixed = await this.shell.run(IN_TURN, ["sh", "-c", fix]);
+        const doing = `running ${fix.replace("apt-get update && ", "")}`;
+        const fixed = await this.#change(doing, `${PATIENTLY}\npatiently sh -c "$1"`, fix);
         if (fixed.code !== 0 && !force) throw this.#failure(`run \`${fix}\``, fixed);
       }
       if (fresh.length > 0) continue;
@@ -177,10 +189,36 @@ export class Machine {
     }
   }
 
+  /** Installs a program unless the machine has it. */
+  async #provide(program: Program): Promise<void> {
+    const family = this.#family;
+    if (family === null) {
+      const warning = `Warning: orch does not know the distribution of ${this.shell.name}. If ${program} is missing there, install it.`;
+      return this.#wishes.dialog.note(warning);
+    }
+    const done = await this.#change(`installing ${program}`, installScript(program, family));
+    if (done.code === 0) return;
+    const failure = this.#failure(`install ${program}`, done);
+    if (!this.#wishes.force) throw failure;
+    this.#wishes.dialog.note(`Warning: ${failure.message}`);
+  }
+
+  /** Runs a script that may have to wait for apt. Its output is seen only when it has ended. */
+  async #change(doing: string, script: string, ...words: readonly string[]): Promise<Finished> {
+    const isBusy = (await this.shell.run(APT_IS_BUSY)).code === 0;
+    this.#show(isBusy ? `${APT_WAIT_TEXT}, then ${doing}` : doing);
+    return this.shell.run(IN_TURN, ["sh", "-c", script, "sh", ...words]);
+  }
+
+  get #family(): Family | null {
+    return familyOf([...this.#facts].map((pair) => pair.join("=")).join("\n"));
+  }
+
   async #offerDocker(): Promise<boolean> {
     const { installDocker, dialog } = this.#wishes;
     if (installDocker || !dialog.canAsk) return installDocker;
-    const question = `${this.shell.name} has no Docker. Install it from the distribution? [y/N] `;
+    const source = this.#family?.beforeDocker ? "Docker's own repository" : "the distribution";
+    const question = `${this.shell.name} has no Docker. Install it from ${source}? [y/N] `;
     return /^y(es)?$/i.test((await dialog.ask(question, "shown")).trim());
   }
 
@@ -188,7 +226,7 @@ export class Machine {
     const lines = problems.flatMap((finding) => findingLines(finding));
     const message = [`${this.shell.name} is not ready to be a node`, ...lines].join("\n");
     const hint = lacksDocker
-      ? "To install Docker from the distribution, add --install-docker."
+      ? "To install Docker, add --install-docker."
       : "Mend this on the machine, and run the command again. --force adds it anyway.";
     return new OrchError(fault("invalid", message, hint, { findings: problems }));
   }
@@ -200,6 +238,15 @@ export class Machine {
   #show(text: string): void {
     this.#wishes.dialog.set({ key: this.shell.name, text });
   }
+}
+
+/** `settings` are the flags of the new node, which give its labels. */
+function willBeProxy(cluster: Cluster | null, settings: readonly string[]): boolean {
+  if (cluster?.ingress?.isEnabled !== true) return false;
+  const options = { label: { type: "string", multiple: true } } as const;
+  const { label = [] } = parseArgs({ args: [...settings], options, strict: false }).values;
+  const pairs = label.map((each) => String(each).split(/=(.*)/s, 2));
+  return choosesLabels(cluster.ingress, Object.fromEntries(pairs));
 }
 
 /** A program that orch needs is missing. A new kernel would need a reboot, so it does not count. */

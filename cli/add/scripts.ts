@@ -4,6 +4,7 @@ import {
   SWITCH_SCRIPT,
   UNPACK_SCRIPT,
 } from "../../runtime/layout.ts";
+import { PATIENTLY } from "../../runtime/install-script.ts";
 import { shellWord } from "../ssh/target.ts";
 
 /* What `orch node add` runs on a machine, as root. Each script can be repeated. */
@@ -35,6 +36,8 @@ echo "node=$node"
 echo "processor=$(uname -m)"
 [ ! -d /run/systemd/system ] || echo systemd=yes
 ! command -v apt-get >/dev/null || echo apt=yes
+! command -v tar >/dev/null || echo tar=yes
+grep -E '^ID(_LIKE)?=' /etc/os-release
 ! { command -v dockerd || command -v podman || [ -d /snap/docker/current ]; } >/dev/null || echo engine=yes`;
 
 /** Runs its arguments as a command, while no other `orch node add` changes the machine. */
@@ -45,8 +48,9 @@ const INSTALL = `set -eu
 ${FIND_NODE}
 [ -z "$node" ] || [ -z "$orch" ] || exit 0
 if [ "$1" = deb ]; then
-  apt-get update >&2 || true
-  apt-get install -y --allow-downgrades --reinstall "$2" >&2
+  ${PATIENTLY}
+  patiently apt-get update >&2 || true
+  patiently apt-get install -y --allow-downgrades --reinstall "$2" >&2
   ${DEB_LAUNCHER} --version
   # The link of an archive would hide the package's command.
   case $(readlink /usr/local/bin/orch) in /opt/orch/*) rm /usr/local/bin/orch ;; esac

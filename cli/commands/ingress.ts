@@ -1,14 +1,16 @@
 import type { IngressView, ProxyView } from "../../contract/ingress.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
+import { someInWords } from "../../lib/words.ts";
 import { same } from "../../state/equal.ts";
 import { type IngressSettings, PROXY_LIMITS } from "../../state/ingress/routes.ts";
-import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { usageError } from "../errors.ts";
 import { confirmsOffline } from "../ingress/offline.ts";
+import { choosesLabels } from "../ingress/proxy-nodes.ts";
 import type { EnableFlags } from "../ingress/settings.ts";
 import { authorityName, namesOf, nodesText, printProxies } from "../ingress/views.ts";
+import { provideProgram } from "../install/programs.ts";
 import { note, print, printJson } from "../output/output.ts";
 import { readContent } from "../submit/content.ts";
 import { poll } from "../wait/poll.ts";
@@ -27,7 +29,7 @@ export async function ingressEnable(context: CommandContext, flags: EnableFlags)
   const root = flags.acmeRoot === undefined ? null : await readRoot(flags.acmeRoot);
   const old = await client.get<IngressView>(PATH);
   const settings = enabledSettings(old.settings, flags, root);
-  if (flags.label !== undefined) await requireLabelled(client, settings);
+  const lacking = await prepareNodes(context, old, settings, flags);
   await client.write("PUT", PATH, settings);
   // Equal settings count as new, so a failed proxy is `starting` until it has tried again.
   const view = await waitWhile(context, ["starting"], "applies the settings");
@@ -35,17 +37,24 @@ export async function ingressEnable(context: CommandContext, flags: EnableFlags)
   else if (!quiet) printProxies(view);
   const hasStopped = namesOf(old, ["serving"]) !== "" && namesOf(view, ["serving"]) === "";
   if (hasStopped && old.settings !== null && !same(old.settings, settings))
-    throw await putBack(context, old.settings);
-  requireServing(view, settings);
+    throw await putBack(context, old.settings, lacking);
+  requireServing(view, settings, lacking);
   if (json || quiet) return;
   const away = namesOf(view, ["unknown"]);
-  if (away !== "") note(`No answer from ${away}. A node gets the settings when it is back.`);
+  if (away !== "")
+    note(
+      `No answer from ${away}. A node gets the settings when it is back. If it lacks HAProxy, run this command again then.`,
+    );
   note(`Ingress is enabled, on ports ${settings.httpPort} and ${settings.httpsPort}.`);
   for (const line of NEXT_STEPS[settings.authority.kind]) note(line);
 }
 
 /** Returns to the settings that served, and returns the error that says so. */
-async function putBack(context: CommandContext, settings: IngressSettings): Promise<OrchError> {
+async function putBack(
+  context: CommandContext,
+  settings: IngressSettings,
+  lacking: readonly string[],
+): Promise<OrchError> {
   await context.client.write("PUT", PATH, settings);
   const view = await waitWhile(context, ["starting"], "returns to the earlier settings");
   const serving = namesOf(view, ["serving"]);
@@ -54,7 +63,12 @@ async function putBack(context: CommandContext, settings: IngressSettings): Prom
     serving === ""
       ? `No proxy serves with them yet. ${STATUS_HINT}`
       : `The proxy serves again on ${serving}, on ports ${settings.httpPort} and ${settings.httpsPort}.`;
-  return new OrchError(fault("cannot-place", message, hint));
+  return new OrchError(fault("cannot-place", message, installHint(lacking) + hint));
+}
+
+function installHint(lacking: readonly string[]): string {
+  if (lacking.length === 0) return "";
+  return `To install HAProxy on ${someInWords(lacking)}, run the command again with --install. `;
 }
 
 const NEXT_STEPS = {
@@ -74,17 +88,25 @@ async function readRoot(file: string): Promise<string> {
   throw usageError(`${file} has no certificate in PEM`, "Give the root of the ACME directory.");
 }
 
-/** A mistyped label would stop all proxies. */
-async function requireLabelled(client: Client, settings: IngressSettings): Promise<void> {
-  const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
-  const fits = ({ labels }: NodeView): boolean =>
-    settings.constraints.every(({ attribute, operator, value }) => {
-      const has = labels?.[attribute.slice("node.labels.".length)]?.toLowerCase();
-      return (operator === "in" ? value.split(",") : [value]).some(
-        (it) => it.toLowerCase() === has,
-      );
-    });
-  if (!nodes.some(fits)) throw noNode(settings, "Nothing was changed");
+/** Offers HAProxy to the nodes that will be proxies. Returns those that still lack it. */
+async function prepareNodes(
+  context: CommandContext,
+  old: IngressView,
+  settings: IngressSettings,
+  flags: EnableFlags,
+): Promise<readonly string[]> {
+  const nodes =
+    settings.constraints.length === 0
+      ? null
+      : await context.client.get<readonly NodeView[]>("/v1/nodes");
+  const chosen = nodes?.flatMap(({ id, labels }) => (choosesLabels(settings, labels) ? id : []));
+  // A mistyped label would stop all proxies.
+  if (flags.label !== undefined && chosen?.length === 0)
+    throw noNode(settings, "Nothing was changed");
+  const asked = old.proxies
+    .filter(({ state }) => state !== "serving" && state !== "unknown")
+    .flatMap(({ node: id, name }) => (chosen?.includes(id) === false ? [] : { id, name }));
+  return provideProgram(context, "haproxy", asked, flags.install === true);
 }
 
 function noNode(settings: IngressSettings, outcome: string): OrchError {
@@ -93,13 +115,17 @@ function noNode(settings: IngressSettings, outcome: string): OrchError {
   return new OrchError(fault("cannot-place", message, hint));
 }
 
-function requireServing(view: IngressView, settings: IngressSettings): void {
+function requireServing(
+  view: IngressView,
+  settings: IngressSettings,
+  lacking: readonly string[],
+): void {
   const late = namesOf(view, ["failing", "starting"]);
   if (late === "" && namesOf(view, ["serving"]) !== "") return;
   if (view.proxies.every(({ state }) => state === "off") && settings.constraints.length > 0)
     throw noNode(settings, "No proxy runs");
   const what = late === "" ? "no proxy serves" : `the proxy does not serve on ${late}`;
-  const hint = `The nodes keep trying. ${STATUS_HINT}`;
+  const hint = `${installHint(lacking)}The nodes keep trying. ${STATUS_HINT}`;
   throw new OrchError(fault("cannot-place", `Ingress is enabled, but ${what}`, hint));
 }
 

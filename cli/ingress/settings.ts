@@ -5,6 +5,7 @@ import { usageError } from "../errors.ts";
 import { authorityName, LETS_ENCRYPT } from "./views.ts";
 
 export interface EnableFlags {
+  readonly install?: boolean;
   readonly agreeTos?: boolean;
   readonly email?: string;
   readonly acmeUrl?: string;

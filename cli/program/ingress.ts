@@ -11,7 +11,7 @@ export function addIngress(program: Command): void {
   withSettings(ingress.command("enable"))
     .summary("start the proxies, or change their settings")
     .description(
-      "Starts a proxy on each node, and waits until they serve. The nodes need HAProxy. Settings that you do not give stay as they are.",
+      "Starts a proxy on each node, and waits until they serve. It offers to install HAProxy on nodes that lack it. Settings that you do not give stay as they are.",
     )
     .action(async (flags: EnableFlags, command: Command) => {
       const { ingressEnable } = await import("../commands/ingress.ts");
@@ -37,6 +37,7 @@ export function addIngress(program: Command): void {
 function withSettings(command: Command): Command {
   const acme = ["agreeTos", "email", "acmeUrl", "acmeRoot"];
   return command
+    .option("--install", "install HAProxy from the distribution without asking, if needed")
     .option("--agree-tos", "get certificates from an ACME authority, and agree to its terms")
     .option("--email <address>", "the address to which the ACME authority may write")
     .option("--acme-url <url>", "the directory of the ACME authority (default: Let's Encrypt)")

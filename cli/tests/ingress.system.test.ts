@@ -92,6 +92,19 @@ test("`ingress enable` does not take an old failure for the result", async () =>
   expect((await run("ingress", "enable")).code).toBe(0);
 });
 
+test("`ingress enable --install` goes on beside a node that is too old to install", async () => {
+  api = await TestApi.start({
+    "GET /v1/ingress": inTurn(ingress("off", "off"), ingress("serving", "serving")),
+    "GET /v1/nodes/id1/programs/haproxy": sendJson({ state: "missing" }),
+    "POST /v1/nodes/id1/programs/haproxy": sendJson({ state: "installed" }),
+    "PUT /v1/ingress": sendJson(WRITTEN),
+  });
+  expect(await run("ingress", "enable", "--install")).toMatchObject({
+    code: 0,
+    stderr: expect.stringMatching(/on n0: orch is too old.*n1: installed haproxy/s),
+  });
+});
+
 test("a label that no node has changes nothing", async () => {
   api = await TestApi.start({
     "GET /v1/ingress": sendJson(ingress("serving")),

@@ -1,4 +1,6 @@
 import type { DoctorView } from "../../contract/doctor.ts";
+import type { ProgramView } from "../../contract/programs.ts";
+import type { Program } from "../../lib/programs.ts";
 import type { NodeUpgradeView, UpgradeOrder } from "../../contract/upgrade.ts";
 import type { HistogramView } from "../../lib/histogram.ts";
 import type { Request, Response } from "../core/request.ts";
@@ -72,6 +74,12 @@ export interface Inspector extends OverlayInspector {
   readonly lookAtPaths: LookAtPaths;
   readonly listenersOf: TaskPorts;
   readonly volumes: NodeVolumes;
+  /** Asks a node about a program, which it first begins to install if `install` is set. */
+  askProgram(
+    node: NamedNode,
+    asked: { readonly program: Program; readonly install: boolean },
+    leftMs: number,
+  ): Promise<ProgramView>;
   /** Gives a node the order, if there is one, and returns how far its upgrade is. */
   askUpgrade(node: NamedNode, order: UpgradeOrder | null, leftMs: number): Promise<NodeUpgradeView>;
 }

@@ -4,6 +4,7 @@ import { blockOf, overlap } from "../../lib/ip-range.ts";
 import { isLoopbackHost } from "../../lib/loopback.ts";
 import { plain } from "../../lib/plain.ts";
 import type { EnginePresence } from "../../runtime/docker/presence.ts";
+import { PROGRAMS } from "../../lib/programs.ts";
 import type { OverlayFacts, PeerRow } from "../../state/overlay/rows.ts";
 import type { NodeSettings } from "../settings/settings.ts";
 import { hasProgram } from "./command.ts";
@@ -15,12 +16,9 @@ export type Obstacle = Extract<OverlayFacts, { kind: "off" }>;
 export type OverlaySettings = Pick<NodeSettings, "overlay" | "listen" | "driver" | "publish">;
 
 /** The Debian package of each program. */
-export const PACKAGES: Readonly<Record<string, string>> = {
-  ip: "iproute2",
-  nsenter: "util-linux",
-  nft: "nftables",
-  wg: "wireguard-tools",
-};
+export const PACKAGES: Readonly<Record<string, string>> = Object.fromEntries(
+  (["ip", "nsenter", "nft", "wg"] as const).map((name) => [name, PROGRAMS[name].package]),
+);
 
 export function obstacle(reason: string, hint: string): Obstacle {
   return { kind: "off", reason: plain(reason).slice(0, 600), hint };

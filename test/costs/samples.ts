@@ -74,6 +74,8 @@ export const STATELESS: readonly string[] = [
   "putArtifact",
   "getNodeUpgrade",
   "upgradeNode",
+  "getNodeProgram",
+  "installNodeProgram",
   "GET /version",
   "GET /distribution/{id...}/json",
   "GET /orch/nodes/{id}/containers",

@@ -48,6 +48,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/volumes/node-volumes.ts": ["VOLUME_LIST", "VOLUME_REMOVAL"],
   "node/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
   "node/metrics/cluster-metrics.ts": ["CENSUS"],
+  "node/programs/node-programs.ts": ["PROGRAM"],
   "node/streams/task-ports.ts": ["PROBE"],
   "node/upgrade/upgrader.ts": ["UPGRADE"],
 };

@@ -14,6 +14,7 @@ import { OVERLAY_HANDLERS } from "./overlay.ts";
 import { REGISTRY_HANDLERS } from "./registries.ts";
 import { SECRET_HANDLERS } from "./secrets.ts";
 import { TASK_HANDLERS } from "./tasks.ts";
+import { PROGRAM_HANDLERS } from "./programs.ts";
 import { UPGRADE_HANDLERS } from "./upgrade.ts";
 import { VOLUME_HANDLERS } from "./volumes.ts";
 import { ONE_OFF_HANDLERS } from "./one-off.ts";
@@ -36,6 +37,7 @@ export const ROUTES: readonly Route[] = [
   ...CLUSTER_HANDLERS,
   ...MAINTENANCE_HANDLERS,
   ...UPGRADE_HANDLERS,
+  ...PROGRAM_HANDLERS,
   ...DOCTOR_HANDLERS,
   ...LOCAL_HANDLERS,
 ];

@@ -94,7 +94,7 @@ export async function startHaproxy(
   services: ReadonlyMap<string, ServiceRow>,
 ): Promise<void> {
   if (!hasProgram("haproxy")) {
-    const hint = "Install it there, for example with `apt install haproxy`. orch then starts it.";
+    const hint = "Run `orch ingress enable --install`, or install it there. orch then starts it.";
     throw new OrchError(fault("invalid", "The program haproxy is not installed", hint));
   }
   if (folder.startsWith(NOWHERE)) {

@@ -1,0 +1,109 @@
+import { setTimeout as delay } from "node:timers/promises";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { ProgramView } from "../../contract/programs.ts";
+import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
+import { someInWords } from "../../lib/words.ts";
+import type { Program } from "../../lib/programs.ts";
+import type { Client } from "../client/client.ts";
+import { canAsk, confirms } from "../confirm.ts";
+import type { CommandContext } from "../context.ts";
+import { Progress } from "../output/progress.ts";
+
+/* Has nodes install a program that a command needs on them. See decision 0099. */
+
+type Node = Pick<NodeView, "id" | "name">;
+type Context = Pick<CommandContext, "json" | "quiet"> & {
+  readonly client: Pick<Client, "get" | "ask">;
+};
+
+const AT_ONCE = 16;
+const POLL_MS = 500;
+/** A node that restarts is back sooner. */
+const SILENCE_MS = 120_000;
+/** A node that is down must not hold up the command for long. */
+const FIRST_ANSWER_MS = 5_000;
+
+/**
+ * Installs the program on those of the nodes that lack it, if `isAllowed` or if the user agrees.
+ * Returns the names of the nodes that are known to lack it still. Nodes that are too old or do not
+ * answer are left out. Throws OrchError if an installation fails.
+ */
+export async function provideProgram(
+  context: Context,
+  program: Program,
+  nodes: readonly Node[],
+  isAllowed: boolean,
+): Promise<readonly string[]> {
+  const progress = new Progress(context);
+  const found = await inTurns(nodes, async (node) => {
+    try {
+      const view = await context.client.get<ProgramView>(pathOf(node, program), FIRST_ANSWER_MS);
+      return view.state === "installed" ? [] : [node];
+    } catch (error) {
+      const { code, message } = faultOf(error);
+      // An older node does not know the route.
+      const why = code === "not-found" ? "orch is too old for that" : message;
+      if (isAllowed) progress.note(`Nothing is installed on ${node.name}: ${why}.`);
+      return [];
+    }
+  });
+  const names = found.map(({ name }) => name);
+  if (found.length === 0) return [];
+  const question = `${program} is missing on ${someInWords(names)}. Install it from the distribution?`;
+  if (!isAllowed && !(canAsk() && (await confirms(question)))) return names;
+  const failures = await inTurns(found, async (node) => {
+    const show = (text: string): void => progress.set({ key: node.name, text });
+    const failure = await install(context.client, node, program, show).catch(faultOf);
+    progress.finish(node.name);
+    if (failure === null) progress.note(`${node.name}: installed ${program}`);
+    return failure === null ? [] : [{ node: node.name, ...failure }];
+  });
+  progress.close();
+  const [first] = failures;
+  if (first === undefined) return [];
+  const where = someInWords(failures.map(({ node }) => node));
+  const message = `Cannot install ${program} on ${where}\n${first.node}: ${first.message}`;
+  throw new OrchError(fault(first.code, message, first.hint, { program, failures }));
+}
+
+async function install(
+  client: Context["client"],
+  node: Node,
+  program: Program,
+  show: (text: string) => void,
+): Promise<Fault | null> {
+  const path = pathOf(node, program);
+  let view = await client.ask<ProgramView>(path, {});
+  for (let heardMs = performance.now(); view.state === "installing";) {
+    show([`installing ${program}`, ...view.output.slice(-1)].join(": "));
+    await delay(POLL_MS);
+    try {
+      view = await client.get<ProgramView>(path);
+      heardMs = performance.now();
+    } catch (error) {
+      if (performance.now() - heardMs > SILENCE_MS) throw error;
+    }
+  }
+  if (view.state === "installed") return null;
+  if (view.obstacle !== null) return view.obstacle;
+  const what = view.state === "failed" ? "has failed" : "was interrupted";
+  const message = [`The installation ${what}`, ...view.output].join("\n  ");
+  return fault("conflict", message, "Remove the cause, and run the command again.");
+}
+
+function pathOf({ id }: Node, program: Program): string {
+  return `/v1/nodes/${encodeURIComponent(id)}/programs/${program}`;
+}
+
+/** Works on a few nodes at a time, and returns all results in the order of the nodes. */
+async function inTurns<Result>(
+  nodes: readonly Node[],
+  work: (node: Node) => Promise<Result[]>,
+): Promise<Result[]> {
+  const [queue, results] = [nodes.values(), new Map<Node, Result[]>()];
+  const worker = async (): Promise<void> => {
+    for (const node of queue) results.set(node, await work(node));
+  };
+  await Promise.all(Array.from({ length: AT_ONCE }, worker));
+  return nodes.flatMap((node) => results.get(node) ?? []);
+}
