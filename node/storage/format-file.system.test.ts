@@ -28,12 +28,13 @@ async function oldFolder() {
   return { path, file, writeAt };
 }
 
-test("a folder has format 3 from its first write at level 2, until it gets a new log", async () => {
+test("a folder has a level's format from its first write at that level, until it gets a new log", async () => {
   const { path, writeAt } = await oldFolder();
   expect(await writeAt(1)).toEqual({ format: 2, createdBy: "orch 0.1.0" });
   expect(await writeAt(2)).toEqual({ format: 3, createdBy: "orch 1.2.3" });
+  expect(await writeAt(3)).toMatchObject({ format: 4 });
   // A restarted worker does not know the level until it reaches the manager.
-  expect(await writeAt(1)).toMatchObject({ format: 3 });
+  expect(await writeAt(1)).toMatchObject({ format: 4 });
   renewLog(path, "1.2.3");
   expect(await writeAt(1)).toMatchObject({ format: 2 });
 });

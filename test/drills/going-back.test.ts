@@ -1,8 +1,10 @@
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { DATA_FORMAT } from "../../lib/data-format.ts";
 import type { RealNode } from "../fixtures/real-cluster.ts";
 import { releaseFolder } from "../fixtures/releases.ts";
+import { recorded, releases } from "../releases/recorded.ts";
 import { ReleasedCluster } from "../releases/released-cluster.ts";
 
 const LONG = { timeout: 400_000 };
@@ -19,8 +21,10 @@ const LARGE = JSON.stringify({
   },
 });
 
-test("42d1f2c opens a folder until finalize, and then names the newer orch", LONG, async () => {
-  const build = await releaseFolder("42d1f2c");
+const RELEASES = releases().filter((commit) => recorded(commit).format > 1);
+
+test.for(RELEASES)("%s opens a folder until finalize, then refuses it", LONG, async (commit) => {
+  const build = await releaseFolder(commit);
   const cluster = new ReleasedCluster(build, { ORCH_DRIVER: "process" });
   onTestFinished(() => cluster.remove());
   const released = (words: string, { dataDir }: RealNode): string =>
@@ -48,7 +52,9 @@ test("42d1f2c opens a folder until finalize, and then names the newer orch", LON
   await end();
   for (const node of [voter, worker])
     for (const words of ["node rejoin", "node start"])
-      expect(released(words, node)).toMatch(/has format 3, made by orch[^]*Use the newer orch/u);
+      expect(released(words, node)).toMatch(
+        new RegExp(`has format ${DATA_FORMAT}, made by orch[^]*Use the newer orch`, "u"),
+      );
 
   await restart();
   expect(await worker.get("/v1/tasks?all=true")).toHaveLength(12);

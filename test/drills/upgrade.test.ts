@@ -7,6 +7,7 @@ import type { JobView } from "../../contract/jobs.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { IMAGE, server } from "../fixtures/machine-image.ts";
 import { Machines } from "../fixtures/machines.ts";
@@ -14,9 +15,13 @@ import { releaseFolder } from "../fixtures/releases.ts";
 import { Traffic } from "../fixtures/traffic.ts";
 import { plantedBuild } from "../releases/planted-build.ts";
 
-/* Upgrades three machines of the last release one by one, while they serve requests and writes. */
+/* Upgrades three machines of a release one by one, while they serve requests and writes. */
 
-const RELEASE = "42d1f2c";
+/** The planted build is today's with additions. The drill format-1 has the first release. */
+const UPGRADES = [
+  { release: "42d1f2c", level: 1, build: "today's" },
+  { release: "75d1a11", level: 2, build: "a planted" },
+];
 const STEP_MS = 300_000;
 const PACE = { everyMs: 50, timeoutMs: 5_000 };
 const WRITE_PAUSE_MS = 150;
@@ -84,7 +89,7 @@ class Writes {
   }
 }
 
-describe.for(["today's", "a planted"])("from the release to %s build", (build) => {
+describe.for(UPGRADES)("from $release to $build build", ({ release, level, build }) => {
   const isPlanted = build === "a planted";
   let machines: Machines;
   let [released, newer] = ["", "orch"];
@@ -135,7 +140,7 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
     expect(await machine.sh(`${newer} cluster status`)).toContain(hint);
     if (!isPlanted) return;
     const [field, command] = await usePlanted(machine);
-    expect(field).toContain("spec.services[0].motto needs feature level 2");
+    expect(field).toContain(`spec.services[0].motto needs feature level ${FEATURE_LEVEL}`);
     for (const refusal of [field, command]) expect(refusal).toContain(hint);
   }
 
@@ -146,7 +151,7 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
 
   beforeAll(async () => {
     machines = new Machines(3);
-    released = join(await releaseFolder(RELEASE), "bin/orch");
+    released = join(await releaseFolder(release), "bin/orch");
     if (isPlanted) newer = plantedBuild(join(machines.client.folder, "planted"));
     await machines.start();
     await machines.form(3, released);
@@ -217,7 +222,7 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
       await install(back, released);
       await back.sh(`${released} cluster transfer ${back.name}`);
       await traffic[0].next(40);
-      expect(await back.get("/v1/cluster")).toMatchObject({ log: { featureLevel: 1 } });
+      expect(await back.get("/v1/cluster")).toMatchObject({ log: { featureLevel: level } });
       await expect.poll(countStates).toBe(1);
       await install(back, newer);
     },
@@ -227,7 +232,7 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
   test(
     "finalize turns the new features on, and a restart then starts no replacement",
     async () => {
-      expect(await machines.at(2).sh(`${newer} cluster finalize --quiet`)).toBe("2");
+      expect(await machines.at(2).sh(`${newer} cluster finalize --quiet`)).toBe(`${FEATURE_LEVEL}`);
       expect(await machines.at(2).sh(`${newer} cluster status`)).not.toContain("finalize");
       const accepted = ["Job new runs", '"changed":true'].map((text) =>
         expect.stringContaining(text),
@@ -250,7 +255,7 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
       const failures = await Promise.all(traffic.map((each) => each.stop()));
       const [web, db, inside] = traffic.map(({ samples }) => samples.length);
       process.stdout.write(
-        `To ${build} build: ${web} requests, ${db} writes to the volume, ${inside} lookups and ${writes.confirmed.length} writes to the cluster; ${failures.flat().length + writes.failed.length} failed\n`,
+        `From ${release} to ${build} build: ${web} requests, ${db} writes to the volume, ${inside} lookups and ${writes.confirmed.length} writes to the cluster; ${failures.flat().length + writes.failed.length} failed\n`,
       );
       expect([...failures.flat(), ...writes.failed]).toEqual([]);
       expect(new Set(traffic[0].samples.map(({ text }) => text))).toEqual(new Set(["sesame"]));
@@ -276,7 +281,7 @@ describe.for(["today's", "a planted"])("from the release to %s build", (build) =
       expect(machine.log("node")).toMatch(/Stopping: SIGUSR2\n(.*keep.*\n)?$/);
       const { code, stdout, stderr } = await machine.attempt(`${released} node start`, "", 60);
       expect(code).not.toBe(0);
-      expect(stdout + stderr).toMatch(/feature level 2|newer orch/);
+      expect(stdout + stderr).toMatch(/feature level \d|newer orch/);
       await machine.startNode("start", newer);
       expect(await running()).toEqual(containers);
     },

@@ -1,11 +1,12 @@
 import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../lib/assert.ts";
+import { FEATURE_LEVEL } from "../../state/feature-level.ts";
 
 const CHECKOUT = join(import.meta.dirname, "../..");
 const NOT_COPIED = /^(\.|node_modules$|dist$|test$|docs$|bench$)/;
 const IMPORT = 'import { z } from "zod";';
-const FIELD = "motto: planted(2, z.string()).optional(),";
+const FIELD = `motto: planted(${FEATURE_LEVEL}, z.string()).optional(),`;
 
 /** A text of the source, and the text that is put behind it. */
 type Addition = readonly [file: string, after: string, added: string];
@@ -37,7 +38,7 @@ const ADDITIONS: readonly Addition[] = [
   [
     "state/schemas/command.ts",
     '  z.object({ kind: z.literal("hold-release") }),',
-    'planted(2, z.object({ kind: z.literal("cheer") })),',
+    `planted(${FEATURE_LEVEL}, z.object({ kind: z.literal("cheer") })),`,
   ],
   [
     "state/apply/dispatch.ts",

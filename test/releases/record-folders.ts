@@ -28,9 +28,9 @@ services:
 `;
 }
 
-/** Leaves out the sockets, and the files of running tasks. */
+/** Leaves out the sockets, the files of running tasks, and images, which have others' programs. */
 function isStored(path: string): boolean {
-  return !/\.sock$|^runtime$/.test(basename(path));
+  return !/\.sock$|^(runtime|artifacts)$/.test(basename(path));
 }
 
 async function fill(cluster: ReleasedCluster, format: number): Promise<void> {

@@ -23,6 +23,7 @@ if (!/^[0-9a-f]{7}$/.test(commit)) {
   process.exit(2);
 }
 const build = await releaseFolder(commit);
+// The tests only tell the first format from all later ones.
 const format = existsSync(join(build, "node/storage")) ? 2 : 1;
 const code = new ReleasedCode(build, format);
 const histories: History[] = [];

@@ -98,12 +98,22 @@ export class ReleasedCode {
     await disk.write({ ...NO_WRITE, [this.#isFormat1 ? "cut" : "compaction"]: compaction });
   }
 
-  /** The log of a cluster to which random things happen. */
+  async #featureLevel(): Promise<number> {
+    if (this.#isFormat1) return 1;
+    return (await this.#load<{ FEATURE_LEVEL: number }>("state/feature-level.ts")).FEATURE_LEVEL;
+  }
+
+  /** The log of a cluster at the release's own feature level, to which random things happen. */
   async randomHistory(seed: number): Promise<History> {
     const fixtures = await this.#load<typeof Clusters>("test/fixtures/cluster.ts");
     const { action, perform } = await this.#load<typeof Randoms>("test/fixtures/random-cluster.ts");
-    const cluster = new fixtures.TestCluster();
-    cluster.apply({ kind: "cluster-init", ...FOUNDED });
+    const featureLevel = await this.#featureLevel();
+    const cluster = new (class extends fixtures.TestCluster {
+      override admitWith(name: string, changes: object): void {
+        super.admitWith(name, { ...changes, featureLevel });
+      }
+    })();
+    cluster.apply({ kind: "cluster-init", ...FOUNDED, featureLevel });
     if (!this.#isFormat1 && seed % 2 === 0) useOverlay(cluster, fixtures);
     else cluster.admit("a", "b", "c");
     const plans: Parameters<typeof perform>[2] = [];
@@ -181,4 +191,7 @@ function useOverlay(cluster: Clusters.TestCluster, { jobPut, serviceSpec }: type
   const pin = { digest: `sha256:${"1".repeat(64)}`, id: null };
   const images = [{ service: "web", source: "registry", pin } as const];
   cluster.apply({ ...jobPut("pinned", serviceSpec("web")), images });
+  // A removed service leaves its address behind.
+  for (const names of [["web", "gone"], ["web"]])
+    cluster.put("shrunk", ...names.map((name) => serviceSpec(name)));
 }

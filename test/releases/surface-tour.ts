@@ -59,6 +59,7 @@ const LINES: readonly (Step | string)[] = [
   "volume ls",
   // These need containers or the overlay, so they only get as far as the node's refusal.
   { line: "volume inspect | shop_data", exit: 1 },
+  { line: "volume rm | shop_data --yes", exit: 1 },
   { line: "volume forget | shop_data", exit: 1 },
   { line: "network inspect | shop_default", exit: 1 },
   { line: "attach | shop.web.1", exit: 1 },
@@ -82,7 +83,27 @@ const LINES: readonly (Step | string)[] = [
   "node uncordon | c",
   "node drain | c",
   "node undrain | c",
+  "node rename | c c2",
+  "node rename | c2 c",
   "rebalance",
+  "cluster finalize",
+  "doctor",
+  "context add | lab unix://FOLDER/a/orch.sock",
+  "context use | lab",
+  "context ls",
+  "context rm | lab",
+  "image ls",
+  "ingress status",
+  "domain ls",
+  "cert ls",
+  "task run | shop.web true",
+  "ingress disable | --yes",
+  // The tour has no image, certificate or schedule, so these only get as far as the refusal too.
+  { line: "image rm | shop:1", exit: 1 },
+  { line: "cert ca", exit: 1 },
+  { line: "cert renew | shop.test", exit: 1 },
+  { line: "cert rm | shop.test --yes", exit: 1 },
+  { line: "job trigger | shop.web", exit: 1 },
   "cluster status",
   "cluster release",
   "cluster transfer | a",
@@ -96,6 +117,8 @@ const LINES: readonly (Step | string)[] = [
   "stop | shop",
   "start | shop",
   "job rm | shop --force",
+  "up | compose.yaml",
+  "down | --yes",
   "node leave | c",
   "node rm | b --force",
 ];
@@ -109,14 +132,26 @@ const LEFT_OUT: readonly string[] = [
   "node rejoin",
   "node stop",
   "cluster recover",
+  "node doctor",
+  "node install-upgrade",
+  "node uninstall",
   "dev",
   // These are other names of commands in the tour.
   "job scale",
   "job restart",
   "job rollback",
   "why-unreachable",
-  // This needs a Swarm.
+  // These ask no node, or only what other commands ask too.
+  "completion",
+  "ui",
+  // These need a Swarm, Docker, HAProxy or whole servers. Their own drills run them.
   "import swarm",
+  "build",
+  "image push",
+  "ingress enable",
+  "cert add",
+  "node add",
+  "cluster upgrade",
 ];
 
 /** Whether the tour runs this command, or has a reason to leave it out. */
@@ -155,7 +190,7 @@ export async function tour(options: TourOptions): Promise<Tour> {
     writeFileSync(join(lab.folder, "compose.yaml"), COMPOSE);
     await lab.startCluster(nodeBuild);
     for (const step of STEPS) {
-      const [command = "", rest = ""] = step.line.split(" | ");
+      const [command = "", rest = ""] = step.line.replace("FOLDER", lab.folder).split(" | ");
       if (!commands.includes(`orch ${command}`)) continue;
       const words = `--timeout=30s ${json ? "--json" : ""} ${command} ${rest}`.trim().split(/ +/);
       const { code, stdout, stderr } = await lab.run(cliBuild, words, step.isEndless);

@@ -213,7 +213,7 @@ export function drawOptions(seed: number): SimOptions {
     churnEveryMs: maybe(350, 2_000, 10_000),
     transferEveryMs: maybe(350, 500, 8_000),
     mixedLevels: prng.chance(300),
-    featureLevel: new Prng(seed ^ 0x1e7e).chance(150) ? 1 : FEATURE_LEVEL,
+    featureLevel: drawLevel(new Prng(seed ^ 0x1e7e)),
     replaceAfterMs: prng.pick([2_000, 10_000, REPLACE_AFTER_MS]),
     logBounds: drawBounds(prng),
     applyMs: rate(400, 1_000),
@@ -323,4 +323,10 @@ export function faultsOf(options: SimOptions): string[] {
     ["engine fault", options.engineFaultPerMille > 0],
   ];
   return names.filter(([, on]) => on).map(([name]) => name);
+}
+
+/** Clusters of older releases stay at their level until somebody finalizes the upgrade. */
+function drawLevel(prng: Prng): number {
+  if (prng.chance(150)) return 1;
+  return prng.chance(150) ? 2 : FEATURE_LEVEL;
 }
