@@ -104,6 +104,8 @@ export interface Call<P = unknown, Q = unknown, B = unknown> {
   readonly key: string;
   readonly ifVersion: number | null;
   readonly lastEventId: EventPosition | null;
+  /** All headers as they arrived. Nothing in them has been checked. */
+  readonly rawHeaders: RawCall["headers"];
   readonly cluster: Cluster;
 }
 
@@ -194,7 +196,8 @@ function withHandler<D extends RouteDefinition>(
       const timeoutMs = common.timeout ?? headers.timeoutMs ?? DEFAULT_TIMEOUT_MS;
       const stale = common.consistency === "stale";
       const cluster = clusterOf(context.backend, timeoutMs, stale);
-      return handler({ route, params, query, body, bytes, ...headers, cluster }, context);
+      const parts = { route, params, query, body, bytes, ...headers, rawHeaders: raw.headers };
+      return handler({ ...parts, cluster }, context);
     },
   };
 }

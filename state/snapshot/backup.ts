@@ -18,6 +18,9 @@ import { SnapshotDecoder, snapshotChunks } from "./snapshot.ts";
 
 const FORMAT = 1;
 
+/** What precedes each chunk in a backup for the first CLI (runtime/format-1/backup.ts). */
+export const WRAPPED_CHUNK = '{"section":"configs","rows":[],"chunk":';
+
 /** The first line of a backup. */
 export type BackupHead = DataOf<typeof backupHeadSchema>;
 /** The last line of a backup. */
@@ -74,6 +77,7 @@ export class BackupReader {
   readonly #encoder = new TextEncoder();
   /** The chunks of a backup of data format 1. Null for all later backups. */
   #oldChunks: string[] | null = null;
+  #isWrapped = false;
   #head: BackupHead | null = null;
   #lines = 0;
   #end: BackupEnd | null = null;
@@ -89,6 +93,9 @@ export class BackupReader {
     } else if (line.startsWith('{"lines":')) {
       this.#end = this.#endOf(line);
       return this.#end;
+    } else if (this.#isWrapped) {
+      if (line.startsWith(WRAPPED_CHUNK))
+        this.#snapshot.add(this.#encoder.encode(line.slice(WRAPPED_CHUNK.length, -1)));
     } else if (this.#oldChunks === null) {
       this.#snapshot.add(this.#encoder.encode(line));
     } else {
@@ -108,7 +115,9 @@ export class BackupReader {
     }
     // Backups of data format 1 have the same number, but lack this field.
     if (!("secretsSalt" in found)) this.#oldChunks = [];
-    const head: unknown = { secretsSalt: null, ...found };
+    const { isWrapped, ...fields } = { isWrapped: false, secretsSalt: null, ...found };
+    this.#isWrapped = isWrapped;
+    const head: unknown = fields;
     accept(backupHeadSchema, head);
     return head;
   }

@@ -47,14 +47,19 @@ export function* snapshotChunks(
   format: number = Math.min(Math.max(frozen.cluster.featureLevel, 1), FEATURE_LEVEL),
 ): Generator<Uint8Array> {
   const encoder = new TextEncoder();
+  for (const text of withChecksum(chunkTexts(frozen, format))) yield encoder.encode(text);
+}
+
+/** Yields the chunks, and then the last chunk of their snapshot. */
+export function* withChecksum(texts: Iterable<string>): Iterable<string> {
   const sum = new RollingHash();
   let chunks = 0;
-  for (const text of chunkTexts(frozen, format)) {
+  for (const text of texts) {
     sum.add(text);
     chunks += 1;
-    yield encoder.encode(text);
+    yield text;
   }
-  yield encoder.encode(JSON.stringify({ chunks, hash: sum.digest() }));
+  yield JSON.stringify({ chunks, hash: sum.digest() });
 }
 
 function* chunkTexts({ cluster, hash, sections }: FrozenState, format: number): Iterable<string> {
@@ -63,7 +68,8 @@ function* chunkTexts({ cluster, hash, sections }: FrozenState, format: number): 
   for (const section of sections) yield* sectionTexts(section, services);
 }
 
-function* sectionTexts(
+/** Yields the chunks of one section, each behind the services that its rows refer to. */
+export function* sectionTexts(
   { name, texts }: Pick<FrozenSection, "name" | "texts">,
   services: ServiceNumbers,
 ): Iterable<string> {

@@ -27,13 +27,16 @@ test.each(releases())(
   { timeout: TOUR_MS },
   async (commit) => {
     const builds = { cliBuild: await releaseFolder(commit), nodeBuild: CHECKOUT };
-    const commands = commandsOf(commit).filter((each) => each !== "orch cluster restore");
-    const { failures, backup } = await tour({ ...builds, commands, json: false });
-    const { "cluster backup": refusal, ...others } = failures;
-    expect(others).toEqual({});
-    // A CLI reads every backup that it writes. That of data format 1 refuses, and writes no file.
-    expect(refusal ?? "none").toMatch(commit === FIRST ? /has no field/ : /^none$/);
-    expect(backup === "").toBe(commit === FIRST);
+    const { failures, backup } = await tour({
+      ...builds,
+      commands: commandsOf(commit),
+      json: false,
+    });
+    expect(failures).toEqual({});
+    // The second command fails unless the job is there.
+    const restore = { commands: ["orch cluster restore", "orch stop"], json: false, backup };
+    for (const cliBuild of [builds.cliBuild, CHECKOUT])
+      expect((await tour({ ...restore, cliBuild, nodeBuild: CHECKOUT })).failures).toEqual({});
   },
 );
 

@@ -5,6 +5,7 @@ import { readBackup } from "../../cli/backup/file.ts";
 import { keyFrom } from "../../cli/backup/passphrase.ts";
 import { present } from "../../lib/assert.ts";
 import { decodeMessage, encodeMessage } from "../../node/network/wire.ts";
+import { backupForFirstCli } from "../../runtime/format-1/backup.ts";
 import { open } from "../../runtime/local/sealing.ts";
 import { ClusterState, decodeEnvelope } from "../../state/cluster.ts";
 import { SnapshotDecoder, snapshotChunks } from "../../state/snapshot/snapshot.ts";
@@ -35,8 +36,8 @@ function backupOf(commit: string, edit = (text: string) => text): ReturnType<typ
   return readBackup(Readable.from(lines.split("\n")), commit, () => Promise.resolve());
 }
 
-test("the first two releases have fixtures", () => {
-  expect(releases()).toEqual(expect.arrayContaining(["2bb5158", "42d1f2c"]));
+test("all releases have fixtures", () => {
+  expect(releases()).toEqual(expect.arrayContaining(["2bb5158", "42d1f2c", "75d1a11"]));
 });
 
 describe.each(ALL)("release $commit", ({ commit, tables, histories, folders }) => {
@@ -85,6 +86,14 @@ describe.each(ALL.filter(({ format }) => format > 1))("like $commit, today's bui
       const message = decodeMessage(new Uint8Array(Buffer.from(frame, "base64")));
       expect(message && Buffer.from(encodeMessage(message)).toString("base64")).toBe(frame);
     }
+  });
+
+  test("reads as much from a backup for the first CLI as from the plain one", async () => {
+    const lines = readFileSync(releasePath(commit, "backup.jsonl"), "utf8").trimEnd().split("\n");
+    const rewritten = backupForFirstCli(Readable.from(lines));
+    const found = await readBackup(rewritten, commit, () => Promise.resolve());
+    const { head, state } = await backupOf(commit);
+    expect([found.head, chunksOf(found.state)]).toEqual([head, chunksOf(state)]);
   });
 
   test("opens the secrets and logins of a backup with its passphrase", async () => {

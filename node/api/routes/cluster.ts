@@ -2,6 +2,7 @@ import { z } from "zod";
 import { CLUSTER_ROUTES, clusterSchema } from "../../../contract/cluster.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { momentMs } from "../../../lib/moment.ts";
+import { backupForFirstCli, isFirstCli } from "../../../runtime/format-1/backup.ts";
 import { SCRAPE_MS } from "../../metrics/cluster-metrics.ts";
 import { handlersOf, json, metricsAnswer, reads, writes } from "../call.ts";
 import { idOf } from "./nodes.ts";
@@ -53,11 +54,13 @@ export const CLUSTER_HANDLERS = handlersOf(CLUSTER_ROUTES, {
     return json(body, headers);
   },
   releaseHold: writes(() => ({ kind: "hold-release" })),
-  backupCluster: ({ cluster, body }, { backend }) => {
+  backupCluster: ({ cluster, body, rawHeaders }, { backend }) => {
     const waitMs = cluster.left();
     const secrets = body?.secrets ?? null;
     const lines = (signal: AbortSignal): AsyncIterable<string> =>
-      backend.backup(secrets, waitMs, signal);
+      isFirstCli(rawHeaders)
+        ? backupForFirstCli(backend.backup(null, waitMs, signal))
+        : backend.backup(secrets, waitMs, signal);
     return backupStream(lines, waitMs + BEGIN_GRACE_MS);
   },
 });
