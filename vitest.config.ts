@@ -17,7 +17,7 @@ const REAL = {
 };
 
 // Unit tests do no I/O and take seconds. System tests use real disks, sockets and processes, and a
-// real container engine. Drills are system tests that take too long for `npm test`.
+// real container engine. Drills are system tests that take minutes.
 export default defineConfig({
   test: {
     reporters: ["default", tallyReporter],

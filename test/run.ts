@@ -1,9 +1,8 @@
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { constants, setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { has } from "./needs/need.ts";
 import { installUsual } from "./needs/programs.ts";
 import {
@@ -14,59 +13,12 @@ import {
   type Tally,
   TALLY_FILE,
 } from "./needs/tally.ts";
+import { type Step, SUITES } from "./suites.ts";
 
 /**
- * Runs all checks and tests. `npm run check` runs the static checks, the unit tests and a short
- * simulation. `npm test` (with --all) also runs the system tests, the planted bugs and the demo,
- * and then the files of drills that its arguments name. If a step fails, the others still run. The
+ * Runs the suite of suites.ts that its argument names. If a step fails, the others still run. The
  * last line of the output is `N passed, N failed`, with `, N skipped` if tests were left out.
  */
-
-interface Step {
-  readonly name: string;
-  readonly command: readonly [string, ...string[]];
-  /**
-   * Set if the step runs vitest. The summary then counts each test of the step, instead of the step
-   * as a whole.
-   */
-  readonly isTests?: true;
-  /**
-   * Set if the step is CPU-bound. It runs at a lower priority, so that it does not delay parallel
-   * steps.
-   */
-  readonly isPatient?: true;
-}
-
-const CHECKS: readonly Step[] = [
-  { name: "lint and types", command: ["oxlint"] },
-  { name: "format", command: ["oxfmt", "--check", "."] },
-  { name: "unused code", command: ["knip"] },
-  { name: "unit tests", command: ["vitest", "run", "--project", "unit"], isTests: true },
-];
-const SIMULATION: Step = {
-  name: "simulation",
-  command: ["node", "test/sim/main.ts", "--seeds", "100"],
-  isPatient: true,
-};
-/**
- * These tests mostly wait for processes, disks and timeouts, so other steps can run beside them.
- */
-const SYSTEM_TESTS: Step = {
-  name: "system tests",
-  command: ["vitest", "run", "--project", "system"],
-  isTests: true,
-};
-const PLANTED_BUGS: Step = {
-  name: "planted bugs",
-  command: ["node", "test/sim/mutants.ts", "--quick"],
-  isPatient: true,
-};
-const DEMO: Step = { name: "demo", command: ["node", "test/demo/main.ts"] };
-
-/** One step for each file, because vitest ignores a missing file if it finds another one. */
-function drillStep(file: string): Step {
-  return { name: file, command: ["vitest", "run", "--project", "drills", file], isTests: true };
-}
 
 interface Run {
   readonly step: Step;
@@ -150,14 +102,20 @@ async function runInTurn(steps: Iterable<Step>, folder: string): Promise<readonl
   return results;
 }
 
+function commitNumber(): number {
+  return Number(execFileSync("git", ["rev-list", "--count", "HEAD"], { encoding: "utf8" }));
+}
+
 async function main(): Promise<void> {
   const startedMs = performance.now();
-  const { values, positionals } = parseArgs({
-    allowPositionals: true,
-    options: { all: { type: "boolean", default: false } },
-  });
-  const isAll = values.all;
-  if (isAll) installUsual(has("namespaces"));
+  const [name = "", ...others] = process.argv.slice(2);
+  const suite = Object.hasOwn(SUITES, name) ? SUITES[name] : undefined;
+  if (suite === undefined || others.length > 0) {
+    say(`Name one suite: ${Object.keys(SUITES).join(", ")}. To run one file: npx vitest run FILE`);
+    process.exit(2);
+  }
+  const phases = suite.phases(commitNumber);
+  if (suite.installs) installUsual(has("namespaces"));
   const folder = mkdtempSync(join(tmpdir(), "orch-test-"));
   const line = setInterval(showRunning, 1_000);
   // Ctrl-C also ends the running steps. Print what they have written so far, because it may show
@@ -166,20 +124,19 @@ async function main(): Promise<void> {
     for (const run of running) sayOutput(run);
     process.exit(130);
   });
-  const first = await runInTurn(isAll ? CHECKS : [...CHECKS, SIMULATION], folder);
-  const lanes = isAll ? [[SYSTEM_TESTS], [DEMO, SIMULATION, PLANTED_BUGS]] : [];
-  const others = await Promise.all(lanes.map((steps) => runInTurn(steps, folder)));
-  // Two lanes take their drills from one queue.
-  const queue = positionals.map(drillStep).values();
-  const drills = await Promise.all([runInTurn(queue, folder), runInTurn(queue, folder)]);
+  const results: Result[] = [];
+  for (const phase of phases) {
+    const queue = phase.values();
+    const lanes = await Promise.all([runInTurn(queue, folder), runInTurn(queue, folder)]);
+    results.push(...lanes.flat());
+  }
   clearInterval(line);
   rmSync(folder, { recursive: true, force: true });
-  const results = [...first, ...others.flat(), ...drills.flat()];
   const total = sumOf(results);
   say(`\n${results.map(({ row }) => row).join("\n")}`);
   say(`${secondsSince(startedMs)} s in all`);
   say(describeLeftOut(total));
-  for (const name of total.failed) say(`Failed: ${name}`);
+  for (const failed of total.failed) say(`Failed: ${failed}`);
   say(countsOf(total));
   process.exitCode = total.failed.length === 0 ? 0 : 1;
 }

@@ -5,7 +5,7 @@ import { attempt } from "../fixtures/switch.ts";
 
 /** The programs that tests need, each with its Debian package. Only this file installs any. */
 
-/** `npm test` installs these before it starts. The drills in .ci/run need few others. */
+/** The slower suites install these before they start. The drills of CI need few others. */
 const USUAL = {
   git: "git",
   "dpkg-deb": "dpkg",
@@ -23,7 +23,7 @@ const USUAL = {
   promtool: "prometheus",
 } as const;
 
-/** `npm test` installs these too, unless it may not make the namespaces in which they run. */
+/** They install these too, unless they may not make the namespaces in which they run. */
 const FOR_NAMESPACES = {
   dockerd: "docker.io",
   busybox: "busybox-static",
@@ -83,7 +83,7 @@ export function pathOf(program: string): string | null {
   return program === "busybox" && attempt("ldd", path) ? null : path;
 }
 
-/** Installs what `npm test` needs, as `install` does. */
+/** Installs what the slower suites need, as `install` does. */
 export function installUsual(hasNamespaces: boolean): void {
   const wanted = Object.entries({ ...USUAL, ...(hasNamespaces ? FOR_NAMESPACES : {}) });
   install(wanted.filter(([program]) => pathOf(program) === null).map(([, name]) => name));

@@ -10,7 +10,7 @@ export interface Mutant {
   /** The code that the bug replaces. It must occur exactly once in the file. */
   readonly find: string;
   readonly replace: string;
-  /** Set if the simulator finds the bug quickly. `npm test` plants only these. */
+  /** Set if the simulator finds the bug quickly. CI plants only these. */
   readonly quick?: true;
   /** Set if the simulator can't find the bug, with the reason. */
   readonly unfound?: string;
