@@ -49,7 +49,7 @@ export const seedSchema = z.strictObject({
     .string()
     .max(MAX_PATH)
     .regex(
-      /^\/var\/lib\/orch-data(?:\/(?!\.\.?(?:\/|$))[^/\0]+)+$/,
+      /^\/var\/lib\/orch-data(?:\/(?:\.?[^/\0.]|\.\.[^/\0])[^/\0]*)+$/,
       "must be in the home of a job",
     ),
   content: folderSchema.shape.content,
