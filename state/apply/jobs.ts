@@ -41,7 +41,7 @@ export function applyJobPut(
   const obstacle = checkReplaceable(old, command);
   if (obstacle !== null) return refused(obstacle);
   const chosen = chosenPart(command);
-  const settled = settlePaths(tables, chosen.spec, command.caller, change);
+  const settled = settlePaths(tables, chosen.spec, command.caller, change, only);
   if ("code" in settled) return refused(settled);
   const pinned = pinFiles(tables, settled.spec, chosen.contents, false);
   if ("code" in pinned) return refused(pinned);

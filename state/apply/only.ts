@@ -45,7 +45,7 @@ export function checkTogether({ name, services }: JobSpec, only: Only): Fault | 
   const isMiscounted = services.length === 0 || services.length > MAX_SERVICES;
   const [problem] = isMiscounted
     ? [{ path: [], message: `it must have 1 to ${MAX_SERVICES} services` }]
-    : jobProblems(services);
+    : [...jobProblems(services), ...outdatedFiles(services, only)];
   if (problem === undefined) return null;
   const where = services[Number(problem.path[0])]?.name ?? name;
   return fault(
@@ -54,6 +54,23 @@ export function checkTogether({ name, services }: JobSpec, only: Only): Fault | 
     "Add --only for the other service, or deploy the whole job.",
     { job: name },
   );
+}
+
+/** Backups and exports have one content for each config and secret of a job, so a job has too. */
+function* outdatedFiles(
+  services: JobSpec["services"],
+  only: readonly string[],
+): Iterable<{ readonly path: readonly number[]; readonly message: string }> {
+  const chosen = services.flatMap(({ name, files }) => (only.includes(name) ? files : []));
+  for (const [at, { files }] of services.entries()) {
+    for (const { kind, name, version } of files.filter(({ external }) => !external)) {
+      const next = chosen.find(
+        (each) => !each.external && each.kind === kind && each.name === name,
+      );
+      if (next !== undefined && next.version !== version)
+        yield { path: [at], message: `it uses the ${kind} "${name}" too, whose content changes` };
+    }
+  }
 }
 
 /** What the job records about the services that stay. */

@@ -155,3 +155,15 @@ test("a request that is repeated through another node has its first outcome", ()
   expect(repeated).toEqual([first, first]);
   expect(shop.nodes()).toBe("b");
 });
+
+test("a service that is deployed alone does not get the folder of one that stays", () => {
+  const shop = new Shop(3);
+  const home = "/var/lib/orch-data/shop";
+  shop.from(null, read(web(), `${home}/a`));
+  const { services } = read("added: {image: a, volumes: [./data:/d]}", `${home}/b`);
+  shop.apply({ ...jobPut("shop", ...services), only: ["added"] });
+  expect(shop.state.jobs.get("shop")?.spec.services).toMatchObject([
+    { volumes: [{ source: `${home}/a/data` }] },
+    { volumes: [{ source: `${home}/b/data` }] },
+  ]);
+});

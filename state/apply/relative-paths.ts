@@ -31,13 +31,14 @@ interface Earlier {
  * Decides where the relative paths of a submitted job are. A new path is on the node `callerId`,
  * unless it is in the job's `dataHome`. A known path keeps its node and its folder if the job now
  * comes from another machine. Changes nothing. Returns a fault if the service of a new path could
- * not run where the path is.
+ * not run where the path is. With `only`, the services that `submitted` lacks stay in the job.
  */
 export function settlePaths(
   tables: Tables,
   submitted: JobSpec,
   callerId: NodeId | undefined,
   change: Change,
+  only?: readonly string[],
 ): SettledJob | Fault {
   if (!hasRelativePaths(submitted)) return { spec: submitted, records: [] };
   const job = submitted.name;
@@ -47,7 +48,7 @@ export function settlePaths(
     return node && caller && engineKey(node) === engineKey(caller) ? node : undefined;
   };
   const old = tables.jobs.rows.get(job)?.spec;
-  const earlier = earlierPaths(tables, old, submitted);
+  const earlier = earlierPaths(tables, old, submitted, only);
   const keep = (volume: VolumeSpec): VolumeSpec => {
     if (!isRelative(volume)) return volume;
     const before = earlier.get(pathName(job, volume.source));
@@ -96,6 +97,7 @@ function earlierPaths(
   tables: Tables,
   old: JobSpec | undefined,
   next: JobSpec,
+  only: readonly string[] | undefined,
 ): ReadonlyMap<string, Earlier> {
   const names = new Set(next.services.map(({ name }) => name));
   const known = new Map(
@@ -103,7 +105,7 @@ function earlierPaths(
   );
   // A service may have been renamed, so also try the paths of services that are gone. Ignore the
   // other services, because included files can use the same relative path for different folders.
-  const left = [...known].flatMap(([name, paths]) => (names.has(name) ? [] : paths));
+  const left = [...known].flatMap(([name, paths]) => (names.has(name) || only ? [] : paths));
   const found = new Map<string, Earlier>();
   for (const service of next.services) {
     for (const { relative, target, source } of service.volumes.filter(isRelative)) {
