@@ -98,13 +98,3 @@ test("a network without IPv4 needs Docker 28", async () => {
   await expect(old).rejects.toThrow("a network without IPv4");
   await requireNeeds(await engineWith({ ApiVersion: "1.48" }), spec);
 });
-
-test("a memory limit is refused by an engine that would drop it", async () => {
-  const limited = { limits: { ...SPEC.limits, memoryMib: 64 } };
-  const unlimited = { limits: { ...SPEC.limits, memoryMib: null } };
-  await expect(requested({ MemoryLimit: false }, limited)).rejects.toMatchObject({
-    fault: { code: "engine-refused", hint: expect.stringContaining("cgroup_enable=memory") },
-  });
-  expect((await requested({ MemoryLimit: false }, unlimited)).Memory).toBeUndefined();
-  expect((await requested({ MemoryLimit: true }, limited)).Memory).toBe(64 * 2 ** 20);
-});

@@ -2,7 +2,6 @@ import { existsSync } from "node:fs";
 import type Docker from "dockerode";
 import type { ContainerCreateOptions, MountSettings } from "dockerode";
 import { z } from "zod";
-import { fault, OrchError } from "../../lib/errors.ts";
 import type { Options } from "../../state/spec.ts";
 import type { Attachment, ContainerSpec } from "../engine.ts";
 import { CALL_MS, isPodman, withTimeout } from "./client.ts";
@@ -15,7 +14,6 @@ interface Settings {
   /** The log driver of a container that names none. */
   readonly logDriver: string;
   readonly hasSelinux: boolean;
-  readonly canLimitMemory: boolean;
 }
 
 /**
@@ -28,12 +26,7 @@ const BUSY_MS = 1_000;
 /** Most other log drivers refuse these options. */
 const FILE_OPTIONS = ["max-size", "max-file", "compress"];
 
-export const MEMORY_HINT =
-  "Add `cgroup_enable=memory` to the kernel's command line (/boot/firmware/cmdline.txt on a Raspberry Pi), and reboot. A rootless engine needs control groups version 2.";
-
-export const infoSchema = z.object({
-  DockerRootDir: z.string().catch(""),
-  MemoryLimit: z.boolean().catch(true),
+const infoSchema = z.object({
   LoggingDriver: z.string().min(1).catch(LOG_DRIVER),
   SecurityOptions: z.array(z.string()).catch([]),
 });
@@ -61,18 +54,13 @@ export class EngineSettings {
 
   /**
    * Returns what adapts the request for a container to this engine. Throws the client's errors if
-   * the engine has never answered, and OrchError `engine-refused` if it cannot limit the memory.
+   * the engine has never answered.
    */
   async finisher(
-    { options, files, limits, slot, task }: ContainerSpec,
+    { options, files }: ContainerSpec,
     attachment: Attachment | undefined,
   ): Promise<(body: ContainerCreateOptions) => ContainerCreateOptions> {
     const [settings, podman] = [await this.#read(), await isPodman(this.#client)];
-    // Docker would drop the limit with a warning, and the task could exhaust the machine.
-    if (limits.memoryMib !== null && !settings.canLimitMemory) {
-      const message = `${slot} has a memory limit, which the engine of this node cannot enforce`;
-      throw new OrchError(fault("engine-refused", message, MEMORY_HINT, { task }));
-    }
     const isOwn = ({ Source, Target }: MountSettings): boolean =>
       Source === attachment?.resolvConf || files.some(({ target }) => target === Target);
     return (body) => {
@@ -98,18 +86,12 @@ export class EngineSettings {
     // Podman needs seconds to describe itself. It uses SELinux wherever the machine has it, and
     // it chooses journald without being told to.
     if (await isPodman(this.#client))
-      return {
-        logDriver: LOG_DRIVER,
-        hasSelinux: existsSync("/sys/fs/selinux/enforce"),
-        canLimitMemory: true,
-      };
+      return { logDriver: LOG_DRIVER, hasSelinux: existsSync("/sys/fs/selinux/enforce") };
     const stream = this.#stream;
     const settings = await withTimeout(this.#last === null ? 2 * CALL_MS : BUSY_MS, async () => {
-      const { LoggingDriver, SecurityOptions, MemoryLimit } = infoSchema.parse(
-        await this.#client.info(),
-      );
+      const { LoggingDriver, SecurityOptions } = infoSchema.parse(await this.#client.info());
       const hasSelinux = SecurityOptions.some((option) => /^name=selinux\b/u.test(option));
-      this.#last = { logDriver: LoggingDriver, hasSelinux, canLimitMemory: MemoryLimit };
+      this.#last = { logDriver: LoggingDriver, hasSelinux };
       return this.#last;
     });
     this.#answeredIn = stream;
