@@ -43,7 +43,7 @@ const SYSTEM: Phase = [
   { ...script("planted bugs", "test/sim/mutants.ts", "--quick"), isPatient: true },
 ];
 
-/** The drills that guard orch's promises. The longest come first, so that both lanes end together. */
+/** The drills that guard orch's promises. Long ones come first, so that the lanes end together. */
 export const DRILLS_OF_EVERY_COMMIT: readonly string[] = `
   upgrade old-clients cluster-upgrade certificates node-add restarts install any-laptop
   ingress daemons images at-most-one firewall tutorial going-back format-1 recover one-start paths

@@ -13,7 +13,8 @@ import { need } from "../needs/need.ts";
 
 /* From a laptop and three blank machines to a running project. The tests run in order. */
 
-need("script", "dpkg-deb");
+// The machines share the packages of this one, and orch's Debian package depends on kmod.
+need("script", "dpkg-deb", "kmod");
 const lab = new BlankLab();
 const SLOW = { timeout: 400_000 };
 const ARCHIVE = `out/orch-${releaseNumber()}-linux-${ownArchitecture()}.tar.gz`;

@@ -33,6 +33,7 @@ const FOR_NAMESPACES = {
   wg: "wireguard-tools",
   "wireguard-go": "wireguard-go",
   conntrack: "conntrack",
+  kmod: "kmod",
   ssh: "openssh-client",
   "/usr/sbin/sshd": "openssh-server",
   sudo: "sudo",
