@@ -12,6 +12,8 @@ import {
 
 /** How much output of a check is kept. Only its end is shown. */
 const OUTPUT_BYTES = 4_096;
+/** A process that has left the group of a check survives it, and can keep its output open. */
+const OUTPUT_WAIT_MS = 1_000;
 
 export interface CheckedRun {
   readonly check: Check;
@@ -91,7 +93,13 @@ async function checkOnce(
       // The check may have left processes behind that hold its output open.
       stop();
       if (limit.aborted) end(`no answer within ${check.timeoutMs / 1_000} s`);
-      else end(code === 0 ? null : checkOutput(code, output));
+      else if (code === 0) end(null);
+      else {
+        // The exit can be reported before the last output has been read.
+        const fail = (): void => end(checkOutput(code, output));
+        child.once("close", fail);
+        setTimeout(fail, OUTPUT_WAIT_MS).unref();
+      }
     });
   });
 }
