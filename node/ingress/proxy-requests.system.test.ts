@@ -1,4 +1,5 @@
 import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { Agent, createServer, type IncomingMessage, request, type ServerResponse } from "node:http";
@@ -8,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { connect as connectTls } from "node:tls";
+import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import { Directory } from "../../state/overlay/directory.ts";
 import { ownHost } from "../../test/fixtures/loopback.ts";
@@ -190,19 +192,30 @@ test("a task can answer before it has read the body", async () => {
   expect(await misled("/refuses?early", /413$/)).toEqual([]);
 });
 
+/** Returns the status or Chromium's error, and how often the request has reached the task. */
+async function postFrom(page: Page, name: string, bytes: number): Promise<readonly unknown[]> {
+  const path = `/${name}?${randomUUID()}`;
+  const sent = page.waitForRequest(SHOP + path);
+  await page.evaluate(
+    `fetch("${path}", { method: "POST", body: "x".repeat(${bytes}) }).then(String, String)`,
+  );
+  const outcome = (await (await sent).response())?.status() ?? (await sent).failure()?.errorText;
+  // Chromium cancels its requests whenever another test adds a network device to this machine.
+  if (outcome === "net::ERR_NETWORK_CHANGED") return postFrom(page, name, bytes);
+  return [outcome, arrived.filter(({ url }) => url === path).length];
+}
+
 test("Chromium sends a request once, and gets a 502", async () => {
   const browser = await launchBrowser(`MAP shop.test ${HOST}`);
   onTestFinished(() => browser.close());
   const page = await browser.newPage({ ignoreHTTPSErrors: true });
-  await page.goto(SHOP);
+  await expect.poll(() => page.goto(SHOP).then((response) => response?.status(), String)).toBe(200);
   const protocol = "performance.getEntriesByType('navigation')[0].nextHopProtocol";
   expect(await page.evaluate(protocol)).toBe("h2");
   for (const name of Object.keys(DEATHS))
     for (const bytes of [3, 3_000_000]) {
-      arrived = [];
-      const post = `fetch("/${name}", { method: "POST", body: "x".repeat(${bytes}) })`;
-      const status = await page.evaluate(`${post}.then(({ status }) => status, String)`);
-      expect([name, bytes, status, arrived.length]).toEqual([name, bytes, 502, 1]);
+      const [status, arrivals] = await postFrom(page, name, bytes);
+      expect([name, bytes, status, arrivals]).toEqual([name, bytes, 502, 1]);
     }
 });
 

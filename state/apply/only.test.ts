@@ -46,7 +46,8 @@ test("a service whose dependency the job lacks is refused", () => {
 test("a changed config is deployed to all services that use it, or to none", () => {
   const cluster = clusterAtLevel(3);
   const conf = { kind: "config", name: "conf" } as const;
-  const files = [{ ...conf, external: false, version: 0, target: "/c", uid: 0, gid: 0, mode: 0 }];
+  const mount = { isFolder: false, target: "/c", uid: 0, gid: 0, mode: 0 };
+  const files = [{ ...conf, ...mount, external: false, version: 0 }];
   const put = jobPut("j", serviceSpec("db", { files }), serviceSpec("web", { files }));
   const run = (data: string, ...only: string[]) =>
     cluster.apply({ ...put, contents: [{ ...conf, data }], only }).kind;

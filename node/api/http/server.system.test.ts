@@ -184,6 +184,8 @@ test("every answer matches its schema in the document", async () => {
     ...(await ingressExamples()),
     getNetwork: { path: "/v1/networks/shop_default" },
     labelNode: { path: "/v1/nodes/a/labels", body: { labels: { disk: "ssd", old: null } } },
+    getNodeProgram: { path: "/v1/nodes/a/programs/haproxy" },
+    installNodeProgram: { path: "/v1/nodes/a/programs/haproxy" },
     renameNode: { path: "/v1/nodes/a/rename", body: { name: "a" } },
     adoptVolume: { path: "/v1/nodes/a/volumes", body: { volume: "old", slot: 1, job: "shop" } },
     rebalance: { path: "/v1/rebalance", body: { tasks: [id] } },
