@@ -1,6 +1,11 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
-import { imagePinSchema, imageSchema, localImageSchema } from "../state/schemas/image.ts";
+import {
+  buildRecordSchema,
+  imagePinSchema,
+  imageSchema,
+  localImageSchema,
+} from "../state/schemas/image.ts";
 import { MAX_SERVICES } from "../state/schemas/job.ts";
 import { shape } from "./common.ts";
 import { submissionSchema } from "./submission.ts";
@@ -38,5 +43,9 @@ export const imageAdviceSchema = shape("ImageAdvice", {
   platform: z.string().nullable().describe("The platform that the service asks for"),
   architectures: z.array(z.string()).describe("Those of the nodes that may run the service"),
   remark: z.string().describe("What the user should know about this choice"),
+  presentBuild: buildRecordSchema
+    .nullable()
+    .optional()
+    .describe("The build that the service has now, if it is known; absent below feature level 3"),
 });
 export interface ImageAdvice extends DataOf<typeof imageAdviceSchema> {}

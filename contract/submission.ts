@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { DataOf } from "../state/schemas/data.ts";
-import { imagePinSchema } from "../state/schemas/image.ts";
+import { buildInputsSchema, imagePinSchema } from "../state/schemas/image.ts";
 import { jobSpecSchema, MAX_SERVICES, originSchema } from "../state/schemas/job.ts";
 import { volumeSchema } from "../state/schemas/mount.ts";
 import { MAX_VOLUMES, nameSchema, serviceSchema } from "../state/schemas/service.ts";
@@ -80,6 +80,9 @@ export const submissionSchema = z
           service: z.string().max(255),
           pin: imagePinSchema,
           architectures: serviceSchema.shape.architectures,
+          inputs: buildInputsSchema
+            .optional()
+            .describe("What the image was built from; needs feature level 3"),
         }),
       )
       .max(MAX_SERVICES)

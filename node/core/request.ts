@@ -88,6 +88,8 @@ export type Query =
   | { readonly kind: "eligible-nodes"; readonly service: ServiceSpec }
   /** Asks, for each service, for the architectures of the nodes that may ever run it. */
   | { readonly kind: "architectures"; readonly spec: JobSpec }
+  /** Asks how the images were built that the services of this job have now. */
+  | { readonly kind: "present-builds"; readonly spec: JobSpec }
   /** Asks for which paths of a job the nodes must be asked. */
   | { readonly kind: "path-search"; readonly spec: JobSpec }
   | { readonly kind: "configs" }

@@ -84,6 +84,7 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("new-ports"), spec: jobSpecSchema }),
   since(2, z.object({ kind: z.literal("eligible-nodes"), service: serviceSchema })),
   since(2, z.object({ kind: z.literal("architectures"), spec: jobSpecSchema })),
+  since(3, z.object({ kind: z.literal("present-builds"), spec: jobSpecSchema })),
   since(2, z.object({ kind: z.literal("present-spec"), job: text })),
   since(2, z.object({ kind: z.literal("volume-users") })),
   since(2, z.object({ kind: z.literal("path-search"), spec: jobSpecSchema })),

@@ -1,4 +1,5 @@
 import { unreachable } from "../../lib/assert.ts";
+import { withBuildRecords } from "./build-records.ts";
 import {
   applyFeatureLevel,
   applyHoldRelease,
@@ -78,7 +79,9 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
     case "hold-release":
       return applyHoldRelease(tables, change);
     case "job-put":
-      return withFoundPaths(tables, command, change, () => applyJobPut(tables, command, change));
+      return withBuildRecords(tables, command, change, () =>
+        withFoundPaths(tables, command, change, () => applyJobPut(tables, command, change)),
+      );
     case "job-stop":
       return applyJobStop(tables, command, change);
     case "job-start":

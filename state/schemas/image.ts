@@ -31,6 +31,23 @@ export const imagePinSchema = z.strictObject({
 /** An image that an engine has. `createdMs` is the date of its build. */
 export const localImageSchema = imagePinSchema.extend({ createdMs: z.number().optional() });
 
+export const MAX_BASE_IMAGES = 32;
+
+/** What a client has built an image from. Only clients compute these hashes. See decision 0101. */
+export const buildInputsSchema = z.strictObject({
+  /** Covers the Dockerfile, the files that it reads, and the settings of the build. */
+  hash: imageDigestSchema,
+  /** One hash for each base image that the client's engine had. */
+  baseImages: z.array(imageDigestSchema).max(MAX_BASE_IMAGES),
+});
+
+/** `key` is the image that these inputs have made. */
+export const buildRecordSchema = z.object({
+  service: z.string(),
+  key: imageDigestSchema,
+  inputs: buildInputsSchema,
+});
+
 /**
  * The image that a tag currently resolves to, and the source of this answer. The source `job` means
  * the current version of the job.
@@ -39,6 +56,7 @@ export const resolvedImageSchema = z.object({
   service: z.string(),
   source: z.enum(["engine", "registry", "job"]),
   pin: imagePinSchema,
+  inputs: since(3, buildInputsSchema.optional()),
 });
 
 export const registryHostSchema = z

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { countSchema, nodeIdSchema } from "./ids.ts";
+import { buildRecordSchema } from "./image.ts";
 import { since } from "./levels.ts";
 import { kindProblems } from "./kind-rules.ts";
 import { duplicateOf, nameSchema, serviceNameSchema, serviceSchema } from "./service.ts";
@@ -180,6 +181,8 @@ export const jobSchema = z.object({
   updatedAtMs: countSchema,
   modifiedIndex: countSchema,
   foundPaths: foundPathsSchema,
+  /** The last builds of each service, the oldest first. */
+  builds: since(3, z.array(buildRecordSchema).optional()),
 });
 
 /**

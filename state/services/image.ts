@@ -1,5 +1,7 @@
 import type { DataOf } from "../schemas/data.ts";
 import type {
+  buildInputsSchema,
+  buildRecordSchema,
   imagePinSchema,
   localImageSchema,
   loginSchema,
@@ -9,6 +11,8 @@ import type {
 export interface ImagePin extends DataOf<typeof imagePinSchema> {}
 export interface LocalImage extends DataOf<typeof localImageSchema> {}
 export interface ResolvedImage extends DataOf<typeof resolvedImageSchema> {}
+export interface BuildInputs extends DataOf<typeof buildInputsSchema> {}
+export interface BuildRecord extends DataOf<typeof buildRecordSchema> {}
 export type Login = DataOf<typeof loginSchema>;
 
 export const DOCKER_HUB = "docker.io";

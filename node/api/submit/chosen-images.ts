@@ -32,7 +32,12 @@ export function withChosenImages(
   });
   return {
     spec: { ...job, services },
-    pinned: [...chosen.values()].map(({ service, pin }) => ({ service, source: "engine", pin })),
+    pinned: [...chosen.values()].map(({ service, pin, inputs }) => ({
+      service,
+      source: "engine",
+      pin,
+      ...(inputs && { inputs }),
+    })),
     unresolved: { ...job, services: services.filter(({ name }) => !chosen.has(name)) },
   };
 }

@@ -3,12 +3,17 @@ import type { ImageAdvice, imageQuestionSchema } from "../../../contract/image-a
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { chosenServices, isChosen } from "../../../state/apply/only.ts";
 import type { DataOf } from "../../../state/schemas/data.ts";
+import { buildRecordSchema } from "../../../state/schemas/image.ts";
+import type { BuildRecord } from "../../../state/services/image.ts";
+import type { JobSpec } from "../../../state/spec.ts";
+import { withoutPolicy } from "../../images/advice.ts";
 import type { Backend } from "../backend.ts";
-import type { Call } from "../call.ts";
+import type { Call, Cluster } from "../call.ts";
 import { onlyOf } from "./only.ts";
 import { submissionOf } from "./submission.ts";
 
 const architecturesSchema = z.array(z.array(z.string()));
+const buildsSchema = z.array(buildRecordSchema);
 
 /** Reads the job as a submission would, so that a wrong file is refused before a long build. */
 export async function adviseOnImages(
@@ -26,11 +31,24 @@ export async function adviseOnImages(
   const architectures = architecturesSchema
     .parse(answer.body)
     .filter((_, index) => isChosen(only, spec.services[index]?.name ?? ""));
-  return cluster.registries.advise(
-    chosenServices(spec, only),
+  const chosen = chosenServices(spec, only);
+  const builds = featureLevel >= 3 ? await readBuilds(cluster, chosen) : null;
+  const advice = await cluster.registries.advise(
+    chosen,
     { ...body, architectures },
     cluster.left(),
   );
+  if (builds === null) return advice;
+  return advice.map((each) => ({ ...each, presentBuild: builds.get(each.service) ?? null }));
+}
+
+async function readBuilds(
+  cluster: Cluster,
+  job: JobSpec,
+): Promise<ReadonlyMap<string, BuildRecord>> {
+  const spec = { ...job, services: job.services.map(withoutPolicy) };
+  const answer = await cluster.read({ kind: "present-builds", spec });
+  return new Map(buildsSchema.parse(answer.body).map((each) => [each.service, each]));
 }
 
 /** Throws OrchError `too-old` unless the cluster can take images from a client. */

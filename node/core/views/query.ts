@@ -1,4 +1,5 @@
 import { unreachable } from "../../../lib/assert.ts";
+import { presentBuilds } from "../../../state/apply/build-records.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { taskId } from "../../../state/ids.ts";
 import type { Query } from "../request.ts";
@@ -92,6 +93,7 @@ export function answerQuery(
     case "new-ports":
     case "eligible-nodes":
     case "architectures":
+    case "present-builds":
     case "path-search":
       return answerForSpec(state, query);
     default:
@@ -102,7 +104,10 @@ export function answerQuery(
 /** Answers the questions about a job or service that has not been submitted yet. */
 function answerForSpec(
   state: ClusterState,
-  query: Extract<Query, { kind: "new-ports" | "eligible-nodes" | "architectures" | "path-search" }>,
+  query: Extract<
+    Query,
+    { kind: "new-ports" | "eligible-nodes" | "architectures" | "present-builds" | "path-search" }
+  >,
 ): QueryResult {
   switch (query.kind) {
     case "new-ports":
@@ -111,6 +116,8 @@ function answerForSpec(
       return ok(eligibleNodes(state, query.service));
     case "architectures":
       return ok(query.spec.services.map((service) => architecturesFor(state, service)));
+    case "present-builds":
+      return ok(presentBuilds(state.jobs.get(query.spec.name), query.spec));
     case "path-search":
       return ok(pathSearch(state, query.spec));
     default:
