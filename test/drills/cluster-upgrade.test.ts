@@ -11,6 +11,7 @@ import type { ClusterView } from "../../contract/cluster.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import type { NodeUpgradeView } from "../../contract/upgrade.ts";
+import { DATA_FORMAT } from "../../lib/data-format.ts";
 import { releaseNumber } from "../../runtime/installation.ts";
 import { SWITCH_SCRIPT, UNPACK_SCRIPT, versionFolder } from "../../runtime/layout.ts";
 import type { Machine } from "../fixtures/machine.ts";
@@ -18,6 +19,7 @@ import { server } from "../fixtures/machine-image.ts";
 import type { OrchFinished } from "../fixtures/orch-process.ts";
 import { testMachines } from "../fixtures/test-machines.ts";
 import { Traffic } from "../fixtures/traffic.ts";
+import { need } from "../needs/need.ts";
 
 /*
  * Runs `orch cluster upgrade` on three installed nodes: m1 has the Debian package, m2 an archive in
@@ -31,6 +33,8 @@ const PATIENCE = { timeout: 180_000, interval: 250 };
 const REQUEST_PAUSE_MS = 50;
 const ENVIRONMENT = "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin; unset NODE_COMPILE_CACHE";
 
+// The machines share the packages of this one, and orch's Debian package depends on kmod.
+need("kmod");
 const machines = testMachines(3);
 const [one, two, three] = [machines.at(1), machines.at(2), machines.at(3)];
 const store = machines.client.folder;
@@ -231,7 +235,8 @@ test("what cannot work is refused before any node is touched", SLOW, async () =>
   await refusal("foreign.deb foreign.tar.gz", /need a .deb for \w+ \(m1\) and a .tar.gz for/);
   await refusal("new.deb", /need a .tar.gz for \w+ \(m2 and m3\)/);
   await refusal("new.deb old.tar.gz", /different builds/);
-  await refusal("ancient.deb ancient.tar.gz", /m1, m2 and m3: The node's data has format 3/);
+  const tooOld = new RegExp(`m1, m2 and m3: The node's data has format ${DATA_FORMAT}`);
+  await refusal("ancient.deb ancient.tar.gz", tooOld);
   await sh(three, "mount -t tmpfs -o size=100m tmpfs /var/lib/orch-upgrade");
   await refusal("new.deb new.tar.gz", /m3: The disk of \S+ has \d+ MB free/);
   await sh(three, "umount /var/lib/orch-upgrade");

@@ -91,10 +91,12 @@ test("a machine with systemd gets a hint, unless systemd itself runs the node", 
       two,
       `ORCH_JOIN_TOKEN=wrong ORCH_NO_OVERLAY=true ${variables} unshare -m sh -ec '${script}'`,
     );
-    expect(ended.code).toBe(77);
+    expect(ended.code, ended.stderr).toBe(77);
     return ended.stderr.includes("--service");
   };
-  expect(await Promise.all(["", "ORCH_UNDER_SYSTEMD=true"].map(hintWith))).toEqual([true, false]);
+  // One after the other, because each of them tries whether the node's port is free.
+  expect(await hintWith("")).toBe(true);
+  expect(await hintWith("ORCH_UNDER_SYSTEMD=true")).toBe(false);
 });
 
 test("init --service founds a cluster with the given settings, and can be repeated", async () => {
