@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { replicaCountsSchema } from "../state/schemas/command.ts";
 import type { DataOf } from "../state/schemas/data.ts";
+import { commitSchema } from "../state/schemas/stamp.ts";
 import { problemSchema, shape } from "./common.ts";
 import { jobParams, NAME_SCHEMA, READ_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
@@ -19,6 +20,12 @@ export const versionSchema = shape("Version", {
       "The first 20 services that differ from the version before; all for the oldest version",
     ),
   images: z.array(text).describe("The first 20 images"),
+  pins: z
+    .array(z.object({ image: text, hash: text }))
+    .optional()
+    .describe("What the names of the first 20 images stood for, where that is known"),
+  commit: commitSchema.optional().describe("The git commit of its code, as the client claimed"),
+  sender: text.optional().describe("Who sent it, as the client claimed"),
   createdAt: z.iso.datetime(),
 });
 export interface VersionView extends DataOf<typeof versionSchema> {}
@@ -104,7 +111,7 @@ export const HISTORY_ROUTES = {
     path: "/v1/jobs/{name}/scale",
     summary: "Sets the number of replicas of services; the other replicas keep running",
     params: jobParams,
-    headers: ["if-match"],
+    headers: ["if-match", "orch-sender"],
     body: z.strictObject({ replicas: replicaCountsSchema.describe("The number for each service") }),
     faults: ["not-found", "conflict", "version-mismatch"],
   }),
@@ -113,7 +120,7 @@ export const HISTORY_ROUTES = {
     path: "/v1/jobs/{name}/restart",
     summary: "Replaces the tasks of a job or of one of its services in a rollout",
     params: jobParams,
-    headers: ["if-match"],
+    headers: ["if-match", "orch-sender"],
     body: z
       .strictObject({ service: NAME_SCHEMA.nullish().describe("Restart only this service") })
       .nullish(),
@@ -124,7 +131,7 @@ export const HISTORY_ROUTES = {
     path: "/v1/jobs/{name}/rollback",
     summary: "Gives a job a new version with the services, configs and secrets of an earlier one",
     params: jobParams,
-    headers: ["if-match"],
+    headers: ["if-match", "orch-sender"],
     body: z
       .strictObject({
         to: z

@@ -2,6 +2,9 @@ import { z } from "zod";
 import { parseDurationMs } from "../lib/duration.ts";
 import { fault, type Fault } from "../lib/errors.ts";
 import type { Moment } from "../lib/moment.ts";
+import type { Commit } from "../state/jobs/job-history.ts";
+import { MAX_SENDER_LENGTH } from "../state/names.ts";
+import { commitSchema, senderSchema } from "../state/schemas/stamp.ts";
 import { problemAt } from "./common.ts";
 
 /** The parsers and schemas for the parts of requests that several routes share. */
@@ -77,11 +80,24 @@ export function parseVersion(text: string): number | null {
   return match === null ? null : Number(match[1] ?? match[2]);
 }
 
+function parseCommit(text: string): Commit | null {
+  const hash = text.replace(/-dirty$/, "");
+  return commitSchema.safeParse({ hash, isDirty: hash !== text }).data ?? null;
+}
+
+function parseSender(text: string): string | null {
+  try {
+    return senderSchema.parse(decodeURIComponent(text));
+  } catch {
+    return null;
+  }
+}
+
 /**
  * Builds a schema for text that `parse` accepts. If `parse` returns null, the error message is
  * "expected", followed by the text in `expected`.
  */
-function parsed<T extends object | number>(
+function parsed<T extends object | number | string>(
   parse: (text: string) => T | null,
   expected: string,
 ): z.ZodType<T, string> {
@@ -186,6 +202,15 @@ export const HEADERS = {
     .describe(
       "* means that the config must not exist, like If-Match: 0; cannot be used with If-Match",
     ),
+  "orch-commit": parsed(parseCommit, "the whole hash of a git commit, and perhaps -dirty")
+    .optional()
+    .describe("The git commit, for the job's history; -dirty after it means uncommitted changes"),
+  "orch-sender": parsed(
+    parseSender,
+    `1 to ${MAX_SENDER_LENGTH} percent-encoded characters, and no control characters`,
+  )
+    .optional()
+    .describe("Who sends the change, for the job's history; percent-encoded"),
   "last-event-id": parsed(parseEventId, "the id of an event of this stream")
     .optional()
     .describe("The id of the last event that the client received; takes precedence over since"),

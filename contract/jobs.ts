@@ -151,7 +151,7 @@ export const JOB_ROUTES = {
     path: "/v1/jobs/{name}",
     summary: "Submits a job as a Compose file or as a spec",
     params: submissionParams,
-    headers: ["if-match"],
+    headers: ["if-match", "orch-commit", "orch-sender"],
     body: submissionSchema,
     answer: one(jobPutSchema),
     faults: [
@@ -188,6 +188,7 @@ export const JOB_ROUTES = {
     path: "/v1/jobs/{name}/start",
     summary: "Lets a stopped job or one of its stopped services run again, as it was",
     params: jobParams,
+    headers: ["orch-sender"],
     body: z
       .strictObject({ service: NAME_SCHEMA.nullish().describe("Start only this service") })
       .nullish(),
@@ -206,6 +207,7 @@ export const JOB_ROUTES = {
     path: "/v1/jobs/{name}/restore",
     summary: "Creates a job from a backup, unless there is a job of this name",
     params: z.strictObject({ name: nameSchema }),
+    headers: ["orch-commit", "orch-sender"],
     body: z.strictObject({
       spec: specInputSchema,
       stopped: z.array(NAME_SCHEMA).describe("The services that stay stopped"),

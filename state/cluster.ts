@@ -354,9 +354,15 @@ function forgottenFault(key: string | null): Fault {
 
 function hashOf(command: Command): number {
   const hash = new RollingHash();
-  // A repeated request is the same write, even if a tag has moved, another node takes it, or the
-  // node that a join replaces is gone by now.
-  const added = { images: undefined, caller: undefined, replaces: undefined, paths: undefined };
+  // A repeated request is the same write, even if a tag has moved, another node takes it, another
+  // user sends it, or the node that a join replaces is gone by now.
+  const added = {
+    stamp: undefined,
+    images: undefined,
+    caller: undefined,
+    replaces: undefined,
+    paths: undefined,
+  };
   const hasAdded = Object.keys(added).some((key) => key in command);
   hash.add(JSON.stringify(hasAdded ? { ...command, ...added } : command));
   return hash.number();

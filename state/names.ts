@@ -118,3 +118,6 @@ export const MAX_LINE = 1000;
 export function isLine(text: string): boolean {
   return text.length <= MAX_LINE && isPlain(text);
 }
+
+/** The longest text that says who sent a version of a job. */
+export const MAX_SENDER_LENGTH = 128;

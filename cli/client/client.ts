@@ -2,11 +2,13 @@ import type { Duplex } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Dispatcher } from "undici";
 import { type Fault, OrchError } from "../../lib/errors.ts";
+import type { Stamp } from "../../state/jobs/job-history.ts";
 import { parseAnswer } from "../boundary.ts";
 import { codeOf } from "../errors.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { splitLines } from "../streams.ts";
 import { ownSocketConnector } from "./own-socket.ts";
+import { ownSender, stampHeaders } from "./stamp.ts";
 import { type Logins, streamConnector, Tunnels } from "./tunnels.ts";
 import { newPool, type RequestPool } from "./undici.ts";
 import {
@@ -28,6 +30,12 @@ export interface ClientOptions {
   readonly timeoutMs: number;
   /** Called once, with the first endpoint that answers. */
   readonly onConnected: (endpoint: Endpoint, logins: Logins) => void;
+}
+
+interface WriteOptions {
+  readonly key?: string;
+  readonly ifVersion?: number | null;
+  readonly stamp?: Stamp;
 }
 
 interface Call {
@@ -172,15 +180,17 @@ export class Client {
     return parseAnswer<Body>(await this.#read({ method: "POST", path, headers, body }));
   }
 
-  /** Sends a change as JSON, and returns the answer. For `ifVersion`, see `writeBytes`. */
+  /**
+   * Sends a change as JSON, and returns the answer. For `ifVersion`, see `writeBytes`. If the
+   * change makes a version of a job, the history records `stamp`.
+   */
   async write<Body>(
     method: "PUT" | "POST",
     path: string,
     body: unknown,
-    key: string = newKey(),
-    ifVersion: number | null = null,
+    { key = newKey(), ifVersion = null, stamp = { sender: ownSender() } }: WriteOptions = {},
   ): Promise<Body> {
-    const headers = writeHeaders(key, "application/json", ifVersion);
+    const headers = { ...writeHeaders(key, "application/json", ifVersion), ...stampHeaders(stamp) };
     return parseAnswer<Body>(
       await this.#read({ method, path, headers, body: JSON.stringify(body) }),
     );

@@ -16,20 +16,37 @@ export async function jobHistory(
     for (const { version } of versions) print(String(version));
     return;
   }
+  const imagesOf = imageNamer(versions);
   printTable(
-    ["VERSION", "STATUS", "AGE", "CAUSE", "CHANGED", "IMAGES"],
-    versions.map(({ version, status, createdAt, cause, changed, images }) => [
+    ["VERSION", "STATUS", "AGE", "CAUSE", "COMMIT", "SENDER", "CHANGED", "IMAGES"],
+    versions.map(({ version, status, createdAt, cause, commit, sender, changed, ...rest }) => [
       String(version),
       status,
       formatAge(client.dateMs - Date.parse(createdAt)),
       cause,
+      commit === undefined ? "-" : `${commit.hash.slice(0, 8)}${commit.isDirty ? "-dirty" : ""}`,
+      sender ?? "-",
       changed.join(",") || "-",
-      images.join(",") || "-",
+      imagesOf(rest).join(",") || "-",
     ]),
     (row) => (versions[row]?.status === "failed" ? "red" : null),
   );
   const target = versions.find(({ isRollbackTarget }) => isRollbackTarget);
   if (target !== undefined) note(`\`orch rollback ${job}\` returns to version ${target.version}.`);
+}
+
+type Images = Pick<VersionView, "images" | "pins">;
+
+/** Adds the start of its hash to each name that has stood for several images, as a build's does. */
+function imageNamer(versions: readonly Images[]): (version: Images) => readonly string[] {
+  const all = versions.flatMap(({ pins = [] }) => pins);
+  return ({ images, pins = [] }) =>
+    images.flatMap((name) => {
+      const own = pins.filter(({ image }) => image === name);
+      const hasMoved = all.some(({ image, hash }) => image === name && hash !== own[0]?.hash);
+      if (own.length === 0 || !hasMoved) return name;
+      return own.map(({ hash }) => `${name}@${hash.replace(/^\w+:/, "").slice(0, 12)}`);
+    });
 }
 
 /** `orch job diff JOB [FROM [TO]]` */

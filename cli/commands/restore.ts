@@ -10,6 +10,7 @@ import { openBackup } from "../../runtime/local/sealing.ts";
 import { withoutOverlay } from "../../state/apply/job-overlay.ts";
 import { presentData } from "../../state/apply/pins.ts";
 import { same } from "../../state/equal.ts";
+import type { Stamp } from "../../state/jobs/job-history.ts";
 import { isIngressName } from "../../state/names.ts";
 import { type Config, configKey } from "../../state/services/config.ts";
 import type { JobContent, JobSpec } from "../../state/spec.ts";
@@ -34,6 +35,8 @@ interface Item {
   /** The version that the item has in the backup. */
   readonly version: number;
   readonly body: unknown;
+  /** The commit and the sender of a job's version. */
+  readonly stamp?: Stamp;
   /** Whether it is a job that was not stopped in the backup. */
   readonly runs: boolean;
   /** Whether it is a job that the cluster has, but has stopped. */
@@ -167,6 +170,7 @@ function itemsOf({ state }: Backup, key: string | null, records: readonly Volume
       key,
       ...dataOf(records, spec),
     },
+    stamp: state.versionsOf(name).at(-1)?.stamp ?? {},
     runs: stopped.length < spec.services.length,
   }));
   // Jobs use the others. The settings of the ingress come last, because the manager would make new
@@ -262,26 +266,26 @@ function comparable(spec: JobSpec): unknown {
  * changes nothing.
  */
 async function restore(client: Client, item: Item, sha256: string): Promise<Outcome> {
-  const { kind, name, version, body, runs } = item;
+  const { kind, name, version, body, runs, stamp = {} } = item;
   const path = pathOf(`${kind}s`, name, "/restore");
   // A key has at most 128 characters, and long names may differ only at their ends.
   const short = name.length > 80 ? hash("sha256", name) : name;
   const key = `restore-${sha256.slice(0, 32)}-${kind}-${short}`;
   try {
     let written = await client
-      .write<WriteView>("POST", path, body, key)
+      .write<WriteView>("POST", path, body, { key, stamp })
       // The refusal may be cached from an attempt before the user fixed the problem. So retry with
       // a new key.
       .catch((error: unknown) => {
         if (isLasting(error)) throw error;
-        return client.write<WriteView>("POST", path, body);
+        return client.write<WriteView>("POST", path, body, { stamp });
       });
     // If the item was restored from this backup before, and then removed or stopped, the write
     // above changed nothing and only returned the old answer. A write with a new key restores it
     // again.
     const now = await client.find<JobView>(pathOf(`${kind}s`, name));
     if (now === null || (runs && isStopped(now))) {
-      written = await client.write<WriteView>("POST", path, body);
+      written = await client.write<WriteView>("POST", path, body, { stamp });
     }
     return { kind, name, outcome: "restored", version: written.version ?? version, reason: "" };
   } catch (error) {

@@ -1,12 +1,10 @@
-import { spawnSync } from "node:child_process";
 import { statSync } from "node:fs";
 import { posix } from "node:path";
 import type { FolderEntry } from "../../runtime/folder-archive.ts";
+import { trackedFiles } from "../git.ts";
 import { type Listing, listEntries } from "./listing.ts";
 
 /* Chooses the files with which a new path of data begins. See decision 0100. */
-
-const MAX_GIT_BYTES = 256 << 20;
 
 export interface FirstContent {
   readonly listing: Listing;
@@ -45,18 +43,6 @@ function isFolder(path: string): boolean {
     // The listing says what is wrong.
     return false;
   }
-}
-
-function trackedFiles(folder: string): readonly string[] | null {
-  // In a hook of git, these would make the folder the top of the repository.
-  const { GIT_DIR: _dir, GIT_INDEX_FILE: _index, ...env } = process.env;
-  const { status, stdout } = spawnSync("git", ["ls-files", "-z", "--recurse-submodules"], {
-    cwd: folder,
-    env,
-    encoding: "utf8",
-    maxBuffer: MAX_GIT_BYTES,
-  });
-  return status === 0 ? stdout.normalize().split("\0").slice(0, -1) : null;
 }
 
 /** Every user of the node could run such a program with the rights of its owner. */

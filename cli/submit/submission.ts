@@ -23,6 +23,8 @@ import type { Origin } from "../../state/jobs/job.ts";
 import { jobNameFrom } from "../../state/names.ts";
 import { type ImageFlags, prepareImages } from "../build/prepare.ts";
 import { type Client, pathOf } from "../client/client.ts";
+import { ownSender } from "../client/stamp.ts";
+import { commitOf } from "../git.ts";
 import { usageError } from "../errors.ts";
 import { prepareFolders } from "../folders/prepare.ts";
 import { findComposeFiles, MACHINE_FILES, nameOf } from "./compose-files.ts";
@@ -224,6 +226,9 @@ export async function submit(
   quiet: boolean,
   flags: ImageFlags = {},
 ): Promise<JobPutView> {
+  // The user may go on working while the images are built.
+  const commit = given.origin?.kind === "file" ? commitOf(dirname(given.origin.path)) : null;
+  const stamp = { ...(commit && { commit }), sender: ownSender() };
   const { submission, tell } = await prepareFolders(client, given, { quiet, sends: true });
   const { path, body } = requestOf(submission);
   const images = await prepareImages(
@@ -231,7 +236,7 @@ export async function submit(
     { ...submission, path, body },
     { ...flags, quiet, sends: true },
   );
-  const answer = await client.write<JobPutView>("PUT", path, { ...body, ...images });
+  const answer = await client.write<JobPutView>("PUT", path, { ...body, ...images }, { stamp });
   await tell();
   return withWarnings(submission, quiet, answer);
 }

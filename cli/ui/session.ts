@@ -139,7 +139,7 @@ export class Session {
     if (this.#proposed?.id !== preview)
       throw new OrchError(fault("conflict", "This preview is out of date", "Begin again."));
     const { path, body, key, ifVersion } = this.#proposed;
-    await this.#shared.client.write("POST", path, body, key, ifVersion);
+    await this.#shared.client.write("POST", path, body, { key, ifVersion });
     return { kind: "done" };
   }
 

@@ -10,6 +10,7 @@ import {
 import { type RouteDefinition, shapeOf } from "../../contract/route.ts";
 import { type ErrorCode, fault, OrchError } from "../../lib/errors.ts";
 import { withOldFields } from "../../lib/old-names.ts";
+import type { Stamp } from "../../state/jobs/job-history.ts";
 import { boundMessage } from "../../state/schemas/data.ts";
 import type { Query, UserCommand } from "../core/request.ts";
 import { METRICS_TYPE } from "../metrics/cluster-metrics.ts";
@@ -104,6 +105,8 @@ export interface Call<P = unknown, Q = unknown, B = unknown> {
   readonly key: string;
   readonly ifVersion: number | null;
   readonly lastEventId: EventPosition | null;
+  /** The part of a command that has the client's stamp. Empty below feature level 3. */
+  readonly stamped: { readonly stamp?: Stamp };
   /** All headers as they arrived. Nothing in them has been checked. */
   readonly rawHeaders: RawCall["headers"];
   readonly cluster: Cluster;
@@ -187,7 +190,7 @@ function withHandler<D extends RouteDefinition>(
     ...route,
     id,
     run: async (raw, context) => {
-      const headers = headersOf(route.headers, raw.headers);
+      const { stamp, ...headers } = headersOf(route.headers, raw.headers);
       const params = parse<D["params"]>("path", route.params, raw.params);
       const query = parse<D["query"]>("query", route.query, raw.query);
       const body = parse<D["body"]>("body", route.body, raw.body);
@@ -197,7 +200,8 @@ function withHandler<D extends RouteDefinition>(
       const stale = common.consistency === "stale";
       const cluster = clusterOf(context.backend, timeoutMs, stale);
       const parts = { route, params, query, body, bytes, ...headers, rawHeaders: raw.headers };
-      return handler({ ...parts, cluster }, context);
+      const stamped = stamp !== null && context.backend.featureLevel >= 3 ? { stamp } : {};
+      return handler({ ...parts, stamped, cluster }, context);
     },
   };
 }
@@ -235,6 +239,7 @@ function headersOf(
   key: string;
   ifVersion: number | null;
   lastEventId: EventPosition | null;
+  stamp: Stamp | null;
 } {
   const known = Object.fromEntries(names.map((name) => [name, raw[name]]));
   const parsed = parse("header", headersSchema, known);
@@ -248,7 +253,10 @@ function headersOf(
       ),
     );
   }
+  const { "orch-commit": commit, "orch-sender": sender } = parsed;
+  const stamp = { ...(commit && { commit }), ...(sender !== undefined && { sender }) };
   return {
+    stamp: Object.keys(stamp).length === 0 ? null : stamp,
     timeoutMs: parsed["orch-timeout"] ?? null,
     key: parsed["idempotency-key"] ?? crypto.randomUUID(),
     ifVersion: mustBeNew ? 0 : (parsed["if-match"] ?? null),

@@ -33,6 +33,8 @@ interface Draft extends Pick<Job, "spec" | "stopped"> {
   /** The services whose tasks are replaced even if their spec is the same. */
   readonly renewed: readonly string[];
   readonly cause: string;
+  /** The version whose code it has, if that is not the present one. */
+  readonly from?: number;
 }
 
 /** Scales, restarts or rolls back a job. Each makes a new version. Stopped services stay so. */
@@ -60,7 +62,8 @@ export function applyJobVerb(tables: Tables, command: Verb, change: Change): Out
     modifiedIndex: change.index,
   };
   const started = startRollouts(tables, old, job, { kind }, change);
-  tables.putJob(started, change, null, `version ${version} ${cause}`);
+  const stamp = tables.history.stampFrom(old.name, draft.from ?? old.version, command.stamp);
+  tables.putJob(started, change, null, `version ${version} ${cause}`, stamp);
   return { kind: "done", changed: true, version };
 }
 
@@ -165,7 +168,8 @@ function rolledBack(tables: Tables, job: Job, to: number | null): Draft | Fault 
     checkSwarmNames(tables, { ...job.spec, services }) ??
     joinOverlay(tables, job, { ...job.spec, services }, { stopped });
   if ("code" in spec) return spec;
-  return { spec, stopped, kind: "rollback", renewed: [], cause: `returns to version ${version}` };
+  const cause = `returns to version ${version}`;
+  return { spec, stopped, kind: "rollback", renewed: [], cause, from: version };
 }
 
 /** A user may have removed an external config or secret that only the history used. */

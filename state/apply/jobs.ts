@@ -3,6 +3,7 @@ import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
 import { type Job, retryingAll } from "../jobs/job.ts";
+import type { Stamp } from "../jobs/job-history.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { TaskMessage } from "../tasks/reason.ts";
 import type { JobSpec, ServiceSpec } from "../spec.ts";
@@ -99,7 +100,7 @@ export function applyJobPut(
   };
   putAdded(tables, spec.name, added, change);
   const started = startRollouts(tables, old, job, { kind: "update" }, change);
-  tables.putJob(started, change, null, `version ${version} was submitted`);
+  tables.putJob(started, change, null, `version ${version} was submitted`, command.stamp);
   return { kind: "done", changed: true, version };
 }
 
@@ -153,7 +154,7 @@ export function applyJobRestore(
   const names = spec.services.map((service) => service.name);
   if (old !== undefined) {
     const stillStopped = names.filter((name) => command.stopped.includes(name));
-    return start(tables, old, stillStopped, "was restored from a backup", change);
+    return start(tables, old, stillStopped, "was restored from a backup", change, command.stamp);
   }
   const joined = joinOverlay(tables, undefined, spec, command);
   if ("code" in joined) return refused(joined);
@@ -171,7 +172,7 @@ export function applyJobRestore(
   };
   putAdded(tables, spec.name, added, change);
   restoreData(tables, spec, command.volumes ?? [], change);
-  tables.putJob(job, change, null, `version ${version} was restored from a backup`);
+  tables.putJob(job, change, null, `version ${version} was restored from a backup`, command.stamp);
   return { kind: "done", changed: true, version };
 }
 
@@ -263,14 +264,22 @@ export function find(tables: Tables, name: string, service: string | null): Job 
  */
 export function applyJobStart(
   tables: Tables,
-  { job: name, service }: CommandOf<"job-start">,
+  { job: name, service, stamp }: CommandOf<"job-start">,
   change: Change,
 ): Outcome {
   const job = find(tables, name, service);
   if ("code" in job) return refused(job);
   if (job.removing) return refused(beingRemoved(name));
   const stopped = service === null ? [] : job.stopped.filter((other) => other !== service);
-  return start(tables, job, stopped, service === null ? "" : `starts ${service} again`, change);
+  const how = service === null ? "" : `starts ${service} again`;
+  return start(
+    tables,
+    job,
+    stopped,
+    how,
+    change,
+    tables.history.stampFrom(name, job.version, stamp),
+  );
 }
 
 /**
@@ -283,6 +292,7 @@ function start(
   stopped: readonly string[],
   how: string,
   change: Change,
+  stamp: Stamp | undefined,
 ): Outcome {
   if (stopped.length === job.stopped.length) {
     return { kind: "done", changed: false, version: job.version };
@@ -293,7 +303,7 @@ function start(
   const version = job.version + 1;
   const next = { ...retryingAll(job), version, stopped, updatedAtMs: change.timeMs };
   const message = `version ${version} ${how === "" ? "starts the job again" : how}`;
-  tables.putJob({ ...next, modifiedIndex: change.index }, change, null, message);
+  tables.putJob({ ...next, modifiedIndex: change.index }, change, null, message, stamp);
   return { kind: "done", changed: true, version };
 }
 

@@ -1,5 +1,6 @@
 import { isWorking } from "../tasks/check-task.ts";
 import type { PlanAction } from "../command.ts";
+import { same } from "../equal.ts";
 import { withoutMissing } from "../jobs/dependencies.ts";
 import { type Job, serviceVersion } from "../jobs/job.ts";
 import { mayJoinOverlay } from "../overlay/networks.ts";
@@ -148,6 +149,9 @@ function rollBack(
   const next = { ...withoutSecondStarts(tables, job), ...times, version, spec, serviceVersions };
   const started = startRollouts(tables, job, next, { kind: "rollback", failure }, change);
   const message = `version ${version} rolls ${failure.service} back to version ${from.version}, because slot ${failure.slot} has failed`;
-  tables.putJob(started, change, null, message);
+  // Later commits may have left the service as it was, and changed others.
+  const equal = tables.history.of(job.name).findLast((each) => same(each.services, spec.services));
+  const stamp = tables.history.stampFrom(job.name, equal?.version ?? from.version);
+  tables.putJob(started, change, null, message, stamp);
   return true;
 }

@@ -160,7 +160,9 @@ function putService(tables: Tables, draft: Draft, change: Change): Outcome {
     change,
   );
   const cause = kind === "rollback" ? `rolls ${name} back` : causeOf(before, after);
-  tables.putJob(started, change, name, `version ${version} ${cause}`);
+  const hasSameCode = before !== undefined && hasSameTasks(before, after);
+  const stamp = hasSameCode ? tables.history.stampFrom(jobName, old.version) : undefined;
+  tables.putJob(started, change, name, `version ${version} ${cause}`, stamp);
   return { kind: "done", changed: true, version };
 }
 

@@ -129,6 +129,25 @@ test.each(["rollback", "pause", "continue"] as const)(
   },
 );
 
+test("an automatic rollback and a start have the commit of the code that runs, not its sender", () => {
+  const shop = new Shop();
+  shop.apply({ kind: "feature-level", level: 3 });
+  const commits = ["a", "b", "c"].map((digit) => ({ hash: digit.repeat(40), isDirty: false }));
+  const broken = web(3, { update: { failureAction: "rollback" } });
+  for (const [at, services] of [[web(1)], [web(1), db], [broken, db]].entries()) {
+    shop.finish();
+    shop.apply({ ...jobPut("j", ...services), stamp: { commit: commits[at], sender: "ann" } });
+  }
+  shop.pass();
+  for (const task of shop.live("j"))
+    if (task.spec.image === "web:3") shop.report(task, "failed", { exitCode: 1 });
+  shop.finish();
+  shop.apply({ kind: "job-stop", job: "j", service: null });
+  shop.apply({ kind: "job-start", job: "j", service: null, stamp: { sender: "bob" } });
+  const stamps = shop.state.versionsOf("j").map(({ stamp }) => stamp);
+  expect(stamps.slice(3)).toEqual([{ commit: commits[1] }, { commit: commits[1], sender: "bob" }]);
+});
+
 test("a rollback does not return to a first version that was broken", () => {
   const shop = new Shop([web(1)]);
   for (const task of shop.live("j")) shop.report(task, "failed");

@@ -6,6 +6,7 @@ import type { Rows } from "../collections/indexed-map.ts";
 import type { Job } from "./job.ts";
 import type { DataOf } from "../schemas/data.ts";
 import { historyRowSchema, type versionRowSchema } from "../schemas/job-history.ts";
+import type { commitSchema, stampSchema } from "../schemas/stamp.ts";
 import { accept } from "../collections/snapshot-error.ts";
 import type { ServiceFile, ServiceSpec } from "../spec.ts";
 import type { Table, TableDescriptor } from "../collections/table.ts";
@@ -18,6 +19,9 @@ export const MAX_HISTORY_BYTES: number = 32 * 1024 * 1024;
 export interface JobVersion extends Omit<DataOf<typeof versionRowSchema>, "services"> {
   readonly services: readonly ServiceSpec[];
 }
+
+export type Commit = DataOf<typeof commitSchema>;
+export type Stamp = NonNullable<DataOf<typeof stampSchema>>;
 
 interface Row {
   readonly job: string;
@@ -45,9 +49,12 @@ export const HISTORIES: TableDescriptor<string, Row> = {
     },
   },
   // The services were hashed with their job.
-  hashedText: ({ job, versions }) =>
-    `${job} ${versions.map((each) => `${each.version} ${each.hasFailed} ${each.ownBytes}`).join()}`,
+  hashedText: ({ job, versions }) => `${job} ${versions.map(hashedVersion).join()}`,
 };
+
+function hashedVersion({ version, hasFailed, ownBytes, stamp }: JobVersion): string {
+  return `${version} ${hasFailed} ${ownBytes}${stamp === undefined ? "" : JSON.stringify(stamp)}`;
+}
 
 export function filesOfHistory({ job, versions }: Row): readonly string[] {
   return fileTerms(job, [...new Set(versions.flatMap(({ services }) => services))]);
@@ -77,13 +84,21 @@ export class JobHistory {
     return this.#table.rows;
   }
 
+  /** The stamp for a new version that has the code of version `from`, and its own sender. */
+  stampFrom(job: string, from: number, own: Stamp = {}): Stamp | undefined {
+    const commit = this.of(job).find(({ version }) => version === from)?.stamp?.commit;
+    const { sender } = own;
+    if (sender === undefined) return commit && { commit };
+    return { ...(commit && { commit }), sender };
+  }
+
   /** Saves a copy of the tables the work of adding up all sizes. */
   copySizeFrom(other: JobHistory): void {
     this.#bytes = other.#total();
   }
 
   /** Adds the job's version if it is new. Returns the services of the versions that made room. */
-  record(job: Job, cause: string): readonly ServiceSpec[] {
+  record(job: Job, cause: string, stamp?: Stamp): readonly ServiceSpec[] {
     const { name, version, updatedAtMs: createdAtMs } = job;
     const known = this.of(name);
     const last = known.at(-1);
@@ -98,7 +113,7 @@ export class JobHistory {
       each === last ? { ...each, ownBytes: this.#ownBytes(name, each, services) } : each,
     );
     const next = { version, services, cause, hasFailed: false, ownBytes: 0, createdAtMs };
-    this.#put(name, [...earlier, next]);
+    this.#put(name, [...earlier, { ...next, ...(stamp && { stamp }) }]);
     const dropped = known.length < MAX_VERSIONS ? [] : [...this.#dropOldest(name)];
     // The largest history gives way, so that one job cannot push out the versions of the others.
     while (this.#total() > MAX_HISTORY_BYTES) {

@@ -14,6 +14,7 @@ import { type Outline, outlineOf } from "./outline.ts";
 import { rangeSchema } from "./overlay.ts";
 import { reasonSchema } from "./reason.ts";
 import { containerFields, MAX_REPLICAS, nameSchema, serviceSchema } from "./service.ts";
+import { stampSchema as stamp } from "./stamp.ts";
 import { taskPortSchema, taskReportSchema } from "./task.ts";
 import { resolvedImageSchema } from "./image.ts";
 import { rolloutFailureSchema } from "./rollout.ts";
@@ -148,6 +149,7 @@ export const jobPutSchema = z.object({
   images: z.array(resolvedImageSchema).optional(),
   paths: foundPathsSchema,
   contents,
+  stamp,
 });
 
 /** How a one-off command differs from its service. Null means that it does not. */
@@ -175,7 +177,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   /** Stops a job (`service` null) or one of its services. */
   z.object({ kind: z.literal("job-stop"), job: text, service: text.nullable() }),
   /** Lets a stopped job (`service` null) or one of its stopped services run again, as it was. */
-  z.object({ kind: z.literal("job-start"), job: text, service: text.nullable() }),
+  z.object({ kind: z.literal("job-start"), job: text, service: text.nullable(), stamp }),
   /**
    * Removes a job with its tasks and their containers. If the job was not stopped, the command is
    * refused unless `force` is set, which stops the job first.
@@ -194,12 +196,31 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     /** Where the job's data was when the backup was made. */
     volumes: z.array(volumeRecordSchema).optional(),
     contents,
+    stamp,
   }),
-  z.object({ kind: z.literal("job-scale"), job: text, replicas: replicaCountsSchema, ifVersion }),
+  z.object({
+    kind: z.literal("job-scale"),
+    job: text,
+    replicas: replicaCountsSchema,
+    ifVersion,
+    stamp,
+  }),
   /** Replaces the tasks of a job (`service` null) or of one of its services in a rollout. */
-  z.object({ kind: z.literal("job-restart"), job: text, service: text.nullable(), ifVersion }),
+  z.object({
+    kind: z.literal("job-restart"),
+    job: text,
+    service: text.nullable(),
+    ifVersion,
+    stamp,
+  }),
   /** Returns to an earlier version. `to` null: the newest that differs and has not failed. */
-  z.object({ kind: z.literal("job-rollback"), job: text, to: countSchema.nullable(), ifVersion }),
+  z.object({
+    kind: z.literal("job-rollback"),
+    job: text,
+    to: countSchema.nullable(),
+    ifVersion,
+    stamp,
+  }),
   /** Creates a service (`ifIndex` 0), or updates it if its record has this `modifiedIndex`. */
   z.object({
     kind: z.literal("service-put"),

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { countSchema } from "./ids.ts";
 import { nameSchema } from "./service.ts";
+import { stampSchema } from "./stamp.ts";
 
 /** A version of a job in a snapshot. Its services are numbers, like those of a job. */
 export const versionRowSchema = z.object({
@@ -12,6 +13,7 @@ export const versionRowSchema = z.object({
   /** The size of the services, configs and secrets that the next version no longer has. */
   ownBytes: countSchema,
   createdAtMs: countSchema,
+  stamp: stampSchema,
 });
 
 export const historyRowSchema = z.object({ job: nameSchema, versions: z.array(versionRowSchema) });

@@ -6,7 +6,7 @@ import { configBytes, type ConfigKind } from "../config-content.ts";
 import { failedVersions } from "./failed-versions.ts";
 import { type Index, type NodeId, slotName } from "../ids.ts";
 import { type Job, JOBS } from "../jobs/job.ts";
-import { HISTORIES, JobHistory } from "../jobs/job-history.ts";
+import { HISTORIES, JobHistory, type Stamp } from "../jobs/job-history.ts";
 import { SERVICE_RECORDS } from "../jobs/service-record.ts";
 import { type NodeRecord, NODES, RETIRED_RAFT_IDS } from "../nodes/node-record.ts";
 import { CACHED_OUTCOMES, type CachedOutcome, type StateEvent } from "../outcome.ts";
@@ -211,10 +211,16 @@ export class Tables {
 
   /**
    * Stores a job. `message` is the message of the event, or null if the change needs no event. A
-   * new version enters the history, with the message as its cause. `service` is null unless the
-   * change is about one service.
+   * new version enters the history, with its stamp and the message as its cause. `service` is null
+   * unless the change is about one service.
    */
-  putJob(job: Job, change: Change, service: string | null, message: string | null): void {
+  putJob(
+    job: Job,
+    change: Change,
+    service: string | null,
+    message: string | null,
+    stamp?: Stamp,
+  ): void {
     this.#mayHaveUnused ||= this.jobs.rows.get(job.name)?.spec.services.some(hasFiles) === true;
     this.#dropTimetables(job.name, job.spec.services);
     this.#mayHaveUnused ||= job.rollouts !== undefined || job.spec.services.some(hasFiles);
@@ -224,7 +230,7 @@ export class Tables {
     if (this.cluster.featureLevel >= 2) followAddresses(this.formerAddresses, old?.spec, job.spec);
     const swarm = this.serviceRecords.follow(old, job, service, change);
     const cause = message?.replace(`version ${job.version} `, "") ?? "";
-    if (this.history.record(job, cause).some(hasFiles)) this.#mayHaveUnused = true;
+    if (this.history.record(job, cause, stamp).some(hasFiles)) this.#mayHaveUnused = true;
     for (const [first, last] of old === undefined ? [] : failedVersions(old, job, this.tasks))
       this.history.fail(job.name, first, last);
     this.jobChanges.add(job.name);

@@ -36,6 +36,14 @@ export function History({ job, versions, diff }: ViewOf<"history">): VNode {
             Status: ({ status }) => <Badge text={status} tone={TONES[status]} />,
             Created: ({ createdAt }) => <Ago time={createdAt} />,
             Cause: ({ cause }) => cause,
+            Commit: ({ commit }) =>
+              commit && (
+                <code title={commit.hash}>
+                  {commit.hash.slice(0, 8)}
+                  {commit.isDirty && "-dirty"}
+                </code>
+              ),
+            Sender: ({ sender }) => sender,
             Changed: ({ changed }) => changed.join(", "),
             Actions: ({ version, status }) =>
               status !== "current" && (

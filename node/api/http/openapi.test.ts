@@ -110,6 +110,8 @@ test("a write documents its headers, and an open route needs no token", () => {
     "orch-timeout",
     "idempotency-key",
     "if-match",
+    "orch-commit",
+    "orch-sender",
   ]);
   expect(put?.requestBody?.required).toBe(true);
   expect(Object.keys(put?.responses ?? {})).toEqual([

@@ -28,22 +28,24 @@ export const HISTORY_HANDLERS = handlersOf(HISTORY_ROUTES, {
     const { body, headers } = await cluster.read({ kind: "job-versions", job: name, from, to });
     return json(diffOf(name, body), headers);
   },
-  scaleJob: writes(({ params, body, ifVersion }) => ({
+  scaleJob: writes(({ params, body, ifVersion, stamped }) => ({
     kind: "job-scale",
     job: params.name,
     ...body,
     ifVersion,
+    ...stamped,
   })),
-  restartJob: writes(({ params, body, ifVersion }) => ({
+  restartJob: writes(({ params, body, ifVersion, stamped }) => ({
     kind: "job-restart",
     job: params.name,
     service: body?.service ?? null,
     ifVersion,
+    ...stamped,
   })),
-  rollBackJob: writes(async ({ cluster, params, body, ifVersion }) => {
+  rollBackJob: writes(async ({ cluster, params, body, ifVersion, stamped }) => {
     const to = body?.to ?? null;
     await requireOldPorts(cluster, params.name, to);
-    return { kind: "job-rollback", job: params.name, to, ifVersion };
+    return { kind: "job-rollback", job: params.name, to, ifVersion, ...stamped };
   }),
 });
 

@@ -17,7 +17,7 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
   putJob: async (call, { backend }) => {
     const { cluster, key } = call;
     const { command, warnings } = await prepareJobPut(call, backend);
-    const done = await cluster.write(command, key);
+    const done = await cluster.write({ ...command, ...call.stamped }, key);
     const all = [
       ...warnings,
       ...(await enginesWarning(command.spec, cluster)),
@@ -36,18 +36,18 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
     job: params.name,
     service: body?.service ?? null,
   })),
-  startJob: writes(async ({ cluster, params, body }) => {
+  startJob: writes(async ({ cluster, params, body, stamped }) => {
     const service = body?.service ?? null;
     const runs = (name: string): boolean => service === null || name === service;
     await requireFreePorts(params.name, runs, cluster);
-    return { kind: "job-start", job: params.name, service };
+    return { kind: "job-start", job: params.name, service, ...stamped };
   }),
   removeJob: writes(({ params, query }) => ({
     kind: "job-remove",
     job: params.name,
     force: query.force ?? false,
   })),
-  restoreJob: writes(async ({ cluster, params, body }) => {
+  restoreJob: writes(async ({ cluster, params, body, stamped }) => {
     const { origin = null, contents, key, ...job } = body;
     if (job.spec.name === params.name) {
       const runs = (service: string): boolean => !job.stopped.includes(service);
@@ -56,7 +56,7 @@ export const JOB_HANDLERS = handlersOf(JOB_ROUTES, {
         content.kind === "config" ? content : opened(params.name, content, key ?? null),
       );
       const sealed = await sealContents(cluster, params.name, plain);
-      return { kind: "job-restore", ...job, origin, contents: [...sealed] };
+      return { kind: "job-restore", ...job, origin, contents: [...sealed], ...stamped };
     }
     const message = `The job in the body is "${body.spec.name}", but the path names "${params.name}"`;
     throw new OrchError(fault("invalid", message, "Use the job's own name in the path."));

@@ -1,6 +1,7 @@
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
 import { findVersion, type JobVersion, rollbackTarget } from "../../../state/jobs/job-history.ts";
+import { imageKeyOf } from "../../../state/services/image.ts";
 import type { HistoryQuery } from "../request.ts";
 import { dateOf } from "./date.ts";
 import type { VersionView } from "../../../contract/history.ts";
@@ -29,7 +30,7 @@ function listVersions(
 ): readonly VersionView[] {
   const target = rollbackTarget(versions);
   const views = versions.map(
-    ({ version, services, cause, hasFailed, createdAtMs }, at): VersionView => {
+    ({ version, services, cause, hasFailed, createdAtMs, stamp }, at): VersionView => {
       const before = new Map(versions[at - 1]?.services.map((each) => [each.name, each]));
       const after = new Map(services.map((each) => [each.name, each]));
       const names = [...new Set([...after.keys(), ...before.keys()])];
@@ -42,9 +43,20 @@ function listVersions(
           .filter((name) => !same(before.get(name), after.get(name)))
           .slice(0, MAX_NAMES),
         images: [...new Set(services.flatMap(({ image }) => image ?? []))].slice(0, MAX_NAMES),
+        pins: pinsOf(services).slice(0, MAX_NAMES),
+        ...stamp,
         createdAt: dateOf(createdAtMs, state),
       };
     },
   );
   return views.toReversed();
+}
+
+function pinsOf(services: JobVersion["services"]): NonNullable<VersionView["pins"]> {
+  const pins = services.flatMap((service) => {
+    const { image, imagePin } = service;
+    const hash = imageKeyOf(service) ?? imagePin?.id ?? null;
+    return image === null || hash === null ? [] : { image, hash };
+  });
+  return [...new Map(pins.map((pin) => [`${pin.image} ${pin.hash}`, pin])).values()];
 }

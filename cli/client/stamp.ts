@@ -1,0 +1,30 @@
+import { hostname, userInfo } from "node:os";
+import { plain } from "../../lib/plain.ts";
+import type { Stamp } from "../../state/jobs/job-history.ts";
+import { MAX_SENDER_LENGTH } from "../../state/names.ts";
+
+/** Who runs this command: `user@host`, or in CI the person who caused the run. */
+export function ownSender(environment: NodeJS.ProcessEnv = process.env): string {
+  const { GITHUB_ACTOR, GITHUB_RUN_ID, GITLAB_USER_LOGIN, CI_JOB_ID, SUDO_USER } = environment;
+  if (GITHUB_ACTOR && GITHUB_RUN_ID) return `${GITHUB_ACTOR} (CI run ${GITHUB_RUN_ID})`;
+  if (GITLAB_USER_LOGIN && CI_JOB_ID) return `${GITLAB_USER_LOGIN} (CI job ${CI_JOB_ID})`;
+  return `${SUDO_USER || userName()}@${hostname()}`;
+}
+
+function userName(): string {
+  try {
+    return userInfo().username;
+  } catch {
+    // In a container, the user may have no name.
+    return String(process.getuid?.() ?? "");
+  }
+}
+
+/** A stamp travels in headers, because older nodes refuse a body with an unknown field. */
+export function stampHeaders({ commit, sender = "" }: Stamp): Readonly<Record<string, string>> {
+  const name = plain(sender).slice(0, MAX_SENDER_LENGTH).toWellFormed();
+  return {
+    ...(commit && { "orch-commit": `${commit.hash}${commit.isDirty ? "-dirty" : ""}` }),
+    ...(name !== "" && { "orch-sender": encodeURIComponent(name) }),
+  };
+}

@@ -1,0 +1,44 @@
+import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { Commit } from "../state/jobs/job-history.ts";
+
+/* Asks git about a folder. Each function returns null without git or without a repository. */
+
+const MAX_GIT_BYTES = 256 << 20;
+/** A deploy goes on without its commit if git takes longer. */
+const STATUS_TIMEOUT_MS = 10_000;
+
+/** The paths of the files in the folder that git tracks. */
+export function trackedFiles(folder: string): readonly string[] | null {
+  const output = git(folder, ["ls-files", "-z", "--recurse-submodules"]);
+  return output?.normalize().split("\0").slice(0, -1) ?? null;
+}
+
+/** The commit that is checked out. New files count as changes, because they can enter a build. */
+export function commitOf(folder: string): Commit | null {
+  // On a Mac without developer tools, each call of git opens a dialog.
+  if (!mayBeInRepository(folder)) return null;
+  const status = ["status", "--porcelain=v2", "--branch", "--untracked-files=normal"];
+  const output = git(folder, ["--no-optional-locks", ...status], STATUS_TIMEOUT_MS) ?? "";
+  const [, hash] = /^# branch\.oid ([0-9a-f]{40}|[0-9a-f]{64})$/m.exec(output) ?? [];
+  return hash === undefined ? null : { hash, isDirty: /^[12u?] /m.test(output) };
+}
+
+function mayBeInRepository(folder: string): boolean {
+  const parent = dirname(folder);
+  return existsSync(join(folder, ".git")) || (parent !== folder && mayBeInRepository(parent));
+}
+
+function git(folder: string, words: readonly string[], timeoutMs?: number): string | null {
+  // In a hook of git, these would make the folder the top of the repository.
+  const { GIT_DIR: _dir, GIT_INDEX_FILE: _index, ...env } = process.env;
+  const { status, stdout } = spawnSync("git", words, {
+    cwd: folder,
+    env,
+    encoding: "utf8",
+    maxBuffer: MAX_GIT_BYTES,
+    timeout: timeoutMs,
+  });
+  return status === 0 ? stdout : null;
+}
