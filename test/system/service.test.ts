@@ -91,7 +91,7 @@ test("a machine with systemd gets a hint, unless systemd itself runs the node", 
       two,
       `ORCH_JOIN_TOKEN=wrong ORCH_NO_OVERLAY=true ${variables} unshare -m sh -ec '${script}'`,
     );
-    expect(ended.code, ended.stderr).toBe(77);
+    expect(ended.code, `${ended.stdout}${ended.stderr}`).toBe(77);
     return ended.stderr.includes("--service");
   };
   // One after the other, because each of them tries whether the node's port is free.
