@@ -44,4 +44,6 @@ case $($node --version) in
     exit 1
     ;;
 esac
-exec $node packaging/bundle.ts
+$node packaging/bundle.ts
+# npm runs no postpack for a git URL. The clone is npm's own, so its package.json may change.
+[ "$occasion" != clone ] || $node packaging/npm-package.ts --clone
