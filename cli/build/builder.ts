@@ -13,7 +13,7 @@ import type { Progress } from "../output/progress.ts";
 import { type BuildCommand, buildKey, buildWords, type Platform, taggedFor } from "./command.ts";
 import { engineProblem, hasBuildx, ownImages } from "./docker.ts";
 import type { OwnImage } from "./inspected.ts";
-import { stepOf } from "./output.ts";
+import { showsTrigger, stepOf } from "./output.ts";
 import type { BuildTags } from "./tags.ts";
 
 const PARALLEL_BUILDS = 4;
@@ -34,6 +34,8 @@ interface Shared extends BuildOptions, Pick<BuildCommand, "hasBuildx"> {
 /** One image that was built, and its tag in the user's engine. */
 export interface Built extends OwnImage {
   readonly tag: string;
+  /** Whether a base image has added steps, which may read any file of the context. */
+  readonly hasTriggers: boolean;
 }
 
 export function hasContext({ context }: Build): boolean {
@@ -177,7 +179,7 @@ async function buildOne(
   signal: AbortSignal,
 ): Promise<Built> {
   const { build, platform, tag } = command;
-  await runBuilder(command, progress, signal);
+  const { hasTriggers } = await runBuilder(command, progress, signal);
   const found = await ownImages([tag], (reason) => progress.note(`Warning: ${reason}`));
   const image = found.get(tag);
   if (image === undefined)
@@ -192,14 +194,14 @@ async function buildOne(
       `Docker has made an image for ${image.platform} instead of ${platform}`,
       "Install Docker's plugin buildx, and check `FROM --platform` in the Dockerfile.",
     );
-  return { ...image, digest: null, tag };
+  return { ...image, digest: null, tag, hasTriggers };
 }
 
 async function runBuilder(
   command: BuildCommand,
   progress: Progress,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<Pick<Built, "hasTriggers">> {
   const { build, platform } = command;
   const key = build.service;
   progress.set({ key, text: "builds" });
@@ -209,15 +211,17 @@ async function runBuilder(
   // A builder that fails early does not read its input. Its exit code reports that.
   child.stdin.on("error", () => undefined).end(build.inline ?? "");
   const kept: string[] = [];
+  let hasTriggers = false;
   for (const input of [child.stdout, child.stderr])
     createInterface({ input }).on("line", (raw) => {
       const line = stripVTControlCharacters(raw).slice(0, KEPT.characters);
       if (line.trim() !== "" && kept.push(line) > KEPT.lines) kept.shift();
+      hasTriggers ||= showsTrigger(line);
       const step = stepOf(line);
       if (step !== null) progress.set({ key, ...step });
     });
   await once(child, "close");
-  if (child.exitCode === 0) return;
+  if (child.exitCode === 0) return { hasTriggers };
   const hint = isFor(platform, process.arch)
     ? "Correct the build, and run the command again."
     : `To run the steps of a build for ${platform}, this machine needs emulation, such as the package qemu-user-static.`;

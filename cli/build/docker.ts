@@ -54,3 +54,15 @@ export async function ownImages(
   const { imagesIn } = await import("./inspected.ts");
   return imagesIn(stdout, names);
 }
+
+/**
+ * Returns a text that changes with the engine's image of this name, or null if the engine has none.
+ * Throws if the engine does not say which.
+ */
+export async function identifyImage(name: string): Promise<string | null> {
+  const { stdout, failure } = await docker(["image", "inspect", "--", name]);
+  if (failure === null) return (await import("./inspected.ts")).identityIn(stdout, name);
+  // The command has the same exit code for all failures. The second wording is Podman's.
+  if (/no such image|image not known/i.test(failure)) return null;
+  throw new Error(`Docker does not describe ${name}: ${failure}`);
+}

@@ -26,3 +26,10 @@ export function imagesIn(output: string, names: readonly string[]): ReadonlyMap<
     }),
   );
 }
+
+/** The id differs between image stores. The date covers the settings that the content omits. */
+export function identityIn(output: string, name: string): string {
+  const [found] = z.tuple([inspectionSchema]).parse(JSON.parse(output));
+  const { id, content = id, createdMs } = describe(found, name);
+  return `${content} ${createdMs}`;
+}

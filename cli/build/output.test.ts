@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { stepOf } from "./output.ts";
+import { showsTrigger, stepOf } from "./output.ts";
 
 test.each([
   ["Step 2/4 : COPY a /", { text: "builds 2/4: COPY a /", fraction: 0.25 }],
@@ -22,4 +22,14 @@ test.each([
   ["#7 0.213 [1/2] what the step prints", null],
 ])("%s", (line, step) => {
   expect(stepOf(line)).toEqual(step);
+});
+
+test.each([
+  ["# Executing 2 build triggers", true],
+  ["#6 [web 2/3] ONBUILD COPY . /app", true],
+  ["#6 [2/1] COPY . /app", true],
+  ["#6 [10/10] COPY . /app", false],
+  ["Step 2/4 : ONBUILD COPY . /app", false],
+])("%s shows a step of a base image: %s", (line, expected) => {
+  expect(showsTrigger(line)).toBe(expected);
 });

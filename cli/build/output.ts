@@ -29,6 +29,16 @@ export function stepOf(line: string): Step | null {
   return /^#\d+ exporting to /.test(line) ? { text: "stores the image", fraction: 1 } : null;
 }
 
+/**
+ * Whether the line shows that a base image has added steps with ONBUILD. BuildKit before 0.17 does
+ * not mark them, but then has more steps than it has counted.
+ */
+export function showsTrigger(line: string): boolean {
+  const step = STEP.exec(line);
+  if (step?.[1] === undefined) return /# Executing \d+ build trigger/.test(line);
+  return Number(step[1]) > Number(step[2]) || step[5]?.startsWith("ONBUILD ") === true;
+}
+
 /** Builders count in powers of 1,000. */
 function bytesAt(match: RegExpExecArray, group: number): number {
   return Math.round(

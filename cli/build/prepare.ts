@@ -52,13 +52,20 @@ export async function prepareImages(
     if (offers.length === 0 && !pull) return {};
     const advice = await askAdvice(client, job, offers, pull);
     if (advice === null) return withOldCluster(job, options, progress);
-    for (const { service, remark } of advice)
+    const { builds } = job;
+    const all = wantedBuilds(builds, advice);
+    const how = { builds, advice, isForced: pull || options.build === true, progress };
+    const comparison =
+      all.size === 0 ? null : await (await import("./keep.ts")).compareBuilds(client, all, how);
+    const open = advice.filter(({ service }) => comparison?.kept.has(service) !== true);
+    for (const { service, remark } of open)
       if (remark !== "") progress.note(`${service}: ${remark}`);
-    const wanted = wantedBuilds(job.builds, advice);
-    const built = await buildImages(job.builds, wanted, { progress, tags, pull, flags: [] });
+    const wanted = comparison?.wanted ?? all;
+    const built = await buildImages(builds, wanted, { progress, tags, pull, flags: [] });
+    const confirmed = await comparison?.confirm(built);
     const sent = new Map<string, ImagePin>();
-    const images: NonNullable<JobSubmission["images"]>[number][] = [];
-    for (const each of advice) {
+    const images = [...(comparison?.kept.values() ?? [])];
+    for (const each of open) {
       const { service, action, offer, pin } = each;
       if (action === "pin" && pin !== null) images.push({ service, pin });
       if (action !== "build" && action !== "send") continue;
@@ -74,7 +81,13 @@ export async function prepareImages(
       sent.set(key, known);
       // With `platform`, a node may emulate another processor.
       const architectures = sources.map(({ platform }) => architectureOf(platform)).toSorted();
-      images.push({ service, pin: known, ...(each.platform === null && { architectures }) });
+      const inputs = action === "build" ? confirmed?.get(offer ?? "") : undefined;
+      images.push({
+        service,
+        pin: known,
+        ...(each.platform === null && { architectures }),
+        ...(inputs && { inputs }),
+      });
     }
     return images.length === 0 ? {} : { images };
   } finally {

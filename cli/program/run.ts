@@ -60,7 +60,7 @@ function withJobOptions(command: Command): Command {
       "deploy this service, and leave the others as they run (repeatable)",
       collect,
     )
-    .option("--build", "also build the services that have an image which could be pulled")
+    .option("--build", "build also if the inputs are unchanged, or the image could be pulled")
     .option("--no-build", "build nothing, and use the earlier builds")
     .option("--pull [always]", "use the newest image of every tag, also for the bases of builds")
     .option("--image <image>", "run this image instead of a file")

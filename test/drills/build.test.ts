@@ -1,5 +1,14 @@
 import { execFileSync } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -9,6 +18,7 @@ import { orch, type OrchFinished } from "../fixtures/orch-process.ts";
 import { patient, RealCluster } from "../fixtures/real-cluster.ts";
 import { run } from "../fixtures/switch.ts";
 import { need } from "../needs/need.ts";
+import { newestDockerCliFolder } from "../needs/newer.ts";
 import { pathOf } from "../needs/programs.ts";
 
 /* A laptop with its own engine deploys to a node that can pull nothing. */
@@ -152,3 +162,86 @@ test("a build for another processor is refused before it starts", async () => {
   const { code, stderr } = await cli(["run", file]);
   expect([code, stderr]).toEqual([1, expect.stringContaining("is built for linux/s390x")]);
 });
+
+/** The variables with which `docker` uses this builder. */
+function withBuilder(builder: "classic" | "buildx"): Record<string, string> {
+  const config = mkdtempSync(join(folder, "config-"));
+  if (builder === "buildx")
+    symlinkSync(join(newestDockerCliFolder(), "cli-plugins"), join(config, "cli-plugins"));
+  const host = `unix://${present(cluster, "the cluster").node(1).socketPath}`;
+  const buildkit = builder === "buildx" ? "1" : "0";
+  return {
+    DOCKER_CONFIG: config,
+    DOCKER_BUILDKIT: buildkit,
+    DOCKER_HOST: laptop(),
+    ORCH_HOST: host,
+  };
+}
+
+/** Each run of this step makes another layer. */
+const UNREPEATABLE = 'RUN ["/busybox", "cp", "/proc/sys/kernel/random/uuid", "/made"]';
+
+test.each(["classic", "buildx"] as const)(
+  "with a cold cache of the %s builder, only a service whose inputs have changed restarts",
+  async (job) => {
+    const db = { build: { dockerfile: "db.Dockerfile", network: "none" } };
+    const services = { web: { build: { network: "none" } }, worker: { image: `${job}-web` }, db };
+    project(job, "first", services, UNREPEATABLE);
+    const steps = [
+      "FROM scratch",
+      "COPY busybox /",
+      UNREPEATABLE,
+      'CMD ["/busybox", "sleep", "900"]',
+    ];
+    writeFileSync(join(folder, job, "db.Dockerfile"), steps.join("\n"));
+    const environment = withBuilder(job);
+    const inCi = async (...words: string[]): Promise<OrchFinished> => {
+      run("docker", "-H", laptop(), "system", "prune", "--all", "--force");
+      const checkout = mkdtempSync(join(folder, "checkout-"));
+      cpSync(join(folder, job), checkout, { recursive: true });
+      return orch([...words, join(checkout, "compose.yaml")], environment);
+    };
+    const restarts = async (...flags: string[]): Promise<readonly string[]> => {
+      const { code, stdout, stderr } = await inCi("plan", ...flags);
+      if (code !== 0 && code !== 2) throw new Error(stderr);
+      return ["db", "web", "worker"].filter((name) => stdout.includes(`${job}.${name}.1`));
+    };
+    expect(await inCi("run")).toMatchObject({ code: 0 });
+    expect(await restarts()).toEqual([]);
+    expect(await restarts("--build")).toEqual(["db", "web", "worker"]);
+    expect(await restarts("--pull")).toEqual(["db", "web", "worker"]);
+
+    project(job, "second", services, UNREPEATABLE);
+    expect(await restarts()).toEqual(["web", "worker"]);
+    expect((await inCi("run")).stderr).toMatch(/db: it keeps its image.*--build.*version 2/su);
+    await expectWord(`${job}.worker`, "second");
+
+    await said(["rollback", job]);
+    expect(await restarts()).toEqual(["web", "worker"]);
+    project(job, "first", services, UNREPEATABLE);
+    expect((await inCi("run")).stderr).toContain("has not changed");
+  },
+);
+
+test.each(["classic", "buildx"] as const)(
+  "the %s builder runs again for a changed base image, and for the files of its ONBUILD",
+  async (builder) => {
+    const [job, environment] = [`based-${builder}`, withBuilder(builder)];
+    const deploy = async (file: string, word: string): Promise<void> => {
+      expect(await orch(["run", file], environment)).toMatchObject({ code: 0 });
+      await expectWord(`${job}.web`, word);
+    };
+    const makeBase = async (word: string, step = ""): Promise<void> => {
+      const file = project("base", word, { base: { image: "base:1", build: "." } }, step);
+      expect(await orch(["build", "-f", file], environment)).toMatchObject({ code: 0 });
+    };
+    const app = (word: string): string =>
+      project(job, word, { web: { build: { dockerfile_inline: "FROM base:1" } } });
+    for (const word of ["first", "second"]) {
+      await makeBase(word);
+      await deploy(app("unused"), word);
+    }
+    await makeBase("unused", "ONBUILD COPY word /");
+    for (const word of ["third", "fourth"]) await deploy(app(word), word);
+  },
+);
