@@ -15,7 +15,7 @@ import { need } from "../needs/need.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const TUTORIAL = readFileSync(join(ROOT, "docs/start/tutorial.md"), "utf8");
-const COMPOSE = readFileSync(join(ROOT, "examples/shop/compose.yaml"), "utf8");
+const COMPOSE = readFileSync(join(ROOT, "examples/tutorial/compose.yaml"), "utf8");
 
 /** A command after the prompt of a machine, and its output up to the next prompt or the fence. */
 const COMMAND = /^m(?<prompt>\d)# (?<command>.+)\n(?<shown>(?:(?!m\d# |```).*\n)*)/;
