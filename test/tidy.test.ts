@@ -67,7 +67,11 @@ test("tests wait for conditions, never for a fixed time", () => {
 });
 
 test("tests declare what they need with `need`, and neither skip themselves nor call apt", () => {
-  const tests = others.filter((file) => isTest(file) && !file.startsWith("test/needs/"));
+  // The apt of a lab's server does not change the real machine.
+  const installers = ["test/needs/", "test/fixtures/servers/server.ts"];
+  const tests = others.filter(
+    (file) => isTest(file) && !installers.some((start) => file.startsWith(start)),
+  );
   const own =
     /\.(skipIf|runIf|todo)\b|\b(test|describe)\.skip\b|\(\{\s*skip\b|\bapt-get (update|install)/g;
   expect(offences(tests, (file) => read(file).match(own) ?? [])).toEqual([]);

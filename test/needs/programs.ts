@@ -51,6 +51,8 @@ const RARE = {
   socat: "socat",
   tcpdump: "tcpdump",
   jq: "jq",
+  mypy: "mypy",
+  pyflakes3: "pyflakes3",
   "docker-registry": "docker-registry",
   "/usr/lib/python3/dist-packages/docker/client.py": "python3-docker",
   nginx: "nginx-light",

@@ -1,0 +1,118 @@
+import { afterEach, expect, test } from "vitest";
+import { testLab } from "../fixtures/servers/test-lab.ts";
+import { Operator } from "../fixtures/shop/operator.ts";
+import { isConfirmed, type Visit, Visitors } from "../fixtures/shop/visitors.ts";
+
+/* examples/shop on three bare servers, judged by what its visitors get. The tests run in order. */
+
+const lab = await testLab({ servers: 3 });
+const operator = await Operator.arrive(lab);
+const visitors = new Visitors(lab.laptop, lab.servers);
+const SLOW = { timeout: 500_000 };
+const SOON = { timeout: 60_000, interval: 250 };
+const PSQL = "orch exec --user postgres shop.db psql --tuples-only --no-align";
+
+interface Order {
+  readonly item: string;
+  readonly shipped_at: string | null;
+}
+
+function failures(visits: readonly Visit[]): readonly Visit[] {
+  return visits.filter((visit) => !isConfirmed(visit));
+}
+
+async function taskIds(...services: readonly string[]): Promise<readonly string[]> {
+  const tasks = await Promise.all(services.map((service) => operator.tasks(service)));
+  return tasks.flat().map(({ id }) => id);
+}
+
+afterEach(async () => {
+  expect(await visitors.audit()).toEqual({ lost: [], doubled: [], damaged: [] });
+}, SLOW.timeout);
+
+test("after three commands on the laptop, every server takes orders", SLOW, async () => {
+  await operator.sh("orch node add root@s1 root@s2 root@s3");
+  await operator.sh("orch ingress enable --install --internal-ca");
+  expect(await operator.sh("orch run")).not.toMatch(/warning/i);
+
+  await operator.sh("orch cert ca >/root/root.crt");
+  expect(failures(await visitors.during(() => visitors.served()))).toEqual([]);
+});
+
+test("the worker ships every order, and the nightly job counts them", SLOW, async () => {
+  const orders = () => visitors.list<Order>("/orders");
+  await expect.poll(async () => (await orders()).filter((o) => !o.shipped_at), SOON).toEqual([]);
+  await operator.sh("orch job trigger shop.nightly");
+  expect(await visitors.list("/reports")).toMatchObject([{ orders: (await orders()).length }]);
+});
+
+test(
+  "a release with a migration fails no request, and leaves the database alone",
+  SLOW,
+  async () => {
+    const database = await taskIds("db");
+    await operator.sh(`echo "ALTER TABLE orders ADD shop text" >app/migrations/002-shop.sql
+    sed -i "s/(item) VALUES (%s)/(item, shop) VALUES (%s, 'new')/; s/the shop</the new shop</" app/web.py
+    git add .; git commit --quiet --message "Name the shop"`);
+    const visits = await visitors.during(() => operator.sh("orch run"));
+    expect(failures(visits)).toEqual([]);
+    const commit = await operator.sh("git rev-parse --short=7 HEAD");
+    expect(await operator.sh("orch job history shop")).toContain(commit);
+    for (const server of lab.servers)
+      expect((await visitors.visit("page", server)).text).toContain("the new shop");
+    const { name } = await visitors.visit("order");
+    expect((await visitors.list("/orders")).at(-1)).toMatchObject({ item: name, shop: "new" });
+    expect(await taskIds("db")).toEqual(database);
+  },
+);
+
+test("a fresh checkout with a cold build cache restarts nothing", SLOW, async () => {
+  const tasks = await taskIds("web", "uploads", "worker", "db");
+  await operator.sh(`docker image rm $(docker images --format '{{.Repository}}' 'shop-*')
+    docker builder prune --all --force
+    git clone --quiet . ../fresh; cp .env ../fresh; cd ../fresh; orch run`);
+  expect(await taskIds("web", "uploads", "worker", "db")).toEqual(tasks);
+});
+
+test("an order whose process dies is made once, and gets a 502", SLOW, async () => {
+  const locks = (granted: boolean) =>
+    operator.sh(`${PSQL} --command "SELECT count(*) FROM pg_locks
+      WHERE relation = 'orders'::regclass AND granted = ${granted} AND mode = 'ShareLock'"`);
+  const holder = lab.laptop.spawn(PSQL);
+  holder.stdin.write("BEGIN; LOCK orders IN SHARE MODE;\n");
+  await expect.poll(() => locks(true), SOON).toBe("1");
+  const visit = visitors.visit("order");
+  const waiting = `${PSQL} --command "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'INSERT%'"`;
+  await expect.poll(() => operator.sh(waiting), SOON).toBe("1");
+
+  // The kernel ends a worker in this way if memory runs out. The first process starts another.
+  for (const id of await taskIds("web")) await operator.sh(`orch exec ${id} sh -c 'kill -9 -1'`);
+  holder.stdin.end("COMMIT;\n");
+  const { name, status } = await visit;
+  expect(status).toBe(502);
+  await expect.poll(() => operator.sh(waiting), SOON).toBe("0");
+  const orders = await visitors.list<Order>("/orders");
+  expect(orders.filter(({ item }) => item === name)).toHaveLength(1);
+});
+
+test("the database's server restarts Docker", SLOW, async () => {
+  const server = await operator.serverOf("db");
+  await visitors.during(async () => {
+    await server.sh("systemctl restart docker");
+    await visitors.served();
+  });
+});
+
+test.for(["db", "uploads"])("the server of %s loses power, and returns", SLOW, async (service) => {
+  const server = await operator.serverOf(service);
+  await operator.sh(`orch cluster transfer ${server.name}`);
+  await visitors.during(async () => {
+    await visitors.served();
+    await server.powerOff();
+    visitors.servers = lab.servers.filter((each) => each !== server);
+    await visitors.served(["page"]);
+    await server.powerOn();
+    visitors.servers = lab.servers;
+    await visitors.served();
+  });
+});
