@@ -44,6 +44,4 @@ case $($node --version) in
     exit 1
     ;;
 esac
-$node packaging/bundle.ts
-# npm runs no postpack for a git URL. The clone is npm's own, so its package.json may change.
-[ "$occasion" != clone ] || $node packaging/npm-package.ts --clone
+exec $node packaging/bundle.ts

@@ -1,5 +1,5 @@
 import { execFile } from "node:child_process";
-import { readFileSync, statSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { beforeAll, describe, expect, test } from "vitest";
@@ -56,12 +56,6 @@ async function expectExampleToRun(orch: string): Promise<void> {
   expect(machine.log("dev")).toContain("Nothing is left behind");
 }
 
-/** The packages that npm has installed for orch under a prefix, besides Node.js. */
-async function librariesIn(prefix: string): Promise<readonly string[]> {
-  const found = await outside(`find ${prefix}/lib/node_modules/orch -name package.json`);
-  return found.split("\n").filter((path) => /orch\/node_modules\/(?!node-linux-)/.test(path));
-}
-
 /** What the package has asked systemd to change since the last call. */
 function unitChanges(): Promise<string> {
   return inside("grep -oE '(start|restart|stop|enable) orch.*' /run/calls || true; : >/run/calls");
@@ -97,15 +91,6 @@ describe("npm", { timeout: SLOW_MS }, () => {
       npm pack "$CHECKOUT"`);
   }, SLOW_MS);
 
-  test("the packed file has no libraries, and installs with an empty cache and no network", async () => {
-    const flags = "--global --prefix offline --offline --cache empty";
-    await outside(`npm install ${flags} ./orch-${release}.tgz`);
-    expect(await librariesIn("offline")).toEqual([]);
-    await outside("npm ls --global --prefix offline --all");
-    expect(statSync(join(home, `orch-${release}.tgz`)).size).toBeLessThan(5 * 2 ** 20);
-    await outside(`cmp source/package.json "$CHECKOUT/package.json"`);
-  });
-
   test("installs the packed file without scripts and without warnings", async () => {
     const flags = "--global --prefix packed --ignore-scripts";
     const output = await outside(`npx --yes npm@10 install ${flags} ./orch-${release}.tgz`);
@@ -124,7 +109,6 @@ describe("npm", { timeout: SLOW_MS }, () => {
         git -C source -c user.name=test -c user.email=test@localhost commit -qm next --allow-empty
         npx --yes npm@${major} install --global --prefix cloned --prefer-offline "git+file://$PWD/source"`);
       expect(output).not.toMatch(/EBADENGINE|TAR_ENTRY_ERROR/);
-      expect(await librariesIn("cloned")).toEqual([]);
       const commit = (await outside("git -C source rev-parse HEAD")).trim();
       const version: unknown = JSON.parse(await inside("cloned/bin/orch version --json"));
       expect(version).toMatchObject({ version: release, commit, build: commit.slice(0, 7) });
