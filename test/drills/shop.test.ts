@@ -1,4 +1,4 @@
-import { afterEach, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { testLab } from "../fixtures/servers/test-lab.ts";
 import { Operator } from "../fixtures/shop/operator.ts";
 import { isConfirmed, type Visit, Visitors } from "../fixtures/shop/visitors.ts";
@@ -10,6 +10,7 @@ const operator = await Operator.arrive(lab);
 const visitors = new Visitors(lab.laptop, lab.servers);
 const SLOW = { timeout: 500_000 };
 const SOON = { timeout: 60_000, interval: 250 };
+const ALL_KEPT = { lost: [], doubled: [], damaged: [] };
 const PSQL = "orch exec --user postgres shop.db psql --tuples-only --no-align";
 
 interface Order {
@@ -26,10 +27,6 @@ async function taskIds(...services: readonly string[]): Promise<readonly string[
   return tasks.flat().map(({ id }) => id);
 }
 
-afterEach(async () => {
-  expect(await visitors.audit()).toEqual({ lost: [], doubled: [], damaged: [] });
-}, SLOW.timeout);
-
 test("after three commands on the laptop, every server takes orders", SLOW, async () => {
   await operator.sh("orch node add root@s1 root@s2 root@s3");
   await operator.sh("orch ingress enable --install --internal-ca");
@@ -37,6 +34,7 @@ test("after three commands on the laptop, every server takes orders", SLOW, asyn
 
   await operator.sh("orch cert ca >/root/root.crt");
   expect(failures(await visitors.during(() => visitors.served()))).toEqual([]);
+  expect(await visitors.audit()).toEqual(ALL_KEPT);
 });
 
 test("the worker ships every order, and the nightly job counts them", SLOW, async () => {
@@ -63,6 +61,7 @@ test(
     const { name } = await visitors.visit("order");
     expect((await visitors.list("/orders")).at(-1)).toMatchObject({ item: name, shop: "new" });
     expect(await taskIds("db")).toEqual(database);
+    expect(await visitors.audit()).toEqual(ALL_KEPT);
   },
 );
 
@@ -93,6 +92,7 @@ test("an order whose process dies is made once, and gets a 502", SLOW, async () 
   await expect.poll(() => operator.sh(waiting), SOON).toBe("0");
   const orders = await visitors.list<Order>("/orders");
   expect(orders.filter(({ item }) => item === name)).toHaveLength(1);
+  expect(await visitors.audit()).toEqual(ALL_KEPT);
 });
 
 test("the database's server restarts Docker", SLOW, async () => {
@@ -101,6 +101,7 @@ test("the database's server restarts Docker", SLOW, async () => {
     await server.sh("systemctl restart docker");
     await visitors.served();
   });
+  expect(await visitors.audit()).toEqual(ALL_KEPT);
 });
 
 test.for(["db", "uploads"])("the server of %s loses power, and returns", SLOW, async (service) => {
@@ -115,4 +116,5 @@ test.for(["db", "uploads"])("the server of %s loses power, and returns", SLOW, a
     visitors.servers = lab.servers;
     await visitors.served();
   });
+  expect(await visitors.audit()).toEqual(ALL_KEPT);
 });
