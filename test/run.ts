@@ -7,6 +7,7 @@ import { has } from "./needs/need.ts";
 import { installUsual } from "./needs/programs.ts";
 import {
   countsOf,
+  describeFailure,
   describeLeftOut,
   NO_TESTS,
   sumOf,
@@ -26,6 +27,7 @@ interface Run {
   output: string;
 }
 
+const LAST_LINES = 15;
 const running = new Set<Run>();
 
 function secondsSince(startedMs: number): string {
@@ -91,7 +93,8 @@ async function runStep(step: Step, folder: string): Promise<Result> {
   const counted = found ?? NO_TESTS;
   // A step can also fail outside of its tests.
   const isExplained = found !== null && (ok || found.failed.length > 0);
-  const tally = isExplained ? counted : { ...counted, failed: [step.name] };
+  const cause = run.output.trimEnd().split("\n").slice(-LAST_LINES).join("\n");
+  const tally = isExplained ? counted : { ...counted, failed: [{ name: step.name, cause }] };
   const seconds = secondsSince(run.startedMs).padStart(4);
   return { ...tally, row: `${seconds} s  ${step.name}: ${countsOf(tally)}` };
 }
@@ -136,7 +139,7 @@ async function main(): Promise<void> {
   say(`\n${results.map(({ row }) => row).join("\n")}`);
   say(`${secondsSince(startedMs)} s in all`);
   say(describeLeftOut(total));
-  for (const failed of total.failed) say(`Failed: ${failed}`);
+  for (const failed of total.failed) say(describeFailure(failed));
   say(countsOf(total));
   process.exitCode = total.failed.length === 0 ? 0 : 1;
 }

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
 import { need } from "./need.ts";
 import { pathOf } from "./programs.ts";
-import { countsOf, describeLeftOut, type Tally, TALLY_FILE } from "./tally.ts";
+import { countsOf, describeFailure, describeLeftOut, type Tally, TALLY_FILE } from "./tally.ts";
 
 /** Runs vitest on small test files, with a PATH that has only the programs of each test. */
 
@@ -71,10 +71,13 @@ test("in CI a missing need is a failure", () => {
 test("other errors stay failures, and a skip without a need counts as one", () => {
   const { tally } = vitest({
     "a.test.ts": `test("needy", () => need("jq"));
-      test("wrong", ({ onTestFinished }) => { onTestFinished(() => need("jq")); throw new Error(); });
+      test("wrong", ({ onTestFinished }) => { onTestFinished(() => need("jq")); throw new Error("oh"); });
       test("quiet", ({ skip }) => skip());`,
   });
-  expect(tally.failed).toEqual(["a.test.ts > wrong", "a.test.ts > quiet (did not run)"]);
+  expect(tally.failed.map((failed) => describeFailure(failed))).toEqual([
+    "Failed: a.test.ts > wrong\n  at a.test.ts:4\n  oh",
+    "Failed: a.test.ts > quiet (did not run)",
+  ]);
 });
 
 test("root names a missing package and installs it", () => {

@@ -1,4 +1,7 @@
 import { writeFileSync } from "node:fs";
+import { basename } from "node:path";
+import { stripVTControlCharacters } from "node:util";
+import type { TestError } from "vitest";
 import type { Reporter, TestCase, TestModule, TestSuite } from "vitest/node";
 
 /** Counts the results of vitest, and lists the tests that were left out. */
@@ -9,10 +12,18 @@ interface LeftOut {
   readonly reason: string;
 }
 
+export interface Failure {
+  readonly name: string;
+  /** Its first error, shortened. Empty if there is none. */
+  readonly cause: string;
+}
+
+const MAX_CAUSE_CHARS = 1_200;
+
 export interface Tally {
   readonly passed: number;
-  /** The names of the tests that failed, or that were skipped without a missing need. */
-  readonly failed: readonly string[];
+  /** The tests that failed, or that were skipped without a missing need. */
+  readonly failed: readonly Failure[];
   /** One entry for each test. A file that could not even be loaded counts as one test. */
   readonly leftOut: readonly LeftOut[];
 }
@@ -46,20 +57,37 @@ export function describeLeftOut({ leftOut }: Tally): string {
   return paragraphs.join("");
 }
 
+/** A failure with its cause, because a CI service may keep only the end of a long output. */
+export function describeFailure({ name, cause }: Failure): string {
+  return `Failed: ${name}\n${cause.replaceAll(/^/gm, "  ")}`.trimEnd();
+}
+
+function failure(name: string, errors: readonly TestError[] = []): Tally {
+  const [{ stacks = [], message = "", diff = "" } = {}] = errors;
+  const places = stacks.slice(0, 3).map(({ file, line }) => `at ${basename(file)}:${line}\n`);
+  const whole = stripVTControlCharacters(`${places.join("")}${message}\n${diff}`).trim();
+  // Errors often end with a log, whose last lines matter most.
+  const half = MAX_CAUSE_CHARS / 2;
+  const cause =
+    whole.length > MAX_CAUSE_CHARS ? `${whole.slice(0, half)}\n…\n${whole.slice(-half)}` : whole;
+  return { ...NO_TESTS, failed: [{ name, cause }] };
+}
+
 function tallyOf(task: TestModule | TestSuite | TestCase, inherited?: string): Tally {
   const file = (task.type === "module" ? task : task.module).relativeModuleId;
   const name = task.type === "module" ? file : `${file} > ${task.fullName}`;
   const reason = inherited ?? task.meta().missingNeed;
   if (task.type !== "test") {
     // An error in a hook or while the file was loaded.
-    if (task.errors().length > 0) return { ...NO_TESTS, failed: [name] };
+    if (task.errors().length > 0) return failure(name, task.errors());
     const children = [...task.children].map((child) => tallyOf(child, reason));
     if (children.length > 0 || reason === undefined) return sumOf(children);
   }
   if (reason !== undefined) return { ...NO_TESTS, leftOut: [{ file, reason }] };
-  const state = task.type === "test" ? task.result().state : "failed";
+  if (task.type !== "test") return failure(name);
+  const { state, errors } = task.result();
   if (state === "passed") return { ...NO_TESTS, passed: 1 };
-  return { ...NO_TESTS, failed: [state === "failed" ? name : `${name} (did not run)`] };
+  return failure(state === "failed" ? name : `${name} (did not run)`, errors);
 }
 
 export const tallyReporter: Reporter = {
