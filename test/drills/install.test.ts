@@ -31,7 +31,9 @@ async function outside(script: string): Promise<string> {
   const own = Object.entries(process.env).filter(([name]) => !name.startsWith("npm_"));
   const folders = (process.env["PATH"] ?? "").split(":");
   const PATH = folders.filter((folder) => !folder.includes("node_modules")).join(":");
-  const env = { ...Object.fromEntries(own), PATH, CHECKOUT };
+  // Otherwise a slow registry would decide how long an installation takes.
+  const npm = { npm_config_audit: "false", npm_config_prefer_offline: "true" };
+  const env = { ...Object.fromEntries(own), ...npm, PATH, CHECKOUT };
   const words = ["-ec", `exec 2>&1\n${script}`];
   const done = promisify(execFile)("sh", words, { cwd: home, env });
   return (await done.catch((error) => Promise.reject(new Error(`${error}${error.stdout}`)))).stdout;
@@ -107,7 +109,7 @@ describe("npm", { timeout: SLOW_MS }, () => {
     for (const major of [10, 11]) {
       const output = await outside(`
         git -C source -c user.name=test -c user.email=test@localhost commit -qm next --allow-empty
-        npx --yes npm@${major} install --global --prefix cloned --prefer-offline "git+file://$PWD/source"`);
+        npx --yes npm@${major} install --global --prefix cloned "git+file://$PWD/source"`);
       expect(output).not.toMatch(/EBADENGINE|TAR_ENTRY_ERROR/);
       const commit = (await outside("git -C source rev-parse HEAD")).trim();
       const version: unknown = JSON.parse(await inside("cloned/bin/orch version --json"));
