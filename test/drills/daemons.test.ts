@@ -66,6 +66,8 @@ async function changeTo(folder: string, settled: () => Promise<void>): Promise<v
     load(two, `${CLIENT} http://127.0.0.1:8080/`),
     load(machines.client, `${CLIENT} http://${two.host}:8080/ 'http://[${two.host6}]:8080/'`),
   ]);
+  // Earlier lines are not about this change.
+  const loggedChars = two.log("node").length;
   await two.end("node", "TERM");
   await start(two, folder);
   // The Docker API itself ends with the node, so its load begins only now.
@@ -75,7 +77,8 @@ async function changeTo(folder: string, settled: () => Promise<void>): Promise<v
   process.stdout.write(tallies.map((tally) => `${JSON.stringify(tally)}\n`).join(""));
   expect(tallies.filter(({ sent, failures }) => sent === 0 || failures.length > 0)).toEqual([]);
   expect(await two.sh(containers)).toBe(before);
-  expect(two.log("node")).not.toMatch(/Overlay repaired|has failed/);
+  const lines = two.log("node").slice(loggedChars).split("\n");
+  expect(lines.filter((line) => /Overlay repaired|has failed/.test(line))).toEqual([]);
 }
 
 async function runTools(): Promise<void> {
