@@ -17,6 +17,7 @@ import type { VolumeView } from "../../contract/volumes.ts";
 import { faultOf, OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import { bootId } from "../../runtime/local/boot-id.ts";
+import { isChosen } from "../../state/apply/only.ts";
 import type { Origin } from "../../state/jobs/job.ts";
 import { jobNameFrom } from "../../state/names.ts";
 import type { Seed } from "../../state/tasks/seeds.ts";
@@ -37,6 +38,7 @@ interface Submission {
   readonly defaultName: string;
   readonly origin: Origin | null;
   readonly warnings: readonly Problem[];
+  readonly only?: readonly string[];
 }
 
 export interface Placed<S> {
@@ -62,16 +64,19 @@ export async function prepareFolders<S extends Submission>(
   const situation = mounts.length === 0 ? null : await survey(client, submission, read.document);
   if (situation === null) return { ...unchanged, submission: withStaying(mounts) };
   const { fatesOf } = await import("./fates.ts");
-  const fates = [...fatesOf(mounts, situation)];
+  // A path that several services mount is judged as in a deploy of all of them.
+  const all = [...fatesOf(mounts, situation)];
+  const isDeployed = ({ service }: RelativeMount): boolean => isChosen(submission.only, service);
+  const fates = all.filter(([mount]) => isDeployed(mount));
   const problems = fates.flatMap(([mount, fate]) =>
     fate.kind === "refused" ? problemAtMount(mount, fate.message, fate.hint) : [],
   );
   if (problems.length > 0) throw new OrchError(invalidFault(submission.file, problems));
-  const away = fates.flatMap(([mount, fate]): Away[] =>
-    fate.kind === "away" ? [[mount, fate]] : [],
-  );
+  const away = awayOf(fates);
   const { startsOf } = await import("./seeds.ts");
-  const starts = situation.hasSeeds ? await startsOf(away, situation, submission.file) : [];
+  const starts = situation.hasSeeds
+    ? await startsOf(awayOf(all), situation, submission.file, isDeployed)
+    : [];
   const progress = new Progress({ json: false, quiet });
   const places = await placesOf(sends ? client : null, fates, starts, progress).finally(() =>
     progress.close(),
@@ -82,7 +87,11 @@ export async function prepareFolders<S extends Submission>(
     ...fates.flatMap(stayWarning),
     ...emptyWarnings(fates),
   ];
-  const content = { document: documentData(withPlaces(read.document, places)) };
+  // The node reads all services, and would refuse a mount that must travel but has not.
+  const dropped = new Map(mounts.flatMap((mount) => (isDeployed(mount) ? [] : [[mount, null]])));
+  const content = {
+    document: documentData(withPlaces(read.document, new Map([...places, ...dropped]))),
+  };
   const tell = async (): Promise<void> => {
     if (quiet || away.length === 0) return;
     const { awayNotes, readRecords } = await import("./notes.ts");
@@ -91,6 +100,10 @@ export async function prepareFolders<S extends Submission>(
       for (const line of awayNotes(situation.job, each, records, starts)) note(line);
   };
   return { submission: { ...submission, content, warnings }, tell };
+}
+
+function awayOf(fates: readonly (readonly [RelativeMount, Fate])[]): readonly Away[] {
+  return fates.flatMap(([mount, fate]): Away[] => (fate.kind === "away" ? [[mount, fate]] : []));
 }
 
 /** Returns null below feature level 2, where each such path stays on the caller's node. */

@@ -56,7 +56,7 @@ async function run(
   const away = [...fatesOf(mounts, situation)].flatMap(([mount, fate]): Away[] =>
     fate.kind === "away" ? [[mount, fate]] : [],
   );
-  const starts = await startsOf(away, situation, "compose.yaml");
+  const starts = await startsOf(away, situation, "compose.yaml", () => true);
   expect(starts).toHaveLength(1);
   const start = present(starts[0], "there is one");
   const said = away.flatMap((each) => awayNotes("shop", each, [], starts)).join("\n");

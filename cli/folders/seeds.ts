@@ -26,11 +26,15 @@ export interface Start extends Pick<FirstContent, "leftOut" | "hasGit"> {
   readonly earlier: Seed | null;
 }
 
-/** Throws OrchError `invalid` if a new path cannot get its files. `file` is for messages. */
+/**
+ * Returns the paths that a deployed mount lies in. Throws OrchError `invalid` if a new path cannot
+ * get its files. `file` is for messages.
+ */
 export async function startsOf(
   away: readonly Away[],
   situation: Situation,
   file: string,
+  isDeployed: (mount: RelativeMount) => boolean,
 ): Promise<readonly Start[]> {
   const { job } = situation;
   const homed = away.filter(([, { source }]) => isInHome(job, pathName(job, source)));
@@ -42,7 +46,8 @@ export async function startsOf(
   const starts: Start[] = [];
   for (const [path, [mount]] of new Map(outermost.map((each) => [each[1].source, each]))) {
     const inner = homed.filter(([, { source }]) => isSeeded(source, { path }));
-    starts.push(await startOf(mount, path, inner, situation, file));
+    if (inner.some(([each]) => isDeployed(each)))
+      starts.push(await startOf(mount, path, inner, situation, { file, isDeployed }));
   }
   return starts;
 }
@@ -52,7 +57,7 @@ async function startOf(
   path: string,
   inner: readonly Away[],
   { job, recorded, services, isFile }: Situation,
-  file: string,
+  { file, isDeployed }: { file: string; isDeployed: (mount: RelativeMount) => boolean },
 ): Promise<Start> {
   const refuse = (at: RelativeMount, message: string, hint: string): never => {
     throw new OrchError(invalidFault(file, [problemAtMount(at, `${at.written} ${message}`, hint)]));
@@ -84,7 +89,7 @@ async function startOf(
   if (!exists) return { ...common, state: "new", earlier: null };
   const earlier = services.flatMap(({ seeds = [] }) => seeds).find((each) => each.path === path);
   const isSame = earlier?.fingerprint === fingerprint;
-  const [lacking] = files.find(([, { isNew }]) => isNew && !isSame) ?? [];
+  const [lacking] = files.find(([each, { isNew }]) => isNew && !isSame && isDeployed(each)) ?? [];
   if (lacking !== undefined) {
     const hint = `Put it into ${path} on its node, and mount it by its absolute path there.`;
     refuse(

@@ -26,8 +26,9 @@ export interface RelativeMount {
   readonly tree: Tree;
 }
 
-/** `content` is the key of an artifact, and `source` a path on a node. */
+/** `content` is the key of an artifact, and `source` a path on a node. Null drops the mount. */
 export type Place =
+  | null
   | { readonly content: string }
   | { readonly source: string; readonly seed: Seed | null };
 
@@ -84,6 +85,7 @@ export function withPlaces(root: Tree, places: ReadonlyMap<RelativeMount, Place>
     const items = itemsAt(service, "volumes").flatMap((tree) => {
       const [mount, place] = own.find(([each]) => each.tree === tree) ?? [];
       if (mount === undefined || place === undefined) return tree;
+      if (place === null) return [];
       const text = (value: string): Tree => textTree(value, tree.at);
       if ("source" in place) {
         const fields = Object.entries(place.seed ?? {}).map(

@@ -15,6 +15,7 @@ import { serviceAddresses } from "./addresses.ts";
 import { withCreatedNetworks } from "./networks.ts";
 import { routeConflict } from "./job-routes.ts";
 import { checkServiceSizes } from "./job-checks.ts";
+import { isChosen } from "./only.ts";
 
 /** Where a port without a number is published. Docker Swarm uses the same range. */
 const INGRESS_RANGE = { first: 30_000, last: 32_767 };
@@ -50,7 +51,7 @@ export function joinOverlay(
   const choosePort = portChooser(tables, bare);
   const services: ServiceSpec[] = [];
   for (const service of bare.services) {
-    if (only !== undefined && !only.includes(service.name)) {
+    if (!isChosen(only, service.name)) {
       services.push(service);
       continue;
     }
@@ -85,7 +86,7 @@ function isNew(service: ServiceSpec): boolean {
 export function withoutOverlay(spec: JobSpec, only?: readonly string[]): JobSpec {
   if (spec.services.every(({ overlay }) => overlay === undefined)) return spec;
   const services = spec.services.map((service) => {
-    if (service.overlay === undefined || only?.includes(service.name) === false) return service;
+    if (service.overlay === undefined || !isChosen(only, service.name)) return service;
     const { overlay: _overlay, ...bare } = service;
     return bare;
   });

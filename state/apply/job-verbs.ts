@@ -7,6 +7,7 @@ import { findVersion, type JobVersion, rollbackTarget } from "../jobs/job-histor
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import { problemOf } from "../schemas/data.ts";
 import { jobSpecSchema } from "../schemas/job.ts";
+import { serviceOfStep } from "../services/pre-start.ts";
 import { isGlobal, mayHaveSlot } from "../services/slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables/tables.ts";
@@ -110,8 +111,8 @@ export function replicasOfStep(
   step: ServiceSpec,
   counts: ReadonlyMap<string, number>,
 ): 1 | undefined {
-  const [, owner = ""] = /^(.+)\.pre-start-\d+$/.exec(step.name) ?? [];
-  return step.replicas === 0 && (counts.get(owner) ?? 0) > 0 ? 1 : undefined;
+  const owner = serviceOfStep(step.name);
+  return owner !== step.name && step.replicas === 0 && (counts.get(owner) ?? 0) > 0 ? 1 : undefined;
 }
 
 export function checkScale(job: string, service: ServiceSpec, replicas: number): Fault | null {

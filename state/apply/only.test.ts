@@ -58,3 +58,22 @@ test("a changed config is deployed to all services that use it, or to none", () 
     "done",
   ]);
 });
+
+test("a service brings its steps of pre_start, and loses those that the file has dropped", () => {
+  const { cluster, job } = deployed();
+  const run = (tag: number, ...steps: string[]) => {
+    const services = steps.map((name, i) => service(name, tag, steps[i - 1]));
+    const put = jobPut("j", service("db", tag), service("db.pre-start-1", tag), ...services);
+    expect(cluster.apply({ ...put, only: ["web"] })).toMatchObject({ kind: "done" });
+    return job()
+      ?.spec.services.map(({ name, image }) => `${name} ${image}`)
+      .join();
+  };
+  expect(run(2, "web.pre-start-1", "web.pre-start-2", "web")).toBe(
+    "db app:1,web.pre-start-1 app:2,web.pre-start-2 app:2,web app:2,old app:1",
+  );
+  expect(run(3, "web.pre-start-1", "web")).toBe(
+    "db app:1,web.pre-start-1 app:3,web app:3,old app:1",
+  );
+  expect(Object.keys(job()?.serviceVersions ?? {})).not.toContain("web.pre-start-2");
+});

@@ -2,19 +2,21 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import type { Job } from "../jobs/job.ts";
 import { jobProblems, MAX_SERVICES } from "../schemas/job.ts";
+import { serviceOfStep } from "../services/pre-start.ts";
 import type { JobSpec } from "../spec.ts";
 
 /* A submission with `only` deploys some services, and the others stay as the job has them. */
 
 type Only = readonly string[] | undefined;
 
+/** A service and its steps of `pre_start` are chosen together. */
 export function isChosen(only: Only, service: string): boolean {
-  return only?.includes(service) ?? true;
+  return only?.some((name) => serviceOfStep(name) === serviceOfStep(service)) ?? true;
 }
 
 export function chosenServices(spec: JobSpec, only: Only): JobSpec {
   if (only === undefined) return spec;
-  return { ...spec, services: spec.services.filter(({ name }) => only.includes(name)) };
+  return { ...spec, services: spec.services.filter(({ name }) => isChosen(only, name)) };
 }
 
 /** The chosen services of a submission, and the configs and secrets that they use. */
@@ -35,8 +37,14 @@ export function chosenPart({ spec: whole, contents = [], only }: CommandOf<"job-
 /** Takes the chosen services from `spec`, and all others from the job. */
 export function withOthers(old: Job | undefined, spec: JobSpec, only: Only): JobSpec {
   if (only === undefined) return spec;
-  const all = [...(old?.spec.services ?? []), ...chosenServices(spec, only).services];
-  return { ...spec, services: [...new Map(all.map((each) => [each.name, each])).values()] };
+  // Each service has its place in the job, and its steps come before it, as in a whole deploy.
+  const grouped = (services: JobSpec["services"]) =>
+    Map.groupBy(services, ({ name }) => serviceOfStep(name));
+  const all = new Map([
+    ...grouped(old?.spec.services ?? []),
+    ...grouped(chosenServices(spec, only).services),
+  ]);
+  return { ...spec, services: [...all.values()].flat() };
 }
 
 /** Refuses chosen services that do not fit those that stay, as when a dependency is missing. */
@@ -61,7 +69,7 @@ function* outdatedFiles(
   services: JobSpec["services"],
   only: readonly string[],
 ): Iterable<{ readonly path: readonly number[]; readonly message: string }> {
-  const chosen = services.flatMap(({ name, files }) => (only.includes(name) ? files : []));
+  const chosen = services.flatMap(({ name, files }) => (isChosen(only, name) ? files : []));
   for (const [at, { files }] of services.entries()) {
     for (const { kind, name, version } of files.filter(({ external }) => !external)) {
       const next = chosen.find(
