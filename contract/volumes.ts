@@ -19,6 +19,10 @@ export const volumeSchema = shape("Volume", {
     .boolean()
     .optional()
     .describe("The node's engine no longer has the volume; absent in release 0.1.0"),
+  isUsed: z
+    .boolean()
+    .optional()
+    .describe("A task has started with the data; absent in nodes before feature level 3"),
   tasks: z.array(z.string()).describe("The tasks that use the data and have not ended"),
   createdAt: time,
 });

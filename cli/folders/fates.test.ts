@@ -19,6 +19,7 @@ function fates(volumes: string, changes: Partial<Situation>): string {
     hasSeeds: true,
     services: [],
     recorded: [],
+    lost: [],
     list: (path) =>
       /huge$|gone$/.test(path)
         ? { kind: "obstacle", reason: "no", ...(path.endsWith("gone") && { isMissing: true }) }

@@ -21,6 +21,8 @@ export interface Situation {
   })[];
   /** The names of all data whose node the cluster knows. */
   readonly recorded: readonly string[];
+  /** The paths whose first content the cluster has lost before a task could use it. */
+  readonly lost: readonly string[];
   readonly list: (path: string) => Listing;
   readonly isFile: (path: string) => boolean;
   /** The key of `EMPTY_FOLDER`. */

@@ -120,14 +120,17 @@ async function survey(
     client.get<readonly VolumeView[]>("/v1/volumes"),
   ]);
   const { keyOf } = await import("./send.ts");
+  const { lostPaths } = await import("./seeds.ts");
+  const services = present?.spec.services ?? [];
   const listings = new Map<string, Listing>();
   return {
     job,
     folder: origin === null ? process.cwd() : dirname(resolve(file)),
     isNode: machine.bootId === bootId(),
     hasSeeds: machine.featureLevel >= 3,
-    services: present?.spec.services ?? [],
+    services,
     recorded: records.map((record) => record.name),
+    lost: await lostPaths(client, { job, services }, records),
     list: (path) => {
       const listing = listings.get(path) ?? listEntries(path);
       listings.set(path, listing);

@@ -49,6 +49,7 @@ async function run(
     hasSeeds: true,
     services: seeds ? [{ name: "web", volumes: [], files: [], seeds }] : [],
     recorded: before ? [`shop:${PATH}`] : [],
+    lost: [],
     list: listEntries,
     isFile: (path) => statSync(path).isFile(),
     emptyKey: "",

@@ -1,10 +1,13 @@
 import { posix } from "node:path";
 import { invalidFault } from "../../compose/document/problem.ts";
 import { problemAtMount, type RelativeMount } from "../../compose/document/relative-mounts.ts";
+import type { VolumeView } from "../../contract/volumes.ts";
 import { OrchError } from "../../lib/errors.ts";
 import type { FolderEntry } from "../../runtime/folder-archive.ts";
 import { isSeeded, type Seed } from "../../state/tasks/seeds.ts";
 import { isInHome, pathName } from "../../state/tasks/volume.ts";
+import { findHeld } from "../artifacts/send.ts";
+import type { Client } from "../client/client.ts";
 import type { Away, Situation } from "./fates.ts";
 import { asInAnyCheckout, type FirstContent, firstContent } from "./first-content.ts";
 import { keyOf } from "./send.ts";
@@ -56,7 +59,7 @@ async function startOf(
   mount: RelativeMount,
   path: string,
   inner: readonly Away[],
-  { job, recorded, services, isFile }: Situation,
+  { job, recorded, lost, services, isFile }: Situation,
   { file, isDeployed }: { file: string; isDeployed: (mount: RelativeMount) => boolean },
 ): Promise<Start> {
   const refuse = (at: RelativeMount, message: string, hint: string): never => {
@@ -81,7 +84,8 @@ async function startOf(
     entries: entriesOf(found),
   };
   // A folder exists as soon as one in it does.
-  const exists = recorded.some((name) => isSeeded(name, { path: pathName(job, path) }));
+  const exists =
+    !lost.includes(path) && recorded.some((name) => isSeeded(name, { path: pathName(job, path) }));
   if (!exists && listing.kind === "obstacle" && listing.isMissing !== true) {
     const hint = "Correct that, or put it on a node, and mount it by its absolute path there.";
     refuse(mount, `cannot be copied to its node, because ${listing.reason}`, hint);
@@ -100,6 +104,24 @@ async function startOf(
   }
   if (earlier === undefined) return { ...common, state: "unknown", earlier: null };
   return { ...common, state: isSame ? "same" : "changed", earlier };
+}
+
+/** Returns `lost` of a situation. `records` are all of the cluster. */
+export async function lostPaths(
+  client: Client,
+  { job, services }: Pick<Situation, "job" | "services">,
+  records: readonly VolumeView[],
+): Promise<readonly string[]> {
+  const isUnused = ({ path }: Seed): boolean =>
+    records.every(
+      ({ name, isUsed }) => isUsed === false || !isSeeded(name, { path: pathName(job, path) }),
+    );
+  const due = services.flatMap(({ seeds = [] }) => seeds).filter(isUnused);
+  const lost: string[] = [];
+  for (const [key, seeds] of Map.groupBy(due, ({ content }) => content))
+    if ((await findHeld(client, [key], [])).manifests.length === 0)
+      lost.push(...seeds.map(({ path }) => path));
+  return lost;
 }
 
 /** An empty folder needs no seed, because the node creates it anyway. */

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { ServiceSpec } from "../../state/spec.ts";
+import type { Task } from "../../state/tasks/task.ts";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
 import { orch, type OrchFinished } from "../../test/fixtures/orch-process.ts";
 
@@ -71,4 +72,33 @@ test("--only neither sends nor refuses nor mentions the folders of other service
     { name: "web.pre-start-1", ...data },
     { name: "web", ...data },
   ]);
+});
+
+test.each([
+  ["the same files", "true"],
+  ["files that were edited since", "echo new >data/a"],
+])("a first content that was lost before its use is sent again, from %s", async (_, edit) => {
+  const { server, sh, cli, sent, services } = await laptop(`
+    setup: {image: a, restart: "no"},
+    used: {image: a, volumes: ["./other:/o"]},
+    web: {image: a, volumes: ["./data:/d"], depends_on: {setup: {condition: service_completed_successfully}}}`);
+  const live = (service: string): readonly Task[] =>
+    server.machine.node.replica.state
+      .tasksOfJob("shop")
+      .filter((task) => task.service === service && task.desired === "running");
+  expect(await cli("run", "-d")).toMatchObject({ code: 0 });
+  expect(sent()).toEqual(["./other", "./data"]);
+  const running = live("used");
+  expect(running).toMatchObject([{ state: "running" }]);
+  sh(`echo new >other/c; ${edit}`);
+  expect(await cli("plan")).toMatchObject({ code: 0 });
+  sh(`rm -r ${server.folder}/artifacts`);
+
+  const { stderr } = await cli("run", "-d");
+  expect(stderr).toContain("./other has changed since it was copied");
+  expect(sent().slice(2)).toEqual(["./data"]);
+  const keys = live("web").flatMap(({ spec }) => spec.seeds?.map(({ content }) => content) ?? []);
+  expect(keys).toEqual([services()[2]?.seeds?.[0]?.content]);
+  expect((await server.backend.uploads.find({ keys, blobs: [] })).manifests).toHaveLength(1);
+  expect(live("used")).toEqual(running);
 });

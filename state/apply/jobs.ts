@@ -20,6 +20,7 @@ import { restoreData } from "./volumes.ts";
 import { joinOverlay, portConflict, withoutOverlay } from "./job-overlay.ts";
 import { routeConflict } from "./job-routes.ts";
 import { checkImages, hasGotImage, pinImages } from "./images.ts";
+import { dueSeeds, type Seed } from "../tasks/seeds.ts";
 import { hasSameTasks } from "../services/service-change.ts";
 import { isBatch } from "../services/slots.ts";
 import { startRollouts } from "./rollout-start.ts";
@@ -200,10 +201,11 @@ function checkRestored(old: Job | undefined, command: CommandOf<"job-restore">):
  * Returns, for each service, the job version in which it last changed. Changes to the replica count
  * are ignored. So are changes to the labels, because the containers do not have them, and to the
  * retries of batch work, which must not repeat what is done. A service always counts as changed if
- * it is in `renewed`, or if it depends on a changed service with `restart: true`.
+ * it is in `renewed`, if its unused seeds change, or if it depends on a changed service with
+ * `restart: true`.
  */
 export function serviceVersions(
-  { cluster }: Tables,
+  { cluster, volumes }: Tables,
   old: Job | undefined,
   spec: JobSpec,
   version: number,
@@ -213,12 +215,15 @@ export function serviceVersions(
   for (const service of old?.spec.services ?? []) {
     if (!renewed.includes(service.name)) before.set(service.name, service);
   }
+  // A task that has not started may wait for a first content that is lost.
+  const due = (service: ServiceSpec): readonly Seed[] =>
+    dueSeeds({ job: spec.name, spec: service }, (key) => volumes.rows.get(key));
   const changed = new Set<string>();
   for (const service of spec.services) {
     const previous = before.get(service.name);
     const ignored = cluster.featureLevel >= 2 && isBatch(service) && { restart: service.restart };
     const isSame = previous !== undefined && hasSameTasks(service, { ...previous, ...ignored });
-    if (!isSame) changed.add(service.name);
+    if (!isSame || !same(due(previous), due(service))) changed.add(service.name);
   }
   // A set also visits the names that are added during the loop.
   for (const name of changed) {

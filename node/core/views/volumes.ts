@@ -45,6 +45,7 @@ function volumeView(state: ClusterState, record: VolumeRecord): VolumeView {
     nodeName: node?.name ?? record.nodeName,
     nodeStatus: node === undefined ? "removed" : node.leaving ? "leaving" : node.liveness,
     isMissing: record.isUsed && node !== undefined && lacksVolume(node, name),
+    isUsed: record.isUsed,
     tasks: tasks.map(({ id }) => id),
     createdAt: dateOf(createdAtMs, state),
   };
