@@ -17,7 +17,7 @@ import type { VolumeView } from "../../contract/volumes.ts";
 import { faultOf, OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import { bootId } from "../../runtime/local/boot-id.ts";
-import { isChosen } from "../../state/apply/only.ts";
+import { isChosen } from "../../state/services/chosen.ts";
 import type { Origin } from "../../state/jobs/job.ts";
 import { jobNameFrom } from "../../state/names.ts";
 import type { Seed } from "../../state/tasks/seeds.ts";

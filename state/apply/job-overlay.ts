@@ -15,7 +15,7 @@ import { serviceAddresses } from "./addresses.ts";
 import { withCreatedNetworks } from "./networks.ts";
 import { routeConflict } from "./job-routes.ts";
 import { checkServiceSizes } from "./job-checks.ts";
-import { isChosen } from "./only.ts";
+import { isChosen } from "../services/chosen.ts";
 
 /** Where a port without a number is published. Docker Swarm uses the same range. */
 const INGRESS_RANGE = { first: 30_000, last: 32_767 };

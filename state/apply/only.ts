@@ -2,17 +2,11 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import type { Job } from "../jobs/job.ts";
 import { jobProblems, MAX_SERVICES } from "../schemas/job.ts";
+import { isChosen, type Only } from "../services/chosen.ts";
 import { serviceOfStep } from "../services/pre-start.ts";
 import type { JobSpec } from "../spec.ts";
 
 /* A submission with `only` deploys some services, and the others stay as the job has them. */
-
-type Only = readonly string[] | undefined;
-
-/** A service and its steps of `pre_start` are chosen together. */
-export function isChosen(only: Only, service: string): boolean {
-  return only?.some((name) => serviceOfStep(name) === serviceOfStep(service)) ?? true;
-}
 
 export function chosenServices(spec: JobSpec, only: Only): JobSpec {
   if (only === undefined) return spec;
@@ -38,13 +32,10 @@ export function chosenPart({ spec: whole, contents = [], only }: CommandOf<"job-
 export function withOthers(old: Job | undefined, spec: JobSpec, only: Only): JobSpec {
   if (only === undefined) return spec;
   // Each service has its place in the job, and its steps come before it, as in a whole deploy.
-  const grouped = (services: JobSpec["services"]) =>
-    Map.groupBy(services, ({ name }) => serviceOfStep(name));
-  const all = new Map([
-    ...grouped(old?.spec.services ?? []),
-    ...grouped(chosenServices(spec, only).services),
-  ]);
-  return { ...spec, services: [...all.values()].flat() };
+  const groups = [old?.spec.services ?? [], chosenServices(spec, only).services].flatMap(
+    (services) => [...Map.groupBy(services, ({ name }) => serviceOfStep(name))],
+  );
+  return { ...spec, services: [...new Map(groups).values()].flat() };
 }
 
 /** Refuses chosen services that do not fit those that stay, as when a dependency is missing. */

@@ -1,9 +1,10 @@
 import { z } from "zod";
 import type { ImageAdvice, imageQuestionSchema } from "../../../contract/image-advice.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
-import { chosenServices, isChosen } from "../../../state/apply/only.ts";
+import { chosenServices } from "../../../state/apply/only.ts";
 import type { DataOf } from "../../../state/schemas/data.ts";
 import { buildRecordSchema } from "../../../state/schemas/image.ts";
+import { isChosen } from "../../../state/services/chosen.ts";
 import type { BuildRecord } from "../../../state/services/image.ts";
 import type { JobSpec } from "../../../state/spec.ts";
 import { withoutPolicy } from "../../images/advice.ts";
