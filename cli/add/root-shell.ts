@@ -3,11 +3,12 @@ import { randomBytes } from "node:crypto";
 import { createInterface } from "node:readline";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { codeOf } from "../errors.ts";
+import { hasBeat, SILENCE_S, watchHeartbeat, withoutBeats } from "../ssh/heartbeat.ts";
+import { lateFault, type LoginPlan, planLogin, watchLogin } from "../ssh/patience.ts";
 import {
   lastLine,
   loginCommand,
   shellWord,
-  sshArguments,
   type SshEnd,
   sshFault,
   type SshTarget,
@@ -15,8 +16,10 @@ import {
 
 /** A slow line may need this long for a package, and a slow mirror for Docker. */
 const SCRIPT_MINUTES = 30;
+const PATIENCE = { timeoutMs: 10_000, hasOthers: false } as const;
 const CHUNK_BYTES = 2 ** 18;
 const KEPT_CHARACTERS = 8_000;
+const SILENT = `it was silent for ${SILENCE_S} s`;
 
 export interface Finished {
   readonly code: number;
@@ -58,7 +61,7 @@ export class RootShell {
   readonly target: SshTarget;
   /** The machine as the user named it. */
   readonly name: string;
-  readonly #mark = `orch-${randomBytes(8).toString("hex")}`;
+  readonly #mark: string;
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #lines: AsyncIterator<string>;
   readonly #ended: Promise<SshEnd["exit"]>;
@@ -66,17 +69,26 @@ export class RootShell {
   /** Many images of cloud providers say on stdout that root may not log in. */
   #lastSaid = "";
   #hasAsked = false;
+  #wasSilent = false;
 
   /**
    * `askPassword` is called each time that sudo asks. It is null if nobody can answer. Throws
-   * OrchError: as `sshFault` says, or forbidden if the user cannot become root.
+   * OrchError: as `sshFault` or `lateFault` say, or forbidden if the user cannot become root.
    */
   static async open(
     target: SshTarget,
     name: string,
     askPassword: ((isAgain: boolean) => Promise<string>) | null,
   ): Promise<RootShell> {
-    const shell = new RootShell(target, name);
+    const mark = `orch-${randomBytes(8).toString("hex")}`;
+    const plan = await planLogin(target, loginScript(mark), PATIENCE);
+    const shell = new RootShell(plan, name, mark);
+    let isLate = false;
+    const giveUp = (): void => {
+      isLate = true;
+      shell.#drop();
+    };
+    const endWatch = watchLogin(plan, () => shell.#stderr, giveUp);
     const answer = async (): Promise<void> => {
       const isAgain = shell.#hasAsked;
       shell.#hasAsked = true;
@@ -85,11 +97,15 @@ export class RootShell {
       else shell.#child.stdin.write(`${password}\n`);
     };
     shell.#child.stderr.on("data", (chunk: string) => {
-      const parts = (shell.#stderr + chunk).split(`${shell.#mark} password`);
+      const parts = (shell.#stderr + withoutBeats(chunk)).split(`${mark} password`);
+      // The limit is for the login. sudo may take longer.
+      if (hasBeat(chunk) || parts.length > 1) endWatch();
       shell.#stderr = parts.join("").slice(-KEPT_CHARACTERS);
       if (parts.length > 1) void answer();
     });
-    if ((await shell.#answer()) !== null) return shell;
+    if ((await shell.#answer().finally(endWatch)) !== null) return shell;
+    if (isLate) throw new OrchError(lateFault(plan, "true", shell.#stderr));
+    if (shell.#wasSilent) throw shell.#lost(SILENT);
     const failure = sshFault(target, { exit: await shell.#ended, stderr: shell.#stderr });
     const isUnanswered = shell.#hasAsked && askPassword === null;
     const why = isUnanswered
@@ -101,17 +117,24 @@ export class RootShell {
     );
   }
 
-  private constructor(target: SshTarget, name: string) {
+  private constructor({ target, words }: LoginPlan, name: string, mark: string) {
     this.target = target;
     this.name = name;
-    const child = spawn("ssh", sshArguments(target, loginScript(this.#mark)));
+    this.#mark = mark;
+    const child = spawn("ssh", words);
     this.#child = child;
     this.#ended = new Promise((resolve) => {
       child.on("error", (error) => resolve(codeOf(error) ?? error.message)).on("close", resolve);
     });
     child.stdin.on("error", () => undefined);
     child.stderr.setEncoding("utf8");
-    this.#lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+    const lines = createInterface(child.stdout);
+    child.stdout.once("close", () => lines.close());
+    this.#lines = lines[Symbol.asyncIterator]();
+    watchHeartbeat(child, target, () => {
+      this.#wasSilent = true;
+      this.#drop();
+    });
   }
 
   /** Whether sudo has asked for a password. */
@@ -147,16 +170,24 @@ export class RootShell {
     );
     if (code !== undefined) return { code: Number(code), stdout, stderr };
     await this.#ended;
-    const why = limit.aborted
-      ? `a step took more than ${SCRIPT_MINUTES} minutes`
-      : lastLine(this.#stderr) || "ssh has ended";
-    const hint = `When \`${loginCommand(this.target)}\` works, run the command again. It goes on where it stopped.`;
-    throw new OrchError(fault("unreachable", `Lost the connection to ${this.name}: ${why}`, hint));
+    if (limit.aborted) throw this.#lost(`a step took more than ${SCRIPT_MINUTES} minutes`);
+    throw this.#lost(this.#wasSilent ? SILENT : lastLine(this.#stderr) || "ssh has ended");
   }
 
   close(): void {
     this.#child.stdin.end();
     this.#child.kill();
+  }
+
+  /** A ControlMaster or a jump host's ssh would keep the pipes open. */
+  #drop(): void {
+    this.#child.kill();
+    for (const pipe of this.#child.stdio) pipe?.destroy();
+  }
+
+  #lost(why: string): OrchError {
+    const hint = `When \`${loginCommand(this.target)}\` works, run the command again. It goes on where it stopped.`;
+    return new OrchError(fault("unreachable", `Lost the connection to ${this.name}: ${why}`, hint));
   }
 
   /** The words of the machine's next answer. Null if the connection ends before. */

@@ -2,7 +2,7 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { buildConnector } from "undici";
 import { type Fault, OrchError } from "../../lib/errors.ts";
-import type { Patience } from "../ssh/login.ts";
+import type { Patience } from "../ssh/patience.ts";
 import type { SshEndpoint, Tunnel } from "../ssh/tunnel.ts";
 import type { Endpoint } from "./endpoint.ts";
 

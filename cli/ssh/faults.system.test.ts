@@ -113,6 +113,11 @@ test("a machine that sends the user away is quoted", async () => {
   expect(added.stderr).toContain("Log in as ubuntu");
 });
 
+test("node add recognises sudo's question between the heartbeats", async () => {
+  const added = await run(`node add --new-cluster asked ${sshd.address("asked")}`);
+  expect(added.stderr).toContain("sudo needs a password, and there is no terminal");
+});
+
 test("if ssh drops during a write or its answer, the write is sent again with its key", async () => {
   const cables: Socket[] = [];
   const host = await listen((socket) => {

@@ -18,10 +18,11 @@ test.each(["", "-v", "me@-v", "-l@node", "a b", "a$b", "a:0", "a:65536", "a:", "
 );
 
 test("only what the address has overrides the user's configuration", () => {
-  expect(sshArguments(parseSshTarget("me@[::1]:2"), "id").slice(-7).join(" ")).toBe(
+  const limits = { connectS: 10, silentS: 15 };
+  expect(sshArguments(parseSshTarget("me@[::1]:2"), "id", limits).slice(-7).join(" ")).toBe(
     "-l me -p 2 -- ::1 sh -c 'id'",
   );
-  expect(sshArguments(parseSshTarget("node"), "id").join(" ")).not.toMatch(/ -[lp] /);
+  expect(sshArguments(parseSshTarget("node"), "id", limits).join(" ")).not.toMatch(/ -[lp] /);
 });
 
 test("quotes, backslashes and exclamation marks stand outside the quotes", () => {

@@ -54,16 +54,23 @@ export function shellWord(text: string): string {
   return `'${text.replaceAll(/['\\!]/g, String.raw`'\$&'`)}'`;
 }
 
+const KEEP_ALIVE_S = 3;
+
 /**
  * The arguments with which `ssh` runs `script` in the machine's `sh`, whatever the login shell is.
  * Bytes pass unchanged through stdin and stdout. ssh asks for passwords on the terminal itself. It
- * gives up if the machine does not greet within `connectS`, or is later silent for 15 seconds.
+ * gives up if the machine does not greet within `connectS`, or is later silent for about `silentS`,
+ * also during the login.
  */
-export function sshArguments(target: SshTarget, script: string, connectS: number = 10): string[] {
+export function sshArguments(
+  target: SshTarget,
+  script: string,
+  { connectS, silentS }: { readonly connectS: number; readonly silentS: number },
+): string[] {
   const options = [
     `ConnectTimeout=${connectS}`,
-    "ServerAliveInterval=3",
-    "ServerAliveCountMax=4",
+    `ServerAliveInterval=${KEEP_ALIVE_S}`,
+    `ServerAliveCountMax=${Math.ceil(silentS / KEEP_ALIVE_S)}`,
     // These settings of the user are meant for logins by hand.
     "ClearAllForwardings=yes",
     "RemoteCommand=none",

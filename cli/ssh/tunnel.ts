@@ -1,7 +1,8 @@
 import { type ClientHttp2Session, connect } from "node:http2";
 import type { Duplex } from "node:stream";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { logIn, type Patience } from "./login.ts";
+import { logIn } from "./login.ts";
+import type { Patience } from "./patience.ts";
 import { ERROR_HEADER, SESSION_OPTIONS, widenWindow } from "./protocol.ts";
 import { type SshTarget, sshUrl } from "./target.ts";
 

@@ -1,0 +1,56 @@
+import { type ChildProcessWithoutNullStreams, execFile } from "node:child_process";
+import { destinationArguments, type SshTarget } from "./target.ts";
+
+/*
+ * Notices a dead link. ssh's own limit for that also applies while a login waits for its approval,
+ * so it must be long on a terminal. See decision 0081.
+ */
+
+const BEAT = "\0";
+const BEAT_S = 3;
+export const SILENCE_S = 15;
+
+/** While `script` runs, the machine writes a byte to stderr every few seconds. */
+export function withHeartbeat(script: string): string {
+  // sshd ends a session only when nobody has its pipes open, so `sleep` must not get them.
+  const beats = `while kill -0 $$ 2>/dev/null && printf '\\000' && sleep ${BEAT_S} >/dev/null 2>&1; do :; done >&2`;
+  // If a login script has joined stderr to stdout, a beat would damage the data.
+  return `[ /dev/stdout -ef /dev/stderr ] || ${beats} & trap 'kill $! 2>/dev/null' EXIT; (${script})`;
+}
+
+/** A beat shows that the login has succeeded. */
+export function hasBeat(stderr: string): boolean {
+  return stderr.includes(BEAT);
+}
+
+export function withoutBeats(stderr: string): string {
+  return stderr.replaceAll(BEAT, "");
+}
+
+/**
+ * Calls `onSilence` if the machine has sent a beat, and later nothing for `SILENCE_S`. Call this
+ * when you begin to read ssh's output, because it makes the pipes flow.
+ */
+export function watchHeartbeat(
+  ssh: ChildProcessWithoutNullStreams,
+  target: SshTarget,
+  onSilence: () => void,
+): void {
+  // Ticks are counted, because a command that was suspended has not listened in that time.
+  let silentS = 0;
+  let isBeating = false;
+  // On a slow link, a beat may wait behind much data.
+  ssh.stdout.on("data", () => (silentS = 0));
+  ssh.stderr.on("data", (chunk: Buffer | string) => {
+    silentS = 0;
+    isBeating ||= hasBeat(chunk.toString());
+  });
+  const ticks = setInterval(() => {
+    if (!isBeating || ++silentS < SILENCE_S) return;
+    clearInterval(ticks);
+    // The next login must not use a ControlMaster that has the dead link. Its other sessions stay.
+    const words = ["-O", "stop", ...destinationArguments(target)];
+    execFile("ssh", words, { timeout: 1_000 }, () => onSilence());
+  }, 1_000).unref();
+  ssh.once("close", () => clearInterval(ticks));
+}
