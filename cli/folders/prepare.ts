@@ -88,7 +88,8 @@ export async function prepareFolders<S extends Submission>(
     ...emptyWarnings(fates),
   ];
   // The node reads all services, and would refuse a mount that must travel but has not.
-  const dropped = new Map(mounts.flatMap((mount) => (isDeployed(mount) ? [] : [[mount, null]])));
+  const unsent = all.filter(([mount, { kind }]) => !isDeployed(mount) && kind !== "here");
+  const dropped = new Map(unsent.map(([mount]) => [mount, null]));
   const content = {
     document: documentData(withPlaces(read.document, new Map([...places, ...dropped]))),
   };

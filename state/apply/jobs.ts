@@ -13,7 +13,13 @@ import { checkSpace, putVersion } from "./configs.ts";
 import { isUnknown } from "../tasks/engine.ts";
 import { mustOutlast } from "../jobs/dependencies.ts";
 import { withoutSecondStarts } from "./one-start.ts";
-import { checkTogether, chosenPart, recordsOfOthers, withOthers } from "./only.ts";
+import {
+  checkTogether,
+  chosenContents,
+  recordsOfOthers,
+  sparingOthers,
+  withOthers,
+} from "./only.ts";
 import { type NewVersion, pinFiles } from "./pins.ts";
 import { settlePaths } from "./relative-paths.ts";
 import { restoreData } from "./volumes.ts";
@@ -43,10 +49,9 @@ export function applyJobPut(
   const old = tables.jobs.rows.get(command.spec.name);
   const obstacle = checkReplaceable(old, command);
   if (obstacle !== null) return refused(obstacle);
-  const chosen = chosenPart(command);
-  const settled = settlePaths(tables, chosen.spec, command.caller, change, only);
+  const settled = settlePaths(tables, command.spec, command.caller, change, only);
   if ("code" in settled) return refused(settled);
-  const pinned = pinFiles(tables, settled.spec, chosen.contents, false);
+  const pinned = pinFiles(tables, settled.spec, chosenContents(command), false);
   if ("code" in pinned) return refused(pinned);
   const { added } = pinned;
   const imaged = pinImages(old, pinned.spec, images, change.timeMs);
@@ -84,6 +89,7 @@ export function applyJobPut(
   const version = (old?.version ?? tables.cluster.jobFloor) + 1;
   const job: Job = {
     ...(isUnchanged && withoutSecondStarts(tables, old)),
+    ...(old && only && sparingOthers(withoutSecondStarts(tables, old), only, isUnchanged)),
     name: spec.name,
     version,
     spec,

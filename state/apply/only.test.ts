@@ -77,3 +77,25 @@ test("a service brings its steps of pre_start, and loses those that the file has
   );
   expect(Object.keys(job()?.serviceVersions ?? {})).not.toContain("web.pre-start-2");
 });
+
+test.each(["none", "on-failure"] as const)(
+  "work that has failed with restart %s does not run again when another service is deployed",
+  (condition) => {
+    const cluster = clusterAtLevel(3);
+    cluster.admitWith("worker", { featureLevel: 3 });
+    const restart = { ...service("bill", 1).restart, condition, maxAttempts: 1 };
+    const bill = serviceSpec("bill", { type: "batch", restart });
+    const run = (tag: number, only?: string[]) => {
+      cluster.apply({ ...jobPut("j", bill, service("web", tag)), ...(only && { only }) });
+      cluster.settle();
+      return cluster.live("j").filter((task) => task.service === "bill");
+    };
+    run(1);
+    while (run(1).length > 0) {
+      cluster.report(cluster.task("j", "bill", 1), "failed", { exitCode: 1 });
+      cluster.now += 600_000;
+    }
+    expect([run(2, ["web"]), run(3, ["web"])]).toEqual([[], []]);
+    expect(run(4)).toHaveLength(1);
+  },
+);

@@ -1,6 +1,6 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
-import type { Job } from "../jobs/job.ts";
+import { type Job, retryVersion } from "../jobs/job.ts";
 import { jobProblems, MAX_SERVICES } from "../schemas/job.ts";
 import { isChosen, type Only } from "../services/chosen.ts";
 import { serviceOfStep } from "../services/pre-start.ts";
@@ -13,19 +13,16 @@ export function chosenServices(spec: JobSpec, only: Only): JobSpec {
   return { ...spec, services: spec.services.filter(({ name }) => isChosen(only, name)) };
 }
 
-/** The chosen services of a submission, and the configs and secrets that they use. */
-export function chosenPart({ spec: whole, contents = [], only }: CommandOf<"job-put">): Required<
-  Pick<CommandOf<"job-put">, "spec">
-> & {
-  readonly contents: typeof contents;
-} {
-  if (only === undefined) return { spec: whole, contents };
-  const spec = chosenServices(whole, only);
-  const files = spec.services.flatMap((each) => each.files).filter(({ external }) => !external);
-  const used = contents.filter(({ kind, name }) =>
-    files.some((file) => file.kind === kind && file.name === name),
+/** The configs and secrets of a submission that its chosen services use. */
+export function chosenContents(
+  command: CommandOf<"job-put">,
+): NonNullable<typeof command.contents> {
+  const { spec, contents = [], only } = command;
+  if (only === undefined) return contents;
+  const files = chosenServices(spec, only).services.flatMap((each) => each.files);
+  return contents.filter(({ kind, name }) =>
+    files.some((file) => !file.external && file.kind === kind && file.name === name),
   );
-  return { spec, contents: used };
 }
 
 /** Takes the chosen services from `spec`, and all others from the job. */
@@ -88,5 +85,19 @@ export function recordsOfOthers(
     ...(refreshed.length > 0 && { refreshed }),
     serviceVersions: Object.fromEntries(versions),
     stopped: old?.stopped.filter(stays) ?? [],
+  };
+}
+
+/** Keeps the next version from giving the failed work of the other services another try. */
+export function sparingOthers(
+  old: Job,
+  only: readonly string[],
+  isUnchanged: boolean,
+): Pick<Job, "removed" | "retryVersions"> {
+  const others = old.spec.services.filter(({ name }) => !isChosen(only, name));
+  const kept = Object.fromEntries(others.map(({ name }) => [name, retryVersion(old, name)]));
+  return {
+    ...(old.removed && { removed: old.removed }),
+    retryVersions: { ...(isUnchanged && old.retryVersions), ...kept },
   };
 }

@@ -167,3 +167,12 @@ test("a service that is deployed alone does not get the folder of one that stays
     { volumes: [{ source: `${home}/b/data` }] },
   ]);
 });
+
+test("a service that is deployed alone from another node shares the folder of one that stays", () => {
+  const shop = new Shop(3);
+  shop.from("a", read(web()));
+  const { services } = read(`${web()}, added: {image: a, volumes: [./data:/d]}`, "/elsewhere");
+  shop.apply({ ...jobPut("shop", ...services), caller: idOf("b"), only: ["added"] });
+  const shared = { volumes: [{ source: "/shop/data" }] };
+  expect(shop.state.jobs.get("shop")?.spec.services).toMatchObject([shared, shared]);
+});

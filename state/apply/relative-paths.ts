@@ -12,6 +12,7 @@ import {
   type VolumeRecord,
   volumeKey,
 } from "../tasks/volume.ts";
+import { chosenServices } from "./only.ts";
 import { newRecord } from "./volumes.ts";
 
 /** A job in which each relative path is tied to the node that has its files. */
@@ -31,15 +32,17 @@ interface Earlier {
  * Decides where the relative paths of a submitted job are. A new path is on the node `callerId`,
  * unless it is in the job's `dataHome`. A known path keeps its node and its folder if the job now
  * comes from another machine. Changes nothing. Returns a fault if the service of a new path could
- * not run where the path is. With `only`, the services that `submitted` lacks stay in the job.
+ * not run where the path is. With `only`, the result has the chosen services. The others only show
+ * which paths are known.
  */
 export function settlePaths(
   tables: Tables,
-  submitted: JobSpec,
+  whole: JobSpec,
   callerId: NodeId | undefined,
   change: Change,
   only?: readonly string[],
 ): SettledJob | Fault {
+  const submitted = chosenServices(whole, only);
   if (!hasRelativePaths(submitted)) return { spec: submitted, records: [] };
   const job = submitted.name;
   const caller = callerId === undefined ? undefined : tables.nodes.rows.get(callerId);
@@ -48,7 +51,7 @@ export function settlePaths(
     return node && caller && engineKey(node) === engineKey(caller) ? node : undefined;
   };
   const old = tables.jobs.rows.get(job)?.spec;
-  const earlier = earlierPaths(tables, old, submitted, only);
+  const earlier = earlierPaths(tables, old, whole, only);
   const keep = (volume: VolumeSpec): VolumeSpec => {
     if (!isRelative(volume)) return volume;
     const before = earlier.get(pathName(job, volume.source));

@@ -31,7 +31,7 @@ export async function prepareJobPut(
   const { spec, pinned, unresolved } = withChosenImages(read.spec, chosen);
   const only = onlyOf(spec, body);
   const job = { ...read, spec, ...(only && { only }) };
-  const networking = await checkNetworking(job.spec, cluster);
+  const networking = await checkNetworking(chosenServices(spec, only), cluster);
   const proxies = await proxyWarnings(job.spec, cluster);
   const contents = await sealContents(cluster, job.spec.name, plain);
   const resolution = await cluster.registries.resolve(
@@ -53,7 +53,7 @@ export async function prepareJobPut(
       ...networking,
       ...proxies,
       ...search.warnings,
-      ...(await seedWarnings(job.spec, cluster)),
+      ...(await seedWarnings(chosenServices(spec, only), cluster)),
       ...imageWarnings(resolution),
     ],
   };
