@@ -8,28 +8,20 @@ import type { BundleFacts } from "../cli/packages/bundle-facts.ts";
 import { writeDebianPackage } from "../cli/packages/debian.ts";
 import { fetchNode } from "../cli/packages/node-binary.ts";
 import type { Architecture } from "../cli/packages/package-file.ts";
+import { shippedFiles } from "../cli/packages/shipped-files.ts";
 import { type Build, BUNDLE_FOLDER } from "../runtime/installation.ts";
 import { CHECKOUT, LICENCES_FILE, writeBundle } from "./bundle.ts";
 
 /* `npm run package` writes an archive and a Debian package for each architecture. */
 
 const ARCHITECTURES: readonly Architecture[] = ["amd64", "arm64"];
-const COPIED = [
-  "bin/orch",
-  "CHANGELOG.md",
-  "LICENSE",
-  "README.md",
-  "docs/**/*.{md,png}",
-  "examples/*/*",
-];
 const PACKAGE_FILE = /^orch[-_].*\.(deb|tar\.gz)$/;
 
 /** Writes what is the same on all architectures. */
 async function writeCommon(root: string): Promise<Build & BundleFacts> {
   const build = await writeBundle(root);
   fs.renameSync(join(root, BUNDLE_FOLDER, LICENCES_FILE), join(root, LICENCES_FILE));
-  for (const path of fs.globSync(COPIED, { cwd: CHECKOUT }))
-    fs.cpSync(join(CHECKOUT, path), join(root, path), { recursive: true });
+  for (const path of shippedFiles(CHECKOUT)) fs.cpSync(join(CHECKOUT, path), join(root, path));
   return build;
 }
 

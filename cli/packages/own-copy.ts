@@ -9,17 +9,8 @@ import { type BundleFacts, bundleFactsSchema, FACTS_FILE } from "./bundle-facts.
 import { writeDebianPackage } from "./debian.ts";
 import { fetchNode, ownNode } from "./node-binary.ts";
 import { type PackageFile, readPackage } from "./package-file.ts";
+import { shippedFiles } from "./shipped-files.ts";
 
-/** npm's package lacks some of these. */
-const PARTS = [
-  "bin/orch",
-  "CHANGELOG.md",
-  "LICENSE",
-  "README.md",
-  "THIRD-PARTY-LICENSES.txt",
-  "docs",
-  "examples",
-];
 /** A copy is sent once, and the default level takes three times as long. */
 const COMPRESSION_LEVEL = 1;
 
@@ -54,8 +45,7 @@ export async function ownCopy(work: string): Promise<OwnCopy> {
       "libexec/node": node.program,
     };
     if (existsSync(node.licence)) installation["libexec/LICENSE"] = node.licence;
-    for (const part of PARTS)
-      if (existsSync(join(root, part))) installation[part] = join(root, part);
+    for (const path of shippedFiles(root)) installation[path] = join(root, path);
     const file = join(folder, kind === "deb" ? "orch.deb" : "orch.tar.gz");
     const level = COMPRESSION_LEVEL;
     await (
