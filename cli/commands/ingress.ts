@@ -27,9 +27,12 @@ export async function ingressEnable(context: CommandContext, flags: EnableFlags)
   // It loads zod, which the other commands do not need.
   const { enabledSettings } = await import("../ingress/settings.ts");
   const root = flags.acmeRoot === undefined ? null : await readRoot(flags.acmeRoot);
+  const first = await client.get<IngressView>(PATH);
+  const planned = enabledSettings(first.settings, flags, root);
+  const lacking = await prepareNodes(context, first, planned, flags);
+  // An installation can take minutes, and somebody may change the settings meanwhile.
   const old = await client.get<IngressView>(PATH);
   const settings = enabledSettings(old.settings, flags, root);
-  const lacking = await prepareNodes(context, old, settings, flags);
   await client.write("PUT", PATH, settings);
   // Equal settings count as new, so a failed proxy is `starting` until it has tried again.
   const view = await waitWhile(context, ["starting"], "applies the settings");

@@ -84,9 +84,10 @@ async function install(
       if (performance.now() - heardMs > SILENCE_MS) throw error;
     }
   }
-  if (view.state === "installed") return null;
+  // The package manager can fail after it has unpacked the program. Only then its output is kept.
+  if (view.state === "installed" && view.output.length === 0) return null;
   if (view.obstacle !== null) return view.obstacle;
-  const what = view.state === "failed" ? "has failed" : "was interrupted";
+  const what = view.state === "missing" ? "was interrupted" : "has failed";
   const message = [`The installation ${what}`, ...view.output].join("\n  ");
   return fault("conflict", message, "Remove the cause, and run the command again.");
 }

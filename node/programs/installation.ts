@@ -42,12 +42,12 @@ export function obstacleOf(program: Program, machine: Machine): Fault | null {
 export async function programState(program: Program): Promise<ProgramView> {
   // The program appears before its package is complete, so the unit is asked first.
   const isRunning = hasSystemd() && (await isActive(unitOf(program)));
-  if (!isRunning && hasProgram(program)) return { state: "installed", output: [], obstacle: null };
   const log = isRoot() ? textOf(logOf(program)) : null;
   const output = (log?.match(/[^\r\n]+/g) ?? [])
     .slice(-LAST_LINES)
     .map((line) => plain(line.slice(0, LINE_CHARACTERS)));
   if (isRunning) return { state: "installing", output, obstacle: null };
+  if (hasProgram(program)) return { state: "installed", output, obstacle: null };
   const obstacle = obstacleOf(program, thisMachine());
   return { state: log === null ? "missing" : "failed", output, obstacle };
 }
