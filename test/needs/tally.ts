@@ -63,7 +63,7 @@ export function describeFailure({ name, cause }: Failure): string {
 }
 
 function failure(name: string, errors: readonly TestError[] = []): Tally {
-  const [{ stacks = [], message = "", diff = "" } = {}] = errors;
+  const { stacks = [], message, diff = "" } = errors[0] ?? { message: "" };
   const places = stacks.slice(0, 3).map(({ file, line }) => `at ${basename(file)}:${line}\n`);
   const whole = stripVTControlCharacters(`${places.join("")}${message}\n${diff}`).trim();
   // Errors often end with a log, whose last lines matter most.
