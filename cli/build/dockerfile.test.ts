@@ -12,6 +12,9 @@ test.each<[string, string[]]>([
   ['COPY ["a b", "/to/"]', [""]],
   ["COPY a \\\r\n# note \\\n\n  b\\\nc /to/", ["a", "bc"]],
   ["# note \\\nADD a.tar /", ["a.tar"]],
+  [String.raw`COPY ["a","/to\u002f"]`, [""]],
+  ["ONBUILD COPY a /", ["a"]],
+  ["onbuild RUN --mount=src=a,target=/a make", ["a"]],
   ["COPY $DIR /", [""]],
   ["COPY --from=other:1 a /", []],
   ["RUN --mount=target=/src make", [""]],
@@ -38,6 +41,21 @@ test("only the stages that the target needs count", () => {
   });
 });
 
+test("the steps that a stage leaves to later stages count, with what they name", () => {
+  const text = `FROM scratch AS assets
+    COPY one /
+    FROM scratch AS base
+    ONBUILD COPY --from=assets a /
+    ONBUILD COPY --from=tools:1 a /
+    FROM base`;
+  expect(reads(text)).toEqual({ paths: ["one"], images: ["tools:1"], doubts: [] });
+});
+
+test("a quoted value of an ARG declares nothing", () => {
+  const text = `ARG TAG=1\nARG A="x TAG=2 y" B='x TAG=3 y' C=x\\ TAG=4 NAME=db\nFROM $NAME:$TAG`;
+  expect(reads(text).images).toEqual(["db:1"]);
+});
+
 test.each([
   "",
   "FROM base:$TARGETARCH",
@@ -47,6 +65,8 @@ test.each([
   "FROM scratch\nADD https://example.com/a /",
   "FROM scratch\nADD git@example.com:a.git /",
   "FROM scratch\nADD $URL /",
+  'FROM scratch\nADD ["a b","https://example.com/a","/"]',
+  "FROM scratch\nONBUILD ADD https://example.com/a /",
   'FROM scratch\nRUN --mount="type=bind, src=a" make',
 ])("what %j reads is not certain", (text) => {
   expect(reads(text).doubts).not.toEqual([]);

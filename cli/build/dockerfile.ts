@@ -25,6 +25,8 @@ type Args = ReadonlyMap<string, string>;
 const STANDARD_SYNTAX = /^(?:docker\.io\/)?docker\/dockerfile(?:[:@]|$)/;
 /** The builder expands or unquotes a word with one of these. */
 const SPECIAL = /[$"'\\]/;
+/** A word in which quotes and backslashes protect spaces. */
+const QUOTED_WORD = /(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|\S)+/g;
 
 /** Returns what the stage `target` needs. Null is the last stage. */
 export function readsOf(text: string, args: Args, target: string | null): Reads {
@@ -86,7 +88,8 @@ function stagesOf(text: string, given: Args): readonly Stage[] {
       const [name, base] = [rest[2]?.toLowerCase() ?? null, expanded(rest[0] ?? "", args)];
       stages.push({ name, base, others: [], paths: [], doubts: [] });
     } else if (stage === undefined) {
-      if (kind === "ARG") for (const word of words) declare(word, given, args);
+      if (kind === "ARG")
+        for (const word of words.join(" ").match(QUOTED_WORD) ?? []) declare(word, given, args);
     } else if (kind === "COPY" || kind === "ADD" || kind === "RUN") {
       // A quoted flag may have spaces, so the words that follow it are not certain.
       if (flags.some((flag) => /["'\\]/.test(flag)))
@@ -98,11 +101,19 @@ function stagesOf(text: string, given: Args): readonly Stage[] {
   return stages;
 }
 
-/** The words of each instruction. A continued line may have comments and empty lines within. */
+/**
+ * The words of each instruction. A continued line may have comments and empty lines within. A step
+ * with ONBUILD counts for its own stage, because each stage that runs it needs that one.
+ */
 function instructionsOf(text: string): readonly (readonly string[])[] {
   const lines = text.split(/\r*\n/).filter((line) => !/^\s*(?:#|$)/.test(line));
   const joined = `${lines.join("\n")}\n`.replaceAll(/\\[ \t]*\n/g, "");
-  return joined.split("\n").map((line) => line.trim().split(/[ \t\v\f\r]+/));
+  return joined.split("\n").map((line) =>
+    line
+      .trim()
+      .replace(/^ONBUILD\s+/i, "")
+      .split(/[ \t\v\f\r]+/),
+  );
 }
 
 function declare(word: string, given: Args, args: Map<string, string>): void {
@@ -136,7 +147,8 @@ function readCopy(
   // Only a list of plain words is taken apart, because `words` has lost the kind of its spaces.
   const isList = /^\[ ?"[^"\\ ]*"(?: ?, ?"[^"\\ ]*")* ?\]$/.test(line);
   const all = isList ? line.split('"').filter((_, index) => index % 2 === 1) : words;
-  const sources = all.slice(0, -1);
+  // In any other list, the last word may hold sources too.
+  const sources = !isList && line.startsWith("[") ? all : all.slice(0, -1);
   const isChecked = flags.some((flag) => flag.startsWith("--checksum="));
   if (kind === "ADD" && !isChecked && sources.some((source) => /[$:]/.test(source)))
     stage.doubts.push("an ADD in its Dockerfile may download something");
