@@ -29,11 +29,12 @@ export async function taskRun(
   flags: TaskRunFlags,
 ): Promise<void> {
   const wish = await wishOf(words, flags);
-  const { job, service } = await oneService(client, text).catch(async (error: unknown) => {
+  const explain = async (error: unknown): Promise<never> => {
     if (faultOf(error).code !== "not-found") throw error;
     const { undeployedError } = await import("../submit/undeployed.ts");
     throw (await undeployedError(text)) ?? error;
-  });
+  };
+  const { job, service } = await oneService(client, text).catch(explain);
   const stop = new AbortController();
   const onSignal = (signal: (typeof STOPPING)[number]): void => {
     // The cluster finishes the stop by itself.
@@ -43,7 +44,9 @@ export async function taskRun(
   for (const signal of STOPPING) process.on(signal, onSignal);
   try {
     const path = pathOf("jobs", job, "/one-off");
-    const { name } = await client.write<OneOffView>("POST", path, { service, ...wish });
+    const { name } = await client
+      .write<OneOffView>("POST", path, { service, ...wish })
+      .catch(explain);
     const task = new OneOffTask(client, name);
     const code = await run(client, task, stop.signal, timeoutMs ?? WAIT_MS).finally(() =>
       task.close(),

@@ -35,7 +35,9 @@ async function shop(featureLevel: number): Promise<Shop> {
 
 test("a one-off command names a service's profile as the cause, and --only needs level 3", async () => {
   const { cli } = await shop(2);
-  expect((await cli("task", "run", "seed")).stderr).toMatch(/profile is not active.*--only seed/su);
+  for (const name of ["seed", "shop.seed"])
+    expect((await cli("task", "run", name)).stderr).toMatch(/profile is not active.*--only seed/su);
+  expect((await cli("task", "run", "other.seed")).stderr).not.toContain("--only");
   expect((await cli("run", "--only", "app")).stderr).toContain("needs feature level 3");
 });
 
