@@ -110,6 +110,24 @@ test("a path that a node has without a record is reported", async () => {
   expect(await onLaptop("orch plan --name copy || true")).toContain("data exists already on m2");
 });
 
+test("a task that waits for a lost first content starts after the next run", async () => {
+  const home = "/var/lib/orch-data/late";
+  const file = JSON.stringify({ name: "late", services: { db: SERVICES.db } });
+  await machines.client.sh("cp -a /run/shop /run/late; cat >/run/late/compose.yaml", file);
+  // A file in the place of the home keeps the node from unpacking.
+  await two.sh(`mkdir -p /var/lib/orch-data; touch ${home}`);
+  await onLaptop("echo first | tee app.conf >data/tracked; orch run -d", "/run/late");
+  const keys = (await onLaptop("orch job export late")).match(/(?<=content: \W?sha256:)\w+/g) ?? [];
+  expect(keys).toHaveLength(2);
+  for (const machine of machines.all)
+    await machine.sh(`cd orch/artifacts/blobs; rm -f ${keys.join(" ")}`);
+  await two.sh(`rm ${home}`);
+  await expect.poll(() => onLaptop("orch ps late"), WAIT).toContain("Cannot get");
+  await onLaptop("echo second >data/tracked; orch run --timeout 60s", "/run/late");
+  expect(await two.sh(`cd ${home}; cat app.conf data/tracked`)).toBe("first\nsecond");
+  await onLaptop("orch job rm --force late");
+}, 120_000);
+
 test("an edit is an update that can be rolled back, and unused folders are deleted", async () => {
   expect(await onLaptop("echo two >site/page; orch plan || true")).toContain(
     "x-orch.folders.0.content",
