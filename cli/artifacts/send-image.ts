@@ -5,9 +5,8 @@ import { nodeArchitecture } from "../../lib/architecture.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { layerAsBlob } from "../../runtime/blobs.ts";
 import { type SavedBlob, unpackImage } from "../../runtime/docker/images/archive.ts";
-import { detailsOf, inspectionSchema } from "../../runtime/docker/images/inspection.ts";
-import type { ImageDetails } from "../../runtime/engine.ts";
 import type { ImagePin } from "../../state/services/image.ts";
+import { imageIn, type OwnDetails, type OwnImage } from "../build/inspected.ts";
 import type { Client } from "../client/client.ts";
 import { withTemporaryFolder } from "../temporary-folder.ts";
 import { dockerOutput } from "./docker.ts";
@@ -23,7 +22,7 @@ export async function sendImage(
     name,
     images,
     origin,
-  }: Pick<ArtifactAbout, "name" | "origin"> & { readonly images: readonly ImageDetails[] },
+  }: Pick<ArtifactAbout, "name" | "origin"> & { readonly images: readonly OwnDetails[] },
   report: Report,
 ): Promise<ImagePin> {
   const key = keyOf(images);
@@ -56,27 +55,31 @@ export function keyOf(images: readonly { readonly content?: string | undefined }
   return `sha256:${createHash("sha256").update(contents.join()).digest("hex")}`;
 }
 
-export async function inspectImage(source: string): Promise<ImageDetails> {
+export async function inspectImage(source: string): Promise<OwnImage> {
   const chunks = await Array.fromAsync(dockerOutput(["image", "inspect", "--", source]));
-  const answer: unknown = JSON.parse(Buffer.concat(chunks).toString());
-  const found = inspectionSchema.parse(Array.isArray(answer) ? answer[0] : null);
-  return withFiles(source, detailsOf(found));
+  return imageIn(Buffer.concat(chunks).toString(), source);
 }
 
 /** Throws OrchError `invalid` for an image without files, which has no details. */
-export function withFiles(source: string, details: ImageDetails | null): ImageDetails {
+export function withFiles(source: string, details: OwnDetails | null): OwnDetails {
   if (details !== null) return details;
   throw new OrchError(fault("invalid", `The image ${source} has no files`, "", { image: source }));
 }
 
 /** The id names the image, because another build may take its tag meanwhile. */
 async function save(
-  image: ImageDetails & { readonly name: string },
+  image: OwnDetails & { readonly name: string },
   folder: string,
   known: ReadonlySet<string>,
 ): Promise<readonly SavedBlob[]> {
+  const flags = image.variant === undefined ? [] : [`--platform=${image.variant}`];
   try {
-    return await unpackImage(dockerOutput(["image", "save", image.id]), folder, image, known);
+    return await unpackImage(
+      dockerOutput(["image", "save", ...flags, image.id]),
+      folder,
+      image,
+      known,
+    );
   } catch (error) {
     if (error instanceof OrchError) throw error;
     const message = `Cannot unpack ${image.name} in ${tmpdir()}: ${messageOf(error)}`;

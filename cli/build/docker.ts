@@ -1,4 +1,6 @@
 import { execFile } from "node:child_process";
+import { architectureOf } from "../../lib/architecture.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
 import { codeOf } from "../errors.ts";
 import type { OwnImage } from "./inspected.ts";
 
@@ -53,6 +55,41 @@ export async function ownImages(
   // The schemas are slow to load, and most jobs name no image of this machine.
   const { imagesIn } = await import("./inspected.ts");
   return imagesIn(stdout, names);
+}
+
+/**
+ * Returns the variants of a multi-platform image that the engine has for these platforms, or else
+ * the image itself. They keep its id and digest. Throws OrchError if the engine hangs.
+ */
+export async function variantsOf(
+  image: OwnImage,
+  platforms: readonly string[],
+): Promise<readonly OwnImage[]> {
+  const { id, digest } = image;
+  const variants: OwnImage[] = [];
+  for (const variant of image.isIndex ? platforms : []) {
+    // Without a platform, the engine has described the variant for its own processor.
+    if (architectureOf(variant) === architectureOf(image.platform)) {
+      variants.push(image);
+      continue;
+    }
+    const { stdout, failure, isLate } = await docker([
+      "image",
+      "inspect",
+      `--platform=${variant}`,
+      id,
+    ]);
+    if (isLate) {
+      const message = `Cannot look for ${variant} in an image of this machine: ${failure}`;
+      throw new OrchError(fault("engine-unavailable", message, "Check `docker info`."));
+    }
+    // The variant is absent, or Docker is older than 28.1 and lacks the flag.
+    if (failure !== null) continue;
+    const { details, ...found } = (await import("./inspected.ts")).imageIn(stdout, id);
+    if (details !== null)
+      variants.push({ ...found, id, digest, details: { ...details, id, variant } });
+  }
+  return variants.length === 0 ? [image] : variants;
 }
 
 /**

@@ -4,13 +4,26 @@ import { describe, detailsOf, inspectionSchema } from "../../runtime/docker/imag
 import type { ImageDetails } from "../../runtime/engine.ts";
 import { isSameName } from "../../state/services/image.ts";
 
+export interface OwnDetails extends ImageDetails {
+  /** Set for a variant of a multi-platform image, which has no id of its own in the engine. */
+  readonly variant?: string;
+}
+
 /** An image of the user's engine. */
 export interface OwnImage extends NonNullable<ImageOffer["local"]> {
   /** What is needed to send it. Null if it has no files. */
-  readonly details: ImageDetails | null;
+  readonly details: OwnDetails | null;
+  /** Whether the engine may have variants of it for other platforms. */
+  readonly isIndex: boolean;
 }
 
-const listSchema = z.array(inspectionSchema.extend({ RepoTags: z.array(z.string()).nullish() }));
+const ownSchema = inspectionSchema.extend({
+  RepoTags: z.array(z.string()).nullish(),
+  Descriptor: z.object({ mediaType: z.string() }).nullish(),
+});
+const listSchema = z.array(ownSchema);
+/** The media types of OCI's image index and of Docker's manifest list. */
+const INDEX = /\.(?:image\.index|manifest\.list)\./;
 
 /** Finds the images with these tags or ids in the output of `docker image inspect`. */
 export function imagesIn(output: string, names: readonly string[]): ReadonlyMap<string, OwnImage> {
@@ -20,11 +33,23 @@ export function imagesIn(output: string, names: readonly string[]): ReadonlyMap<
       const found = all.find(
         ({ Id, RepoTags }) => Id === name || RepoTags?.some((tag) => isSameName(tag, name)),
       );
-      if (found === undefined) return [];
-      const platform = `${found.Os}/${found.Architecture}`;
-      return [[name, { ...describe(found, name), platform, details: detailsOf(found) }] as const];
+      return found === undefined ? [] : [[name, asOwn(found, name)] as const];
     }),
   );
+}
+
+/** Reads the output of `docker image inspect` for one image. */
+export function imageIn(output: string, name: string): OwnImage {
+  return asOwn(z.tuple([ownSchema]).parse(JSON.parse(output))[0], name);
+}
+
+function asOwn(found: z.infer<typeof ownSchema>, name: string): OwnImage {
+  return {
+    ...describe(found, name),
+    platform: `${found.Os}/${found.Architecture}`,
+    details: detailsOf(found),
+    isIndex: INDEX.test(found.Descriptor?.mediaType ?? ""),
+  };
 }
 
 /** The id differs between image stores. The date covers the settings that the content omits. */

@@ -1,7 +1,7 @@
 import type { Build } from "../../compose/build/build.ts";
 import type { ImageAdvice, ImageOffer } from "../../contract/image-advice.ts";
 import type { JobSubmission } from "../../contract/submission.ts";
-import { architectureOf } from "../../lib/architecture.ts";
+import { architectureOf, platformFor } from "../../lib/architecture.ts";
 import { present } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { type ImagePin, isPublished } from "../../state/services/image.ts";
@@ -9,7 +9,7 @@ import type { Client } from "../client/client.ts";
 import { Progress } from "../output/progress.ts";
 import { buildImages, hasContext } from "./builder.ts";
 import { type Platform, platformsOf } from "./command.ts";
-import { engineProblem, ownImages } from "./docker.ts";
+import { engineProblem, ownImages, variantsOf } from "./docker.ts";
 import type { OwnImage } from "./inspected.ts";
 import { BuildTags } from "./tags.ts";
 
@@ -48,7 +48,7 @@ export async function prepareImages(
   const pull = options.pull === true;
   const tags = new BuildTags();
   try {
-    const { offers, own } = await offersOf(job, options, progress);
+    const { offers, own } = await withVariants(client, job, await offersOf(job, options, progress));
     if (offers.length === 0 && !pull) return {};
     const advice = await askAdvice(client, job, offers, pull);
     if (advice === null) return withOldCluster(job, options, progress);
@@ -69,15 +69,14 @@ export async function prepareImages(
       const { service, action, offer, pin } = each;
       if (action === "pin" && pin !== null) images.push({ service, pin });
       if (action !== "build" && action !== "send") continue;
-      const offered = own.get(job.images.get(offer ?? "") ?? "");
       const sources =
         action === "build"
           ? (built.get(offer ?? "") ?? [])
-          : [present(offered ?? null, "an offered image")];
-      const key = sources.map(({ id }) => id).join();
+          : present(own.get(offer ?? ""), "an offered image");
+      const key = sources.map(({ id, platform }) => `${id} ${platform}`).join();
       const known =
         sent.get(key) ??
-        (options.sends ? await send(client, each, sources, progress) : await pinForPlan(sources));
+        (options.sends ? await send(client, each, sources, progress) : await pinOf(sources));
       sent.set(key, known);
       // With `platform`, a node may emulate another processor.
       const architectures = sources.map(({ platform }) => architectureOf(platform)).toSorted();
@@ -99,12 +98,14 @@ export async function prepareImages(
 /** A name without a digest. The node refuses what else is wrong with a name. */
 const TAG = /^[\w.:/[\]-]+$/;
 
+interface Offers {
+  readonly offers: readonly ImageOffer[];
+  /** What this machine would send for each service's offer: one image for each platform. */
+  readonly own: ReadonlyMap<string, readonly OwnImage[]>;
+}
+
 /** An image that was pulled is left to its registry. */
-async function offersOf(
-  job: JobRequest,
-  flags: ImageFlags,
-  progress: Progress,
-): Promise<{ offers: readonly ImageOffer[]; own: ReadonlyMap<string, OwnImage> }> {
+async function offersOf(job: JobRequest, flags: ImageFlags, progress: Progress): Promise<Offers> {
   const tags = [...job.images].filter(([, image]) => TAG.test(image));
   const mayFallBack = flags.build === undefined && job.builds.some(({ mayPull }) => mayPull);
   const [own, problem] = await Promise.all([
@@ -127,12 +128,44 @@ async function offersOf(
     const offer = { service, image, local, build: obstacle === null ? when : null };
     return offer.build === null && (local === null || isPublished(local)) ? [] : offer;
   });
+  const images = offers.map(
+    ({ service, image }) => [service, [own.get(image) ?? []].flat()] as const,
+  );
+  return { offers, own: new Map(images) };
+}
+
+/** Of a multi-platform image, each service is offered the variants that its nodes need. */
+async function withVariants(client: Client, job: JobRequest, plain: Offers): Promise<Offers> {
+  const own = new Map(plain.own);
+  const indexes = plain.offers.filter(
+    ({ service, build }) => build !== "always" && own.get(service)?.[0]?.isIndex === true,
+  );
+  if (indexes.length === 0) return plain;
+  // The advice for a build names the platforms, and needs no engine or registry.
+  const questions = indexes.map((offer) => ({ ...offer, build: "always" as const, local: null }));
+  const advice = (await askAdvice(client, job, questions, false)) ?? [];
+  const offers: ImageOffer[] = [];
+  for (const offer of plain.offers) {
+    const needs = advice.find(({ service }) => service === offer.service);
+    const image = own.get(offer.service)?.[0];
+    if (needs === undefined || image === undefined || !indexes.includes(offer)) {
+      offers.push(offer);
+      continue;
+    }
+    const platforms =
+      needs.platform === null ? needs.architectures.map(platformFor) : [needs.platform];
+    const variants = await variantsOf(image, platforms);
+    own.set(offer.service, variants);
+    const [latest = image] = variants.toSorted((a, b) => (b.createdMs ?? 0) - (a.createdMs ?? 0));
+    const whole = variants.length > 1 && { content: (await pinOf(variants)).content };
+    offers.push({ ...offer, local: asOffered({ ...latest, ...whole }) });
+  }
   return { offers, own };
 }
 
 function asOffered(image: OwnImage | undefined): ImageOffer["local"] {
   if (image === undefined) return null;
-  const { details: _details, ...local } = image;
+  const { details: _details, isIndex: _isIndex, ...local } = image;
   return local;
 }
 
@@ -212,7 +245,7 @@ async function send(
 }
 
 /** The pin that `send` would return. */
-async function pinForPlan(sources: readonly OwnImage[]): Promise<ImagePin> {
+async function pinOf(sources: readonly OwnImage[]): Promise<ImagePin> {
   const { keyOf } = await import("../artifacts/send-image.ts");
   const key = keyOf(sources);
   return { digest: null, id: key, content: key };

@@ -1,9 +1,9 @@
 import type { ImageRemovalView, ImageView } from "../../contract/artifacts.ts";
 import type { NodeView } from "../../contract/nodes.ts";
-import { nodeArchitecture } from "../../lib/architecture.ts";
+import { nodeArchitecture, platformFor } from "../../lib/architecture.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
-import type { ImageDetails } from "../../runtime/engine.ts";
+import type { OwnDetails } from "../build/inspected.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
 import { usageError } from "../errors.ts";
@@ -18,22 +18,25 @@ export async function imagePush(context: CommandContext, names: readonly string[
   const wrong = names.find((name) => name.includes("@") || !imageSchema.safeParse(name).success);
   if (wrong !== undefined)
     throw usageError(`Invalid image "${wrong}"`, "Give a name such as shop:dev.");
-  const [{ inspectImage, sendImage }, { Progress }] = await Promise.all([
+  const [{ inspectImage, sendImage, withFiles }, { variantsOf }, { Progress }] = await Promise.all([
     import("../artifacts/send-image.ts"),
+    import("../build/docker.ts"),
     import("../output/progress.ts"),
   ]);
   const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
-  const found = new Map<string, ImageDetails>();
+  const known = [...new Set(nodes.flatMap((node) => node.architecture ?? []))];
+  const found = new Map<string, readonly OwnDetails[]>();
   for (const name of names) {
-    const image = await inspectImage(name);
-    requireFit(name, image.architecture, nodes);
-    found.set(name, image);
+    const variants = await variantsOf(await inspectImage(name), known.map(platformFor));
+    const images = variants.map(({ details }) => withFiles(name, details));
+    for (const { architecture } of images) requireFit(name, architecture, known);
+    found.set(name, images);
   }
   const progress = new Progress(context);
   const pushed: { name: string; key: string }[] = [];
   try {
-    for (const [name, image] of found) {
-      const pin = await sendImage(client, { name, images: [image], origin: "push" }, progress.set);
+    for (const [name, images] of found) {
+      const pin = await sendImage(client, { name, images, origin: "push" }, progress.set);
       const key = pin.content ?? "";
       progress.finish(name, `pushed as ${shortKey(key)}`);
       pushed.push({ name, key });
@@ -45,8 +48,7 @@ export async function imagePush(context: CommandContext, names: readonly string[
   else if (quiet) for (const { key } of pushed) print(shortKey(key));
 }
 
-function requireFit(name: string, architecture: string, nodes: readonly NodeView[]): void {
-  const known = [...new Set(nodes.flatMap((node) => node.architecture ?? []))];
+function requireFit(name: string, architecture: string, known: readonly string[]): void {
   if (known.length === 0 || known.includes(nodeArchitecture(architecture))) return;
   const message = `${name} is for ${architecture}, and the nodes are ${listInWords(known.map(imageArchitecture))}`;
   const hint = `Build it with \`docker build --platform linux/${imageArchitecture(known[0] ?? "")}\`.`;
