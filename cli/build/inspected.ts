@@ -11,6 +11,7 @@ export interface OwnDetails extends ImageDetails {
 
 /** An image of the user's engine. */
 export interface OwnImage extends NonNullable<ImageOffer["local"]> {
+  readonly id: string;
   /** What is needed to send it. Null if it has no files. */
   readonly details: OwnDetails | null;
   /** Whether the engine may have variants of it for other platforms. */
@@ -46,6 +47,7 @@ export function imageIn(output: string, name: string): OwnImage {
 function asOwn(found: z.infer<typeof ownSchema>, name: string): OwnImage {
   return {
     ...describe(found, name),
+    id: found.Id,
     platform: `${found.Os}/${found.Architecture}`,
     details: detailsOf(found),
     isIndex: INDEX.test(found.Descriptor?.mediaType ?? ""),

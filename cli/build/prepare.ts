@@ -71,7 +71,7 @@ export async function prepareImages(
       if (action !== "build" && action !== "send") continue;
       const sources =
         action === "build"
-          ? (built.get(offer ?? "") ?? [])
+          ? (comparison?.rebuilt.get(offer ?? "") ?? built.get(offer ?? "") ?? [])
           : present(own.get(offer ?? ""), "an offered image");
       const key = sources.map(({ id, platform }) => `${id} ${platform}`).join();
       const known =

@@ -2,6 +2,7 @@ import { OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import { buildImages } from "../build/builder.ts";
 import { type Platform, platformsOf } from "../build/command.ts";
+import { beginRebuild } from "../build/keep.ts";
 import { askAdvice, wantedBuilds } from "../build/prepare.ts";
 import { BuildTags } from "../build/tags.ts";
 import type { Client } from "../client/client.ts";
@@ -41,12 +42,12 @@ export async function build(
       ...(flags.cache ? [] : ["--no-cache"]),
       ...(flags.buildArg ?? []).map((each) => `--build-arg=${each}`),
     ];
-    const built = await buildImages(job.builds, wanted, {
-      progress,
-      tags,
-      pull: flags.pull === true,
-      flags: words,
-    });
+    const pull = flags.pull === true;
+    // With other arguments, the images are not those of the file.
+    const isRebuild = (pull || !flags.cache) && (flags.buildArg ?? []).length === 0;
+    const remember = isRebuild ? await beginRebuild(job.builds, wanted, progress) : null;
+    const built = await buildImages(job.builds, wanted, { progress, tags, pull, flags: words });
+    await remember?.(built);
     const images = [...built].flatMap(([service, all]) =>
       all.map(({ tag, platform, id }) => ({ service, image: tag, platform, id })),
     );

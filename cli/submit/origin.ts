@@ -9,10 +9,11 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { homedir, hostname } from "node:os";
-import { basename, dirname, isAbsolute, join, resolve } from "node:path";
+import { hostname } from "node:os";
+import { basename, dirname, join, resolve } from "node:path";
 import type { Origin } from "../../state/jobs/job.ts";
 import { codeOf } from "../errors.ts";
+import { stateFolder } from "../state-folder.ts";
 
 /**
  * Files in these folders stand for an open pipe or for stdin, as in `orch run <(generate)`. The
@@ -56,8 +57,7 @@ function machineId(): string {
  * cannot be stored, every call returns a new id, so a guessed name never updates a job.
  */
 function ownId(): string {
-  const base = process.env["XDG_STATE_HOME"] ?? "";
-  const folder = join(isAbsolute(base) ? base : join(homedir(), ".local/state"), "orch");
+  const folder = stateFolder();
   const path = join(folder, "machine-id");
   const known = readId(path);
   if (known !== null && known !== "") return known;

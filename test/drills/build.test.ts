@@ -178,6 +178,10 @@ function withBuilder(builder: "classic" | "buildx"): Record<string, string> {
   };
 }
 
+function coolCache(): void {
+  run("docker", "-H", laptop(), "system", "prune", "--all", "--force");
+}
+
 /** Each run of this step makes another layer. */
 const UNREPEATABLE = 'RUN ["/busybox", "cp", "/proc/sys/kernel/random/uuid", "/made"]';
 
@@ -196,7 +200,7 @@ test.each(["classic", "buildx"] as const)(
     writeFileSync(join(folder, job, "db.Dockerfile"), steps.join("\n"));
     const environment = withBuilder(job);
     const inCi = async (...words: string[]): Promise<OrchFinished> => {
-      run("docker", "-H", laptop(), "system", "prune", "--all", "--force");
+      coolCache();
       const checkout = mkdtempSync(join(folder, "checkout-"));
       cpSync(join(folder, job), checkout, { recursive: true });
       return orch([...words, join(checkout, "compose.yaml")], environment);
@@ -245,3 +249,45 @@ test.each(["classic", "buildx"] as const)(
     for (const word of ["third", "fourth"]) await deploy(app(word), word);
   },
 );
+
+test("a run deploys what was rebuilt on purpose, unless the cluster has a later build", async () => {
+  const job = "anew";
+  const file = project(job, "first", { web: { build: { network: "none" } } }, UNREPEATABLE);
+  const own = { ...withBuilder("classic"), XDG_STATE_HOME: join(folder, job, "state") };
+  const succeed = async (words: readonly string[], variables = {}): Promise<OrchFinished> => {
+    const done = await orch(words, { ...own, ...variables });
+    expect(done).toMatchObject({ code: 0 });
+    return done;
+  };
+  const build = (flags: readonly string[], variables = {}): Promise<OrchFinished> =>
+    succeed(["build", "-f", file, ...flags], variables);
+  const deploy = async (...flags: string[]): Promise<string> =>
+    (await succeed(["run", "--detach", ...flags, file])).stderr;
+  await deploy();
+  coolCache();
+  await build([]);
+  expect(await deploy()).toContain("stays at version 1");
+
+  await build(["--no-cache"]);
+  expect((await orch(["plan", file], own)).code).toBe(2);
+  expect(await deploy()).toMatch(/web: it gets the image of `orch build`.*version 2/su);
+  expect(await deploy()).toMatch(/it keeps its image.*stays at version 2/su);
+  expect(await deploy("--no-build")).toContain("stays at version 2");
+
+  coolCache();
+  await build(["--pull"], { ORCH_HOST: `unix://${folder}/none.sock` });
+  expect(await deploy()).toContain("version 3");
+
+  // Somebody else deploys a later build of the same inputs.
+  const other = { DOCKER_HOST: present(engines[1], "the node's engine").host };
+  await succeed(["run", "--detach", "--build", file], other);
+  expect(await deploy()).toContain("stays at version 4");
+
+  await build(["--no-cache", "--build-arg", "OTHER=1"]);
+  expect(await deploy()).toContain("stays at version 4");
+
+  await build(["--no-cache"]);
+  project(job, "second", { web: { build: { network: "none" } } }, UNREPEATABLE);
+  expect(await deploy()).toContain("web: built");
+  await expectWord(`${job}.web`, "second");
+});
