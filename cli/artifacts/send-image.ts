@@ -6,7 +6,7 @@ import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { layerAsBlob } from "../../runtime/blobs.ts";
 import { type SavedBlob, unpackImage } from "../../runtime/docker/images/archive.ts";
 import type { ImagePin } from "../../state/services/image.ts";
-import { imageIn, type OwnDetails, type OwnImage } from "../build/inspected.ts";
+import { imageIn, type OwnDetails, type OwnImage } from "./inspected.ts";
 import type { Client } from "../client/client.ts";
 import { withTemporaryFolder } from "../temporary-folder.ts";
 import { dockerOutput } from "./docker.ts";

@@ -12,7 +12,7 @@ import { listInWords } from "../../lib/words.ts";
 import type { Progress } from "../output/progress.ts";
 import { type BuildCommand, buildKey, buildWords, type Platform, taggedFor } from "./command.ts";
 import { engineProblem, hasBuildx, ownImages } from "./docker.ts";
-import type { OwnImage } from "./inspected.ts";
+import type { OwnImage } from "../artifacts/inspected.ts";
 import { showsTrigger, stepOf } from "./output.ts";
 import type { BuildTags } from "./tags.ts";
 

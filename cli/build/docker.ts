@@ -2,7 +2,7 @@ import { execFile } from "node:child_process";
 import { architectureOf } from "../../lib/architecture.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { codeOf } from "../errors.ts";
-import type { OwnImage } from "./inspected.ts";
+import type { OwnImage } from "../artifacts/inspected.ts";
 
 /* Asks the user's own `docker` command, so that its contexts and settings apply. */
 
@@ -53,7 +53,7 @@ export async function ownImages(
   if (isLate) warn(failure ?? "");
   if (isLate || !/^\[\s*\{/.test(stdout)) return new Map();
   // The schemas are slow to load, and most jobs name no image of this machine.
-  const { imagesIn } = await import("./inspected.ts");
+  const { imagesIn } = await import("../artifacts/inspected.ts");
   return imagesIn(stdout, names);
 }
 
@@ -85,7 +85,7 @@ export async function variantsOf(
     }
     // The variant is absent, or Docker is older than 28.1 and lacks the flag.
     if (failure !== null) continue;
-    const { details, ...found } = (await import("./inspected.ts")).imageIn(stdout, id);
+    const { details, ...found } = (await import("../artifacts/inspected.ts")).imageIn(stdout, id);
     if (details !== null)
       variants.push({ ...found, id, digest, details: { ...details, id, variant } });
   }
@@ -98,7 +98,7 @@ export async function variantsOf(
  */
 export async function identifyImage(name: string): Promise<string | null> {
   const { stdout, failure } = await docker(["image", "inspect", "--", name]);
-  if (failure === null) return (await import("./inspected.ts")).identityIn(stdout, name);
+  if (failure === null) return (await import("../artifacts/inspected.ts")).identityIn(stdout, name);
   // The command has the same exit code for all failures. The second wording is Podman's.
   if (/no such image|image not known/i.test(failure)) return null;
   throw new Error(`Docker does not describe ${name}: ${failure}`);

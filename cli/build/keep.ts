@@ -11,7 +11,7 @@ import type { Built } from "./builder.ts";
 import type { Platform } from "./command.ts";
 import { engineProblem, hasBuildx, identifyImage } from "./docker.ts";
 import { type BuildMachine, type Inputs, inputsOf, isUnchanged } from "./inputs.ts";
-import type { OwnImage } from "./inspected.ts";
+import type { OwnImage } from "../artifacts/inspected.ts";
 import { ANY_PLATFORM, findRebuilt, rememberRebuilt } from "./rebuilt.ts";
 
 /* A service keeps its image if the inputs of its build have not changed. See decision 0101. */

@@ -10,7 +10,7 @@ import { Progress } from "../output/progress.ts";
 import { buildImages, hasContext } from "./builder.ts";
 import { type Platform, platformsOf } from "./command.ts";
 import { engineProblem, ownImages, variantsOf } from "./docker.ts";
-import type { OwnImage } from "./inspected.ts";
+import type { OwnImage } from "../artifacts/inspected.ts";
 import { BuildTags } from "./tags.ts";
 
 /* Gets the images of a job from this machine into the cluster. See decision 0083. */

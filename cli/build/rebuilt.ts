@@ -12,7 +12,7 @@ import type { Built } from "./builder.ts";
 import type { Platform } from "./command.ts";
 import { ownImages } from "./docker.ts";
 import { type BuildMachine, inputsOf, isUnchanged } from "./inputs.ts";
-import type { OwnImage } from "./inspected.ts";
+import type { OwnImage } from "../artifacts/inspected.ts";
 import type { BuildInputs } from "../../state/services/image.ts";
 
 /*
@@ -45,7 +45,7 @@ export function rememberRebuilt(
 
 /**
  * Returns one rebuilt image for each platform. Returns none if one is missing, if a later build has
- * taken the name, or if the inputs have changed since. `isWanted` is asked before the files are read.
+ * taken the name, or if the inputs have changed since. `isWanted` is asked before any hashing.
  */
 export async function findRebuilt(
   build: Build,

@@ -2,7 +2,6 @@ import { OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
 import { buildImages } from "../build/builder.ts";
 import { type Platform, platformsOf } from "../build/command.ts";
-import { beginRebuild } from "../build/keep.ts";
 import { askAdvice, wantedBuilds } from "../build/prepare.ts";
 import { BuildTags } from "../build/tags.ts";
 import type { Client } from "../client/client.ts";
@@ -45,7 +44,8 @@ export async function build(
     const pull = flags.pull === true;
     // With other arguments, the images are not those of the file.
     const isRebuild = (pull || !flags.cache) && (flags.buildArg ?? []).length === 0;
-    const remember = isRebuild ? await beginRebuild(job.builds, wanted, progress) : null;
+    const keep = isRebuild ? await import("../build/keep.ts") : null;
+    const remember = await keep?.beginRebuild(job.builds, wanted, progress);
     const built = await buildImages(job.builds, wanted, { progress, tags, pull, flags: words });
     await remember?.(built);
     const images = [...built].flatMap(([service, all]) =>

@@ -3,7 +3,7 @@ import type { NodeView } from "../../contract/nodes.ts";
 import { nodeArchitecture, platformFor } from "../../lib/architecture.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { listInWords } from "../../lib/words.ts";
-import type { OwnDetails } from "../build/inspected.ts";
+import type { OwnDetails } from "../artifacts/inspected.ts";
 import type { CommandContext } from "../context.ts";
 import { formatAge } from "../duration.ts";
 import { usageError } from "../errors.ts";

@@ -2,7 +2,8 @@ import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import type { NodeView } from "../../contract/nodes.ts";
 import { platformFor } from "../../lib/architecture.ts";
 import { present } from "../../lib/assert.ts";
 import { type PrivateEngine, startPrivateEngine } from "../fixtures/docker-engine.ts";
@@ -13,8 +14,8 @@ import { newestDockerCliFolder } from "../needs/newer.ts";
 import { pathOf } from "../needs/programs.ts";
 
 /*
- * A laptop with the containerd store has images for several platforms. The node only claims to have
- * another processor, so each variant contains this machine's busybox.
+ * A laptop with the containerd store has images for several platforms. The first node only claims
+ * to have another processor, so each variant contains this machine's busybox.
  */
 
 const NODE_ARCHITECTURE = process.arch === "arm64" ? "x64" : "arm64";
@@ -41,12 +42,18 @@ beforeAll(async () => {
   for (const kind of ["newest-containerd", "installed"] as const)
     engines.push(await startPrivateEngine(kind));
   const claim = join(folder, "claim.cjs");
-  writeFileSync(claim, `Object.defineProperty(process, "arch", { value: "${NODE_ARCHITECTURE}" })`);
+  const lie = `Object.defineProperty(process, "arch", { value: "${NODE_ARCHITECTURE}" })`;
+  writeFileSync(claim, `if (process.argv.includes("init")) ${lie}`);
   const environment = {
     DOCKER_HOST: present(engines[1], "the node's engine").host,
     NODE_OPTIONS: `--require ${claim}`,
   };
-  cluster = await RealCluster.start({ nodes: 1, flags: ["--driver", "docker"], environment });
+  cluster = await RealCluster.start({
+    nodes: 1,
+    spare: 1,
+    flags: ["--driver", "docker"],
+    environment,
+  });
   symlinkSync(join(client, "cli-plugins"), join(folder, "cli-plugins"));
   mkdirSync(join(folder, "context"));
   copyFileSync(present(pathOf("busybox"), "busybox"), join(folder, "context/busybox"));
@@ -54,6 +61,7 @@ beforeAll(async () => {
   laptop = {
     PATH: `${client}:${process.env["PATH"]}`,
     DOCKER_CONFIG: folder,
+    XDG_STATE_HOME: folder,
     DOCKER_HOST: present(engines[0], "the laptop's engine").host,
     ORCH_HOST: `unix://${cluster.node(1).socketPath}`,
   };
@@ -109,4 +117,49 @@ test("an image without a variant for the nodes is refused", async () => {
   expect(await deploy("unfit", { web: { image } })).toMatchObject(refusal);
   expect(await orch(["image", "push", image], laptop)).toMatchObject(refusal);
   expect(await held(image)).toEqual([]);
+});
+
+describe("with a second node, which has the laptop's processor", () => {
+  beforeAll(async () => {
+    const both = present(cluster, "the cluster");
+    const { token } = await both.node(1).get<{ token: string }>("/v1/nodes/token");
+    both.node(2).spawn("join", both.node(1).listen, "--token", token);
+    await both.node(2).ready();
+    const kinds = async (): Promise<number> => {
+      const nodes = await both.node(1).get<readonly NodeView[]>("/v1/nodes");
+      return new Set(nodes.flatMap(({ architecture }) => architecture ?? [])).size;
+    };
+    await vi.waitUntil(async () => (await kinds()) === 2, patient);
+  });
+
+  test("a run sends both variants, once", async () => {
+    const image = build("both", LAPTOP, NODE, THIRD);
+    const services = { web: { image, scale: 0 } };
+    expect(await deploy("both", services)).toEqual(SUCCESS);
+    expect(await held(image)).toEqual([LAPTOP, NODE].toSorted());
+    expect((await deploy("both", services)).stderr).toMatch(
+      /^(?!.*older build).*stays at version 1/su,
+    );
+  });
+
+  test("a run deploys both images of `orch build --no-cache`", async () => {
+    const steps = [
+      "FROM --platform=$BUILDPLATFORM scratch AS maker",
+      "COPY busybox /",
+      'RUN ["/busybox", "cp", "/proc/sys/kernel/random/uuid", "/made"]',
+      "FROM scratch",
+      "COPY --from=maker /made /",
+    ];
+    const keys = { context: join(folder, "context"), network: "none" };
+    const web = {
+      build: { ...keys, dockerfile_inline: steps.join("\n").replace("$", "$$$$") },
+      scale: 0,
+    };
+    const file = JSON.stringify({ name: "anew", services: { web } });
+    expect(await orch(["run", "--detach", "-"], laptop, file)).toEqual(SUCCESS);
+    expect(await orch(["build", "--no-cache", "-f", "-"], laptop, file)).toEqual(SUCCESS);
+    const { stderr } = await orch(["run", "--detach", "-"], laptop, file);
+    expect(stderr).toMatch(/it gets the image of `orch build`.*version 2/su);
+    expect(await held("anew-web")).toEqual([LAPTOP, LAPTOP, NODE, NODE].toSorted());
+  });
 });
