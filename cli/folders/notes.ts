@@ -55,8 +55,8 @@ export function awayNotes(
   const start = starts.find((each) => isSeeded(source, each));
   if ((!hasFiles(path) && start?.state !== "changed") || (start && start.path !== source))
     return [place, ...older];
-  const rsync = `rsync -a ${shellWord(`${path}/`)} ${shellWord(`root@${node ?? "NODE"}:${source}/`)}`;
-  const copy = `  From feature level 3 on, a new folder gets those that git tracks. To copy them: orch stop ${job} && ${rsync} && orch start ${job}`;
+  const ends = `${shellWord(`${path}/`)} ${shellWord(`root@${node ?? "NODE"}:${source}/`)}`;
+  const copy = `  From feature level 3 on, a new folder gets those that git tracks. To copy them: ${whileStopped(job, ends)}`;
   const travel =
     stays === "writable"
       ? "  If no service writes there, mount it with `:ro`, and it travels with the job."
@@ -74,9 +74,7 @@ function startNotes(job: string, start: Start, node: string, travel: string): re
   const [from, to] = [mount.path, `root@${node}:${path}`].map((each) =>
     shellWord(isFile ? each : `${each}/`),
   );
-  const stopped = (command: string): string =>
-    `orch stop ${job} && ${command} && orch start ${job}`;
-  const rsync = `rsync -a ${from} ${to}`;
+  const stopped = (command?: string): string => whileStopped(job, `${from} ${to}`, command);
   if (state === "same" && !start.copiesAll) return [];
   if (state === "new") {
     const files = isFile ? "as a copy of your file" : `with ${count} of your files`;
@@ -87,7 +85,7 @@ function startNotes(job: string, start: Start, node: string, travel: string): re
       begins,
       `  Warning: these are left out, because ${why}: ${someInWords(leftOut)}.`,
       "  With `x-orch: {copy: all}` in its mount, a new folder gets everything.",
-      `  Once it exists: ${stopped(rsync)}`,
+      `  Once it exists: ${stopped()}`,
       travel,
     ];
   }
@@ -97,8 +95,13 @@ function startNotes(job: string, start: Start, node: string, travel: string): re
   if (count === 0) return [`  ${what}${kept}`, travel];
   // Files that git does not track may be a developer's database.
   const tracked = `git -C ${from} ls-files -z | rsync -a --from0 --files-from=- ${from} ${to}`;
-  const command = stopped(isFile || !hasGit || start.copiesAll ? rsync : tracked);
+  const command = isFile || !hasGit || start.copiesAll ? stopped() : stopped(tracked);
   return [`  ${what}${kept}`, travel, `  To replace the node's files with yours: ${command}`];
+}
+
+/** The dry run comes first, so that a missing rsync or login does not leave the job stopped. */
+function whileStopped(job: string, ends: string, copy = `rsync -a ${ends}`): string {
+  return `rsync -a --dry-run ${ends} && orch stop ${job} && ${copy} && orch start ${job}`;
 }
 
 function hasFiles(path: string): boolean {

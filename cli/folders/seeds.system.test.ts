@@ -108,6 +108,6 @@ test("only an edit of a tracked file counts as a change, and the job keeps its s
   sh("echo edited >data/bin/run");
   const { earlier, said } = await run("./data:/d", first);
   expect(earlier?.content).toBe("key");
-  expect(said).toMatch(/\.\/data has changed.*ls-files -z \| rsync/s);
+  expect(said).toMatch(/\.\/data has changed.*--dry-run .* && orch stop .*ls-files -z \| rsync/s);
   await expect(run("./data:/d, ./data/own.conf:/c", first)).rejects.toThrow("not filled again");
 });
