@@ -52,6 +52,11 @@ function inTurn(...values: unknown[]): ApiHandler {
   return (...call) => sendJson(values.length > 1 ? values.shift() : values[0])(...call);
 }
 
+/** Answers with the next value after each PUT. */
+function afterPuts(...values: unknown[]): ApiHandler {
+  return (...call) => sendJson(values[puts().length])(...call);
+}
+
 function ingress(...states: readonly ProxyView["state"][]): object {
   const proxies = states.map((state, i) => {
     const problem = state === "failing" ? { message: "Port 80 is taken", hint: "Free it." } : null;
@@ -75,7 +80,7 @@ test.each([
 ] as const)("`ingress enable` waits, and judges the proxies %j", async (states, code, words) => {
   const starting = ingress("starting", "starting");
   api = await TestApi.start({
-    "GET /v1/ingress": inTurn(starting, starting, ingress(...states)),
+    "GET /v1/ingress": inTurn(starting, starting, starting, ingress(...states)),
     "PUT /v1/ingress": sendJson(WRITTEN),
   });
   const done = await run("ingress", "enable");
@@ -85,8 +90,9 @@ test.each([
 
 test("`ingress enable` does not take an old failure for the result", async () => {
   // After the write, the manager shows a failed proxy as starting: see node/ingress/fleet.test.ts.
+  const failing = ingress("failing");
   api = await TestApi.start({
-    "GET /v1/ingress": inTurn(ingress("failing"), ingress("starting"), ingress("serving")),
+    "GET /v1/ingress": inTurn(failing, failing, ingress("starting"), ingress("serving")),
     "PUT /v1/ingress": sendJson(WRITTEN),
   });
   expect((await run("ingress", "enable")).code).toBe(0);
@@ -94,15 +100,27 @@ test("`ingress enable` does not take an old failure for the result", async () =>
 
 test("`ingress enable --install` goes on beside a node that is too old to install", async () => {
   api = await TestApi.start({
-    "GET /v1/ingress": inTurn(ingress("off", "off"), ingress("serving", "serving")),
+    "GET /v1/ingress": afterPuts(ingress("off", "off"), ingress("serving", "serving")),
     "GET /v1/nodes/id1/programs/haproxy": sendJson({ state: "missing" }),
-    "POST /v1/nodes/id1/programs/haproxy": sendJson({ state: "installed" }),
+    "POST /v1/nodes/id1/programs/haproxy": sendJson({ state: "installed", output: [] }),
     "PUT /v1/ingress": sendJson(WRITTEN),
   });
   expect(await run("ingress", "enable", "--install")).toMatchObject({
     code: 0,
     stderr: expect.stringMatching(/on n0: orch is too old.*n1: installed haproxy/s),
   });
+});
+
+test("`ingress enable` keeps a setting that has changed during the installation", async () => {
+  const changed = { ...ingress("serving"), settings: { ...SETTINGS, httpsPort: 8443 } };
+  api = await TestApi.start({
+    "GET /v1/ingress": inTurn(ingress("off"), changed),
+    "GET /v1/nodes/id0/programs/haproxy": sendJson({ state: "missing" }),
+    "POST /v1/nodes/id0/programs/haproxy": sendJson({ state: "installed", output: [] }),
+    "PUT /v1/ingress": sendJson(WRITTEN),
+  });
+  expect((await run("ingress", "enable", "--install", "--http-port", "81")).code).toBe(0);
+  expect(puts()).toEqual([{ ...SETTINGS, httpPort: 81, httpsPort: 8443 }]);
 });
 
 test("a label that no node has changes nothing", async () => {
@@ -192,7 +210,7 @@ test("`cert rm` needs --yes only for a certificate that serves", async () => {
 
 test("`ingress enable` puts the settings back if the new ones stop all proxies", async () => {
   api = await TestApi.start({
-    "GET /v1/ingress": inTurn(ingress("serving"), ingress("failing"), ingress("serving")),
+    "GET /v1/ingress": afterPuts(ingress("serving"), ingress("failing"), ingress("serving")),
     "PUT /v1/ingress": sendJson(WRITTEN),
   });
   const done = await run("ingress", "enable", "--http-port", "22");
