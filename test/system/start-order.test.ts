@@ -13,13 +13,14 @@ const IMAGE = "orch-test/order:1";
 const FOREVER = "trap 'exit 0' TERM; while :; do sleep 0.1; done";
 /** How long the database needs after its start until its health check can pass. */
 const UP_AFTER_MS = 1_000;
+const PLACEMENT = "{constraints: [node.hostname != n3]}";
 const SHOP = `
 services:
   web:
     image: ${IMAGE}
     command: [sh, -c, "${FOREVER}"]
     stop_grace_period: 1s
-    deploy: {replicas: 2}
+    deploy: {replicas: 2, placement: ${PLACEMENT}}
     depends_on:
       db: {condition: service_healthy}
       setup: {condition: service_completed_successfully}
@@ -32,7 +33,7 @@ services:
     command: [sh, -c, "sleep ${UP_AFTER_MS / 1_000}; echo >/tmp/up; ${FOREVER}"]
     stop_grace_period: 1s
     healthcheck: {test: "ls /tmp/up", interval: 200ms, retries: 2, start_period: 30s, start_interval: 200ms}
-    deploy: {restart_policy: {delay: 500ms}}
+    deploy: {restart_policy: {delay: 500ms}, placement: ${PLACEMENT}}
 `;
 
 let engine: DockerEngine | null = null;
@@ -161,7 +162,9 @@ test("after a power failure, the services start in their order again", async () 
   for (const { id, service } of await containers()) {
     if (service !== "setup") await docker().getContainer(id).kill();
   }
-  await Promise.all(cluster().nodes.map((node) => node.restart()));
+  // A node that is late loses its tasks. The two with tasks cannot be, since a quorum needs both.
+  await Promise.all([1, 2].map((number) => cluster().node(number).restart()));
+  await cluster().node(3).restart();
   const after = await vi.waitFor(async () => {
     const now = await settled();
     expect(now.db.attempts).toBe(before.db.attempts + 1);
