@@ -5,6 +5,7 @@ import { type Fault, fault, faultOf, messageOf } from "../../lib/errors.ts";
 import { orchVersion } from "../../runtime/installation.ts";
 import { askNode } from "../machine/readiness.ts";
 import { systemctl, unitState } from "../service/systemd.ts";
+import { UNIT_NAME } from "../service/unit.ts";
 import { readFormat } from "../storage/format-file.ts";
 import {
   type Attempt,
@@ -30,7 +31,10 @@ const STEADY_MS = 10_000;
 const END_MS = 5_000;
 /** The old version has worked before, and there is nothing else to try. So it gets more time. */
 const OLD_START_MS = 120_000;
-const LOG_LINES = 12;
+/** An uncaught error has its place, its message, ten frames and the version of Node.js. */
+const LOG_LINES = 20;
+/** The id of systemd's line "Main process exited", which names the exit code or the signal. */
+const EXIT_MESSAGE_ID = "98e322203f7a4ed290d09fe03c09fe15";
 
 /** Carries out the recorded attempt. If this throws, systemd runs it again. */
 export async function runInstaller(): Promise<void> {
@@ -165,8 +169,13 @@ const abilitiesSchema = nodeSchema.pick({
 
 /** The person who upgrades may have no other way to the machine's journal. */
 async function lastLogLines(): Promise<readonly string[]> {
-  const flags = ["--unit=orch", "--quiet", "--output=cat", `--lines=${LOG_LINES}`];
-  const text = await run("journalctl", ...flags).catch(() => "");
+  // --unit would add systemd's lines about each process that outlives the node, however many.
+  const own = `_SYSTEMD_UNIT=${UNIT_NAME}`;
+  const exit = ["_PID=1", `UNIT=${UNIT_NAME}`, `MESSAGE_ID=${EXIT_MESSAGE_ID}`];
+  const flags = ["--quiet", "--output=cat", `--lines=${LOG_LINES}`];
+  // On a busy machine, the journal may not have the node's last words yet.
+  await run("journalctl", "--sync").catch(() => "");
+  const text = await run("journalctl", ...flags, own, "+", ...exit).catch(() => "");
   return text.split("\n").flatMap((line) => (line === "" ? [] : line.slice(0, 300)));
 }
 
