@@ -189,7 +189,8 @@ async function underRequests(title: string, work: () => Promise<void>): Promise<
 }
 
 async function give(machine: Server, builds: readonly string[]): Promise<void> {
-  for (const file of globSync(`{${builds.join(",")}}.{deb,tar.gz}`, { cwd: lab.folder }))
+  const patterns = builds.map((build) => `${build}.{deb,tar.gz}`);
+  for (const file of globSync(patterns, { cwd: lab.folder }))
     await machine.put(join(lab.folder, file));
 }
 
@@ -247,13 +248,22 @@ test("a package that does not start goes back, and no task restarts", SLOW, asyn
   await expectBuilds(RELEASE, "old", RELEASE);
 });
 
-test("an upgrade from a release fails no request, and takes the manager last", SLOW, async () => {
+test("an upgrade from a release fails no request", SLOW, async () => {
+  await underRequests("An upgrade from a release", async () => {
+    const { code, stderr } = await upgrade(two, "old");
+    expect(stderr).toContain("Run `orch cluster finalize`.");
+    expect(code).toBe(0);
+  });
+  await expectBuilds("old", "old", "old");
+  await one.sh("orch cluster finalize");
+});
+
+test("an upgrade fails no request, and takes the manager last", SLOW, async () => {
   await one.sh("orch cluster transfer s2");
   await underRequests("An upgrade of three nodes", async () => {
     const { code, stderr } = await upgrade(two, "new");
     expect(stderr.match(/^s\d(?=: runs)/gm) ?? stderr).toEqual(["s1", "s3", "s2"]);
     expect(stderr).toContain(`Every node runs orch ${release}+new.`);
-    expect(stderr).toContain("Run `orch cluster finalize`.");
     expect(code).toBe(0);
   });
   await expectBuilds("new", "new", "new");
@@ -263,7 +273,6 @@ test("an upgrade from a release fails no request, and takes the manager last", S
     stderr: expect.stringContaining("already"),
   });
   expect(await pids()).toEqual(before);
-  await one.sh("orch cluster finalize");
 });
 
 test("what cannot work is refused before any node is touched", SLOW, async () => {
