@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { jobPut, serviceSpec, type TestCluster } from "../../test/fixtures/cluster.ts";
 import { clusterAtLevel } from "../../test/fixtures/node-names.ts";
+import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
 import type { Job } from "../jobs/job.ts";
 import type { ServiceSpec } from "../spec.ts";
 
@@ -10,6 +11,10 @@ function service(name: string, tag: number, dependsOn?: string): ServiceSpec {
     image: `app:${tag}`,
     dependsOn: dependsOn === undefined ? [] : [{ ...needed, service: dependsOn }],
   });
+}
+
+function on(name: string, host: number): ServiceSpec {
+  return serviceSpec(name, { ports: [{ container: 80, host, protocol: "tcp" }] });
 }
 
 function deployed(): { readonly cluster: TestCluster; readonly job: () => Job | undefined } {
@@ -41,6 +46,15 @@ test("a service whose dependency the job lacks is refused", () => {
   const put = jobPut("j", service("cache", 1), service("web", 2, "cache"));
   expect(cluster.apply({ ...put, only: ["web"] })).toMatchObject({ kind: "refused" });
   expect(job()?.version).toBe(1);
+});
+
+test("a chosen service cannot take the port of a service that stays", () => {
+  const cluster = clusterAtLevel(3);
+  cluster.admitWith("worker", { featureLevel: 3, overlay: OVERLAY_ON });
+  cluster.apply(jobPut("j", on("api", 80), on("web", 81)));
+  const swapped = jobPut("j", on("api", 81), on("web", 80));
+  expect(cluster.apply({ ...swapped, only: ["web"] })).toMatchObject({ kind: "refused" });
+  expect(cluster.apply({ ...swapped, only: ["api", "web"] })).toMatchObject({ kind: "done" });
 });
 
 test("a changed config is deployed to all services that use it, or to none", () => {
