@@ -109,6 +109,16 @@ test.each<[string, Checkout, Checkout]>([
     { files: { "Dockerfile.dockerignore": "" } },
     { files: { "Dockerfile.dockerignore": "", "src/a.log": "" } },
   ],
+  ...[".containerignore", "Dockerfile.containerignore"].flatMap(
+    (list): [string, Checkout, Checkout][] => [
+      [`Podman's ${list}`, { files: { [list]: "" } }, { files: { [list]: "src" } }],
+      [
+        `a file that ${list} does not ignore`,
+        { files: { [list]: "" } },
+        { files: { [list]: "", "src/a.log": "" } },
+      ],
+    ],
+  ),
 ])("%s is an input, whatever the path of the checkout", async (_, first, second) => {
   const before = await known(first);
   expect(await known(first)).toEqual(before);

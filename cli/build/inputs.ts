@@ -100,15 +100,22 @@ function dockerfileOf(build: Build): { bytes: Buffer; reads: Reads; path: string
   return { bytes, reads, path: inline === null ? path : null };
 }
 
-/** BuildKit prefers the Dockerfile's own list. Without buildx, either builder may be at work. */
+/**
+ * BuildKit prefers the Dockerfile's own list. Without buildx, either builder may be at work. The
+ * command `docker` may also be Podman, which prefers lists of another name.
+ */
 function ignoresOf(
   context: string,
   dockerfile: string | null,
   hasBuildx: boolean,
 ): readonly (readonly IgnoreRule[])[] {
   const own = `${dockerfile}.dockerignore`;
-  if (dockerfile === null || !existsSync(own)) return [rulesOf(context)];
-  return hasBuildx ? [rulesIn(own)] : [rulesIn(own), rulesOf(context)];
+  const ofPodman = [`${context}/`, dockerfile ?? []]
+    .flat()
+    .map((start) => `${start}.containerignore`)
+    .flatMap((path) => (existsSync(path) ? [rulesIn(path)] : []));
+  if (dockerfile === null || !existsSync(own)) return [rulesOf(context), ...ofPodman];
+  return [rulesIn(own), ...(hasBuildx ? [] : [rulesOf(context)]), ...ofPodman];
 }
 
 function rulesOf(context: string): readonly IgnoreRule[] {
