@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import { existsSync, realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Commit } from "../state/jobs/job-history.ts";
 
@@ -17,8 +17,6 @@ export function trackedFiles(folder: string): readonly string[] | null {
 
 /** The commit that is checked out. New files count as changes, because they can enter a build. */
 export function commitOf(folder: string): Commit | null {
-  // On a Mac without developer tools, each call of git opens a dialog.
-  if (!mayBeInRepository(folder)) return null;
   const status = ["status", "--porcelain=v2", "--branch", "--untracked-files=normal"];
   const output = git(folder, ["--no-optional-locks", ...status], STATUS_TIMEOUT_MS) ?? "";
   const [, hash] = /^# branch\.oid ([0-9a-f]{40}|[0-9a-f]{64})$/m.exec(output) ?? [];
@@ -31,6 +29,8 @@ function mayBeInRepository(folder: string): boolean {
 }
 
 function git(folder: string, words: readonly string[], timeoutMs?: number): string | null {
+  // On a Mac without developer tools, each call of git opens a dialog.
+  if (!existsSync(folder) || !mayBeInRepository(realpathSync(folder))) return null;
   // In a hook of git, these would make the folder the top of the repository.
   const { GIT_DIR: _dir, GIT_INDEX_FILE: _index, ...env } = process.env;
   const { status, stdout } = spawnSync("git", words, {

@@ -1,14 +1,14 @@
 import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { versionSchema } from "../../contract/history.ts";
 import { ApiServer } from "../../test/fixtures/api-server.ts";
 import { orch } from "../../test/fixtures/orch-process.ts";
 import { need } from "../../test/needs/need.ts";
-import { commitOf } from "../git.ts";
+import { commitOf, trackedFiles } from "../git.ts";
 
 need("git");
 
@@ -81,6 +81,17 @@ test("a cluster at level 2 takes the deploy, and records neither commit nor send
   await as("ann", "restart", "shop", "--no-wait");
   const none = [undefined, undefined];
   expect((await versions()).map((each) => [each.commit, each.sender])).toEqual([none, none]);
+});
+
+test.each([commitOf, trackedFiles])("$name starts no git outside a repository", (ask) => {
+  const { root, folder } = project();
+  const script = `#!/bin/sh\n: >${root}/started\nexit 1\n`;
+  writeFileSync(join(root, "git"), script, { mode: 0o755 });
+  vi.stubEnv("PATH", root);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect([ask(folder), existsSync(join(root, "started"))]).toEqual([null, false]);
+  mkdirSync(join(root, ".git"));
+  expect([ask(folder), existsSync(join(root, "started"))]).toEqual([null, true]);
 });
 
 test("there is no commit before the first one, and new files count unless git ignores them", () => {
