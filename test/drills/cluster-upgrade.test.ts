@@ -10,7 +10,7 @@ import { parseHost } from "../../cli/client/endpoint.ts";
 import type { ClusterView } from "../../contract/cluster.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
-import type { NodeUpgradeView } from "../../contract/upgrade.ts";
+import { isBusy, type NodeUpgradeView } from "../../contract/upgrade.ts";
 import { DATA_FORMAT } from "../../lib/data-format.ts";
 import { releaseNumber } from "../../runtime/installation.ts";
 import { SWITCH_SCRIPT, UNPACK_SCRIPT, versionFolder } from "../../runtime/layout.ts";
@@ -35,6 +35,7 @@ const RELEASE = "75d1a11";
 const SLOW = { timeout: 600_000 };
 const PATIENCE = { timeout: 180_000, interval: 250 };
 const REQUEST_PAUSE_MS = 50;
+const LOOK_MS = 1_000;
 
 need("dpkg-deb");
 const lab = await testLab({ servers: 3 });
@@ -188,6 +189,29 @@ async function underRequests(title: string, work: () => Promise<void>): Promise<
   expect(await tasks()).toEqual(containers);
 }
 
+/**
+ * Tells for each node whether it was the manager just before it left the build `old`. On a busy
+ * machine, an election can move the manager at any time.
+ */
+async function managersAtTheirTurn(work: Promise<unknown>): Promise<Map<string, boolean>> {
+  const client = newClient();
+  const nodes = await client.get<NodeView[]>("/v1/nodes");
+  const wasManager = new Map<string, boolean>();
+  const ended = work.then(() => "ended");
+  while ((await Promise.race([ended, delay(PATIENCE.interval)])) !== "ended") {
+    const { manager } = await client.get<ClusterView>("/v1/cluster");
+    const looks = nodes.map(async ({ id, name }) => {
+      const path = `/v1/nodes/${id}/upgrade`;
+      const view = await client.get<NodeUpgradeView>(path, LOOK_MS).catch(() => null);
+      if (view?.running === versionOf("old") && !isBusy(view.phase))
+        wasManager.set(name, manager === id);
+    });
+    await Promise.all(looks);
+  }
+  await client.close();
+  return wasManager;
+}
+
 async function give(machine: Server, builds: readonly string[]): Promise<void> {
   const patterns = builds.map((build) => `${build}.{deb,tar.gz}`);
   for (const file of globSync(patterns, { cwd: lab.folder }))
@@ -235,20 +259,8 @@ test("the three nodes vote, and serve a job", SLOW, async () => {
   await expect.poll(async () => (containers = await tasks()), PATIENCE).toHaveLength(6);
 });
 
-test("a package that does not start goes back, and no task restarts", SLOW, async () => {
-  await one.sh("orch cluster transfer s1");
-  await underRequests("A package that does not start", async () => {
-    const { code, stderr } = await upgrade(two, "faulty");
-    expect(stderr).toContain(`Node s2 went back to ${release}+old`);
-    expect(stderr).toMatch(/Error: This build does not start[^]*status=1\/FAILURE/);
-    expect(stderr).not.toContain("remains running");
-    expect(stderr).toContain("No other node was changed");
-    expect(code).toBe(1);
-  });
-  await expectBuilds(RELEASE, "old", RELEASE);
-});
-
 test("an upgrade from a release fails no request", SLOW, async () => {
+  await expectBuilds(RELEASE, "old", RELEASE);
   await underRequests("An upgrade from a release", async () => {
     const { code, stderr } = await upgrade(two, "old");
     expect(stderr).toContain("Run `orch cluster finalize`.");
@@ -258,11 +270,29 @@ test("an upgrade from a release fails no request", SLOW, async () => {
   await one.sh("orch cluster finalize");
 });
 
+test("a package that does not start goes back, and no task restarts", SLOW, async () => {
+  await underRequests("A package that does not start", async () => {
+    const { code, stderr } = await upgrade(two, "faulty");
+    expect(stderr).toMatch(/Node s[12] went back to \S+old/);
+    expect(stderr).toMatch(/Error: This build does not start[^]*status=1\/FAILURE/);
+    expect(stderr).not.toContain("remains running");
+    expect(stderr).toContain("No other node was changed");
+    expect(code).toBe(1);
+  });
+  await expectBuilds("old", "old", "old");
+});
+
 test("an upgrade fails no request, and takes the manager last", SLOW, async () => {
   await one.sh("orch cluster transfer s2");
   await underRequests("An upgrade of three nodes", async () => {
-    const { code, stderr } = await upgrade(two, "new");
-    expect(stderr.match(/^s\d(?=: runs)/gm) ?? stderr).toEqual(["s1", "s3", "s2"]);
+    const upgrading = upgrade(two, "new");
+    const wasManager = await managersAtTheirTurn(upgrading);
+    const { code, stderr } = await upgrading;
+    const order = stderr.match(/^s\d(?=: runs)/gm) ?? [];
+    expect(
+      order.map((name) => wasManager.get(name)),
+      stderr,
+    ).toEqual([false, false, expect.any(Boolean)]);
     expect(stderr).toContain(`Every node runs orch ${release}+new.`);
     expect(code).toBe(0);
   });
