@@ -4,18 +4,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { connect } from "../../runtime/docker/client.ts";
-import { findPeer } from "../compose-peer/readers.ts";
 import { startPrivateEngine } from "../fixtures/docker-engine.ts";
 import { SAME, TOP } from "../fixtures/engine-keys.ts";
-import { MissingNeed } from "../needs/need.ts";
+import { newestDockerCliFolder } from "../needs/newer.ts";
 
 const IMAGE = "orch-test/busybox:1";
 
-// This is a drill, because Debian 12 has no package with Docker Compose 2.
+// Debian 12 has no package with Docker Compose 2.
+const compose =
+  process.env["COMPOSE_PEER"] || join(newestDockerCliFolder(), "cli-plugins/docker-compose");
+
 test("Docker Compose gives the engine the same settings as orch", async () => {
-  const compose = findPeer();
-  if (compose === null)
-    throw new MissingNeed("Needs Docker Compose 2. Install it, or name its file in COMPOSE_PEER.");
   const engine = await startPrivateEngine();
   onTestFinished(() => engine.stop());
   await engine.importBusybox(IMAGE);
