@@ -83,7 +83,9 @@ test("a cluster at level 2 takes the deploy, and records neither commit nor send
   expect((await versions()).map((each) => [each.commit, each.sender])).toEqual([none, none]);
 });
 
-test.each([commitOf, trackedFiles])("$name starts no git outside a repository", (ask) => {
+const ASKERS = Object.entries({ commitOf, trackedFiles });
+
+test.each(ASKERS)("%s starts no git outside a repository", (_name, ask) => {
   const { root, folder } = project();
   const script = `#!/bin/sh\n: >${root}/started\nexit 1\n`;
   writeFileSync(join(root, "git"), script, { mode: 0o755 });

@@ -289,10 +289,10 @@ test("an upgrade fails no request, and takes the manager last", SLOW, async () =
     const wasManager = await managersAtTheirTurn(upgrading);
     const { code, stderr } = await upgrading;
     const order = stderr.match(/^s\d(?=: runs)/gm) ?? [];
-    expect(
-      order.map((name) => wasManager.get(name)),
-      stderr,
-    ).toEqual([false, false, expect.any(Boolean)]);
+    const wereManagers = order.map((name) => wasManager.get(name));
+    expect({ wereManagers, stderr }).toMatchObject({
+      wereManagers: [false, false, expect.any(Boolean)],
+    });
     expect(stderr).toContain(`Every node runs orch ${release}+new.`);
     expect(code).toBe(0);
   });
