@@ -354,10 +354,9 @@ export class Connections {
       // needed, the code below plans another attempt.
     }
     peer.dialling = null;
-    if (connection !== undefined && peer.peerStream?.connection !== connection) {
-      hangUp(connection, "not used");
-    }
+    // A spare connection stays for `unusedMs`, because the peer may learn its address from it.
     if (peer.peerStream !== null) return;
+    if (connection !== undefined) hangUp(connection, "not used");
     peer.failures++;
     if (late.aborted) peer.timeouts++;
     this.#schedule(peer, this.#delayMs(peer));

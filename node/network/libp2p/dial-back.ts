@@ -8,10 +8,7 @@ export interface DialBackInit {
   readonly limits: Limits;
   /** The stream that is in use with the peer; null if the peer is not connected. */
   readonly peerStreamWith: (peer: NodeId) => PeerStream | null;
-  /**
-   * Opens one more connection to the peer, and closes it again. Rejects if the peer cannot be
-   * dialled.
-   */
+  /** Opens one more connection to the peer. Rejects if the peer cannot be dialled. */
   readonly dial: (peer: NodeId, signal: AbortSignal) => Promise<void>;
   readonly onDialable: (peer: NodeId, dialable: boolean) => void;
 }

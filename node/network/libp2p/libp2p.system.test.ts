@@ -387,6 +387,28 @@ test("a peer that is too busy for a handshake in the usual time is reached with 
   await vi.waitFor(() => expect(a.log.up).toEqual([b.network.self]), patient);
 });
 
+test("a dial that ends after the peer has dialled in leaves the peer time to learn its address", async () => {
+  const limits = { ...LIMITS, unusedMs: 2_000 };
+  const [a, b] = [await member(limits), await member(limits)];
+  const router = createServer().listen(0, "127.0.0.1");
+  networks.closes(() => router.close());
+  await once(router, "listening");
+  const members = new Set([a.network.self, b.network.self]);
+  for (const { network } of [a, b]) network.admit(members, CLUSTER_SECRETS);
+  const address = `/ip4/127.0.0.1/tcp/${Reflect.get(Object(router.address()), "port")}`;
+  a.network.connect([{ id: b.network.self, addresses: [address] }]);
+  const [late] = await once(router, "connection");
+  b.network.connect([{ id: a.network.self, addresses: a.network.addresses() }]);
+  await until(() => a.log.up.length === 1);
+  const passedMs = performance.now();
+  const inner = connectSocket(portOf(b.network), "127.0.0.1").on("error", () => inner.end());
+  late.on("error", () => undefined).pipe(inner);
+  inner.pipe(late);
+  await until(() => late.closed);
+  expect(performance.now() - passedMs).toBeGreaterThan(limits.unusedMs);
+  expect([a.log.lost, b.log.lost]).toEqual([[], []]);
+});
+
 test("peers that can wait are dialled a few at a time, and hold up no other peer", async () => {
   const limits = { ...LIMITS, inboundWaitMs: 10, unhurriedMs: 10 };
   const [a, b] = [await member(limits), await member()];

@@ -173,7 +173,7 @@ class Libp2pNetwork implements Network {
       limits,
       peerStreamWith: (peer) => this.#connections.peerStreamWith(peer),
       dial: async (peer, signal) => {
-        this.#release(await this.#paths.dial(peer, this.#connections.addressesOf(peer), signal));
+        await this.#paths.dial(peer, this.#connections.addressesOf(peer), signal);
       },
       onDialable: events.onDialable,
     });
@@ -195,16 +195,7 @@ class Libp2pNetwork implements Network {
       open: (peer, addresses, signal) =>
         this.#host.dial(dialable(peer, addresses), { signal, force: true }),
       hasBulk,
-      release: (connection) => this.#release(connection),
     });
-  }
-
-  /** Ends a connection that tested an address, once the peer has had time to learn the address. */
-  #release(connection: Connection): void {
-    setTimeout(() => {
-      if (!this.#connections.mayUse(peerOf(connection), connection))
-        hangUp(connection, "this only tested whether the node can be dialled");
-    }, this.#limits.helloMs).unref();
   }
 
   /**

@@ -104,8 +104,8 @@ export interface Limits {
   readonly idleCloseMs: number;
   /**
    * How long a member's connection may stay open if only gossip uses it. Such a connection is left
-   * over from a bulk transfer, or is a second connection to the same peer. On a new connection, the
-   * peer stream begins much sooner than this.
+   * over from a bulk transfer, or is a second connection to the same peer. Even a busy peer has
+   * learned by then at which address it was dialled, and a peer stream has begun.
    */
   readonly unusedMs: number;
   /**

@@ -37,15 +37,13 @@ export interface PathFinderInit {
   readonly own: () => readonly string[];
   readonly advertised: readonly string[];
   readonly log: (line: string) => void;
-  /** Opens one more connection to a member, at one of these addresses. */
+  /** Opens one more connection to a member. It closes after `unusedMs` unless a stream uses it. */
   readonly open: (
     peer: NodeId,
     addresses: readonly string[],
     signal: AbortSignal,
   ) => Promise<Connection>;
   readonly hasBulk: (connection: Connection) => boolean;
-  /** Ends a connection soon, unless a stream uses it by then. */
-  readonly release: (connection: Connection) => void;
 }
 
 /** Where a member's last connection came from, and which addresses the member says it has. */
@@ -183,12 +181,11 @@ export class PathFinder {
     retry: Retry,
     use: (connection: Connection) => Promise<void>,
   ): Promise<void> {
-    const { limits, release } = this.#init;
+    const { limits } = this.#init;
     const signal = AbortSignal.any([this.#closing.signal, AbortSignal.timeout(limits.dialMs)]);
     this.#testing.add(peer);
     try {
       const connection = await this.dial(peer, rotated(addresses, retry.failures), signal);
-      release(connection);
       // libp2p merges dials to the same peer, so the connection may be that of another dial.
       if (!addresses.includes(remoteAddress(connection.remoteAddr.toString()) ?? ""))
         throw new Error("another address has answered");
