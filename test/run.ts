@@ -55,9 +55,11 @@ function sayOutput({ step, output }: Run): void {
 async function runCommand(run: Run, tallyFile: string): Promise<boolean> {
   const [program, ...words] = run.step.command;
   const color = process.stdout.isTTY ? { FORCE_COLOR: "1" } : {};
+  // A script may run vitest several times, and as a user who cannot write the file.
+  const tally = run.step.isTests ? { [TALLY_FILE]: tallyFile } : {};
   const child = spawn(program, words, {
     stdio: ["ignore", "pipe", "pipe"],
-    env: { ...process.env, ...color, [TALLY_FILE]: tallyFile },
+    env: { ...process.env, ...color, ...tally },
   });
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding("utf8").on("data", (text: string) => (run.output += text));
