@@ -50,7 +50,16 @@ export default defineConfig({
       },
       // `npm run test:engines` starts the engines for these, and may run them as another user.
       { test: { ...REAL, globalSetup: [], name: "engines", include: ["test/engines/*.test.ts"] } },
-      { test: { ...REAL, name: "drills", include: ["test/drills/**/*.test.ts"] } },
+      {
+        test: {
+          ...REAL,
+          name: "drills",
+          include: ["test/drills/**/*.test.ts"],
+          // Each wait has its own limit, and a drill makes many of them in a row.
+          testTimeout: 300_000,
+          hookTimeout: 300_000,
+        },
+      },
     ],
   },
 });

@@ -150,7 +150,12 @@ test.each(STEPS)(
     expect(pebble.issued).toBe(before + 2);
     // Only an order whose address never arrived is placed again.
     expect(placed()).toHaveLength(placedBefore + (resource === "order-plz" ? 4 : 2));
-    expect(placed("shop.test").at(-1)?.payload).toContain('"replaces"');
+    // Pebble cannot find a serial whose first bit is set (its issue 550). orch then orders without.
+    const refused = pebble.gate
+      .seen("order-plz", "shop.test")
+      .filter(({ status }) => status === 500);
+    const renewals = /^[89a-f]/.test(old) ? refused : placed("shop.test");
+    expect(renewals.at(-1)?.payload).toContain('"replaces"');
   },
 );
 

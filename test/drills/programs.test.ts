@@ -54,9 +54,11 @@ test("two commands outlast apt's lock and a restart of the node", SLOW, async ()
   await two.sh("cat >/run/hold.pl; systemd-run perl /run/hold.pl", HOLD_LISTS);
   await expect.poll(() => two.sh("ls /run"), SOON).toContain("held");
   const commands = Promise.all([
-    laptop.attempt(`${ENABLE} --install`),
-    laptop.attempt(`script --quiet --return --command '${ENABLE}' /dev/null`, "y\n"),
+    laptop.attempt(`${ENABLE} --install 2>/run/first`),
+    laptop.attempt(`script --quiet --flush --return --command '${ENABLE}' /run/second`, "y\n"),
   ]);
+  for (const output of ["/run/first", "/run/second"])
+    await expect.poll(() => laptop.sh(`cat ${output} || true`), SOON).toContain("s2: installing");
   await expect.poll(() => two.sh(`cat ${LOG} || true`), SOON).toContain("waiting for another");
   await two.sh("systemctl restart orch; touch /run/go");
   expect(await commands).toMatchObject([
