@@ -11,6 +11,7 @@ import { listInWords } from "../../../lib/words.ts";
 import type { Backend } from "../backend.ts";
 import type { HttpResult, RouteContext, Route, HttpStream } from "../call.ts";
 import { checkOrigin, tokenCheck } from "./guard.ts";
+import { onlyJson } from "./json-body.ts";
 import { listenOnTcp, refuseForeign } from "./listen.ts";
 import { metricsText, processSamples } from "./metrics.ts";
 import type { ApiCounters } from "./metrics.ts";
@@ -204,19 +205,6 @@ function serveBytes(app: FastifyInstance, route: Route, maxBytes: number, shared
     );
     serve(scope, route, shared);
   });
-}
-
-/**
- * Makes the server accept only JSON, because any web page can make a browser send a form to this
- * server. JSON is safe, because the browser first asks this server for permission to send it.
- */
-function onlyJson(app: FastifyInstance): void {
-  app.removeAllContentTypeParsers();
-  app.addContentTypeParser(
-    "application/json",
-    { parseAs: "string" },
-    app.getDefaultJsonParser("error", "error"),
-  );
 }
 
 function serve(app: FastifyInstance, route: Route, shared: Shared): void {
