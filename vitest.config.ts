@@ -57,7 +57,6 @@ export default defineConfig({
           include: ["test/drills/**/*.test.ts"],
           // Each wait has its own limit, and a drill makes many of them in a row.
           testTimeout: 300_000,
-          hookTimeout: 300_000,
         },
       },
     ],
