@@ -7,7 +7,7 @@ import { becomeNode, isNodeCommand, isRecover } from "./become-node.ts";
 export async function main(): Promise<void> {
   const words = process.argv.slice(2);
   if (words[0] === "ssh-bridge") {
-    const { runBridge } = await import("./commands/ssh-bridge.ts");
+    const { runBridge } = await import("./commands/machine/ssh-bridge.ts");
     await runBridge(words[1]);
   }
   const isNode = (words[0] === "node" && isNodeCommand(words[1])) || isRecover(words);

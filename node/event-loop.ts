@@ -26,8 +26,8 @@ import { knownMembersFor } from "./core/membership/member-sync.ts";
 import { admit } from "./network/admission.ts";
 import { secretsOf } from "./network/cluster-id.ts";
 import type { Request, Response } from "./core/request.ts";
-import { EngineSteps, type EngineStepsParts } from "./engine/steps.ts";
-import { ContainerLists } from "./engine/container-lists.ts";
+import { EngineSteps, type EngineStepsParts } from "./features/engine/steps.ts";
+import { ContainerLists } from "./features/engine/container-lists.ts";
 import { decodeDigest, encodeDigest } from "./network/gossip-codec.ts";
 import type { Network, NetworkHandlers } from "./core/ports/network.ts";
 import { Node } from "./core/node.ts";
@@ -37,8 +37,8 @@ import type { Disk, DiskImage } from "./core/ports/disk.ts";
 import { decodeKnownMembers, encodeKnownMembers } from "./network/known-members-codec.ts";
 import { sendWithinLevel } from "./network/level-gate.ts";
 import { Messenger } from "./network/messenger.ts";
-import type { Overlay } from "./overlay/overlay.ts";
-import type { Vault } from "./secrets/vault.ts";
+import type { Overlay } from "./features/overlay/overlay.ts";
+import type { Vault } from "./features/secrets/vault.ts";
 import type { Inbox, LocalNode } from "./local-node.ts";
 
 /** How often the usage is measured. The core decides when to report it. */

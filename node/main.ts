@@ -7,13 +7,13 @@ import { plain } from "../lib/plain.ts";
 import { refuseWrongWords } from "../lib/strict-help.ts";
 import { suggest } from "../lib/suggest.ts";
 import { orchVersion } from "../runtime/installation.ts";
-import { asDoctor } from "./doctor/program.ts";
-import { type Entrance, isRestart } from "./entry/entrance.ts";
+import { asDoctor } from "./host/doctor/program.ts";
+import { type Entrance, isRestart } from "./host/entry/entrance.ts";
 import { askToken } from "../runtime/local/prompt.ts";
 import { die, runNode, type StartFlags } from "./run.ts";
-import { systemctl, unitOf } from "./service/systemd.ts";
-import { SETTINGS } from "./settings/flags.ts";
-import { type NodeSettings, readSettings } from "./settings/settings.ts";
+import { systemctl, unitOf } from "./host/systemd/systemd.ts";
+import { SETTINGS } from "./machine/settings/flags.ts";
+import { type NodeSettings, readSettings } from "./machine/settings/settings.ts";
 
 /**
  * The command line of the program that runs a node (`node/main.ts init|join|start|rejoin`) or
@@ -70,7 +70,7 @@ function settingsOf(command: Command, hasRun: boolean): NodeSettings {
 }
 
 async function hasLeft(command: Command): Promise<boolean> {
-  const { wasRemoved } = await import("./recovery/removed.ts");
+  const { wasRemoved } = await import("./host/recovery/removed.ts");
   return wasRemoved(settingsOf(command, false).dataDir);
 }
 
@@ -90,7 +90,7 @@ async function refuseUnfitService(command: Command): Promise<void> {
     const hint = "Leave out --detach. A service always runs in the background.";
     throw new OrchError(fault("usage", "--service and --detach cannot be combined", hint));
   }
-  const { refuseUnfit } = await import("./service/install.ts");
+  const { refuseUnfit } = await import("./host/systemd/install.ts");
   await refuseUnfit(settingsOf(command, false));
 }
 
@@ -175,13 +175,13 @@ function program(): Command {
     .action(async (flags: { dataDir?: string; yes?: true }) => {
       const told = flags.dataDir === undefined ? {} : { "data-dir": [flags.dataDir] };
       const { dataDir } = readSettings(told, process.env, null, false);
-      const { recoverCluster } = await import("./recovery/recover.ts");
+      const { recoverCluster } = await import("./host/recovery/recover.ts");
       process.exitCode = await recoverCluster({ dataDir, yes: flags.yes === true });
     });
   addStop(root);
   addUninstall(root);
   root.command("install-upgrade", { hidden: true }).action(async () => {
-    const { runInstaller } = await import("./upgrade/installer.ts");
+    const { runInstaller } = await import("./host/upgrade/installer.ts");
     await runInstaller();
   });
   const doctor = withSettings(root.command("doctor", { hidden: true }));
@@ -206,7 +206,7 @@ function addUninstall(root: Command): void {
       async (flags: { force?: true; deleteData?: true; dataDir?: string }, command: Command) => {
         // An unset variable in a script must not make the working folder the data folder.
         if (flags.dataDir === "") throw new OrchError(fault("usage", "--data-dir is empty", ""));
-        const { uninstall } = await import("./service/uninstall.ts");
+        const { uninstall } = await import("./host/systemd/uninstall.ts");
         const { force = false, deleteData = false } = flags;
         await uninstall(settingsOf(command, false), { force, deleteData });
       },
@@ -230,7 +230,7 @@ function addStop(root: Command): void {
         throw new OrchError(fault("usage", message, hint));
       }
       const { dataDir } = settingsOf(command, false);
-      const { stopNode } = await import("./stop.ts");
+      const { stopNode } = await import("./host/stop.ts");
       const unit = await unitOf(dataDir);
       const announced = flags.forRestart ? await stopNode(dataDir, "SIGUSR2") : null;
       // Only systemd knows of a node that is still loading, or that it is about to start again.

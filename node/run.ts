@@ -3,16 +3,16 @@ import { flushCompileCache } from "node:module";
 import { isatty } from "node:tty";
 import { ERRORS, type Fault, faultOf } from "../lib/errors.ts";
 import { plain, plainJson, plainLines } from "../lib/plain.ts";
-import { tellProblems } from "./doctor/program.ts";
-import type { StartMode } from "./entry/enter.ts";
-import { type Entrance, isRestart } from "./entry/entrance.ts";
+import { tellProblems } from "./host/doctor/program.ts";
+import type { StartMode } from "./host/entry/enter.ts";
+import { type Entrance, isRestart } from "./host/entry/entrance.ts";
 import { startDetached, tellStarter } from "./machine/detach.ts";
 import { nameNotice, newNameNotice } from "./machine/given-name.ts";
 import { isIgnorableNetworkError } from "./network/libp2p/ignorable-errors.ts";
-import type { TakenOrder } from "./service/handover.ts";
-import { hasSystemd, isService, isUnderAnyUnit, isUnderOwnUnit } from "./service/systemd.ts";
-import { exitUnderUnit, ROOT_DATA_DIR } from "./service/unit.ts";
-import { type NodeSettings, readSettings } from "./settings/settings.ts";
+import type { TakenOrder } from "./host/systemd/handover.ts";
+import { hasSystemd, isService, isUnderAnyUnit, isUnderOwnUnit } from "./host/systemd/systemd.ts";
+import { exitUnderUnit, ROOT_DATA_DIR } from "./host/systemd/unit.ts";
+import { type NodeSettings, readSettings } from "./machine/settings/settings.ts";
 import type { PreparedNode } from "./start.ts";
 
 /* The process of a node: how it starts, what it prints, and how it ends. */
@@ -57,7 +57,7 @@ export async function runNode(
   settingsOfCommand: () => NodeSettings,
 ): Promise<void> {
   if (isUnderOwnUnit() && asked.kind === "start") {
-    order = await (await import("./service/handover.ts")).takeOrder();
+    order = await (await import("./host/systemd/handover.ts")).takeOrder();
     if (order !== null)
       return runHere(
         order.entrance,
@@ -79,7 +79,7 @@ export async function runNode(
     service === undefined && !settings.ephemeral && !isUnderAnyUnit() && !process.connected;
   // A node that is a service stays one, whichever command a hint has told the person to run.
   if (service === true || (mayChoose && isRestart(asked) && (await isService(settings.dataDir)))) {
-    const { refuseUnfit, startService } = await import("./service/install.ts");
+    const { refuseUnfit, startService } = await import("./host/systemd/install.ts");
     if (service !== true) await refuseUnfit(settings);
     await startService(settings, asked, service === true);
     return tell(say);
@@ -134,16 +134,18 @@ async function runHere(
   const { prepareNode } = await import("./start.ts");
   let mode: StartMode = { kind: "start" };
   if (asked.kind === "rejoin") {
-    const { rejoin } = await import("./entry/rejoin.ts");
+    const { rejoin } = await import("./host/entry/rejoin.ts");
     const aside = await rejoin(settings, asked, log);
     log(
       `This machine is a fresh member. Its old log is in ${aside}, and nothing needs it any more`,
     );
   } else if (asked.kind === "join-again") {
-    await (await import("./entry/join-again.ts")).joinAgain(settings, asked, log);
+    await (await import("./host/entry/join-again.ts")).joinAgain(settings, asked, log);
   } else mode = asked;
   if (asked.kind === "init") {
-    const aside = await (await import("./entry/rejoin.ts")).forgetLeftCluster(settings.dataDir);
+    const aside = await (
+      await import("./host/entry/rejoin.ts")
+    ).forgetLeftCluster(settings.dataDir);
     if (aside !== null) log(`This machine has left a cluster. The log of that one is in ${aside}`);
   }
   const node = await prepareNode(settings, mode, { log, fatal: die, left: leaving.resolve });

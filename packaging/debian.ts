@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { DebianFacts } from "../cli/packages/bundle-facts.ts";
-import { unitText } from "../node/service/unit.ts";
+import { unitText } from "../node/host/systemd/unit.ts";
 import type { Build } from "../runtime/installation.ts";
 
 const SCRIPTS = ["postinst", "prerm", "postrm"];

@@ -7,7 +7,7 @@ import { assert } from "../lib/assert.ts";
 import { ERRORS } from "../lib/errors.ts";
 import { openapiDocument } from "../node/api/http/openapi.ts";
 import { ROUTES } from "../node/api/routes/all.ts";
-import { SETTINGS } from "../node/settings/flags.ts";
+import { SETTINGS } from "../node/machine/settings/flags.ts";
 
 /*
  * `npm run docs` writes the parts of the reference pages that follow from the code. Such a part

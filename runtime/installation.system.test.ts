@@ -16,6 +16,6 @@ test("the build of a checkout depends on its source and its libraries, and on no
     appendFileSync(join(copy, path), "\n");
     return sourceDigest(copy) !== before;
   };
-  const source = ["node/overlay/agent/main.ts", "lib/new.ts", "package-lock.json"];
+  const source = ["node/features/overlay/agent/main.ts", "lib/new.ts", "package-lock.json"];
   expect([...source, "README.md", "lib/new.test.ts"].filter(isChangedBy)).toEqual(source);
 });

@@ -7,8 +7,8 @@ import { KeptFile } from "./kept-file.ts";
 export const PROGRAMS = {
   cli: "cli/main.ts",
   node: "node/main.ts",
-  agent: "node/overlay/agent/main.ts",
-  relay: "node/docker-api/relay/main.ts",
+  agent: "node/features/overlay/agent/main.ts",
+  relay: "node/api/docker/relay/main.ts",
   watchdog: "runtime/lease-watchdog/main.ts",
 } as const;
 
@@ -19,6 +19,7 @@ const SOURCE_FOLDERS = [
   "compose",
   "consensus",
   "contract",
+  "io",
   "lib",
   "node",
   "runtime",

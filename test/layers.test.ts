@@ -15,15 +15,16 @@ import { codeOf, isIn, PRODUCT, read } from "./fixtures/sources.ts";
 const BASE = ["lib/", "state/"];
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
   lib: [],
+  io: ["lib/"],
   consensus: ["lib/"],
   state: ["lib/"],
   scheduler: BASE,
   contract: BASE,
   compose: BASE,
-  runtime: BASE,
-  node: [...BASE, "consensus/", "scheduler/", "contract/", "compose/", "runtime/"],
+  runtime: [...BASE, "io/"],
+  node: [...BASE, "io/", "consensus/", "scheduler/", "contract/", "compose/", "runtime/"],
   // The CLI reaches a node over HTTP, and starts the node's own program to run or repair one.
-  cli: [...BASE, "contract/", "compose/", "runtime/"],
+  cli: [...BASE, "io/", "contract/", "compose/", "runtime/"],
   web: ["contract/"],
 };
 

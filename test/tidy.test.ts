@@ -20,8 +20,8 @@ test("what other nodes send is parsed with lib/json.ts, which refuses the key __
   const receivers = [
     "node/network/",
     "node/api/",
-    "node/peers/",
-    "node/docker-api/",
+    "node/network/peers/",
+    "node/api/docker/",
     "node/storage/snapshot-transfer.ts",
   ];
   const careless = PRODUCT.filter(

@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { performance, type EventLoopUtilization } from "node:perf_hooks";
 import { OrchError } from "../../lib/errors.ts";
 import { encodeHello, identityFrom } from "../../node/network/admission.ts";
-import { Peers } from "../../node/peers/peers.ts";
-import { serveSnapshots } from "../../node/streams/snapshots.ts";
+import { Peers } from "../../node/network/peers/peers.ts";
+import { serveSnapshots } from "../../node/features/streams/snapshots.ts";
 import { bootstrap } from "../../node/core/bootstrap.ts";
 import { LOG_BOUNDS } from "../../node/core/timing.ts";
 import type { Request, Response } from "../../node/core/request.ts";
@@ -35,9 +35,9 @@ import {
   EMPTY_DISK,
   NO_WRITE,
 } from "../../node/core/ports/disk.ts";
-import { SealingKey } from "../../node/secrets/sealing-key.ts";
-import { Overlay } from "../../node/overlay/overlay.ts";
-import { Vault } from "../../node/secrets/vault.ts";
+import { SealingKey } from "../../node/features/secrets/sealing-key.ts";
+import { Overlay } from "../../node/features/overlay/overlay.ts";
+import { Vault } from "../../node/features/secrets/vault.ts";
 import { FileStore } from "../../runtime/file-store.ts";
 import { ClusterState } from "../../state/cluster.ts";
 import { FEATURE_LEVEL } from "../../state/feature-level.ts";
@@ -48,7 +48,7 @@ import type { NodeArguments, NodeAsk, NodeStatus, NodeWatched } from "./messages
 import { median } from "./numbers.ts";
 import { readQuery, writeCommand } from "./operations.ts";
 import { Cutter, TurnWriter } from "./turn-writer.ts";
-import { SocketRelay } from "../../node/docker-api/relay/relay.ts";
+import { SocketRelay } from "../../node/api/docker/relay/relay.ts";
 
 /**
  * A node like those of node/start.ts, with disk, event loop and libp2p, but without engines and

@@ -1,11 +1,11 @@
 import { mkdirSync } from "node:fs";
 import { resolve } from "node:path";
 import { ipv4Text } from "../../lib/ip-range.ts";
-import { DataPlane } from "../../node/overlay/data-plane.ts";
-import { dismantle } from "../../node/overlay/leftovers.ts";
-import { tagOf } from "../../node/overlay/site.ts";
-import { openDevice } from "../../node/overlay/tunnel/device.ts";
-import { loadTunnelKey } from "../../node/overlay/tunnel/keys.ts";
+import { DataPlane } from "../../node/features/overlay/data-plane.ts";
+import { dismantle } from "../../node/features/overlay/leftovers.ts";
+import { tagOf } from "../../node/features/overlay/site.ts";
+import { openDevice } from "../../node/features/overlay/tunnel/device.ts";
+import { loadTunnelKey } from "../../node/features/overlay/tunnel/keys.ts";
 import { nodeId, taskId } from "../../state/ids.ts";
 import {
   serviceBlock,

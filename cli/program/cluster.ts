@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { RestoreFlags } from "../commands/restore.ts";
+import type { RestoreFlags } from "../commands/cluster/restore.ts";
 import { handToNode, withContext } from "../context.ts";
 import type { ImportFlags } from "../import/swarm.ts";
 import type { UpgradeFlags } from "../upgrade/upgrade.ts";
@@ -14,7 +14,7 @@ export function addCluster(program: Command): void {
     .command("status")
     .description("show the manager, the voters and the quorum")
     .action(async (_flags: unknown, command: Command) => {
-      const { clusterStatus } = await import("../commands/cluster.ts");
+      const { clusterStatus } = await import("../commands/cluster/cluster.ts");
       await withContext(command, clusterStatus);
     });
   cluster
@@ -22,7 +22,7 @@ export function addCluster(program: Command): void {
     .description("make another voter the manager")
     .argument("[node]", "name or id (default: the most up-to-date voter)")
     .action(async (node: string | undefined, _flags: unknown, command: Command) => {
-      const { clusterTransfer } = await import("../commands/cluster.ts");
+      const { clusterTransfer } = await import("../commands/cluster/cluster.ts");
       await withContext(command, (context) => clusterTransfer(context, node ?? null));
     });
   cluster
@@ -31,7 +31,7 @@ export function addCluster(program: Command): void {
       "replace the tasks of lost nodes now, without waiting for the mass-failure hold to end",
     )
     .action(async (_flags: unknown, command: Command) => {
-      const { clusterRelease } = await import("../commands/cluster.ts");
+      const { clusterRelease } = await import("../commands/cluster/cluster.ts");
       await withContext(command, clusterRelease);
     });
   addUpgrades(cluster);
@@ -60,7 +60,7 @@ function addUpgrades(cluster: Command): void {
     .command("finalize")
     .description("end an upgrade: allow the new features, and give up the way back")
     .action(async (_flags: unknown, command: Command) => {
-      const { clusterFinalize } = await import("../commands/cluster.ts");
+      const { clusterFinalize } = await import("../commands/cluster/cluster.ts");
       await withContext(command, clusterFinalize);
     });
 }
@@ -72,7 +72,7 @@ function addRecovery(cluster: Command): void {
     .argument("<file>", "the file to create or replace, or - for stdout")
     .option("--passphrase-file <file>", "also write the secrets, encrypted with this passphrase")
     .action(async (file: string, flags: { passphraseFile?: string }, command: Command) => {
-      const { clusterBackup } = await import("../commands/backup.ts");
+      const { clusterBackup } = await import("../commands/cluster/backup.ts");
       const passphrase = flags.passphraseFile ?? null;
       await withContext(command, (context) => clusterBackup(context, file, passphrase));
     });
@@ -83,7 +83,7 @@ function addRecovery(cluster: Command): void {
     .option("--dry-run", "only show what would be restored")
     .option("--passphrase-file <file>", "the passphrase of the secrets in the backup")
     .action(async (file: string, flags: RestoreFlags, command: Command) => {
-      const { clusterRestore } = await import("../commands/restore.ts");
+      const { clusterRestore } = await import("../commands/cluster/restore.ts");
       await withContext(command, (context) => clusterRestore(context, file, flags));
     });
   cluster

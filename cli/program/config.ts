@@ -1,7 +1,7 @@
 import type { Command } from "commander";
-import type { ConfigSetFlags } from "../commands/config.ts";
+import type { ConfigSetFlags } from "../commands/jobs/config.ts";
 import { withContext } from "../context.ts";
-import type { LoginFlags } from "../commands/registry.ts";
+import type { LoginFlags } from "../commands/jobs/registry.ts";
 
 export function addConfig(program: Command): void {
   const config = program
@@ -19,7 +19,7 @@ export function addConfig(program: Command): void {
       "write only if the config has this version; 0 means that it must not exist",
     )
     .action(async (name: string, file: string, flags: ConfigSetFlags, command: Command) => {
-      const { configSet } = await import("../commands/config.ts");
+      const { configSet } = await import("../commands/jobs/config.ts");
       await withContext(command, (context) => configSet(context, name, file, flags));
     });
   config
@@ -27,14 +27,14 @@ export function addConfig(program: Command): void {
     .description("print the content of a config")
     .argument("<name>")
     .action(async (name: string, _flags: unknown, command: Command) => {
-      const { configGet } = await import("../commands/config.ts");
+      const { configGet } = await import("../commands/jobs/config.ts");
       await withContext(command, (context) => configGet(context, name));
     });
   config
     .command("ls")
     .description("list configs")
     .action(async (_flags: unknown, command: Command) => {
-      const { configLs } = await import("../commands/config.ts");
+      const { configLs } = await import("../commands/jobs/config.ts");
       await withContext(command, configLs);
     });
   config
@@ -42,7 +42,7 @@ export function addConfig(program: Command): void {
     .description("remove a config")
     .argument("<name>")
     .action(async (name: string, _flags: unknown, command: Command) => {
-      const { configRm } = await import("../commands/config.ts");
+      const { configRm } = await import("../commands/jobs/config.ts");
       await withContext(command, (context) => configRm(context, name));
     });
 }
@@ -65,14 +65,14 @@ export function addSecret(program: Command): void {
       "write only if the secret has this version; 0 means that it must not exist",
     )
     .action(async (name: string, file: string, flags: ConfigSetFlags, command: Command) => {
-      const { secretSet } = await import("../commands/secret.ts");
+      const { secretSet } = await import("../commands/jobs/secret.ts");
       await withContext(command, (context) => secretSet(context, name, file, flags));
     });
   secret
     .command("ls")
     .description("list secrets, without their content")
     .action(async (_flags: unknown, command: Command) => {
-      const { secretLs } = await import("../commands/secret.ts");
+      const { secretLs } = await import("../commands/jobs/secret.ts");
       await withContext(command, secretLs);
     });
   secret
@@ -80,7 +80,7 @@ export function addSecret(program: Command): void {
     .description("remove a secret")
     .argument("<name>")
     .action(async (name: string, _flags: unknown, command: Command) => {
-      const { secretRm } = await import("../commands/secret.ts");
+      const { secretRm } = await import("../commands/jobs/secret.ts");
       await withContext(command, (context) => secretRm(context, name));
     });
 }
@@ -101,7 +101,7 @@ export function addRegistry(program: Command): void {
     .option("--password-stdin", "read the password from stdin, even on a terminal")
     .option("--helper <name>", "run docker-credential-<name> on the node at each pull instead")
     .action(async (host: string, flags: LoginFlags, command: Command) => {
-      const { registryLogin } = await import("../commands/registry.ts");
+      const { registryLogin } = await import("../commands/jobs/registry.ts");
       await withContext(command, (context) => registryLogin(context, host, flags));
     });
   registry
@@ -109,14 +109,14 @@ export function addRegistry(program: Command): void {
     .description("remove a login")
     .argument("<host>")
     .action(async (host: string, _flags: unknown, command: Command) => {
-      const { registryLogout } = await import("../commands/registry.ts");
+      const { registryLogout } = await import("../commands/jobs/registry.ts");
       await withContext(command, (context) => registryLogout(context, host));
     });
   registry
     .command("ls")
     .description("list the registries that have a login")
     .action(async (_flags: unknown, command: Command) => {
-      const { registryLs } = await import("../commands/registry.ts");
+      const { registryLs } = await import("../commands/jobs/registry.ts");
       await withContext(command, registryLs);
     });
 }

@@ -13,7 +13,7 @@ export function addContext(program: Command): void {
     .argument("<name>", "a new context, or one that gets more nodes")
     .argument("<address...>", "such as ssh://root@node; ssh:// may be left out")
     .action(async (name: string, addresses: string[], _flags: unknown, command: Command) => {
-      const { contextAdd } = await import("../commands/context.ts");
+      const { contextAdd } = await import("../commands/machine/context.ts");
       await contextAdd(name, addresses, flagsOf(command));
     });
   context
@@ -21,14 +21,14 @@ export function addContext(program: Command): void {
     .description("send all later commands to this cluster")
     .argument("<name>", "a context, or `local` for this machine's node")
     .action(async (name: string, _flags: unknown, command: Command) => {
-      const { contextUse } = await import("../commands/context.ts");
+      const { contextUse } = await import("../commands/machine/context.ts");
       contextUse(name, flagsOf(command));
     });
   context
     .command("ls")
     .description("list contexts, and mark the one that commands use")
     .action(async (_flags: unknown, command: Command) => {
-      const { contextLs } = await import("../commands/context.ts");
+      const { contextLs } = await import("../commands/machine/context.ts");
       contextLs(flagsOf(command));
     });
   context
@@ -37,7 +37,7 @@ export function addContext(program: Command): void {
     .argument("<name>")
     .argument("[address...]", "forget only these nodes")
     .action(async (name: string, addresses: string[], _flags: unknown, command: Command) => {
-      const { contextRm } = await import("../commands/context.ts");
+      const { contextRm } = await import("../commands/machine/context.ts");
       contextRm(name, addresses, flagsOf(command));
     });
 }

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import type { Command } from "commander";
-import type { DownFlags } from "../commands/down.ts";
-import type { TaskRunFlags } from "../commands/task-run.ts";
+import type { DownFlags } from "../commands/jobs/down.ts";
+import type { TaskRunFlags } from "../commands/jobs/task-run.ts";
 import { flagsOf, withContext, withTarget } from "../context.ts";
 import { withExecOptions } from "./streams.ts";
 
@@ -18,7 +18,7 @@ export function addDown(program: Command): void {
     .option("-v, --volumes", "also delete the job's volumes; lists them and asks first")
     .option("-y, --yes", "do not ask; without a terminal, -v needs this")
     .action(async (job: string | undefined, flags: DownFlags, command: Command) => {
-      const { down } = await import("../commands/down.ts");
+      const { down } = await import("../commands/jobs/down.ts");
       await withContext(command, (context) => down(context, job, flags));
     });
 }
@@ -30,7 +30,7 @@ export function addTrigger(job: Command): void {
     .argument("<service>", "JOB.SERVICE, or JOB if the job has only one service")
     .option("--no-wait", "do not wait until the run has ended")
     .action(async (target: string, flags: { wait: boolean }, command: Command) => {
-      const { trigger } = await import("../commands/trigger.ts");
+      const { trigger } = await import("../commands/jobs/trigger.ts");
       await withTarget(command, target, "changes", (context, name) =>
         trigger(context, name, flags.wait),
       );
@@ -49,7 +49,7 @@ export function addTaskRun(task: Command): void {
     .option("--entrypoint <command>", "use this entrypoint instead of the service's")
     .option("--rm", "remove the task afterwards (always on)")
     .action(async (target: string, words: string[], flags: TaskRunFlags, command: Command) => {
-      const { taskRun } = await import("../commands/task-run.ts");
+      const { taskRun } = await import("../commands/jobs/task-run.ts");
       const quiet = { ...flagsOf(command), quiet: true };
       await withTarget(
         command,

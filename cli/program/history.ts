@@ -15,7 +15,7 @@ export function addJobVerbs(parent: Command): void {
     .argument("<target=n...>", "JOB.SERVICE=N, or JOB=N if the job has only one service")
     .option(...NO_WAIT)
     .action(async (words: string[], flags: { wait: boolean }, command: Command) => {
-      const { scale } = await import("../commands/job-verbs.ts");
+      const { scale } = await import("../commands/jobs/job-verbs.ts");
       await withContext(command, (context) => scale(context, words, flags.wait));
     });
   parent
@@ -25,7 +25,7 @@ export function addJobVerbs(parent: Command): void {
     .argument("[target]", "JOB, JOB.SERVICE or JOB.SERVICE.N (default: this folder's job)")
     .option(...NO_WAIT)
     .action(async (target: string | undefined, flags: { wait: boolean }, command: Command) => {
-      const { restart } = await import("../commands/job-verbs.ts");
+      const { restart } = await import("../commands/jobs/job-verbs.ts");
       await withTarget(command, target, "changes", (context, full) =>
         restart(context, full, flags.wait),
       );
@@ -39,7 +39,7 @@ export function addJobVerbs(parent: Command): void {
     .option(...NO_WAIT)
     .action(
       async (job: string | undefined, flags: { to?: string; wait: boolean }, command: Command) => {
-        const { rollback } = await import("../commands/job-verbs.ts");
+        const { rollback } = await import("../commands/jobs/job-verbs.ts");
         await withTarget(command, job, "changes", (context, full) =>
           rollback(context, full, flags),
         );
@@ -53,7 +53,7 @@ export function addJobHistory(job: Command): void {
     .description("list the versions of a job")
     .argument("[job]", "the job (default: this folder's job)")
     .action(async (name: string | undefined, _flags: unknown, command: Command) => {
-      const { jobHistory } = await import("../commands/job-history.ts");
+      const { jobHistory } = await import("../commands/jobs/job-history.ts");
       await withTarget(command, name, "reads", (context, full) => jobHistory(context, full));
     });
   const diff = job
@@ -63,7 +63,7 @@ export function addJobHistory(job: Command): void {
     .argument("[from]", "a version (default: the one before the present version)")
     .argument("[to]", "a version (default: the present version)")
     .action(async (name?: string, from?: string, to?: string) => {
-      const { jobDiff } = await import("../commands/job-history.ts");
+      const { jobDiff } = await import("../commands/jobs/job-history.ts");
       await withTarget(diff, name, "reads", (context, full) =>
         jobDiff(context, full, { from, to }),
       );
@@ -91,7 +91,7 @@ export function addTask(program: Command): void {
       .description(description)
       .argument("<task>", "JOB.SERVICE.N or a task id")
       .action(async (name: string, _flags: unknown, command: Command) => {
-        const { taskVerb } = await import("../commands/task.ts");
+        const { taskVerb } = await import("../commands/jobs/task.ts");
         await withTarget(command, name, verb === "inspect" ? "reads" : "changes", (context, full) =>
           taskVerb(context, verb, full),
         );

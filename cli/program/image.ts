@@ -16,14 +16,14 @@ export function addImage(program: Command): void {
     )
     .argument("<image...>")
     .action(async (names: string[], _flags: unknown, command: Command) => {
-      const { imagePush } = await import("../commands/image.ts");
+      const { imagePush } = await import("../commands/jobs/image.ts");
       await withContext(command, (context) => imagePush(context, names));
     });
   image
     .command("ls")
     .description("list the images, with their jobs and the nodes that hold them")
     .action(async (_flags: unknown, command: Command) => {
-      const { imageLs } = await import("../commands/image.ts");
+      const { imageLs } = await import("../commands/jobs/image.ts");
       await withContext(command, imageLs);
     });
   image
@@ -31,7 +31,7 @@ export function addImage(program: Command): void {
     .description("delete the images with a name or key, except those that a job needs")
     .argument("<image...>")
     .action(async (names: string[], _flags: unknown, command: Command) => {
-      const { imageRm } = await import("../commands/image.ts");
+      const { imageRm } = await import("../commands/jobs/image.ts");
       await withContext(command, (context) => imageRm(context, names));
     });
 }

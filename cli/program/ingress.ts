@@ -14,7 +14,7 @@ export function addIngress(program: Command): void {
       "Starts a proxy on each node, and waits until they serve. It offers to install HAProxy on nodes that lack it. Settings that you do not give stay as they are.",
     )
     .action(async (flags: EnableFlags, command: Command) => {
-      const { ingressEnable } = await import("../commands/ingress.ts");
+      const { ingressEnable } = await import("../commands/https/ingress.ts");
       await withContext(command, (context) => ingressEnable(context, flags));
     });
   ingress
@@ -22,14 +22,14 @@ export function addIngress(program: Command): void {
     .description("stop the proxies; settings and certificates stay")
     .option("-y, --yes", "do not ask, even if domains are being served")
     .action(async (flags: { yes?: true }, command: Command) => {
-      const { ingressDisable } = await import("../commands/ingress.ts");
+      const { ingressDisable } = await import("../commands/https/ingress.ts");
       await withContext(command, (context) => ingressDisable(context, flags.yes ?? false));
     });
   ingress
     .command("status")
     .description("show the settings, and the proxy of each node")
     .action(async (_flags: unknown, command: Command) => {
-      const { ingressStatus } = await import("../commands/ingress.ts");
+      const { ingressStatus } = await import("../commands/https/ingress.ts");
       await withContext(command, ingressStatus);
     });
 }
@@ -71,7 +71,7 @@ export function addDomain(program: Command): void {
     .command("ls")
     .description("list all routes, and say why one is not served")
     .action(async (_flags: unknown, command: Command) => {
-      const { domainLs } = await import("../commands/domain.ts");
+      const { domainLs } = await import("../commands/https/domain.ts");
       await withContext(command, domainLs);
     });
 }
@@ -86,7 +86,7 @@ export function addCert(program: Command): void {
     .command("ls")
     .description("list certificates")
     .action(async (_flags: unknown, command: Command) => {
-      const { certLs } = await import("../commands/cert.ts");
+      const { certLs } = await import("../commands/https/cert.ts");
       await withContext(command, certLs);
     });
   cert
@@ -95,7 +95,7 @@ export function addCert(program: Command): void {
     .argument("<chain>", "a PEM file with the certificate and those of its issuers, or - for stdin")
     .argument("<key>", "a PEM file with the private key, or - for stdin")
     .action(async (chain: string, key: string, _flags: unknown, command: Command) => {
-      const { certAdd } = await import("../commands/cert.ts");
+      const { certAdd } = await import("../commands/https/cert.ts");
       await withContext(command, (context) => certAdd(context, chain, key));
     });
   cert
@@ -104,7 +104,7 @@ export function addCert(program: Command): void {
     .argument("<name>", "its name in `orch cert ls`")
     .option("-y, --yes", "do not ask, even if it serves domains")
     .action(async (name: string, flags: { yes?: true }, command: Command) => {
-      const { certRm } = await import("../commands/cert.ts");
+      const { certRm } = await import("../commands/https/cert.ts");
       await withContext(command, (context) => certRm(context, name, flags.yes ?? false));
     });
   cert
@@ -112,14 +112,14 @@ export function addCert(program: Command): void {
     .description("order a new certificate now, and wait for it")
     .argument("<domain>")
     .action(async (domain: string, _flags: unknown, command: Command) => {
-      const { certRenew } = await import("../commands/cert.ts");
+      const { certRenew } = await import("../commands/https/cert.ts");
       await withContext(command, (context) => certRenew(context, domain));
     });
   cert
     .command("ca")
     .description("print the root certificate of the internal authority")
     .action(async (_flags: unknown, command: Command) => {
-      const { certCa } = await import("../commands/cert.ts");
+      const { certCa } = await import("../commands/https/cert.ts");
       await withContext(command, certCa);
     });
 }

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import type { DrainFlags } from "../commands/node-drain.ts";
-import type { RebalanceFlags } from "../commands/rebalance.ts";
+import type { DrainFlags } from "../commands/cluster/node-drain.ts";
+import type { RebalanceFlags } from "../commands/cluster/rebalance.ts";
 import { withContext } from "../context.ts";
 
 const SWITCHES = [
@@ -18,7 +18,7 @@ export function addMaintenance(program: Command, node: Command): void {
     .option("--force", "stop the tasks that cannot move, such as those with data on the node")
     .option("--no-wait", "do not wait until the tasks have moved")
     .action(async (name: string, flags: DrainFlags, command: Command) => {
-      const { nodeDrain } = await import("../commands/node-drain.ts");
+      const { nodeDrain } = await import("../commands/cluster/node-drain.ts");
       await withContext(command, (context) => nodeDrain(context, name, flags));
     });
   for (const [word, verb, summary] of SWITCHES) {
@@ -27,7 +27,7 @@ export function addMaintenance(program: Command, node: Command): void {
       .description(summary)
       .argument("<node>", "name or id")
       .action(async (name: string, _flags: unknown, command: Command) => {
-        const { nodeCordon } = await import("../commands/node-drain.ts");
+        const { nodeCordon } = await import("../commands/cluster/node-drain.ts");
         await withContext(command, (context) => nodeCordon(context, name, verb));
       });
   }
@@ -39,7 +39,7 @@ export function addMaintenance(program: Command, node: Command): void {
     .option("--datacenter <name>", "the node's new datacenter")
     .action(
       async (name: string, words: string[], flags: { datacenter?: string }, command: Command) => {
-        const { nodeLabel } = await import("../commands/node-label.ts");
+        const { nodeLabel } = await import("../commands/cluster/node-label.ts");
         await withContext(command, (context) =>
           nodeLabel(context, name, words, flags.datacenter ?? null),
         );
@@ -51,7 +51,7 @@ export function addMaintenance(program: Command, node: Command): void {
     .argument("<node>", "name or id")
     .argument("<new-name>")
     .action(async (wanted: string, name: string, _flags: unknown, command: Command) => {
-      const { nodeRename } = await import("../commands/node-rename.ts");
+      const { nodeRename } = await import("../commands/cluster/node-rename.ts");
       await withContext(command, (context) => nodeRename(context, wanted, name));
     });
   program
@@ -64,7 +64,7 @@ export function addMaintenance(program: Command, node: Command): void {
     .option("--plan", "only show the moves; the exit code is 2 if there are any")
     .option("--no-wait", "do not wait until the tasks have moved")
     .action(async (job: string | undefined, flags: RebalanceFlags, command: Command) => {
-      const { rebalance } = await import("../commands/rebalance.ts");
+      const { rebalance } = await import("../commands/cluster/rebalance.ts");
       await withContext(command, (context) => rebalance(context, job ?? null, flags));
     });
 }

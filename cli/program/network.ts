@@ -9,7 +9,7 @@ export function addNetwork(program: Command): void {
     .command("ls")
     .description("list the services with their addresses, healthy tasks and ports")
     .action(async (_flags: unknown, command: Command) => {
-      const { serviceLs } = await import("../commands/network.ts");
+      const { serviceLs } = await import("../commands/networks/network.ts");
       await withContext(command, serviceLs);
     });
   const network = program
@@ -20,7 +20,7 @@ export function addNetwork(program: Command): void {
     .command("ls")
     .description("list the networks with their services")
     .action(async (_flags: unknown, command: Command) => {
-      const { networkLs } = await import("../commands/network.ts");
+      const { networkLs } = await import("../commands/networks/network.ts");
       await withContext(command, networkLs);
     });
   network
@@ -28,7 +28,7 @@ export function addNetwork(program: Command): void {
     .description("show the names and addresses in one network as JSON")
     .argument("<name>")
     .action(async (name: string, _flags: unknown, command: Command) => {
-      const { networkInspect } = await import("../commands/network.ts");
+      const { networkInspect } = await import("../commands/networks/network.ts");
       await withContext(command, (context) => networkInspect(context, name));
     });
   asCheck(
@@ -47,7 +47,7 @@ function asCheck(check: Command): void {
     .argument("<from>", "the caller: JOB.SERVICE, a slot or a task")
     .argument("<to>", "the name that the caller uses, with or without a TCP port, such as db:5432")
     .action(async (from: string, to: string, _flags: unknown, command: Command) => {
-      const { networkCheck } = await import("../commands/network.ts");
+      const { networkCheck } = await import("../commands/networks/network.ts");
       await withContext(command, (context) => networkCheck(context, from, to));
     });
 }

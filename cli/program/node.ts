@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { AddFlags } from "../commands/node-add.ts";
+import type { AddFlags } from "../commands/cluster/node-add.ts";
 import { collect, flagsOf, handToNode, withContext } from "../context.ts";
 import { usageError } from "../errors.ts";
 import { addMaintenance } from "./maintenance.ts";
@@ -39,7 +39,7 @@ export function addNode(program: Command): void {
     .description("list nodes")
     .option("-w, --watch", "keep the list up to date until Ctrl-C")
     .action(async (flags: { watch?: boolean }, command: Command) => {
-      const { nodeLs, watchNodes } = await import("../commands/node.ts");
+      const { nodeLs, watchNodes } = await import("../commands/cluster/node.ts");
       await withContext(command, flags.watch === true ? watchNodes : nodeLs);
     });
   node
@@ -47,7 +47,7 @@ export function addNode(program: Command): void {
     .description("show a node as JSON")
     .argument("<node>", "name or id")
     .action(async (name: string, _flags: unknown, command: Command) => {
-      const { nodeInspect } = await import("../commands/node.ts");
+      const { nodeInspect } = await import("../commands/cluster/node.ts");
       await withContext(command, (context) => nodeInspect(context, name));
     });
   addMaintenance(program, node);
@@ -57,7 +57,7 @@ export function addNode(program: Command): void {
     .argument("[node]", "name or id (default: this machine's node)")
     .option("--no-wait", "do not wait until the node has left")
     .action(async (name: string | undefined, flags: { wait: boolean }, command: Command) => {
-      const { nodeLeave } = await import("../commands/node-leave.ts");
+      const { nodeLeave } = await import("../commands/cluster/node-leave.ts");
       await withContext(command, (context) => nodeLeave(context, name ?? null, flags.wait));
     });
   node
@@ -66,7 +66,7 @@ export function addNode(program: Command): void {
     .argument("<node>", "name or id")
     .option("--force", "remove the node even if it is up; it then stops its own tasks")
     .action(async (name: string, flags: { force?: boolean }, command: Command) => {
-      const { nodeRm } = await import("../commands/node-leave.ts");
+      const { nodeRm } = await import("../commands/cluster/node-leave.ts");
       await withContext(command, (context) => nodeRm(context, name, flags.force ?? false));
     });
   node
@@ -74,7 +74,7 @@ export function addNode(program: Command): void {
     .description("print the token that another machine needs to join")
     .option("--rotate", "create a new token first, so that the old one stops working")
     .action(async (flags: { rotate?: true }, command: Command) => {
-      const { nodeToken } = await import("../commands/node.ts");
+      const { nodeToken } = await import("../commands/cluster/node.ts");
       await withContext(command, (context) => nodeToken(context, flags.rotate ?? false));
     });
 }
@@ -96,7 +96,7 @@ function addNodeAdd(node: Command): void {
     .option("--new-cluster <name>", "create another cluster, and remember it as this context")
     .option("--force", "go on although `orch doctor` finds a problem")
     .action(async (words: string[], _flags: unknown, command: Command) => {
-      const { nodeAdd } = await import("../commands/node-add.ts");
+      const { nodeAdd } = await import("../commands/cluster/node-add.ts");
       await nodeAdd(words, command.optsWithGlobals<AddFlags>());
     });
 }

@@ -3,9 +3,9 @@ import { ERRORS, faultOf } from "../../lib/errors.ts";
 import { refuseWrongWords } from "../../lib/strict-help.ts";
 import { exampleFile, releaseNumber } from "../../runtime/installation.ts";
 import type { Shell } from "../completion/scripts.ts";
-import type { DevFlags } from "../commands/dev.ts";
-import type { EventFlags } from "../commands/events.ts";
-import type { LogFlags } from "../commands/logs.ts";
+import type { DevFlags } from "../commands/machine/dev.ts";
+import type { EventFlags } from "../commands/cluster/events.ts";
+import type { LogFlags } from "../commands/jobs/logs.ts";
 import { flagsOf, withContext, withTarget } from "../context.ts";
 import { usageError } from "../errors.ts";
 import { separateExec } from "./exec-words.ts";
@@ -167,7 +167,7 @@ function addStop(program: Command): void {
     )
     .option("-y, --yes", "do not ask before a whole job is stopped; orch asks only on a terminal")
     .action(async (target: string | undefined, flags: { yes?: true }, command: Command) => {
-      const { stop } = await import("../commands/stop.ts");
+      const { stop } = await import("../commands/jobs/stop.ts");
       await withTarget(command, target, "changes", (context, full) =>
         stop(context, full, flags.yes ?? false),
       );
@@ -183,7 +183,7 @@ function addStart(program: Command): void {
     )
     .argument("[target]", "JOB or JOB.SERVICE (default: this folder's job)")
     .action(async (target: string | undefined, _flags: unknown, command: Command) => {
-      const { start } = await import("../commands/start.ts");
+      const { start } = await import("../commands/jobs/start.ts");
       await withTarget(command, target, "changes", (context, full) => start(context, full));
     });
 }
@@ -203,7 +203,7 @@ function addPs(program: Command): void {
         { all = false, node, watch = false }: { all?: boolean; node?: string; watch?: boolean },
         command: Command,
       ) => {
-        const { ps } = await import("../commands/ps.ts");
+        const { ps } = await import("../commands/jobs/ps.ts");
         await withContext(command, (context) =>
           ps(context, { job: job ?? null, all, node: node ?? null, watch }),
         );
@@ -228,7 +228,7 @@ function addLogs(program: Command): void {
     )
     .option("-t, --timestamps", "show the time of each line")
     .action(async (target: string | undefined, flags: LogFlags, command: Command) => {
-      const { logs } = await import("../commands/logs.ts");
+      const { logs } = await import("../commands/jobs/logs.ts");
       await withTarget(command, target, "reads", (context, full) => logs(context, full, flags));
     });
 }
@@ -243,7 +243,7 @@ function addJob(program: Command): void {
     .command("ls")
     .description("list jobs")
     .action(async (_flags: unknown, command: Command) => {
-      const { jobLs } = await import("../commands/job.ts");
+      const { jobLs } = await import("../commands/jobs/job.ts");
       await withContext(command, jobLs);
     });
   job
@@ -251,7 +251,7 @@ function addJob(program: Command): void {
     .description("show the services and tasks of a job")
     .argument("[job]", "the job (default: this folder's job)")
     .action(async (name: string | undefined, _flags: unknown, command: Command) => {
-      const { jobStatus } = await import("../commands/job.ts");
+      const { jobStatus } = await import("../commands/jobs/job.ts");
       await withTarget(command, name, "reads", (context, full) => jobStatus(context, full));
     });
   job
@@ -259,7 +259,7 @@ function addJob(program: Command): void {
     .description("show a job with all its settings as JSON")
     .argument("[job]", "the job (default: this folder's job)")
     .action(async (name: string | undefined, _flags: unknown, command: Command) => {
-      const { jobInspect } = await import("../commands/job.ts");
+      const { jobInspect } = await import("../commands/jobs/job.ts");
       await withTarget(command, name, "reads", (context, full) => jobInspect(context, full));
     });
   job
@@ -267,7 +267,7 @@ function addJob(program: Command): void {
     .description("print a job as a Compose file, without the contents of secrets")
     .argument("[job]", "the job (default: this folder's job)")
     .action(async (name: string | undefined, _flags: unknown, command: Command) => {
-      const { jobExport } = await import("../commands/job-export.ts");
+      const { jobExport } = await import("../commands/jobs/job-export.ts");
       await withTarget(command, name, "reads", (context, full) => jobExport(context, full));
     });
   addJobHistory(job);
@@ -279,7 +279,7 @@ function addJob(program: Command): void {
     .argument("<job...>")
     .option("--force", "also remove jobs that run; they are stopped first")
     .action(async (names: string[], flags: { force?: boolean }, command: Command) => {
-      const { jobRm } = await import("../commands/job-rm.ts");
+      const { jobRm } = await import("../commands/jobs/job-rm.ts");
       await withContext(command, (context) => jobRm(context, names, flags.force ?? false));
     });
 }
@@ -296,7 +296,7 @@ function addEvents(program: Command): void {
     )
     .option("--job <job>", "print only events of this job")
     .action(async (flags: EventFlags, command: Command) => {
-      const { events } = await import("../commands/events.ts");
+      const { events } = await import("../commands/cluster/events.ts");
       await withContext(command, (context) => events(context, flags));
     });
 }
@@ -317,7 +317,7 @@ function addDev(program: Command): void {
       ).choices(["docker", "process"]),
     )
     .action(async (file: string | undefined, flags: DevFlags, command: Command) => {
-      const { dev } = await import("../commands/dev.ts");
+      const { dev } = await import("../commands/machine/dev.ts");
       await dev(file ?? null, flags, flagsOf(command));
     });
 }
@@ -328,7 +328,7 @@ function addVersion(program: Command): void {
     .summary("print the version")
     .description("Prints the version and build of orch, and what it can read.")
     .action(async (_flags: unknown, command: Command) => {
-      const { version } = await import("../commands/version.ts");
+      const { version } = await import("../commands/machine/version.ts");
       version(flagsOf(command));
     });
 }
@@ -341,7 +341,7 @@ function addCompletion(program: Command): void {
     .addArgument(new Argument("<shell>").choices(["bash", "zsh", "fish"]))
     .addOption(new Option("--candidates", "used by the script").hideHelp())
     .action(async (shell: Shell, flags: { candidates?: true }) => {
-      const { printCandidates, printScript } = await import("../commands/completion.ts");
+      const { printCandidates, printScript } = await import("../commands/machine/completion.ts");
       if (flags.candidates) await printCandidates(program);
       else printScript(shell);
     });

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import type { BuildFlags } from "../commands/build.ts";
-import type { RunFlags } from "../commands/run.ts";
+import type { BuildFlags } from "../commands/jobs/build.ts";
+import type { RunFlags } from "../commands/jobs/run.ts";
 import { collect, withContext } from "../context.ts";
 
 export function addRun(program: Command): void {
@@ -12,7 +12,7 @@ export function addRun(program: Command): void {
     .option("--no-wait", "do not wait until the job runs")
     .option("-d, --detach", "the same as --no-wait")
     .action(async (operands: string[], flags: RunFlags, command: Command) => {
-      const { run } = await import("../commands/run.ts");
+      const { run } = await import("../commands/jobs/run.ts");
       await withContext(command, (context) => run(context, operands, flags));
     });
   withJobOptions(program.command("plan"))
@@ -21,7 +21,7 @@ export function addRun(program: Command): void {
       "Shows what `orch run` would change, place, restart and stop, but changes nothing in the cluster. It builds images to compare them. The exit code is 2 if there are changes.",
     )
     .action(async (operands: string[], flags: RunFlags, command: Command) => {
-      const { plan } = await import("../commands/plan.ts");
+      const { plan } = await import("../commands/jobs/plan.ts");
       await withContext(command, (context) => plan(context, operands, flags));
     });
   withFileOptions(program.command("build"))
@@ -34,7 +34,7 @@ export function addRun(program: Command): void {
     .option("--no-cache", "do not use the builder's cache")
     .option("--build-arg <key[=value]>", "set an argument of the builds (repeatable)", collect)
     .action(async (services: string[], flags: BuildFlags, command: Command) => {
-      const { build } = await import("../commands/build.ts");
+      const { build } = await import("../commands/jobs/build.ts");
       await withContext(command, (context) => build(context, services, flags));
     });
 }

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import type { ExecFlags } from "../commands/exec.ts";
-import type { StatsFlags } from "../commands/stats.ts";
+import type { ExecFlags } from "../commands/jobs/exec.ts";
+import type { StatsFlags } from "../commands/jobs/stats.ts";
 import { collect, flagsOf, withContext, withTarget } from "../context.ts";
 
 /** The commands that connect with running tasks. */
@@ -15,7 +15,7 @@ export function addStreams(program: Command): void {
     .description("Connects stdin, stdout and stderr with a container itself.")
     .argument("<target>", TARGET)
     .action(async (target: string, _flags: unknown, command: Command) => {
-      const { attach } = await import("../commands/exec.ts");
+      const { attach } = await import("../commands/jobs/exec.ts");
       await withTarget(command, target, "changes", (context, full) => attach(context, full));
     });
   program
@@ -27,7 +27,7 @@ export function addStreams(program: Command): void {
     .argument("<source>", "the file or folder to copy")
     .argument("<destination>", "a folder to copy it into, or its new path")
     .action(async (from: string, to: string, _flags: unknown, command: Command) => {
-      const { cp } = await import("../commands/cp.ts");
+      const { cp } = await import("../commands/jobs/cp.ts");
       await withContext(command, (context) => cp(context, from, to));
     });
   program
@@ -39,7 +39,7 @@ export function addStreams(program: Command): void {
     .argument("<target>", "a task id, JOB.SERVICE.N, or JOB.SERVICE for all its tasks in turn")
     .argument("<port...>", "the task's port, or LOCAL:PORT for another port on this machine")
     .action(async (target: string, ports: string[], _flags: unknown, command: Command) => {
-      const { portForward } = await import("../commands/port-forward.ts");
+      const { portForward } = await import("../commands/jobs/port-forward.ts");
       await withTarget(command, target, "changes", (context, full) =>
         portForward(context, full, ports),
       );
@@ -51,7 +51,7 @@ export function addStreams(program: Command): void {
     .argument("[job]", "show only the tasks of this JOB or JOB.SERVICE")
     .option("--no-stream", "print the figures only once")
     .action(async (job: string | undefined, flags: StatsFlags, command: Command) => {
-      const { stats } = await import("../commands/stats.ts");
+      const { stats } = await import("../commands/jobs/stats.ts");
       await withContext(command, (context) => stats(context, job ?? null, flags));
     });
 }
@@ -66,7 +66,7 @@ function addExec(program: Command): void {
     .argument("<target>", TARGET)
     .argument("[command...]", "the command with its arguments; orch reads no options in it")
     .action(async (target: string, words: string[], flags: ExecFlags, command: Command) => {
-      const { exec } = await import("../commands/exec.ts");
+      const { exec } = await import("../commands/jobs/exec.ts");
       // Only the command writes to stderr.
       const quiet = { ...flagsOf(command), quiet: true };
       await withTarget(

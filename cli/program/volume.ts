@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import type { VolumeForgetFlags } from "../commands/volume.ts";
-import type { VolumeRmFlags } from "../commands/volume-rm.ts";
+import type { VolumeForgetFlags } from "../commands/jobs/volume.ts";
+import type { VolumeRmFlags } from "../commands/jobs/volume-rm.ts";
 import { withContext } from "../context.ts";
 
 export function addVolume(program: Command): void {
@@ -15,7 +15,7 @@ export function addVolume(program: Command): void {
     .command("ls")
     .description("list the volumes and paths that tie tasks to a node")
     .action(async (_flags: unknown, command: Command) => {
-      const { volumeLs } = await import("../commands/volume.ts");
+      const { volumeLs } = await import("../commands/jobs/volume.ts");
       await withContext(command, volumeLs);
     });
   volume
@@ -23,7 +23,7 @@ export function addVolume(program: Command): void {
     .description("show where one volume is as JSON")
     .argument("<name>")
     .action(async (name: string, _flags: unknown, command: Command) => {
-      const { volumeInspect } = await import("../commands/volume.ts");
+      const { volumeInspect } = await import("../commands/jobs/volume.ts");
       await withContext(command, (context) => volumeInspect(context, name));
     });
   volume
@@ -33,7 +33,7 @@ export function addVolume(program: Command): void {
     .option("--anonymous", "delete the anonymous volumes of all removed jobs")
     .option("-y, --yes", "do not ask; without a terminal, this is needed")
     .action(async (names: string[], flags: VolumeRmFlags, command: Command) => {
-      const { volumeRm } = await import("../commands/volume-rm.ts");
+      const { volumeRm } = await import("../commands/jobs/volume-rm.ts");
       await withContext(command, (context) => volumeRm(context, names, flags));
     });
   volume
@@ -42,7 +42,7 @@ export function addVolume(program: Command): void {
     .argument("<name>")
     .option("--slot <n>", "forget only the data of this replica")
     .action(async (name: string, flags: VolumeForgetFlags, command: Command) => {
-      const { volumeForget } = await import("../commands/volume.ts");
+      const { volumeForget } = await import("../commands/jobs/volume.ts");
       await withContext(command, (context) => volumeForget(context, name, flags));
     });
 }

@@ -10,7 +10,7 @@ export function addWhy(program: Command): void {
     .description("explain why a task is on its node, or why it is pending")
     .argument("<task>", TASK)
     .action(async (task: string, _flags: unknown, command: Command) => {
-      const { why } = await import("../commands/why.ts");
+      const { why } = await import("../commands/jobs/why.ts");
       await withTarget(command, task, "reads", (context, full) => why(context, full));
     });
   program
@@ -20,7 +20,7 @@ export function addWhy(program: Command): void {
     .argument("<task>", TASK)
     .argument("<node>", "the name or id of a node")
     .action(async (task: string, node: string, _flags: unknown, command: Command) => {
-      const { whyNot } = await import("../commands/why.ts");
+      const { whyNot } = await import("../commands/jobs/why.ts");
       await withTarget(command, task, "reads", (context, full) => whyNot(context, full, node));
     });
 }

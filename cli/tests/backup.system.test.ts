@@ -11,7 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import { backupText } from "../../node/streams/backup.ts";
+import { backupText } from "../../node/features/streams/backup.ts";
 import { ClusterState } from "../../state/cluster.ts";
 import type { Finished } from "../../test/fixtures/api.ts";
 import { orch, sendJson, TestApi } from "../../test/fixtures/api.ts";

@@ -89,7 +89,7 @@ test.each([
 });
 
 test("`ingress enable` does not take an old failure for the result", async () => {
-  // After the write, the manager shows a failed proxy as starting: see node/ingress/fleet.test.ts.
+  // After the write, the manager shows a failed proxy as starting: see fleet.test.ts.
   const failing = ingress("failing");
   api = await TestApi.start({
     "GET /v1/ingress": inTurn(failing, failing, ingress("starting"), ingress("serving")),

@@ -7,7 +7,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { parseText } from "../../test/fixtures/compose.ts";
 import { clusterWith, KEYS } from "../../test/fixtures/every-key.ts";
 import { listedReferences } from "../../test/fixtures/references.ts";
-import { referencesOf } from "../../node/docker-api/references.ts";
+import { referencesOf } from "../../node/api/docker/references.ts";
 import { isObject } from "../document/data.ts";
 import { examineSpec, type OldService, readSpec } from "./read.ts";
 import type { References } from "./references.ts";

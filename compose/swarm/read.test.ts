@@ -8,7 +8,7 @@ import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
 import { webOf } from "../../test/fixtures/compose.ts";
 import { dockerRequest } from "../../test/fixtures/docker-api.ts";
 import { listedReferences } from "../../test/fixtures/references.ts";
-import { referencesOf } from "../../node/docker-api/references.ts";
+import { referencesOf } from "../../node/api/docker/references.ts";
 import { errorAnswer } from "./errors.ts";
 import { examineSpec, type ReadService, readSpec } from "./read.ts";
 import type { References } from "./references.ts";

@@ -6,20 +6,20 @@ import type { HistogramView } from "../../lib/histogram.ts";
 import type { Request, Response } from "../core/request.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { TaskStatsView, TaskView } from "../../contract/tasks.ts";
-import type { Catalog } from "../artifacts/catalog.ts";
-import type { Uploads } from "../artifacts/uploads.ts";
-import type { ImageResolver } from "../images/resolver.ts";
-import type { Ingress } from "../ingress/ingress.ts";
-import type { LookAtPaths } from "../machine/path-looks.ts";
-import type { ClusterMetrics } from "../metrics/cluster-metrics.ts";
-import type { OverlayInspector } from "../overlay/inspection/inspector.ts";
-import type { NamedNode } from "../peers/request.ts";
-import type { BackupSecrets } from "../streams/backup.ts";
-import type { FedEvent } from "../streams/events.ts";
-import type { OpenChannel } from "../streams/task-channels.ts";
-import type { TaskLogs } from "../streams/task-logs.ts";
-import type { TaskPorts } from "../streams/task-ports.ts";
-import type { NodeVolumes } from "../volumes/node-volumes.ts";
+import type { Catalog } from "../features/artifacts/catalog.ts";
+import type { Uploads } from "../features/artifacts/uploads.ts";
+import type { ImageResolver } from "../features/images/resolver.ts";
+import type { Ingress } from "../features/ingress/ingress.ts";
+import type { LookAtPaths } from "../features/volumes/path-looks.ts";
+import type { ClusterMetrics } from "../features/metrics/cluster-metrics.ts";
+import type { OverlayInspector } from "../features/overlay/inspection/inspector.ts";
+import type { NamedNode } from "../network/peers/request.ts";
+import type { BackupSecrets } from "../features/streams/backup.ts";
+import type { FedEvent } from "../features/streams/events.ts";
+import type { OpenChannel } from "../features/streams/task-channels.ts";
+import type { TaskLogs } from "../features/streams/task-logs.ts";
+import type { TaskPorts } from "../features/streams/task-ports.ts";
+import type { NodeVolumes } from "../features/volumes/node-volumes.ts";
 
 /** What the HTTP API needs from its node. Every call works on every node of the cluster. */
 export interface Backend {

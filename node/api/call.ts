@@ -13,9 +13,9 @@ import { withOldFields } from "../../lib/old-names.ts";
 import type { Stamp } from "../../state/jobs/job-history.ts";
 import { boundMessage } from "../../state/schemas/data.ts";
 import type { Query, UserCommand } from "../core/request.ts";
-import { METRICS_TYPE } from "../metrics/cluster-metrics.ts";
+import { METRICS_TYPE } from "../features/metrics/cluster-metrics.ts";
 import type { Backend } from "./backend.ts";
-import { within } from "../waits.ts";
+import { within } from "../../io/waits.ts";
 
 /**
  * Joins the routes of contract/ with their handlers. A handler receives parsed input and returns

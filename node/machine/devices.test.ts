@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { readDeviceSettings } from "../settings/devices.ts";
+import { readDeviceSettings } from "./settings/devices.ts";
 import { deviceFacts } from "./devices.ts";
 
 const LIST = `GPU 0: NVIDIA A100-SXM4-40GB (UUID: GPU-5d5b-a0)

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { type Device, GPU, type NodeDevices } from "../../state/services/devices.ts";
 import { problemOf } from "../../state/schemas/data.ts";
 import { deviceSchema, MAX_DEVICES } from "../../state/schemas/device.ts";
-import type { NodeSettings } from "../settings/settings.ts";
+import type { NodeSettings } from "./settings/settings.ts";
 
 /** A driver needs some seconds to wake up many GPUs. */
 const LIST_TIMEOUT_MS = 15_000;

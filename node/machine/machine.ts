@@ -5,7 +5,7 @@ import type { NodeFacts } from "../../state/nodes/node-record.ts";
 import { MAX_ADDRESSES } from "../../state/schemas/node.ts";
 import { deviceFacts, searchGpus } from "./devices.ts";
 import type { Resources } from "../../state/spec.ts";
-import type { NodeSettings } from "../settings/settings.ts";
+import type { NodeSettings } from "./settings/settings.ts";
 import { figureOf } from "./usage.ts";
 
 /** Collects the facts about this machine that its node sends to the cluster. */

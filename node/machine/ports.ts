@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
-import type { NodeSettings } from "../settings/settings.ts";
+import type { NodeSettings } from "./settings/settings.ts";
 
 const SECOND_NODE =
   "A second node on the same machine needs its own --data-dir, --listen, --api and --port-range.";

@@ -7,7 +7,7 @@ import { idOf, nodeFacts, USAGE } from "../../test/fixtures/cluster.ts";
 import { anyText, hostileText } from "../../test/fixtures/messages.ts";
 import type { NodeMessage } from "../core/message.ts";
 import { figureOf } from "../machine/usage.ts";
-import { readSettings } from "../settings/settings.ts";
+import { readSettings } from "../machine/settings/settings.ts";
 import { admit, encodeHello, type Joiner } from "./admission.ts";
 import { usageSchema } from "./schemas.ts";
 import { decodeMessage, encodeMessage } from "./wire.ts";

@@ -5,11 +5,11 @@
  *     lock          locked by the running process; empty
  *     format.json   {"format": 2, "createdBy": "orch 0.1.0"}
  *     identity.key  the node's private key (written by network/libp2p/identity.ts)
- *     sealing.key   the key of the cluster's secrets, if the node holds the log (node/secrets/)
+ *     sealing.key   the key of the cluster's secrets, if the node holds the log
  *     log.id        the random id of the log
  *     log/          the segments of the log, each with the same id (segments.ts)
  *     snapshots/    one file for each snapshot; the log names the one it continues (snapshots.ts)
- *     artifacts/    images and other large files; it may be missing (node/artifacts/store.ts)
+ *     artifacts/    images and other large files; it may be missing (features/artifacts/)
  *     old-log-T/    logs that could no longer be used; nothing reads them
  *     migration/    the converted log, while a folder of format 1 is being migrated
  *     format-1/     the files that the migration has replaced; nothing reads them

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { ENDPOINTS } from "../../node/docker-api/endpoints.ts";
+import { ENDPOINTS } from "../../node/api/docker/endpoints.ts";
 import { ROUTES } from "../../node/api/routes/all.ts";
 import { RecentEvents } from "../../node/core/recent-events.ts";
 import { Bench } from "./bench.ts";

@@ -1,5 +1,5 @@
 import { present } from "../../lib/assert.ts";
-import { configEntries, nodeEntries, serviceEntries } from "../../node/docker-api/catalog.ts";
+import { configEntries, nodeEntries, serviceEntries } from "../../node/api/docker/catalog.ts";
 import { seal } from "../../runtime/local/sealing.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { ConfigKind } from "../../state/config-content.ts";

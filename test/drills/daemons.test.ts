@@ -31,7 +31,7 @@ async function start(machine: Machine, folder: string, words = "start"): Promise
 async function build(name: string): Promise<string> {
   const folder = join(two.folder, name);
   await two.sh(`mkdir ${folder}; cd ${CHECKOUT}
-    cp -r bin cli compose consensus contract lib node runtime scheduler state web package*.json ${folder}
+    cp -r bin cli compose consensus contract io lib node runtime scheduler state web package*.json ${folder}
     ln -s ${CHECKOUT}/node_modules ${folder}/
     echo // ${name} >>${folder}/runtime/installation.ts`);
   return folder;
@@ -40,7 +40,7 @@ async function build(name: string): Promise<string> {
 /** The folders of the builds whose agent, relay and watchdog run on the second machine. */
 async function daemons(): Promise<readonly string[]> {
   const list = await two.sh("ps -eww -o args");
-  const files = ["node/overlay/agent", "node/[a-z/-]*relay", "runtime/lease-watchdog"];
+  const files = ["node/[a-z/]*agent", "node/[a-z/-]*relay", "runtime/lease-watchdog"];
   return files.map((file) => list.match(new RegExp(`\\S+(?=/${file}/main)`, "g"))?.join() ?? "");
 }
 

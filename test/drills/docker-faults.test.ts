@@ -4,7 +4,7 @@ import { text } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
 import { afterEach, beforeAll, expect, test } from "vitest";
 import { present } from "../../lib/assert.ts";
-import { NEWEST_MINOR, OLDEST_MINOR } from "../../node/docker-api/versions.ts";
+import { NEWEST_MINOR, OLDEST_MINOR } from "../../node/api/docker/versions.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { Machine } from "../fixtures/machine.ts";
 import { IMAGE } from "../fixtures/machine-image.ts";

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
-import { IDLE_GRACE_MS } from "../../node/overlay/firewall/lost-machines.ts";
+import { IDLE_GRACE_MS } from "../../node/features/overlay/firewall/lost-machines.ts";
 import { nodeId } from "../../state/ids.ts";
 import { cable, FirewallLab, macOf, NAMES } from "../fixtures/firewall-lab.ts";
 import { service, task } from "../fixtures/named-rows.ts";

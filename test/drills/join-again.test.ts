@@ -6,7 +6,7 @@ import { ownAddresses } from "../fixtures/loopback.ts";
 import { orch, type OrchFinished } from "../fixtures/orch-process.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { askNode } from "../../node/machine/readiness.ts";
-import { stopProcess } from "../../node/stop.ts";
+import { stopProcess } from "../../node/host/stop.ts";
 
 /* A node loses its cluster, which moves while the node is off. The tests run in order. */
 

@@ -299,7 +299,7 @@ test("tasks get the DNS settings of their engine, also after its restart", async
   const nameServer = client.host.replace(/\d+$/, "53");
   const script = `
     import { createSocket } from "node:dgram";
-    import { readQuery, writeAnswer } from "${import.meta.dirname}/../../node/overlay/agent/dns-message.ts";
+    import { readQuery, writeAnswer } from "${import.meta.dirname}/../../node/features/overlay/agent/dns-message.ts";
     const socket = createSocket("udp4").bind(53, "${nameServer}");
     socket.on("message", (bytes, { port, address }) => {
       const query = readQuery(bytes, false);

@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import { keyPath } from "../../node/overlay/tunnel/keys.ts";
+import { keyPath } from "../../node/features/overlay/tunnel/keys.ts";
 import { peerAt } from "../fixtures/peer-rows.ts";
 import { type TunnelEnd, tunnelLab } from "../fixtures/tunnel-lab.ts";
 

@@ -28,29 +28,29 @@ const SHARED: Readonly<Record<string, readonly string[]>> = {
   "state/schemas/task.ts": ["taskSchema", "serviceSlotsSchema", "portCursorSchema"],
   "state/schemas/volume.ts": ["volumeRecordSchema"],
   "node/network/schemas.ts": ["messageSchema", "digestSchema"],
-  "node/secrets/vault.ts": ["VaultRequest"],
+  "node/features/secrets/vault.ts": ["VaultRequest"],
   "node/storage/snapshot-transfer.ts": ["SnapshotRequest"],
 };
 
-/** The questions between nodes (node/peers/request.ts), by the file that exports them. */
+/** The questions between nodes (node/network/peers/request.ts), by the file that exports them. */
 const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
-  "node/artifacts/artifacts.ts": ["HOLDINGS", "TAKE"],
-  "node/artifacts/catalog.ts": ["CATALOG"],
-  "node/artifacts/keeper.ts": ["PROVIDE"],
-  "node/artifacts/orders.ts": ["ORDER"],
-  "node/artifacts/transfers.ts": ["BLOB"],
-  "node/doctor/node-doctor.ts": ["CHECKUP"],
-  "node/images/survey.ts": ["IMAGE"],
-  "node/ingress/fleet.ts": ["PROXY"],
-  "node/ingress/ingress.ts": ["INGRESS"],
-  "node/ingress/plan-source.ts": ["PLAN"],
-  "node/machine/path-looks.ts": ["PATHS"],
-  "node/volumes/node-volumes.ts": ["VOLUME_LIST", "VOLUME_REMOVAL"],
-  "node/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
-  "node/metrics/cluster-metrics.ts": ["CENSUS"],
-  "node/programs/node-programs.ts": ["PROGRAM"],
-  "node/streams/task-ports.ts": ["PROBE"],
-  "node/upgrade/upgrader.ts": ["UPGRADE"],
+  "node/features/artifacts/artifacts.ts": ["HOLDINGS", "TAKE"],
+  "node/features/artifacts/catalog.ts": ["CATALOG"],
+  "node/features/artifacts/keeper.ts": ["PROVIDE"],
+  "node/features/artifacts/orders.ts": ["ORDER"],
+  "node/features/artifacts/transfers.ts": ["BLOB"],
+  "node/host/doctor/node-doctor.ts": ["CHECKUP"],
+  "node/features/images/survey.ts": ["IMAGE"],
+  "node/features/ingress/fleet.ts": ["PROXY"],
+  "node/features/ingress/ingress.ts": ["INGRESS"],
+  "node/features/ingress/plan-source.ts": ["PLAN"],
+  "node/features/volumes/path-looks.ts": ["PATHS"],
+  "node/features/volumes/node-volumes.ts": ["VOLUME_LIST", "VOLUME_REMOVAL"],
+  "node/features/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
+  "node/features/metrics/cluster-metrics.ts": ["CENSUS"],
+  "node/host/programs/node-programs.ts": ["PROGRAM"],
+  "node/features/streams/task-ports.ts": ["PROBE"],
+  "node/host/upgrade/upgrader.ts": ["UPGRADE"],
 };
 
 /** The lines of a build, without the parts that it declares to need more than `level`. */

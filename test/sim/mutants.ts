@@ -26,6 +26,7 @@ const MUTANTS: readonly Mutant[] = [
   ...OVERLAY_MUTANTS,
 ];
 const FOLDERS = [
+  "io",
   "lib",
   "consensus",
   "state",

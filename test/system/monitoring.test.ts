@@ -137,7 +137,7 @@ test("the metrics follow the conventions, and have all that the example asks for
   expect(promtool(["check", "metrics"], text)).toBe("ok");
   const named = `${example("alerts.yml")}${example("dashboard.json")}`.match(/orch_\w+/g) ?? [];
   expect(named).not.toEqual([]);
-  // This cluster has no ingress. node/ingress/survey.test.ts has the series of those metrics.
+  // This cluster has no ingress. ingress/survey.test.ts has the series of those metrics.
   const expected = named.map((name) =>
     /^orch_(route|certificate|proxy)_/.test(name) ? `\n# TYPE ${name} ` : `\n${name}{`,
   );

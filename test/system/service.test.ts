@@ -1,6 +1,6 @@
 import { beforeAll, expect, test } from "vitest";
-import { LOCAL_UNIT, PACKAGED_UNIT } from "../../node/service/systemd.ts";
-import { ROOT_DATA_DIR, unitText } from "../../node/service/unit.ts";
+import { LOCAL_UNIT, PACKAGED_UNIT } from "../../node/host/systemd/systemd.ts";
+import { ROOT_DATA_DIR, unitText } from "../../node/host/systemd/unit.ts";
 import { on, server } from "../fixtures/machine-image.ts";
 import { installOrch, packCheckout } from "../fixtures/servers/orch.ts";
 import type { Server } from "../fixtures/servers/server.ts";

@@ -12,7 +12,7 @@ import { type Answer, shapeOf } from "../../../contract/route.ts";
 import { jobSpec, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { ADMIN_TOKEN, ApiServer } from "../../../test/fixtures/api-server.ts";
 import { ingressView } from "../../../test/fixtures/views.ts";
-import { newLeaf, newRoot } from "../../ingress/certificates/signing.ts";
+import { newLeaf, newRoot } from "../../features/ingress/certificates/signing.ts";
 import { ROUTES } from "../routes/all.ts";
 import { faultSchema } from "../../../contract/common.ts";
 import { jobPutSchema } from "../../../contract/jobs.ts";

@@ -3,7 +3,7 @@ import { CLUSTER_ROUTES, clusterSchema } from "../../../contract/cluster.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { momentMs } from "../../../lib/moment.ts";
 import { backupForFirstCli, isFirstCli } from "../../../runtime/format-1/backup.ts";
-import { SCRAPE_MS } from "../../metrics/cluster-metrics.ts";
+import { SCRAPE_MS } from "../../features/metrics/cluster-metrics.ts";
 import { handlersOf, json, metricsAnswer, reads, writes } from "../call.ts";
 import { idOf } from "./nodes.ts";
 import { backupStream, eventStream } from "./streams.ts";

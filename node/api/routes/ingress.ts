@@ -1,10 +1,10 @@
 import { writeSchema } from "../../../contract/common.ts";
 import { INGRESS_ROUTES } from "../../../contract/ingress.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
-import { viewOfOwn } from "../../ingress/certificates/choice.ts";
-import { OWN } from "../../ingress/certificates/kinds.ts";
-import { checkOwn } from "../../ingress/certificates/own.ts";
-import { recordName, SETTINGS_NAME } from "../../ingress/records.ts";
+import { viewOfOwn } from "../../features/ingress/certificates/choice.ts";
+import { OWN } from "../../features/ingress/certificates/kinds.ts";
+import { checkOwn } from "../../features/ingress/certificates/own.ts";
+import { recordName, SETTINGS_NAME } from "../../features/ingress/records.ts";
 import { handlersOf, json } from "../call.ts";
 import { checkAuthority } from "../submit/ingress-checks.ts";
 

@@ -4,7 +4,7 @@ import { OVERLAY_ROUTES, pathSchema, proxiedSchema } from "../../../contract/ove
 import { taskSchema } from "../../../contract/tasks.ts";
 import { isUnchecked, portsToWatch } from "../../../lib/watched-ports.ts";
 import { traefikConfiguration } from "../../../state/overlay/traefik/configuration.ts";
-import { MAX_PROBED } from "../../streams/task-ports.ts";
+import { MAX_PROBED } from "../../features/streams/task-ports.ts";
 import { handlersOf, json, reads, writes } from "../call.ts";
 import { checkPaths } from "../submit/network-checks.ts";
 

@@ -1,7 +1,7 @@
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { isIngressName } from "../../../state/names.ts";
-import { AUTHORITY, ROOT_ID } from "../../ingress/certificates/kinds.ts";
-import { recordName } from "../../ingress/records.ts";
+import { AUTHORITY, ROOT_ID } from "../../features/ingress/certificates/kinds.ts";
+import { recordName } from "../../features/ingress/records.ts";
 
 /** Returns the name of a config or secret that a user may remove. Throws OrchError `conflict`. */
 export function removable(name: string): string {

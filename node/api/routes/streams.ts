@@ -5,8 +5,8 @@ import type { EventView } from "../../../contract/cluster.ts";
 import type { LogLineView } from "../../../contract/tasks.ts";
 import type { HttpStream } from "../call.ts";
 import type { EventPosition } from "../../../contract/input.ts";
-import { joinedTexts } from "../../peers/joined-texts.ts";
-import type { FedEvent } from "../../streams/events.ts";
+import { joinedTexts } from "../../network/peers/joined-texts.ts";
+import type { FedEvent } from "../../features/streams/events.ts";
 
 /** Answers that are sent piece by piece: events, task output and backups. */
 

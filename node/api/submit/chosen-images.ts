@@ -2,7 +2,7 @@ import type { JobSubmission } from "../../../contract/submission.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { isPublished, type ResolvedImage } from "../../../state/services/image.ts";
 import type { JobSpec } from "../../../state/spec.ts";
-import { withoutPolicy } from "../../images/advice.ts";
+import { withoutPolicy } from "../../features/images/advice.ts";
 
 interface Chosen {
   readonly spec: JobSpec;

@@ -7,7 +7,7 @@ import { buildRecordSchema } from "../../../state/schemas/image.ts";
 import { isChosen } from "../../../state/services/chosen.ts";
 import type { BuildRecord } from "../../../state/services/image.ts";
 import type { JobSpec } from "../../../state/spec.ts";
-import { withoutPolicy } from "../../images/advice.ts";
+import { withoutPolicy } from "../../features/images/advice.ts";
 import type { Backend } from "../backend.ts";
 import type { Call, Cluster } from "../call.ts";
 import { onlyOf } from "./only.ts";

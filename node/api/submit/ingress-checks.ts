@@ -6,7 +6,7 @@ import type { IngressSettings } from "../../../state/ingress/routes.ts";
 import { isIngress } from "../../../state/overlay/networks.ts";
 import { ingressSettingsSchema } from "../../../state/schemas/ingress.ts";
 import type { JobSpec } from "../../../state/spec.ts";
-import { SETTINGS_NAME } from "../../ingress/records.ts";
+import { SETTINGS_NAME } from "../../features/ingress/records.ts";
 import type { Cluster } from "../call.ts";
 
 /* Compares what a user submits with the present settings of the ingress. */
@@ -28,7 +28,7 @@ export async function checkAuthority(
   const old = (await presentSettings(cluster))?.authority;
   // An authority that is down must not prevent other changes.
   if (old?.kind === "acme" && old.url === authority.url && old.root === authority.root) return;
-  const { requireDirectory } = await import("../../ingress/certificates/acme.ts");
+  const { requireDirectory } = await import("../../features/ingress/certificates/acme.ts");
   await requireDirectory(authority, Math.min(DIRECTORY_MS, Math.ceil(cluster.left() / 2)));
 }
 

@@ -8,7 +8,7 @@ import { type NodeId, nodeId } from "../../../state/ids.ts";
 import { configKey } from "../../../state/services/config.ts";
 import type { JobContent, JobSpec } from "../../../state/spec.ts";
 import type { Backend } from "../backend.ts";
-import type { Resolution } from "../../images/resolver.ts";
+import type { Resolution } from "../../features/images/resolver.ts";
 import type { Call, Cluster } from "../call.ts";
 import { withChosenImages } from "./chosen-images.ts";
 import { requireTravel } from "./image-advice.ts";

@@ -9,7 +9,7 @@ import {
 import { clusterAt, mounting, onNode } from "../../../test/fixtures/host-paths.ts";
 import { pathSearch } from "../../core/views/host-paths.ts";
 import { answerPlan } from "../../core/views/plan.ts";
-import type { PathLook } from "../../machine/path-looks.ts";
+import type { PathLook } from "../../features/volumes/path-looks.ts";
 import { searchPaths } from "./path-search.ts";
 
 const LOOKS: Readonly<Record<string, Omit<PathLook, "identity">>> = {

@@ -6,7 +6,7 @@ import { type FoundPath, searchedMounts } from "../../../state/jobs/host-paths.t
 import { nodeIdSchema } from "../../../state/schemas/ids.ts";
 import { MAX_PATH_NODES } from "../../../state/schemas/job.ts";
 import type { JobSpec } from "../../../state/spec.ts";
-import type { PathLook } from "../../machine/path-looks.ts";
+import type { PathLook } from "../../features/volumes/path-looks.ts";
 import type { Cluster } from "../call.ts";
 
 /* Asks the nodes for the absolute paths of a job that is submitted. See decision 0031. */

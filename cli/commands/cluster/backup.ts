@@ -1,0 +1,142 @@
+import { once } from "node:events";
+import { type FileHandle, open, rename, rm } from "node:fs/promises";
+import { dirname, resolve } from "node:path";
+import { someInWords } from "../../../lib/words.ts";
+import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { INGRESS_PREFIX, isIngressName } from "../../../state/names.ts";
+import { type Backup, readBackup } from "../../backup/file.ts";
+import type { CommandContext } from "../../context.ts";
+import { note, print, printJson } from "../../output/output.ts";
+import { keyFrom, newSalt, readPassphrase } from "../../backup/passphrase.ts";
+
+/** `orch cluster backup FILE|-`. Without a passphrase, the backup has no secrets. */
+export async function clusterBackup(
+  { client, json, quiet }: CommandContext,
+  file: string,
+  passphraseFile: string | null,
+): Promise<void> {
+  const salt = newSalt();
+  const key = passphraseFile === null ? null : keyFrom(readPassphrase(passphraseFile), salt);
+  const sealedWith = key === null ? null : { key, salt };
+  const lines = client.askLines("/v1/cluster/backup", { secrets: sealedWith });
+  const backup = file === "-" ? await toStdout(lines) : await toFile(lines, file);
+  const { head, state, sha256 } = backup;
+  const jobs = state.jobs.size;
+  const configs = [...state.configs.keys()].filter((name) => !isIngressName(name)).length;
+  const secrets = [...state.secrets.keys()].filter((name) => !isIngressName(name)).length;
+  if (file !== "-" && json) return printJson({ file, ...head, jobs, configs, secrets, sha256 });
+  if (file !== "-" && quiet) return print(file);
+  if (json || quiet) return;
+  note(
+    `${file === "-" ? "The backup" : file} has ${countOf(jobs, "job")}, ${countOf(configs, "config")} and ${countOf(secrets, "secret")} of cluster ${head.clusterId}, as of log index ${head.index}.`,
+  );
+  if (key === null)
+    note(
+      "It has no secrets, because there is no passphrase. To include them, use --passphrase-file FILE.",
+    );
+  for (const line of ingressNotes(backup, key !== null)) note(line);
+  const copying = [...state.jobs.values()].filter(({ spec }) =>
+    spec.services.some(({ folders }) => folders),
+  );
+  if (copying.length > 0)
+    note(
+      `It does not have the large folders of ${someInWords(copying.map(({ name }) => name))}. After a restore into a new cluster, \`orch run\` must send them again.`,
+    );
+  note(
+    "It may contain passwords from jobs, so keep it safe. It does not contain the join token or the keys of the nodes.",
+  );
+}
+
+/** The ingress keeps its records in configs and secrets that users never see. */
+function ingressNotes({ state }: Backup, hasSecrets: boolean): readonly string[] {
+  const count = (kind: string): number =>
+    [...state.secrets.keys()].filter((name) => name.startsWith(`${INGRESS_PREFIX}${kind}:`)).length;
+  const [own, domains] = [count("own"), count("domain")];
+  const parts = [
+    ...([...state.configs.keys()].some(isIngressName) ? ["the settings of the ingress"] : []),
+    ...(own > 0 ? [`${countOf(own, "certificate")} of your own`] : []),
+    ...(domains > 0 ? [`what orch has ordered for ${countOf(domains, "domain")}`] : []),
+  ];
+  if (parts.length === 0) return [];
+  const lacks =
+    "It has no certificates. After a restore, you must add your own again with `orch cert add`.";
+  return [`It also has ${someInWords(parts)}.`, ...(hasSecrets ? [] : [lacks])];
+}
+
+function countOf(count: number, what: string): string {
+  return `${count} ${what}${count === 1 ? "" : "s"}`;
+}
+
+/**
+ * Writes each line of the backup to stdout as soon as it arrives. Only the last line shows that the
+ * backup is complete.
+ */
+function toStdout(lines: AsyncIterable<string>): Promise<Backup> {
+  return readBackup(lines, "The node's answer", async (line) => {
+    if (!process.stdout.write(`${line}\n`)) await once(process.stdout, "drain");
+  });
+}
+
+/**
+ * Writes the backup to a file that only its owner can read. The old file is replaced only after the
+ * whole backup has been checked and synced.
+ */
+async function toFile(lines: AsyncIterable<string>, file: string): Promise<Backup> {
+  const path = resolve(file);
+  // The name contains the pid, because another process may write a backup to the same file.
+  const temporary = `${path}.${process.pid}.tmp`;
+  const handle = await create(temporary, file);
+  try {
+    const backup = await writeAll(handle, lines);
+    await rename(temporary, path);
+    await syncFolder(dirname(path));
+    return backup;
+  } catch (error) {
+    await rm(temporary, { force: true });
+    if (error instanceof OrchError) throw error;
+    throw unwritable(file, error);
+  }
+}
+
+async function writeAll(handle: FileHandle, lines: AsyncIterable<string>): Promise<Backup> {
+  try {
+    const backup = await readBackup(lines, "The node's answer", async (line) => {
+      await handle.write(`${line}\n`);
+    });
+    await handle.sync();
+    return backup;
+  } finally {
+    await handle.close();
+  }
+}
+
+async function create(temporary: string, file: string): Promise<FileHandle> {
+  try {
+    // An earlier attempt may have left a file with another mode, or somebody may have put a
+    // symbolic link there.
+    await rm(temporary, { force: true });
+    return await open(temporary, "wx", 0o600);
+  } catch (error) {
+    throw unwritable(file, error);
+  }
+}
+
+async function syncFolder(path: string): Promise<void> {
+  // Windows cannot do this.
+  if (process.platform === "win32") return;
+  const folder = await open(path, "r");
+  try {
+    await folder.sync();
+  } finally {
+    await folder.close();
+  }
+}
+
+function unwritable(file: string, error: unknown): OrchError {
+  const hint =
+    "Check that the folder exists, that its disk is not full, and that you may write there.";
+  return new OrchError(
+    fault("data-unwritable", `Cannot write ${file}: ${messageOf(error)}`, hint),
+    error,
+  );
+}

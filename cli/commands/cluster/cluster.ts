@@ -1,0 +1,184 @@
+import { OrchError } from "../../../lib/errors.ts";
+import { withOldFields } from "../../../lib/old-names.ts";
+import type {
+  ClusterView,
+  FollowerView,
+  LogView,
+  MassFailureHoldView,
+  TransferView,
+} from "../../../contract/cluster.ts";
+import type { WriteView } from "../../../contract/common.ts";
+import type { NodeView } from "../../../contract/nodes.ts";
+import {
+  nextSteps,
+  unfinishedFault,
+  upgradeUnderOldManager,
+} from "../../../state/feature-level.ts";
+import type { CommandContext } from "../../context.ts";
+import { formatAge } from "../../duration.ts";
+import { MANAGER_MS } from "../../client/client.ts";
+import { noManager } from "../no-manager.ts";
+import { note, paint, type Part, print, printJson } from "../../output/output.ts";
+
+/** A line of the output: a label and the parts of its value. */
+type Row = readonly [string, ...Part[]];
+
+/** `orch cluster status` */
+export async function clusterStatus(context: CommandContext): Promise<void> {
+  const { client, json, quiet } = context;
+  const cluster = await managed(context);
+  if (json) return printJson(cluster);
+  if (quiet) return print(cluster.id);
+  const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
+  const nameOf = (id: string): string => nodes.find((node) => node.id === id)?.name ?? id;
+  const names = (ids: readonly string[]): string => ids.map(nameOf).join(", ") || "none";
+  const rows: readonly Row[] = [
+    ["Cluster", cluster.id],
+    ["Manager", cluster.manager === null ? paint("red", "none") : nameOf(cluster.manager)],
+    [
+      "Quorum",
+      cluster.quorum ? "yes" : paint("red", "no (nothing can change until more voters are back)"),
+    ],
+    ["Voters", names(cluster.voters)],
+    ["Standbys", names(cluster.standbys)],
+    ["Nodes", `${cluster.nodesReady} of ${cluster.nodes} ready`],
+    ["Jobs", String(cluster.jobs)],
+    ...holdRows(cluster.massFailureHold),
+    ["Tasks", `${cluster.tasksRunning} running, ${cluster.tasksPending} pending`],
+    ["Log", logText(cluster, client.dateMs)],
+    ...followerRows(cluster.log),
+    ["Level", `feature level ${cluster.log.featureLevel}`],
+    ["Version", versionsText(nodes) ?? cluster.version],
+    ...upgradeRows(cluster, nodes),
+  ];
+  for (const [label, ...value] of rows) {
+    print((label === "" ? "" : `${label}:`).padEnd(10), ...value);
+  }
+}
+
+/**
+ * Reads the manager's view of the cluster. If there is no manager, shows what the answering node
+ * knows itself, and throws `no-manager`.
+ */
+async function managed(context: CommandContext): Promise<ClusterView> {
+  try {
+    return await context.client.get<ClusterView>("/v1/cluster", context.timeoutMs ?? MANAGER_MS);
+  } catch (error) {
+    if (error instanceof OrchError && error.fault.code === "no-manager")
+      throw await noManager(context, error);
+    throw error;
+  }
+}
+
+/** Null if all nodes run the same version. */
+function versionsText(nodes: readonly NodeView[]): string | null {
+  const groups = [...Map.groupBy(nodes, ({ version }) => version)];
+  if (groups.length < 2) return null;
+  return groups
+    .map(([version, some]) => `${version} on ${some.length} of ${nodes.length} nodes`)
+    .join(", ");
+}
+
+function upgradeRows({ upgrade, version }: ClusterView, nodes: readonly NodeView[]): Row[] {
+  const isUnreported = upgrade === undefined && nodes.some((node) => node.version !== version);
+  const pending = isUnreported ? upgradeUnderOldManager(version, nodes) : (upgrade ?? null);
+  if (pending === null) return [];
+  const text = `not finalized, so the features of level ${pending.level} are off. ${nextSteps(pending)}`;
+  return [["Upgrade", paint("yellow", text)]];
+}
+
+function holdRows(massFailureHold: MassFailureHoldView | null): Row[] {
+  if (massFailureHold === null) return [];
+  const { down, nodes, held, until } = massFailureHold;
+  const lost = `${down} of ${nodes} nodes went down within a minute`;
+  const waiting = `${tasks(held)} must wait until ${until}, or until you run \`orch cluster release\``;
+  return [["Hold", paint("yellow", `${lost}; ${waiting}`)]];
+}
+
+function tasks(count: number): string {
+  return count === 1 ? "1 task" : `${count} tasks`;
+}
+
+function logText({ commitIndex, term, log }: ClusterView, nowMs: number): string {
+  const { entries, snapshotIndex, snapshotAt } = log;
+  const age = snapshotAt === null ? "" : `, ${formatAge(nowMs - Date.parse(snapshotAt))} old`;
+  const snapshot = snapshotIndex === 0 ? "no snapshot yet" : `snapshot at ${snapshotIndex}${age}`;
+  return `index ${commitIndex}, term ${term}; ${entries} entries kept, ${snapshot}`;
+}
+
+/** The lines that show how much of the log each follower has. */
+function followerRows({ followers, transferee }: LogView): Row[] {
+  const rows = followers.map((follower): Row => {
+    const text = followerText(follower);
+    const who = `${follower.name} (${follower.votes ? "voter" : "standby"}) `;
+    return ["", who, follower.active ? text : paint("yellow", text)];
+  });
+  return transferee === null ? rows : [...rows, ["Transfer", `to ${transferee}, in progress`]];
+}
+
+/** How far the log of a follower goes. The manager learns this from the follower's answers. */
+function followerText({ match, state, active }: FollowerView): string {
+  if (!active)
+    return match === 0
+      ? "does not answer, so its log is unknown"
+      : `does not answer, had ${match} when it last did`;
+  if (state === "replicate") return `has ${match}`;
+  if (state === "snapshot") return `has ${match}, and is getting a snapshot`;
+  return match === 0 ? "answers, but its log is not known yet" : `has at least ${match}`;
+}
+
+/**
+ * `orch cluster release`: ends the mass-failure hold. It reads the hold first, so that the output
+ * can say how many tasks were waiting.
+ */
+export async function clusterRelease({ client, json, quiet }: CommandContext): Promise<void> {
+  const { massFailureHold } = await client.get<ClusterView>("/v1/cluster");
+  const { changed } = await client.write<WriteView>("POST", "/v1/cluster/release", {});
+  if (json) return printJson(withOldFields("Cluster", { changed, massFailureHold }));
+  if (quiet) return print(String(massFailureHold?.held ?? 0));
+  if (massFailureHold === null) return note("There was no mass-failure hold.");
+  note(
+    `The mass-failure hold was released. ${tasks(massFailureHold.held)} of ${massFailureHold.down} nodes can be replaced now.`,
+  );
+}
+
+/** `orch cluster finalize` */
+export async function clusterFinalize({ client, json, quiet }: CommandContext): Promise<void> {
+  const { changed } = await client
+    .write<WriteView>("POST", "/v1/cluster/finalize", {})
+    .catch(async (error: unknown) => {
+      // A node of release 0.1.0 does not know the route.
+      if (!(error instanceof OrchError) || error.fault.code !== "not-found") throw error;
+      const { upgrade, version, log } = await client.get<ClusterView>("/v1/cluster");
+      const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
+      const pending = upgrade ?? upgradeUnderOldManager(version, nodes);
+      throw new OrchError(unfinishedFault(pending, log.featureLevel));
+    });
+  const { featureLevel } = (await client.get<ClusterView>("/v1/cluster")).log;
+  if (json) return printJson({ changed, featureLevel });
+  if (quiet) return print(String(featureLevel));
+  note(
+    changed
+      ? `The cluster is at feature level ${featureLevel} now. Older versions of orch can no longer run in it.`
+      : `The cluster is at feature level ${featureLevel} already, and no node supports a higher one.`,
+  );
+}
+
+/** `orch cluster transfer [NODE]` */
+export async function clusterTransfer(
+  { client, json, quiet }: CommandContext,
+  node: string | null,
+): Promise<void> {
+  const done = await client.write<TransferView>("POST", "/v1/cluster/transfer", { node });
+  if (json) return printJson(done);
+  if (quiet) return print(done.manager);
+  const nodes = await client.get<readonly NodeView[]>("/v1/nodes");
+  const nameOf = (id: string): string => nodes.find((known) => known.id === id)?.name ?? id;
+  const { from, manager, changed } = done;
+  const now = nameOf(manager);
+  note(
+    changed
+      ? `Node ${now} is the manager now. Before, it was ${nameOf(from)}.`
+      : `Node ${now} is already the manager.`,
+  );
+}

@@ -1,0 +1,117 @@
+import { fault, OrchError } from "../../../lib/errors.ts";
+import type { WriteView } from "../../../contract/common.ts";
+import type { DrainTaskView, DrainView } from "../../../contract/maintenance.ts";
+import type { NodeView } from "../../../contract/nodes.ts";
+import { pathOf } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { drainVerdict } from "../../wait/drain-verdict.ts";
+import { noteLeftBehind } from "../../output/left-behind.ts";
+import { note, print, printJson } from "../../output/output.ts";
+import { taskCount, waitForMoves } from "../../wait/moves.ts";
+
+export interface DrainFlags {
+  readonly force?: true;
+  readonly wait: boolean;
+}
+
+/** `orch node drain NODE`. Succeeds only if the node is empty and its tasks run elsewhere. */
+export async function nodeDrain(
+  context: CommandContext,
+  wanted: string,
+  flags: DrainFlags,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  const force = flags.force ?? false;
+  const before = await client.get<DrainView>(pathOf("nodes", wanted, "/drain"));
+  const { node, name } = before;
+  const path = pathOf("nodes", node, "/drain");
+  const written = await client.write<WriteView>("POST", path, { force });
+  noteLeftBehind(before);
+  if (force && !json && !quiet) {
+    for (const { slot, step, message } of before.tasks)
+      if (step === "stays") note(`${slot} stops: ${message}`);
+  }
+  const undo = `\`orch node undrain ${name}\``;
+  if (!flags.wait) {
+    return report(context, written, node, `Node ${name} is draining. ${undo} cancels this.`);
+  }
+  const view = await waitForMoves(
+    context,
+    path,
+    progress,
+    `The drain goes on. ${undo} cancels it.`,
+  );
+  const verdict = drainVerdict(view);
+  if (verdict.kind === "done") {
+    const { status } = await client.get<NodeView>(pathOf("nodes", node));
+    if (status === "down")
+      note(`Warning: ${name} is down. Containers that still run there stop when it is back.`);
+    return report(context, view, node, `Node ${name} is empty. ${undo} lets it take tasks again.`);
+  }
+  if (verdict.kind === "failed") throw notDrained(context, view, verdict.tasks);
+  const hint = "`orch events` shows when. Tasks that have moved stay on their new nodes.";
+  throw new OrchError(fault("conflict", `The drain of ${name} was cancelled`, hint, { node }));
+}
+
+function notDrained(
+  { json }: CommandContext,
+  { node, name }: DrainView,
+  tasks: readonly DrainTaskView[],
+): OrchError {
+  for (const { slot, step, message } of json ? [] : tasks)
+    note(`${slot} ${step === "stays" ? "keeps running" : "is down"}: ${message}`);
+  const down = tasks.filter(({ step }) => step !== "stays");
+  const message =
+    down.length === 0
+      ? `Node ${name} is not empty, because ${taskCount(tasks)} cannot move`
+      : `The drain of ${name} has stopped ${taskCount(down)} that cannot run elsewhere`;
+  const hints = [
+    ...(tasks.some(({ hasFailed }) => hasFailed) ? ["Remove the cause, and drain again."] : []),
+    ...(down.length < tasks.length
+      ? [`\`orch node drain ${name} --force\` stops such tasks until the node takes tasks again.`]
+      : []),
+    `\`orch node undrain ${name}\` cancels the drain.`,
+  ];
+  return new OrchError(fault("conflict", message, hints.join(" "), { node, tasks }));
+}
+
+const STEPS = {
+  moves: "moves",
+  stops: "stops",
+  finishes: "runs to its end",
+  last: "stops last",
+  stays: "stays",
+} as const;
+
+/** Null if nothing more will happen by itself. */
+function progress(view: DrainView): string | null {
+  const { name, tasks } = view;
+  const verdict = drainVerdict(view);
+  if (verdict.kind !== "waiting") return null;
+  const { next } = verdict;
+  const detail = next.message === "" ? "" : `, ${next.message}`;
+  return `${name}: ${taskCount(tasks)} left; ${next.slot} ${STEPS[next.step]}${detail}`;
+}
+
+const DONE = {
+  cordon: "keeps its tasks, but takes no new ones.",
+  uncordon: "takes new tasks again. `orch rebalance` moves running tasks to it.",
+} as const;
+
+/** `orch node cordon|uncordon|undrain NODE` */
+export async function nodeCordon(
+  context: CommandContext,
+  wanted: string,
+  verb: keyof typeof DONE,
+): Promise<void> {
+  const { client } = context;
+  const { id, name } = await client.get<NodeView>(pathOf("nodes", wanted));
+  const written = await client.write<WriteView>("POST", pathOf("nodes", id, `/${verb}`), {});
+  report(context, written, id, `Node ${name} ${DONE[verb]}`);
+}
+
+function report({ json, quiet }: CommandContext, body: unknown, id: string, text: string): void {
+  if (json) printJson(body);
+  else if (quiet) print(id);
+  else note(text);
+}

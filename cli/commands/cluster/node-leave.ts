@@ -1,0 +1,221 @@
+import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
+import { listInWords } from "../../../lib/words.ts";
+import type { WriteView } from "../../../contract/common.ts";
+import type { HealthView } from "../../../contract/local.ts";
+import type { DrainView } from "../../../contract/maintenance.ts";
+import type { NodeView } from "../../../contract/nodes.ts";
+import type { VolumeView } from "../../../contract/volumes.ts";
+import { ChangeWatch } from "../../wait/change-watch.ts";
+import { type Client, pathOf } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { usageError } from "../../errors.ts";
+import { noteLeftBehind } from "../../output/left-behind.ts";
+import { note, print, printJson } from "../../output/output.ts";
+import { Progress } from "../../output/progress.ts";
+import { taskCount } from "../../wait/moves.ts";
+
+/**
+ * The default timeout. Containers may need minutes to stop, and the other steps need only seconds.
+ */
+const WAIT_MS = 300_000;
+/**
+ * After an event, the command waits this long before it reads the node again. Many tasks stop at
+ * the same time, so one read is enough for all of them.
+ */
+const GATHER_MS = 250;
+
+/** The messages that a command prints while it waits for a node to leave the cluster. */
+interface Departure {
+  /** Describes what must still happen. */
+  readonly progress: (node: NodeView) => string;
+  /** The fault if the node is still a member after `limitS` seconds. */
+  readonly tooLate: (name: string, progress: string, limitS: number) => Fault;
+  /** Whether the command fails if a task of the node cannot run elsewhere. */
+  readonly movesTasks: boolean;
+}
+
+/** `orch node leave [NODE]`. If no node is named, the node that answers leaves. */
+export async function nodeLeave(
+  context: CommandContext,
+  name: string | null,
+  wait: boolean,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  if (name === null && client.endpoint.ssh !== undefined) {
+    const message = "Through ssh, `orch node leave` needs the name of the node";
+    throw usageError(message, "`orch node ls` lists the nodes.");
+  }
+  const wanted = name ?? (await client.get<HealthView>("/healthz")).id;
+  const node = await client.get<NodeView>(pathOf("nodes", wanted));
+  const data = await dataOf(client, node);
+  const before = await find<DrainView>(client, node, "/drain");
+  const written = await client.write<WriteView>("POST", pathOf("nodes", node.id, "/leave"), {});
+  if (before !== null) noteLeftBehind(before);
+  if (!json && !quiet) {
+    for (const { slot, step, message, hasFailed } of before?.tasks ?? [])
+      if (step === "stays" && hasFailed !== true) note(`${slot} stops: ${message}`);
+    noteData(data, node);
+  }
+  if (!wait) {
+    if (json) return printJson(written);
+    if (quiet) return print(node.id);
+    return note(`Node ${node.name} is leaving. \`orch node ls\` shows its progress.`);
+  }
+  // The first line shows the node as it was before the request, because the node may give away its
+  // tasks and its vote within milliseconds.
+  await untilGone(context, node, LEAVE);
+  if (json) return printJson({ id: node.id, name: node.name, left: true });
+  if (quiet) return print(node.id);
+  note(`Node ${node.name} has left the cluster.`);
+}
+
+/**
+ * `orch node rm NODE [--force]`. Waits until the node is no longer a member, because the cluster
+ * removes a voter or standby only after it has given up its copy of the log.
+ */
+export async function nodeRm(context: CommandContext, name: string, force: boolean): Promise<void> {
+  const { client, json, quiet } = context;
+  const node = await client.get<NodeView>(pathOf("nodes", name));
+  const data = await dataOf(client, node);
+  const query = force ? "?force=true" : "";
+  const written = await client.remove<WriteView>(pathOf("nodes", node.id, query));
+  const remaining = await find<NodeView>(client, node);
+  if (remaining !== null) await untilGone(context, remaining, REMOVAL);
+  if (!json && !quiet) noteData(data, node);
+  if (json) return printJson(written);
+  if (quiet) return print(node.id);
+  note(`Node ${node.name} was removed.`);
+}
+
+/**
+ * The names of the volumes whose data is on a node. Call this before the node leaves, because the
+ * client may be connected to that node.
+ */
+async function dataOf(client: Client, { id }: NodeView): Promise<readonly string[]> {
+  const volumes = await client.get<readonly VolumeView[]>("/v1/volumes");
+  return [...new Set(volumes.filter(({ node }) => node === id).map((volume) => volume.name))];
+}
+
+/** Says which data stays on the machine of a node that leaves or was removed. */
+function noteData(names: readonly string[], { name }: NodeView): void {
+  if (names.length === 0) return;
+  note(
+    `The data of ${listInWords(names)} stays on the machine of ${name}, and the services that use it wait for that machine. To start them elsewhere without the data, run \`orch volume forget NAME\`.`,
+  );
+}
+
+/**
+ * Reads the node again after each event about it, and every few seconds, until it is no longer a
+ * member.
+ */
+async function untilGone(
+  { client, json, quiet, timeoutMs }: CommandContext,
+  node: NodeView,
+  departure: Departure,
+): Promise<void> {
+  const limitMs = timeoutMs ?? WAIT_MS;
+  const deadlineMs = performance.now() + limitMs;
+  const lines = new Progress({ json, quiet });
+  const changes = new ChangeWatch(client, {
+    concerns: (event) => event.node === node.id || (departure.movesTasks && event.type === "task"),
+    gatherMs: GATHER_MS,
+    signal: null,
+  });
+  let now: NodeView | null = node;
+  try {
+    while (now !== null) {
+      const progress = departure.progress(now);
+      lines.set({ key: node.name, text: progress });
+      const leftMs = deadlineMs - performance.now();
+      if (leftMs <= 0) {
+        throw new OrchError(departure.tooLate(node.name, progress, Math.round(limitMs / 1_000)));
+      }
+      if (await hasLeft(changes, leftMs)) return;
+      if (departure.movesTasks) requireMoves(await find<DrainView>(client, node, "/drain"));
+      now = await find<NodeView>(client, node);
+    }
+  } finally {
+    changes.stop();
+    lines.close();
+  }
+}
+
+/** Throws OrchError `conflict` if the replacement of a task of the leaving node cannot run. */
+function requireMoves(view: DrainView | null): void {
+  const tasks = view?.tasks.filter(({ hasFailed }) => hasFailed === true) ?? [];
+  if (view === null || tasks.length === 0) return;
+  const lines = tasks.map(({ slot, message }) => `  ${slot}: ${message}`);
+  const message = [`Node ${view.name} is leaving, but ${taskCount(tasks)} cannot move`, ...lines];
+  const hint =
+    "The node still leaves, and stops its tasks within three minutes. Remove the cause: the cluster keeps trying to start them elsewhere.";
+  throw new OrchError(fault("conflict", message.join("\n"), hint, { node: view.node, tasks }));
+}
+
+/**
+ * Waits for a change. Returns true if the answering node ends the event stream because it has left.
+ */
+async function hasLeft(changes: ChangeWatch, waitMs: number): Promise<boolean> {
+  try {
+    await changes.next(waitMs);
+    return false;
+  } catch (error) {
+    if (isRemoved(error)) return true;
+    throw error;
+  }
+}
+
+function isRemoved(error: unknown): boolean {
+  return error instanceof OrchError && error.fault.code === "removed";
+}
+
+/**
+ * Reads the node or a part of it. Returns null if the cluster or the node itself says that it is no
+ * longer a member.
+ */
+async function find<View>(client: Client, { id }: NodeView, part = ""): Promise<View | null> {
+  try {
+    return await client.find<View>(pathOf("nodes", id, part));
+  } catch (error) {
+    if (isRemoved(error)) return null;
+    throw error;
+  }
+}
+
+const SEATS: Readonly<Record<NonNullable<NodeView["role"]>, string>> = {
+  voter: "still a voter",
+  standby: "still a standby",
+  member: "no longer a voter or standby",
+};
+
+const LEAVE: Departure = {
+  movesTasks: true,
+  progress: (node) => {
+    const { tasks } = node;
+    const count =
+      tasks === null || tasks === 0 ? "no tasks" : `${tasks} task${tasks === 1 ? "" : "s"}`;
+    return `${count} left, ${seatOf(node)}`;
+  },
+  tooLate: (name, progress, limitS) =>
+    fault(
+      "unknown",
+      `The node has not left after ${limitS} s (${name}: ${progress})`,
+      "It is still leaving, and `orch node ls` shows its progress. If the machine is gone for good, or its tasks do not end, use `orch node rm`.",
+    ),
+};
+
+const REMOVAL: Departure = {
+  movesTasks: false,
+  progress: seatOf,
+  tooLate: (name, progress, limitS) =>
+    fault(
+      "unknown",
+      `Node ${name} is still a member after ${limitS} s (${progress})`,
+      "Its removal goes on, and `orch node ls` shows when the node is gone. `orch cluster status` shows whether enough voters are up.",
+    ),
+};
+
+/** Describes the node's part in Raft, and whether the node is away. */
+function seatOf({ status, role }: NodeView): string {
+  const away = status === "down" || status === "suspect" ? ` (${status})` : "";
+  return `${SEATS[role ?? "member"]}${away}`;
+}

@@ -1,0 +1,88 @@
+import type { JobView } from "../../../contract/jobs.ts";
+import type { EngineVolumeView, VolumeSurveyView, VolumeView } from "../../../contract/volumes.ts";
+import { pathOf } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { usageError } from "../../errors.ts";
+import { note } from "../../output/output.ts";
+import { readProject, requireOwnJob } from "../../project.ts";
+import { parseTarget } from "../../target.ts";
+import { confirmsDeletion, deleteVolumes } from "../../volume-deletion.ts";
+import { jobRm, removeJobs } from "./job-rm.ts";
+import { confirmsStop } from "./stop.ts";
+
+export interface DownFlags {
+  readonly volumes?: boolean;
+  readonly yes?: boolean;
+}
+
+/** `orch down [JOB] [-v]`: removes a job with its one-off commands, and with -v its volumes. */
+export async function down(
+  context: CommandContext,
+  text: string | undefined,
+  flags: DownFlags,
+): Promise<void> {
+  const { client } = context;
+  if (text !== undefined && parseTarget(text).kind !== "job-or-task")
+    throw usageError("`orch down` removes a whole job", `Use \`orch stop ${text}\`.`);
+  const project = text === undefined ? await readProject() : null;
+  const name = project?.name ?? text ?? "";
+  const all = await client.get<readonly JobView[]>("/v1/jobs");
+  const job = all.find((each) => each.name === name);
+  if (project !== null && job !== undefined) requireOwnJob(project, job, name);
+  const jobs = all.flatMap((each) => (each === job || each.oneOff?.job === name ? each.name : []));
+  const survey =
+    flags.volumes === true ? await client.get<VolumeSurveyView>("/v1/engine-volumes") : null;
+  const external =
+    project?.externalVolumes ?? (survey === null ? [] : await declaredExternal(name));
+  const { doomed, kept } = sortVolumes(name, survey?.volumes ?? [], external);
+  const silent = survey?.silent ?? [];
+  // Only a name that the user has typed can be a mistake. The cluster suggests a better one.
+  if (project === null && jobs.length + doomed.length + silent.length === 0)
+    await client.get(pathOf("jobs", name));
+  const isSure =
+    doomed.length + silent.length > 0
+      ? await confirmsDeletion(doomed, silent, job?.name ?? null, flags)
+      : job === undefined || flags.yes === true || (await confirmsStop(client, name, "Remove"));
+  if (!isSure) return note("Nothing was removed.");
+  const isTold = !context.json && !context.quiet;
+  if (isTold && job === undefined) note(`There is no job ${name}.`);
+  if (survey === null) return jobRm(context, jobs, true);
+  await removeJobs(context, jobs);
+  if (isTold)
+    for (const line of [...jobs.map((each) => `Job ${each} was removed.`), ...kept]) note(line);
+  if (isTold) noteFolders(name, await client.get<readonly VolumeView[]>("/v1/volumes"));
+  await deleteVolumes(context, doomed, silent);
+}
+
+/** Once a job is gone, only its file says which of the volumes that it has created are external. */
+export async function declaredExternal(job: string): Promise<readonly string[]> {
+  const project = await readProject().catch(() => null);
+  return project?.name === job ? project.externalVolumes : [];
+}
+
+function noteFolders(job: string, records: readonly VolumeView[]): void {
+  for (const { name, nodeName } of records.filter((each) => each.name.startsWith(`${job}:`)))
+    note(`Kept ${name.slice(job.length + 1)} on ${nodeName}, because it is a path of the machine.`);
+}
+
+/** Chooses the volumes that go with the job, and says why others that it uses stay. */
+export function sortVolumes(
+  name: string,
+  volumes: readonly EngineVolumeView[],
+  external: readonly string[],
+): { readonly doomed: readonly EngineVolumeView[]; readonly kept: readonly string[] } {
+  const whyKept = (volume: EngineVolumeView): string | null => {
+    const other = volume.usedBy.find((each) => each !== name);
+    if (other !== undefined) return `job ${other} uses it`;
+    if (volume.isExternal || external.includes(volume.name)) return "it is external";
+    return volume.job === name ? null : "this job has not created it";
+  };
+  const related = volumes.filter(({ job, usedBy }) => job === name || usedBy.includes(name));
+  return {
+    doomed: related.filter((volume) => whyKept(volume) === null),
+    kept: related.flatMap((volume) => {
+      const why = whyKept(volume);
+      return why === null ? [] : `Kept ${volume.name} on ${volume.nodeName}, because ${why}.`;
+    }),
+  };
+}

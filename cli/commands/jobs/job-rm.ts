@@ -1,0 +1,121 @@
+import { type Fault, fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { listInWords } from "../../../lib/words.ts";
+import type { WriteView } from "../../../contract/common.ts";
+import type { JobView } from "../../../contract/jobs.ts";
+import type { VolumeView } from "../../../contract/volumes.ts";
+import { ChangeWatch } from "../../wait/change-watch.ts";
+import { type Client, pathOf } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { note, print, printJson } from "../../output/output.ts";
+
+/** The default timeout. Tasks that were just stopped may need minutes to end. */
+const WAIT_MS = 300_000;
+/** After an event, the command waits this long before it reads the job again. */
+const GATHER_MS = 50;
+
+/**
+ * `orch job rm JOB… [--force]`. Waits until the jobs are gone. If a job is refused, the others are
+ * removed anyway.
+ */
+export async function jobRm(
+  context: CommandContext,
+  names: readonly string[],
+  force: boolean,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  const refusals: Fault[] = [];
+  const removing: string[] = [];
+  for (const name of new Set(names)) {
+    const refusal = await begin(client, name, force);
+    if (refusal === null) removing.push(name);
+    else refusals.push(refusal);
+  }
+  const deadlineMs = performance.now() + (context.timeoutMs ?? WAIT_MS);
+  for (const name of removing) {
+    await untilGone(client, name, deadlineMs);
+    if (quiet) print(name);
+    else if (!json) note(`Job ${name} was removed.`);
+  }
+  const volumes = await volumesOf(client, removing);
+  if (json) printJson(removing.map((name) => ({ name, volumes: volumes.get(name) ?? [] })));
+  else if (!quiet) noteVolumes([...volumes.values()].flat());
+  const [first] = refusals;
+  if (first === undefined) return;
+  const message = refusals.map((refusal) => refusal.message).join("\n");
+  throw new OrchError(refusals.length === 1 ? first : { ...first, message, details: { refusals } });
+}
+
+/** Asks the cluster to remove a job. Returns the fault if the cluster refuses this job. */
+async function begin(client: Client, name: string, force: boolean): Promise<Fault | null> {
+  try {
+    await client.remove<WriteView>(pathOf("jobs", name, force ? "?force=true" : ""));
+    return null;
+  } catch (error) {
+    const reason = faultOf(error);
+    if (reason.code === "not-found" || reason.code === "conflict") return reason;
+    throw error;
+  }
+}
+
+async function untilGone(client: Client, name: string, deadlineMs: number): Promise<void> {
+  const find = async (): Promise<JobView | null> => {
+    const job = await client.find<JobView>(pathOf("jobs", name));
+    // Somebody may already have submitted another job with this name.
+    return job?.status === "removing" ? job : null;
+  };
+  let job = await find();
+  if (job === null) return;
+  const changes = new ChangeWatch(client, {
+    concerns: (event) => event.job === name,
+    gatherMs: GATHER_MS,
+    signal: null,
+  });
+  try {
+    while (job !== null) {
+      const leftMs = deadlineMs - performance.now();
+      if (leftMs <= 0) throw new OrchError(tooLate(job));
+      await changes.next(leftMs);
+      job = await find();
+    }
+  } finally {
+    changes.stop();
+  }
+}
+
+function tooLate({ name, services }: JobView): Fault {
+  const waits = services.map((service) => `${service.name}: ${service.message}`).join(", ");
+  const hint = `The removal goes on. \`orch ps ${name}\` shows the tasks that have not ended yet.`;
+  return fault("unknown", `Job ${name} is still being removed (${waits})`, hint, { job: name });
+}
+
+/** The names of the volumes that each removed job has left behind. */
+async function volumesOf(
+  client: Client,
+  jobs: readonly string[],
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  if (jobs.length === 0) return new Map();
+  const all = await client.get<readonly VolumeView[]>("/v1/volumes");
+  return new Map(
+    jobs.map((job) => {
+      const own = all.filter((volume) => volume.job === job);
+      return [job, [...new Set(own.map(({ name }) => name))]];
+    }),
+  );
+}
+
+function noteVolumes(volumes: readonly string[]): void {
+  if (volumes.length === 0) return;
+  note(
+    `The data of ${listInWords(volumes)} stays. \`orch volume ls\` shows where it is. A new job with the same name uses it again.`,
+  );
+}
+
+/** Stops and removes jobs, and waits until they are gone. A missing job is no error. */
+export async function removeJobs(
+  { client, timeoutMs }: CommandContext,
+  names: readonly string[],
+): Promise<void> {
+  const deadlineMs = performance.now() + (timeoutMs ?? WAIT_MS);
+  for (const name of names) await begin(client, name, true);
+  for (const name of names) await untilGone(client, name, deadlineMs);
+}

@@ -1,0 +1,76 @@
+import type { JobSpecView, JobView, ServiceView } from "../../../contract/jobs.ts";
+import type { TaskView } from "../../../contract/tasks.ts";
+import { listInWords } from "../../../lib/words.ts";
+import { pathOf } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { formatAge } from "../../duration.ts";
+import { showRoutes } from "../../ingress/job-routes.ts";
+import { printSchedules } from "../../output/batch.ts";
+import { paint, print, printJson } from "../../output/output.ts";
+import { bySlot, jobStyle, printJobs, printServices, printTasks } from "../../output/views.ts";
+import { printRollouts } from "../../output/rollout.ts";
+
+/** `orch job ls` */
+export async function jobLs({ client, json, quiet }: CommandContext): Promise<void> {
+  const jobs = await client.get<readonly JobView[]>("/v1/jobs");
+  if (json) return printJson(jobs);
+  if (!quiet) return printJobs(jobs, client.dateMs);
+  for (const job of jobs) print(job.name);
+}
+
+/** `orch job status JOB`. With --json, prints only the job, without its tasks. */
+export async function jobStatus(
+  { client, json, quiet }: CommandContext,
+  name: string,
+): Promise<void> {
+  const job = await client.get<JobView>(pathOf("jobs", name));
+  if (json) return printJson(job);
+  if (quiet) return print(job.status);
+  const tasks = await client.get<readonly TaskView[]>(
+    `/v1/tasks?${new URLSearchParams({ job: name })}`,
+  );
+  const nowMs = client.dateMs;
+  const style = jobStyle(job.status);
+  const status = style === null ? job.status : paint(style, job.status);
+  print(
+    `${job.name}: `,
+    status,
+    `, version ${job.version}, updated ${formatAge(nowMs - Date.parse(job.updatedAt))} ago`,
+  );
+  print("");
+  printServices(job);
+  printRollouts(job);
+  printSchedules(job, nowMs);
+  if (job.services.some(({ routes, desired }) => routes !== undefined && desired > 0)) {
+    print("");
+    await showRoutes({ client, json, quiet }, job.name);
+  }
+  if (tasks.length === 0) return;
+  print("");
+  printTasks(tasks.toSorted(bySlot), nowMs);
+  print("");
+  for (const line of lossRuleLines(job)) print(line);
+}
+
+/** `orch job inspect JOB` */
+export async function jobInspect({ client, quiet }: CommandContext, name: string): Promise<void> {
+  const job = await client.get<JobSpecView>(pathOf("jobs", name, "/spec"));
+  if (quiet) print(job.name);
+  else printJson(job);
+}
+
+/** Says what happens to the job's tasks on a lost node, in one line for each rule. */
+function lossRuleLines({ services }: JobView): readonly string[] {
+  return [...Map.groupBy(services, ruleText)].map(
+    ([rule, group]) =>
+      `If a node is lost, its tasks of ${listInWords(group.map(({ name }) => name))} ${rule}.`,
+  );
+}
+
+function ruleText({ type, whenLost: { rule, afterMs } }: ServiceView): string {
+  if (rule === "waits-for-data") return "wait for it, because it has their data";
+  if (rule === "not-replaced" && type === "batch")
+    return "are not replaced, because they have no retries";
+  if (rule === "not-replaced") return "are not replaced, because each node has its own";
+  return afterMs === 0 ? "move at once" : `move after ${Math.ceil(afterMs / 1_000)} s`;
+}

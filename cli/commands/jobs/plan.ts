@@ -1,0 +1,52 @@
+import type { PlanView } from "../../../contract/history.ts";
+import type { CommandContext } from "../../context.ts";
+import { print, printJson, printTable } from "../../output/output.ts";
+import { submitPlan } from "../../submit/submission.ts";
+import { requireName } from "../../target.ts";
+import { printDiff } from "./job-history.ts";
+import { chosenSubmission, imageFlags, type RunFlags } from "./run.ts";
+
+const HAS_CHANGES = 2;
+const MAX_ROWS = 50;
+
+/** `orch plan [FILE|-]`, with the flags of `orch run`. */
+export async function plan(
+  { client, json, quiet }: CommandContext,
+  words: readonly string[],
+  flags: RunFlags,
+): Promise<void> {
+  if (flags.name !== undefined) requireName("job", flags.name);
+  const view = await submitPlan(
+    client,
+    await chosenSubmission(client, words, flags),
+    json || quiet,
+    imageFlags(flags),
+  );
+  if (view.changed) process.exitCode = HAS_CHANGES;
+  if (json) printJson(view);
+  else if (quiet) print(view.name);
+  else if (view.changed) printPlan(view);
+  else print(`Job ${view.name} would not change, and stays at version ${view.to}.`);
+}
+
+function printPlan(view: PlanView): void {
+  printDiff(view);
+  print("");
+  const { place, restart, stop, wait } = view.counts;
+  const rows = view.steps.slice(0, MAX_ROWS).map(({ action, slot, from, to, message }) => {
+    const nodes = new Set([from, to].filter((node) => node !== null));
+    return [action, slot, [...nodes].join(" → ") || "-", message];
+  });
+  if (rows.length > 0) {
+    printTable(["ACTION", "SLOT", "NODE", "MESSAGE"], rows, (row) =>
+      rows[row]?.[0] === "wait" ? "red" : null,
+    );
+    const more = place + restart + stop + wait - rows.length;
+    if (more > 0) print(`And ${more} more`);
+    print("");
+  }
+  const waiting = wait === 0 ? "" : `, ${wait} without a node`;
+  print(
+    `${place} to place, ${restart} to restart, ${stop} to stop${waiting}. Nothing was changed.`,
+  );
+}

@@ -1,0 +1,203 @@
+import { fault, OrchError } from "../../../lib/errors.ts";
+import type { ClusterView } from "../../../contract/cluster.ts";
+import type { JobView } from "../../../contract/jobs.ts";
+import type { ImageFlags } from "../../build/prepare.ts";
+import { type Client, pathOf } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { requireRoutes, showRoutes } from "../../ingress/job-routes.ts";
+import { noteEnded } from "../../output/ended.ts";
+import { imageSubmission } from "../../submit/image-job.ts";
+import { note, paint, print, printJson } from "../../output/output.ts";
+import { noteIdle } from "../../output/batch.ts";
+import { reachableUrls, runsText, versionNotes } from "../../submit/run-notes.ts";
+import { type ComposeSubmission, readSubmission, submit } from "../../submit/submission.ts";
+import { requireName } from "../../target.ts";
+import { bySlot } from "../../output/views.ts";
+import { type JobSnapshot, waitForJob } from "../../wait/job.ts";
+import { PortWatch } from "../../wait/port-watch.ts";
+import { usageError } from "../../errors.ts";
+
+export interface RunFlags {
+  readonly name?: string;
+  readonly wait: boolean;
+  readonly detach?: boolean;
+  /** True for --build, false for --no-build. */
+  readonly build?: boolean;
+  readonly pull?: boolean | string;
+  readonly file?: readonly string[];
+  readonly only?: readonly string[];
+  readonly profile?: readonly string[];
+  readonly envFile?: readonly string[];
+  readonly image?: string;
+  readonly type?: string;
+  readonly replicas?: string;
+  readonly publish?: readonly string[];
+  readonly domain?: readonly string[];
+  readonly domainPort?: string;
+  readonly env?: readonly string[];
+  readonly cpus?: string;
+  readonly memory?: string;
+  readonly constraint?: readonly string[];
+}
+
+/** The default timeout. A node may need minutes to pull a large image. */
+const DEFAULT_WAIT_MS = 300_000;
+
+/** `orch run [FILE|-]` and `orch run --image IMAGE -- command` */
+export async function run(
+  context: CommandContext,
+  words: readonly string[],
+  flags: RunFlags,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  const silent = json || quiet;
+  const startedMs = performance.now();
+  if (flags.name !== undefined) requireName("job", flags.name);
+  const written = await submit(
+    client,
+    await chosenSubmission(client, words, flags),
+    silent,
+    imageFlags(flags),
+  );
+  const { name } = written;
+  if (!silent && !written.changed)
+    note(`Job ${name} has not changed, and stays at version ${written.version}.`);
+  if (!silent) for (const line of await versionNotes(client, written)) note(line);
+  if (!flags.wait || flags.detach === true) {
+    if (json) printJson(await client.get<JobView>(pathOf("jobs", name)));
+    else if (quiet) print(name);
+    else if (written.changed) note(`Job ${name} was submitted as version ${written.version}.`);
+    if (written.hasRoutes && !silent) await showRoutes(context, name);
+    return;
+  }
+  const { job, tasks } = await waitForJob(client, {
+    name,
+    timeoutMs: context.timeoutMs ?? DEFAULT_WAIT_MS,
+    version: written.version,
+    changed: written.changed,
+    isPatient: context.timeoutMs === null,
+    ports: new PortWatch({ notesRoutes: !written.hasRoutes }),
+    progress: !silent,
+    signal: null,
+  });
+  if (json) printJson(job);
+  else if (quiet) print(name);
+  else await report(context.client, written.changed, { job, tasks }, startedMs);
+  if (written.hasRoutes) await requireRoutes(context, job);
+}
+
+async function report(
+  client: Client,
+  hasChanged: boolean,
+  { job, tasks }: JobSnapshot,
+  startedMs: number,
+): Promise<void> {
+  const seconds = ((performance.now() - startedMs) / 1_000).toFixed(1);
+  const count = `${tasks.length} ${tasks.length === 1 ? "task" : "tasks"}`;
+  const outcome =
+    job.status === "complete"
+      ? `is complete (version ${job.version}`
+      : `${runsText(job)} (version ${job.version}, ${count}`;
+  note("Job ", paint("green", job.name), ` ${outcome}, ${seconds} s).`);
+  noteIdle(job);
+  // A new job that is over as a whole was a one-off command.
+  if (!hasChanged || job.status !== "complete") noteEnded(job);
+  for (const line of await reachableUrls(client, tasks.toSorted(bySlot))) print(line);
+}
+
+/** The values that Docker Compose takes for --pull. */
+const PULL_POLICIES: ReadonlySet<unknown> = new Set(["always", "missing", "never"]);
+
+/** Reads --build, --no-build and --pull. */
+export function imageFlags({ build, pull }: RunFlags): ImageFlags {
+  if (pull === "never")
+    throw usageError(
+      "--pull never is not supported, because nodes also pull images after this command has ended",
+      "Write `pull_policy: never` in the Compose file.",
+    );
+  return { build, pull: pull !== undefined && pull !== "missing" };
+}
+
+/** Reads the job that the command line describes, with the services that --only chooses. */
+export async function chosenSubmission(
+  client: Client,
+  words: readonly string[],
+  flags: RunFlags,
+): Promise<ComposeSubmission> {
+  const submission = await submissionOf(words, flags);
+  if (flags.only === undefined) return submission;
+  const { featureLevel } = (await client.get<ClusterView>("/v1/cluster")).log;
+  if (featureLevel >= 3) return { ...submission, only: flags.only };
+  const message = `--only needs feature level 3, but the cluster is at level ${featureLevel}`;
+  const hint = "Upgrade orch on all nodes, and then run `orch cluster finalize`.";
+  throw new OrchError(fault("too-old", message, hint));
+}
+
+async function submissionOf(
+  operands: readonly string[],
+  flags: RunFlags,
+): Promise<ComposeSubmission> {
+  // In `orch run --pull compose.yaml`, the word after the flag is not its value.
+  const { pull } = flags;
+  const words =
+    typeof pull === "string" && !PULL_POLICIES.has(pull) ? [pull, ...operands] : operands;
+  if (flags.domainPort !== undefined && flags.domain === undefined)
+    throw usage("--domain-port works only with --domain");
+  const alone = fileOnlyFlag(flags);
+  if (flags.image !== undefined) {
+    if (alone !== null) throw usage(`${alone} does not work with --image`);
+    return imageSubmission({
+      image: flags.image,
+      name: flags.name ?? null,
+      type: flags.type,
+      replicas: flags.replicas ?? null,
+      publish: flags.publish ?? [],
+      domains: flags.domain,
+      domainPort: flags.domainPort,
+      env: flags.env ?? [],
+      cpus: flags.cpus ?? null,
+      memory: flags.memory ?? null,
+      constraints: flags.constraint ?? [],
+      command: words,
+    });
+  }
+  const imageOnly = imageOnlyFlag(flags);
+  if (imageOnly !== null)
+    throw usage(`${imageOnly} works only with --image, because a Compose file has its own setting`);
+  const [, extra] = words;
+  const named = flags.file ?? [];
+  if (extra !== undefined || (words.length > 0 && named.length > 0))
+    throw usage("To merge several files, put -f before each of them");
+  return readSubmission({
+    files: [...words, ...named],
+    name: flags.name ?? null,
+    profiles: flags.profile ?? [],
+    envFiles: flags.envFile ?? [],
+  });
+}
+
+function fileOnlyFlag(flags: RunFlags): string | null {
+  if (flags.file !== undefined) return "--file";
+  if (flags.profile !== undefined) return "--profile";
+  if (flags.only !== undefined) return "--only";
+  if (flags.build === true) return "--build";
+  return flags.envFile === undefined ? null : "--env-file";
+}
+
+function imageOnlyFlag(flags: RunFlags): string | null {
+  if (flags.type !== undefined) return "--type";
+  if (flags.replicas !== undefined) return "--replicas";
+  if (flags.publish !== undefined) return "--publish";
+  if (flags.domain !== undefined) return "--domain";
+  if (flags.env !== undefined) return "--env";
+  if (flags.cpus !== undefined) return "--cpus";
+  if (flags.memory !== undefined) return "--memory";
+  return flags.constraint !== undefined ? "--constraint" : null;
+}
+
+function usage(message: string): OrchError {
+  return usageError(
+    message,
+    "Examples: `orch run compose.yaml`, `orch run -f compose.yaml -f more.yaml`, `orch run --image nginx -p 8080:80`.",
+  );
+}

@@ -1,0 +1,48 @@
+import type { EngineVolumeView, VolumeSurveyView } from "../../../contract/volumes.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { didYouMean } from "../../../lib/suggest.ts";
+import { obstacleOf } from "../../../contract/volume-obstacle.ts";
+import type { CommandContext } from "../../context.ts";
+import { usageError } from "../../errors.ts";
+import { note } from "../../output/output.ts";
+import { confirmsDeletion, deleteVolumes, silentFault } from "../../volume-deletion.ts";
+
+export interface VolumeRmFlags {
+  readonly anonymous?: boolean;
+  readonly yes?: boolean;
+}
+
+/** `orch volume rm NAME…`. Deletes nothing if one of the names is refused. */
+export async function volumeRm(
+  context: CommandContext,
+  names: readonly string[],
+  flags: VolumeRmFlags,
+): Promise<void> {
+  if (names.length === 0 && flags.anonymous !== true) {
+    const hint = "`orch volume ls` lists them. --anonymous chooses those of removed jobs.";
+    throw usageError("No volume is named", hint);
+  }
+  const survey = await context.client.get<VolumeSurveyView>("/v1/engine-volumes");
+  const chosen = [...new Set(names)].flatMap((name) => copiesOf(name, survey));
+  const isLeft = ({ isAnonymous, usedBy, name }: EngineVolumeView): boolean =>
+    isAnonymous && usedBy.length === 0 && !names.includes(name);
+  if (flags.anonymous === true) chosen.push(...survey.volumes.filter(isLeft));
+  if (chosen.length > 0 && !(await confirmsDeletion(chosen, survey.silent, null, flags)))
+    return note("Nothing was deleted.");
+  await deleteVolumes(context, chosen, survey.silent);
+}
+
+/** Returns the volume on each node that has it. Throws OrchError if it must not be deleted. */
+function copiesOf(name: string, { volumes, silent }: VolumeSurveyView): EngineVolumeView[] {
+  if (name.includes("/")) {
+    const message = `${name} is a folder of a machine, which orch never deletes`;
+    throw usageError(message, "Delete it on its node, and then run `orch volume forget`.");
+  }
+  const copies = volumes.filter((volume) => volume.name === name);
+  const [obstacle] = copies.flatMap((volume) => obstacleOf(volume) ?? []);
+  if (obstacle !== undefined) throw new OrchError(obstacle);
+  if (copies.length > 0) return copies;
+  if (silent.length > 0) throw new OrchError(silentFault(silent));
+  const hint = didYouMean(name, new Set(volumes.map((each) => each.name)), "orch volume ls");
+  throw new OrchError(fault("not-found", `No node has a volume "${name}"`, hint, { volume: name }));
+}

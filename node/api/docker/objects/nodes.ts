@@ -1,0 +1,138 @@
+import { setTimeout as delay } from "node:timers/promises";
+import { z } from "zod";
+import { nodeId } from "../../../../state/ids.ts";
+import { editIndex } from "../../../../state/tasks/maintenance.ts";
+import { isLine, LABEL_KEY, MAX_LINE } from "../../../../state/names.ts";
+import type { NodeRecord } from "../../../../state/nodes/node-record.ts";
+import { nodeRecordSchema, nodeTitleSchema } from "../../../../state/schemas/node.ts";
+import { swarmNodeId } from "../../../../state/swarm/ids.ts";
+import { nodeEntries, type NodeEntry, pickNode } from "../catalog.ts";
+import type { DockerCall, Endpoint, Question, Reply } from "../endpoint.ts";
+import {
+  dockerError,
+  notFound,
+  outOfSequence,
+  rpcError,
+  unsupported,
+} from "../../../../compose/swarm/errors.ts";
+import { inspecting, listing } from "../reads.ts";
+import { idSearch } from "../search.ts";
+import { byLabels, byPrefix, type Filter, isSet, matcher, versionOf } from "../select.ts";
+import { availabilityOf, showNode } from "./node-shape.ts";
+import { struct } from "../../../../compose/swarm/shape.ts";
+import { bodyOf, text, textMap, UPDATED, write } from "./writes.ts";
+
+const REMOVAL_MS = 10_000;
+const RETRY_MS = 100;
+/** Swarm's drain also stops the tasks that cannot move. */
+const AVAILABILITIES = { active: "active", pause: "cordoned", drain: "forced" } as const;
+const availabilitySchema = z.enum(["active", "pause", "drain"]);
+
+const specSchema = struct({
+  Name: nodeTitleSchema.default(""),
+  Labels: textMap,
+  Role: text,
+  Availability: text,
+});
+
+const FILTERS: Readonly<Record<string, Filter<NodeEntry>>> = {
+  id: byPrefix(({ id }) => id),
+  name: byPrefix(({ name }) => name),
+  // As in constraints, the labels of the engine mean those of the node.
+  label: byLabels(({ node }) => node.labels),
+  "node.label": byLabels(({ node }) => node.labels),
+  role: allOrNone("role", "manager", "worker"),
+  membership: allOrNone("membership", "accepted", "pending"),
+};
+
+/** A filter with one value that matches all nodes, and one that matches none. */
+function allOrNone(name: string, all: string, none: string): Filter<NodeEntry> {
+  return (_node, values) => {
+    const wrong = values.find((value) => ![all, none].includes(value.toLowerCase()));
+    if (wrong !== undefined) throw dockerError(500, `Invalid ${name} filter: '${wrong}'`);
+    return values.some((value) => value.toLowerCase() === all);
+  };
+}
+
+const TARGET: Question<NodeRecord> = {
+  name: "node-target",
+  schema: nodeRecordSchema,
+  answer: ({ state }, { id }) => [pickNode(state, id).node],
+};
+
+const IS_MEMBER: Question<boolean> = {
+  name: "node-is-member",
+  schema: z.boolean(),
+  answer: ({ state }, _request, id) => [state.nodes.has(nodeId(String(id)))],
+};
+
+/** Unchanged labels are left out, so that the node's own settings can still change them. */
+function labelChanges(
+  old: NodeRecord["labels"],
+  wanted: NodeRecord["labels"],
+): Record<string, string | null> {
+  const set = Object.entries(wanted).filter(([key, value]) => old[key] !== value);
+  const wrong = set.find(([key, value]) => !LABEL_KEY.test(key) || !isLine(value));
+  if (wrong !== undefined)
+    throw unsupported(
+      `the node label ${JSON.stringify(wrong[0].slice(0, 200))}`,
+      "constraints could not name it",
+      `Use letters, digits and . _ / - in its name, and one line of at most ${MAX_LINE} characters as its value.`,
+    );
+  const removed = Object.keys(old).filter((key) => !Object.hasOwn(wanted, key));
+  return Object.fromEntries([...set, ...removed.map((key) => [key, null] as const)]);
+}
+
+async function update(call: DockerCall): Promise<Reply> {
+  const { Name: title, Labels, Role, Availability } = bodyOf(call, specSchema);
+  const ifIndex = versionOf(call.request, "node");
+  if (Role.toLowerCase() === "worker")
+    throw unsupported(
+      "the Role worker (docker node demote)",
+      "it chooses its voters itself, and every node answers as a manager",
+      "`docker node rm` works without this step. To keep a node from voting, start it with --no-vote.",
+    );
+  if (Role.toLowerCase() !== "manager") throw dockerError(400, `invalid Role: "${Role}"`);
+  const wanted = availabilitySchema.safeParse(Availability.toLowerCase()).data;
+  if (wanted === undefined) throw dockerError(400, `invalid Availability: "${Availability}"`);
+  const old = await call.askOne(TARGET);
+  if (ifIndex !== editIndex(old)) throw outOfSequence();
+  const availability = wanted === availabilityOf(old) ? null : AVAILABILITIES[wanted];
+  if (availability !== null && !old.mayWork)
+    throw unsupported(
+      `the Availability ${wanted} for ${old.name}`,
+      "that node was started with --no-worker",
+      "Start it without this option.",
+    );
+  const labels = labelChanges(old.labels, Labels);
+  await write(call, { kind: "node-update", node: old.id, ifIndex, labels, availability, title });
+  return UPDATED;
+}
+
+async function remove(call: DockerCall): Promise<Reply> {
+  const { id: node, liveness, leaving } = await call.askOne(TARGET);
+  const force = isSet(call.request, "force");
+  if (!force && !leaving && liveness === "ready")
+    throw rpcError(
+      "FailedPrecondition",
+      `node ${swarmNodeId(node)} is not down and can't be removed`,
+    );
+  const command = { kind: "node-remove", node, force } as const;
+  await write(call, command, { "not-found": () => notFound("node", call.request.id) });
+  // A log holder stays until it has left Raft. Scripts expect that the next list does not have it.
+  // A node that removes itself must answer before it ends.
+  const untilMs = performance.now() + (node === call.backend.local().id ? 0 : REMOVAL_MS);
+  while (performance.now() < untilMs && (await call.askOne(IS_MEMBER, node))) await delay(RETRY_MS);
+  return UPDATED;
+}
+
+export const NODE_ENDPOINTS: readonly Endpoint[] = [
+  listing("/nodes", (world, request) =>
+    nodeEntries(world.state, idSearch(request))
+      .filter(matcher(request, FILTERS))
+      .map((entry) => showNode(world, entry)),
+  ),
+  inspecting("/nodes/{id}", (world, { id }) => showNode(world, pickNode(world.state, id))),
+  { method: "POST", path: "/nodes/{id}/update", questions: [TARGET], run: update },
+  { method: "DELETE", path: "/nodes/{id}", questions: [TARGET, IS_MEMBER], run: remove },
+];

@@ -1,0 +1,146 @@
+import { join } from "node:path";
+import { z } from "zod";
+import { type Engines, runtimeFolder } from "../runtime/engines.ts";
+import type { Backend } from "./api/backend.ts";
+import { Artifacts } from "./features/artifacts/artifacts.ts";
+import { Catalog } from "./features/artifacts/catalog.ts";
+import { Folders } from "./features/artifacts/folders.ts";
+import { Inventory } from "./features/artifacts/inventory.ts";
+import { Keeper } from "./features/artifacts/keeper.ts";
+import { artifactOrders } from "./features/artifacts/orders.ts";
+import { Uploads } from "./features/artifacts/uploads.ts";
+import type { Network } from "./core/ports/network.ts";
+import { NodeDoctor } from "./host/doctor/node-doctor.ts";
+import type { NodeLoop, Supplies } from "./event-loop.ts";
+import { imageResolver } from "./features/images/resolver.ts";
+import { imageSurvey } from "./features/images/survey.ts";
+import { capture, imageSupply } from "./features/images/travel.ts";
+import { Ingress } from "./features/ingress/ingress.ts";
+import type { LocalNode } from "./local-node.ts";
+import { pathLooks } from "./features/volumes/path-looks.ts";
+import { clusterMetrics } from "./features/metrics/cluster-metrics.ts";
+import { formatToken } from "./network/libp2p/token.ts";
+import { overlayInspector } from "./features/overlay/inspection/inspector.ts";
+import type { Overlay } from "./features/overlay/overlay.ts";
+import type { Peers } from "./network/peers/peers.ts";
+import { nodePrograms } from "./host/programs/node-programs.ts";
+import type { Vault } from "./features/secrets/vault.ts";
+import type { NodeSettings } from "./machine/settings/settings.ts";
+import { Backups } from "./features/streams/backup.ts";
+import { ClusterEvents } from "./features/streams/events.ts";
+import { taskChannels } from "./features/streams/task-channels.ts";
+import { taskLogs } from "./features/streams/task-logs.ts";
+import { TaskMeter } from "./features/streams/task-meter.ts";
+import { taskPorts } from "./features/streams/task-ports.ts";
+import { nodeVolumes } from "./features/volumes/node-volumes.ts";
+import { Upgrader } from "./host/upgrade/upgrader.ts";
+
+export interface FeatureParts {
+  readonly settings: NodeSettings;
+  readonly loop: LocalNode & Pick<NodeLoop, "counts" | "diskWrites">;
+  readonly network: Pick<Network, "isConnected" | "counters">;
+  readonly peers: Peers;
+  readonly engines: Pick<Engines, "logs" | "open" | "measure"> &
+    Partial<Pick<Engines, "images" | "perform" | "volumes">>;
+  readonly overlay: Overlay;
+  readonly vault: Pick<Vault, "login" | "open" | "seal">;
+  readonly log: (line: string) => void;
+}
+
+export interface Features extends Backend, Supplies {
+  /** Begins the work that no request asks for. Returns a function that ends it. */
+  start(): () => void;
+  readonly ingress: Ingress;
+}
+
+/** Builds the features behind the APIs. Each registers its requests between nodes with `peers`. */
+export function buildFeatures(parts: FeatureParts): Features {
+  const { settings, loop, network, peers, engines, overlay, vault } = parts;
+  const events = new ClusterEvents(peers, loop);
+  const backups = new Backups(peers, loop, vault);
+  const meter = new TaskMeter(peers, engines);
+  const artifacts = new Artifacts({ ...parts, local: loop });
+  const listenersOf = taskPorts(peers, engines);
+  const ingress = new Ingress({ ...parts, listenersOf });
+  const doctor = new NodeDoctor(peers, loop, overlay, settings, ingress);
+  return {
+    ...imageFeatures(parts, artifacts),
+    get featureLevel() {
+      return loop.node.featureLevel;
+    },
+    request: async (request, timeoutMs) => {
+      const response = await loop.request(request, timeoutMs);
+      const isToken = request.kind === "read" && request.query.kind === "token";
+      return isToken && response.kind === "ok"
+        ? { ...response, body: tokenView(response.body) }
+        : response;
+    },
+    seal: (name, content) => vault.seal(name, content),
+    events: (since, signal, isSwarmPast) => events.follow(since, signal, isSwarmPast),
+    logs: taskLogs(peers, engines),
+    open: taskChannels(peers, engines),
+    measure: (tasks) => meter.measure(tasks),
+    backup: (secrets, timeoutMs, signal) => backups.take(secrets, timeoutMs, signal),
+    inspector: {
+      ...overlayInspector(peers, loop, overlay),
+      checkMachines: (isQuick, leftMs) => doctor.check(isQuick, leftMs),
+      lookAtPaths: pathLooks(peers),
+      listenersOf,
+      volumes: nodeVolumes(peers, engines),
+      askProgram: nodePrograms(peers),
+      askUpgrade: new Upgrader(peers, loop, settings.dataDir, artifacts).ask,
+    },
+    clusterMetrics: clusterMetrics(peers, loop, ingress),
+    ingress,
+    local: () => loop.node.local(),
+    counters: () => ({
+      ...network.counters(),
+      ...loop.counts,
+      proposalsRefused: loop.node.replica.proposalsRefused,
+      termsRefused: loop.node.replica.raft.termsRefused,
+      messagesForbidden: loop.node.authority.refused,
+    }),
+    histograms: () => ({ diskWrite: loop.diskWrites.view() }),
+  };
+}
+
+function imageFeatures(
+  parts: FeatureParts,
+  artifacts: Artifacts,
+): Pick<Features, "registries" | "uploads" | "images" | keyof Supplies | "start"> {
+  const { loop: local, peers, engines } = parts;
+  const survey = imageSurvey(peers, local, engines);
+  const inventory = new Inventory(peers.self, local, artifacts);
+  const carryOut = artifactOrders(peers, artifacts, (service) =>
+    capture(artifacts, engines.images, service),
+  );
+  const shared = { peers, artifacts, inventory, carryOut };
+  const keeper = new Keeper({ ...shared, local, log: parts.log, locate: survey.locate });
+  const folders = new Folders({
+    folder: join(runtimeFolder(parts.settings.dataDir), "folders"),
+    artifacts,
+    keeper,
+    containers: () => local.node.worker.unfinished.map(({ container }) => container),
+    knowsTasks: () => local.node.worker.hasFullSet,
+    log: parts.log,
+  });
+  return {
+    folders,
+    registries: imageResolver(peers, { ...parts, local, survey: survey.copies, artifacts }),
+    uploads: new Uploads(artifacts, peers.self),
+    images: new Catalog({ ...shared, keeper }),
+    supply: imageSupply(artifacts, (...asked) => keeper.provide(...asked)),
+    start: () => {
+      const stops = [artifacts.start(), keeper.start(), folders.start()];
+      return () => stops.forEach((stop) => stop());
+    },
+  };
+}
+
+const TokenShape = z.object({ clusterId: z.string(), joinSecret: z.string() });
+
+function tokenView(body: unknown): { token: string } {
+  const { clusterId, joinSecret } = TokenShape.parse(body);
+  const secret = new Uint8Array(Buffer.from(joinSecret, "base64url"));
+  return { token: formatToken({ clusterId, secret }) };
+}

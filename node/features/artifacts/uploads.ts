@@ -1,0 +1,133 @@
+import type {
+  ArtifactDraft,
+  BlobView,
+  CopyView,
+  HoldingsView,
+  Manifest,
+  StoringView,
+} from "../../../contract/artifacts.ts";
+import { type Fault, fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import type { NodeId } from "../../../state/ids.ts";
+import { whileWaiting } from "../../../io/waits.ts";
+import { type Artifacts, REPORT_MS } from "./artifacts.ts";
+import { COPIES } from "./manifest.ts";
+import { stampOf } from "./times.ts";
+
+/** A client waits for this many copies, so that the artifact survives the loss of any node. */
+const AWAITED_COPIES = 2;
+/** The copies go on without the client, so that the last one is made too. */
+const NEVER = new AbortController().signal;
+
+/** Takes artifacts from clients, and hands them to their holders. All methods throw OrchError. */
+export class Uploads {
+  readonly #artifacts: Artifacts;
+  readonly #self: NodeId;
+
+  constructor(artifacts: Artifacts, self: NodeId) {
+    this.#artifacts = artifacts;
+    this.#self = self;
+  }
+
+  async find(asked: Record<"keys" | "blobs", string[]>): Promise<HoldingsView> {
+    this.#artifacts.requireLevel();
+    const { held, blobs } = await this.#artifacts.find(asked);
+    return { manifests: held.map(({ manifest }) => manifest), blobs };
+  }
+
+  /** A piece may be repeated. Returns how many bytes of the blob have arrived. */
+  async write(upload: string, hash: string, offset: number, piece: Uint8Array): Promise<number> {
+    const { store, room } = this.#artifacts;
+    this.#artifacts.requireLevel();
+    const part = `${upload}-${hash}`;
+    if (offset > store.partBytes(part)) throw lacks(hash);
+    await room.require(piece.length);
+    await store.write(part, offset, [piece]);
+    return store.partBytes(part);
+  }
+
+  /** Yields how far each copy is, until enough of them are stored. */
+  async *put(draft: ArtifactDraft): AsyncIterable<StoringView> {
+    this.#artifacts.requireLevel();
+    const copies = new Map<NodeId, CopyView>();
+    const enough = Promise.withResolvers<void>();
+    const work = async (): Promise<void> => this.#spread(draft, copies, enough.resolve);
+    this.#artifacts.store.using(draft.blobs, work).then(enough.resolve, enough.reject);
+    const view = (isDone: boolean): StoringView => ({ isDone, copies: [...copies.values()] });
+    yield* whileWaiting(enough.promise, () => view(false), REPORT_MS);
+    yield view(true);
+  }
+
+  async #spread(
+    { upload, blobs: hashes, ...about }: ArtifactDraft,
+    copies: Map<NodeId, CopyView>,
+    onEnough: () => void,
+  ): Promise<void> {
+    const artifacts = this.#artifacts;
+    const { store, holders } = artifacts;
+    for (const hash of hashes)
+      if (store.partBytes(`${upload}-${hash}`) > 0) await store.admit(`${upload}-${hash}`, hash);
+    const question = { only: { keys: [about.key], names: [about.name] }, blobs: [...hashes] };
+    const answers = await artifacts.ask([this.#self, ...holders], question);
+    const known = [...answers.values()].flatMap((answer) => answer.blobs);
+    const blobs = hashes.map((hash): BlobView => {
+      const blob = known.find((each) => each.hash === hash);
+      if (blob === undefined) throw lacks(hash);
+      return blob;
+    });
+    const earlier = [...answers.values()].flatMap(({ manifests }) => manifests);
+    const wasPushed = earlier.some(
+      (held) => held.key === about.key && held.name === about.name && held.origin === "push",
+    );
+    const origin = wasPushed ? "push" : about.origin;
+    const addedAtMs = stampOf(about.name, earlier, artifacts.dateMs);
+    const manifest: Manifest = { ...about, origin, blobs, addedAtMs };
+    const failures: Fault[] = [];
+    const stored = (): number => [...copies.values()].filter(isStored).length;
+    // If a holder fails, the next one steps in.
+    const queue = holders.filter((id) => answers.get(id)?.mayHold).values();
+    const copy = async (): Promise<void> => {
+      for (const node of queue) {
+        const failure = await this.#copy(node, manifest, [...answers.keys()], copies);
+        if (stored() >= AWAITED_COPIES) onEnough();
+        if (failure === null) return;
+        failures.push(failure);
+      }
+    };
+    await Promise.all(Array.from({ length: COPIES }, copy));
+    if (stored() > 0) return;
+    const hint = "Check `orch node ls`, and that not every node has `--image-budget 0`.";
+    const { message, ...rest } = failures[0] ?? fault("unreachable", "No holder answers", hint);
+    throw new OrchError({ ...rest, message: `No node can hold ${about.name}. ${message}` });
+  }
+
+  async #copy(
+    node: NodeId,
+    manifest: Manifest,
+    sources: readonly NodeId[],
+    copies: Map<NodeId, CopyView>,
+  ): Promise<Fault | null> {
+    const { name } = this.#artifacts.named(node);
+    let copy: CopyView = { node: name, state: "copying", doneBytes: 0, totalBytes: 0, message: "" };
+    try {
+      for await (const amount of this.#artifacts.take(node, manifest, sources, NEVER)) {
+        copy = { ...copy, ...amount };
+        copies.set(node, copy);
+      }
+      copies.set(node, { ...copy, state: "stored" });
+      return null;
+    } catch (error) {
+      const failure = faultOf(error);
+      copies.set(node, { ...copy, state: "failed", message: failure.message });
+      return failure;
+    }
+  }
+}
+
+function isStored({ state }: CopyView): boolean {
+  return state === "stored";
+}
+
+function lacks(hash: string): OrchError {
+  const message = `This node lacks bytes of ${hash}`;
+  return new OrchError(fault("not-found", message, "Send the blob again, to one node.", { hash }));
+}

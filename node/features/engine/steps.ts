@@ -1,0 +1,156 @@
+import { faultOf } from "../../../lib/errors.ts";
+import type {
+  Attachment,
+  ContainerSpec,
+  EngineStep,
+  PullContext,
+  StepOutcome,
+} from "../../../runtime/engine.ts";
+import type { Engines } from "../../../runtime/engines.ts";
+import type { FileStore } from "../../../runtime/file-store.ts";
+import type { TaskId } from "../../../state/ids.ts";
+import type { WatchdogClient } from "../../../runtime/lease-watchdog/client.ts";
+import type { Drainable } from "../../../runtime/worker/drain.ts";
+import type { Folders } from "../artifacts/folders.ts";
+import type { Overlay } from "../overlay/overlay.ts";
+
+export interface EngineStepsParts {
+  readonly engines: Engines;
+  readonly files: Pick<FileStore, "provide" | "sweep">;
+  readonly folders: Pick<Folders, "provide" | "fill">;
+  readonly watchdog: WatchdogClient;
+  readonly overlay: Pick<Overlay, "concerns" | "prepare" | "started" | "drain">;
+  /** Gives a container the socket of the Docker API. */
+  readonly relay: {
+    prepare(task: TaskId): Promise<void>;
+    mounted(container: ContainerSpec): ContainerSpec;
+  };
+  /** The containers of all tasks that are assigned to the node now. */
+  readonly containers: () => readonly ContainerSpec[];
+  /** False while tasks may run that `containers` leaves out. */
+  readonly knowsTasks: () => boolean;
+  readonly drainable: (task: TaskId) => Drainable | null;
+  /** Whether this process is ending. */
+  readonly isStopped: () => boolean;
+}
+
+/**
+ * Passes the worker's steps to the engines. Before a container is created or started, its configs,
+ * secrets and folders must be on the machine, and the overlay must know it. Before a leased task
+ * starts, the lease watchdog must know it. Before a planned stop, open requests may end.
+ */
+export class EngineSteps {
+  readonly #parts: EngineStepsParts;
+  /** The tasks whose files could not be fetched at the last attempt. */
+  readonly #waiting: Set<TaskId> = new Set();
+
+  constructor(parts: EngineStepsParts) {
+    this.#parts = parts;
+  }
+
+  /** Whether a task waits for its configs and secrets. */
+  get lacksFiles(): boolean {
+    return this.#waiting.size > 0;
+  }
+
+  perform(step: EngineStep, pulling: PullContext, done: (outcome: StepOutcome) => void): void {
+    const { engines, watchdog, overlay, relay } = this.#parts;
+    const draining = step.kind === "stop" ? this.#drain(step.task, step.graceMs) : null;
+    if (draining !== null) {
+      // If this process ends meanwhile, the next one repeats the step and waits again.
+      void draining.then(() => this.#parts.isStopped() || engines.perform(step, done));
+      return;
+    }
+    const container = this.#containerOf(step);
+    const isGuarded = step.kind === "start" && watchdog.guards(step.task);
+    const waits =
+      container !== undefined &&
+      (container.files.length > 0 ||
+        container.folders !== undefined ||
+        container.seeds !== undefined ||
+        container.dockerApi !== undefined ||
+        overlay.concerns(container));
+    if (!isGuarded && !waits) {
+      engines.perform(step.kind === "create" ? { ...step, pulling } : step, (outcome) => {
+        done(outcome);
+        if (step.kind !== "remove") return;
+        this.#waiting.delete(step.task);
+        this.sweep();
+      });
+      return;
+    }
+    this.#prepare(container, isGuarded, pulling).then(
+      (prepared) => {
+        const whole =
+          step.kind === "create"
+            ? { ...step, ...prepared, pulling, spec: foldersAsFiles(relay.mounted(step.spec)) }
+            : step;
+        engines.perform(whole, (outcome) => {
+          if (step.kind === "start" && container !== undefined) overlay.started(container);
+          done(outcome);
+        });
+      },
+      (error: unknown) => done({ kind: "failed", fault: faultOf(error) }),
+    );
+  }
+
+  /** Null if the stop must not wait. */
+  #drain(task: TaskId, limitMs: number): Promise<void> | null {
+    const { overlay, drainable, isStopped } = this.#parts;
+    const container = drainable(task);
+    if (container === null) return null;
+    const mayWait = (): boolean => !isStopped() && drainable(task) !== null;
+    return overlay.drain(container.id, { task, slot: container.slot, limitMs, mayWait });
+  }
+
+  /** Deletes the files that no task of this node needs any longer. */
+  sweep(): void {
+    const { files, containers, knowsTasks } = this.#parts;
+    if (knowsTasks()) files.sweep(containers());
+  }
+
+  /**
+   * The container that is about to be created or started. The files of an existing container may be
+   * gone, for example after a reboot.
+   */
+  #containerOf(step: EngineStep): ContainerSpec | undefined {
+    if (step.kind === "create") return step.spec;
+    if (step.kind !== "start") return undefined;
+    return this.#parts.containers().find(({ task }) => task === step.task);
+  }
+
+  async #prepare(
+    container: ContainerSpec | undefined,
+    isGuarded: boolean,
+    pulling: PullContext,
+  ): Promise<{ sources: readonly string[]; attachment: Attachment | undefined }> {
+    const { files, folders, watchdog, overlay, relay } = this.#parts;
+    if (container !== undefined) this.#waiting.add(container.task);
+    const sources = container === undefined ? [] : [...(await files.provide(container))];
+    // The report of a pull names an image, which a process does not have.
+    const waiter = container?.image === null ? { ...pulling, progress: () => undefined } : pulling;
+    for (const folder of container?.folders ?? [])
+      sources.push(await folders.provide(folder, waiter));
+    if (container?.seeds !== undefined) await folders.fill(container, waiter);
+    const attachment = container === undefined ? undefined : await overlay.prepare(container);
+    if (container !== undefined) this.#waiting.delete(container.task);
+    if (container?.dockerApi !== undefined) await relay.prepare(container.task);
+    if (isGuarded) await watchdog.whenReady();
+    return { sources, attachment };
+  }
+}
+
+/** Once a folder is on the machine, a driver mounts or links it like a config. */
+function foldersAsFiles(container: ContainerSpec): ContainerSpec {
+  if (container.folders === undefined) return container;
+  const config = { kind: "config", external: false, version: 0, isFolder: true } as const;
+  const files = container.folders.map(({ source, target }) => ({
+    ...config,
+    name: source,
+    target,
+    uid: 0,
+    gid: 0,
+    mode: 0,
+  }));
+  return { ...container, files: [...container.files, ...files] };
+}

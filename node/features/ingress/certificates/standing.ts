@@ -1,0 +1,48 @@
+import type { IngressProblem } from "../../../../contract/ingress.ts";
+import { allowedAtMs, attemptsAt, dueAtMs, LOOKS, nextStep, type Situation } from "./plan.ts";
+
+export interface Standing {
+  /** Why the domain does not get the certificate that it needs. */
+  readonly problem: IngressProblem | null;
+  /** Null if nothing has failed, or if only the user can help. */
+  readonly nextAttemptAtMs: number | null;
+}
+
+export const FINE: Standing = { problem: null, nextAttemptAtMs: null };
+
+const SLOW: IngressProblem = {
+  message: "The authority has not finished the order yet",
+  hint: "orch waits for about an hour, and then orders again.",
+};
+
+const WATCHED = "orch keeps checking the name, and orders as soon as it is right.";
+
+/** Explains what a domain's certificate waits for. */
+export function standingOf(situation: Situation): Standing {
+  const { authority, record, notes, nowMs } = situation;
+  if (authority === null || !situation.isRouted) return FINE;
+  const attempts = attemptsAt(record, authority.id);
+  const { order, failure } = attempts;
+  if (order === null && dueAtMs(situation) > nowMs) return FINE;
+  const { pause, probed } = notes;
+  if (pause?.problem)
+    return { problem: pause.problem, nextAttemptAtMs: Math.max(nowMs, pause.untilMs) };
+  if (failure?.kind === "limited" && failure.untilMs > nowMs)
+    return { problem: failure.problem, nextAttemptAtMs: failure.untilMs };
+  const step = nextStep(situation);
+  if (step.kind === "wait" && step.problem !== undefined)
+    return { problem: step.problem, nextAttemptAtMs: step.untilMs };
+  if (order !== null)
+    return (pause?.count ?? 0) < LOOKS.slow ? FINE : { problem: SLOW, nextAttemptAtMs: null };
+  const isNews = failure === null || failure.doubt !== probed?.problem?.message;
+  const problem = (isNews ? probed?.problem : null) ?? failure?.problem ?? null;
+  const atMs = Math.max(nowMs, allowedAtMs(situation, attempts));
+  const nextAttemptAtMs = problem === null || atMs === Infinity ? null : atMs;
+  if (problem === null || !probed?.problem) return { problem, nextAttemptAtMs };
+  const mended = { ...situation, notes: { probed: { ...probed, problem: null } } };
+  if (allowedAtMs(mended, attempts) > nowMs) return { problem, nextAttemptAtMs };
+  return {
+    problem: { ...problem, hint: `${problem.hint} ${WATCHED}`.trim() },
+    nextAttemptAtMs: failure === null ? null : nextAttemptAtMs,
+  };
+}

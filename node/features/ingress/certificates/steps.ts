@@ -1,0 +1,259 @@
+import { faultOf, fault, OrchError } from "../../../../lib/errors.ts";
+import { isoTime } from "../../../../lib/time.ts";
+import { same } from "../../../../state/equal.ts";
+import type { IngressSettings } from "../../../../state/ingress/routes.ts";
+import { type IngressRecords, recordName, type Stored } from "../records.ts";
+import type { Acme, AcmeSettings } from "./acme.ts";
+import { thumbprintOf } from "./choice.ts";
+import * as kinds from "./kinds.ts";
+import type { Attempts, DomainRecord, Issued, KeyPair } from "./kinds.ts";
+import { factsOf, newKey } from "./pem.ts";
+import * as plan from "./plan.ts";
+import type { Action, Notes } from "./plan.ts";
+import { probe } from "./probe.ts";
+import { Trouble } from "./trouble.ts";
+
+const { ACCOUNT, ACCOUNT_ID, AUTHORITY, DOMAIN, EMPTY_RECORD, ROOT_ID } = kinds;
+
+const HOUR_MS = 3_600_000;
+/** After the authority has failed to open a session, no domain asks it for this long. */
+const REOPEN_MS = 1_500;
+
+/** A domain as it was when its step was decided. A write fails if the record has changed since. */
+export interface Work {
+  readonly domain: string;
+  readonly stored: Stored<DomainRecord> | null;
+  readonly notes: Notes;
+  readonly settings: IngressSettings | null;
+  readonly nodeAddresses: () => ReadonlySet<string>;
+}
+
+type Records = Pick<IngressRecords, "all" | "get" | "put" | "settings">;
+
+interface Session {
+  readonly settings: AcmeSettings;
+  readonly key: string;
+  readonly acme: Promise<Acme>;
+  /** Until then, a session that has failed gives its error to all domains. */
+  endsAtMs: number;
+}
+
+/** Carries out the steps that plan.ts decides, for one term of a manager. */
+export class Steps {
+  readonly #records: Records;
+  readonly #log: (line: string) => void;
+  readonly #stop: AbortController = new AbortController();
+  #session: Session | null = null;
+  #creatingRoot: Promise<KeyPair> | null = null;
+
+  constructor(records: Records, log: (line: string) => void) {
+    this.#records = records;
+    this.#log = log;
+  }
+
+  /** Ends all requests to the authority. */
+  stop(): void {
+    this.#stop.abort();
+  }
+
+  /** Returns the new notes of the domain. Never throws. */
+  async take(action: Action, work: Work): Promise<Notes> {
+    const { pause, ...notes } = work.notes;
+    try {
+      return { ...notes, ...(await this.#take(action, work)) };
+    } catch (error) {
+      const { message, hint, code } = faultOf(error);
+      const found = error instanceof Trouble ? error.problem : { message, hint };
+      // After a write by someone else, the next step is decided from the new record.
+      const problem = code === "version-mismatch" ? null : found;
+      if (problem !== null && message !== pause?.problem?.message && !this.#stop.signal.aborted)
+        this.#log(`No certificate for ${work.domain} yet: ${message}`);
+      return { ...notes, ...plan.afterPause(work.notes, problem, Date.now()) };
+    }
+  }
+
+  /** The internal authority, which is created when it is first needed. Throws OrchError. */
+  async root(): Promise<KeyPair> {
+    const present = this.#records.get(AUTHORITY, ROOT_ID);
+    if (present !== null) return present.value;
+    this.#creatingRoot ??= this.#createRoot().finally(() => (this.#creatingRoot = null));
+    return this.#creatingRoot;
+  }
+
+  async #createRoot(): Promise<KeyPair> {
+    const root = await (await import("./signing.ts")).newRoot(Date.now());
+    await this.#records.put(AUTHORITY, ROOT_ID, root, null);
+    return root;
+  }
+
+  async #take(action: Action, work: Work): Promise<Notes> {
+    switch (action) {
+      case "remove":
+        await this.#records.put(DOMAIN, work.domain, null, work.stored);
+        return {};
+      case "sign":
+        return this.#sign(work);
+      case "account":
+        await this.#records.put(ACCOUNT, ACCOUNT_ID, { key: newKey() }, null);
+        return {};
+      case "probe":
+        return this.#probe(work);
+      case "advice":
+        return this.#advice(work);
+      case "order":
+      case "continue":
+        return this.#order(work);
+    }
+  }
+
+  async #sign(work: Work): Promise<Notes> {
+    const root = await this.root();
+    const nowMs = Date.now();
+    const pair = await (await import("./signing.ts")).newLeaf(root, work.domain, nowMs);
+    const { fromMs, untilMs, fingerprint } = factsOf(root);
+    // Clients trust this root, so a wrong clock must never replace it.
+    if (nowMs < fromMs || factsOf(pair).untilMs > untilMs) {
+      const message = `The internal authority is valid from ${isoTime(fromMs)} to ${isoTime(untilMs)}, which does not cover a new certificate`;
+      const hint = `Check the manager's date. \`orch secret rm ${recordName(AUTHORITY, ROOT_ID)}\` makes way for a new authority, which all clients must then trust.`;
+      throw new OrchError(fault("conflict", message, hint));
+    }
+    return this.#store(work, { pair, source: "internal", authority: fingerprint });
+  }
+
+  async #probe({ domain, notes, settings, nodeAddresses }: Work): Promise<Notes> {
+    const finding = await probe({
+      domain,
+      port: settings?.httpPort ?? 80,
+      thumbprint: thumbprintOf(this.#records) ?? "",
+      nodeAddresses: nodeAddresses(),
+    });
+    if (finding.problem !== null && finding.problem.message !== notes.probed?.problem?.message)
+      this.#log(`No certificate for ${domain} yet: ${finding.problem.message}`);
+    const probed = plan.afterProbe(notes.probed, finding, Date.now());
+    // A good probe says nothing about the authority, so the pauses for it go on growing.
+    return finding.problem === null && notes.pause ? { probed, pause: notes.pause } : { probed };
+  }
+
+  /** Places an order, or takes the next step of the stored one. */
+  async #order(work: Work): Promise<Notes> {
+    const { domain, notes } = work;
+    const record = work.stored?.value ?? EMPTY_RECORD;
+    const session = this.#open(work);
+    const authority = session.settings.url;
+    const attempts = plan.attemptsAt(record, authority);
+    const doubt = attempts.order ? attempts.order.doubt : (notes.probed?.problem ?? null);
+    let { stored } = work;
+    const put = async (next: Attempts, isRequested = record.isRequested): Promise<Notes> => {
+      const value = { ...record, isRequested, attempts: next };
+      await this.#records.put(DOMAIN, domain, value, stored);
+      // If someone else has written since, the old version stays, and the next write fails.
+      const now = this.#records.get(DOMAIN, domain);
+      if (same(now?.value, value)) stored = now;
+      return {};
+    };
+    try {
+      const [acme, { advance, place }] = await Promise.all([session.acme, import("./order.ts")]);
+      if (attempts.order === null) {
+        const replaced = record.issued?.authority === authority ? record.issued.pair : null;
+        const recent = plan.within(attempts.orderedAtMs, plan.ORDER_WINDOW_MS, Date.now());
+        // The order counts first, so a write that keeps failing sends none.
+        const counted = { ...attempts, orderedAtMs: [Date.now(), ...recent] };
+        await put(counted);
+        const order = { url: await place(acme, domain, replaced), key: newKey(), doubt };
+        return await put({ ...counted, order });
+      }
+      const progress = await advance(acme, domain, attempts.order);
+      if (progress.kind === "issued")
+        return await this.#store(work, { pair: progress.pair, source: "acme", authority });
+      const isStuck = notes.pause?.problem === null && notes.pause.count >= plan.LOOKS.stuck;
+      if (progress.kind === "open" && !isStuck)
+        return plan.afterPause(notes, null, Date.now(), progress.waitMs);
+      return await put(plan.afterLoss(attempts, Date.now()));
+    } catch (error) {
+      if (!(error instanceof Trouble)) throw error;
+      this.#distrust(session, error);
+      // An order that the authority has turned down does not count, so an outage uses up nothing.
+      if (error.kind === "passing" && error.status > 0 && stored !== work.stored)
+        await put(attempts);
+      if (error.kind === "passing") throw error;
+      const { problem, untilMs } = error;
+      const atMs = Date.now();
+      this.#log(`No certificate for ${domain} yet: ${problem.message}`);
+      if (error.kind === "limited")
+        return put(plan.afterLimit(attempts, problem, { atMs, untilMs }));
+      const refusal = { problem, doubt: doubt?.message ?? null };
+      // A renewal that a user has asked for is tried once. The backoff holds for later ones.
+      return put(plan.afterRefusal(attempts, refusal, atMs), false);
+    }
+  }
+
+  async #store(work: Work, got: Pick<Issued, "pair" | "source" | "authority">): Promise<Notes> {
+    const facts = factsOf(got.pair);
+    const issued = { ...got, obtainedAtMs: Date.now() };
+    const record = plan.withIssued(work.stored?.value ?? EMPTY_RECORD, issued, facts);
+    await this.#records.put(DOMAIN, work.domain, record, work.stored);
+    this.#log(`${work.domain} has a new certificate, valid until ${isoTime(facts.untilMs)}`);
+    return { probed: undefined, advice: undefined };
+  }
+
+  /** If the authority gives no advice, the time of renewal stays as it is. */
+  async #advice(work: Work): Promise<Notes> {
+    const { issued, ...record } = work.stored?.value ?? EMPTY_RECORD;
+    if (issued === null) return askAgainIn(HOUR_MS);
+    const [session, { advice }] = [this.#open(work), await import("./order.ts")];
+    const found = await session.acme
+      .then((acme) => advice(acme, issued.pair))
+      .catch((error: unknown) => (error instanceof Trouble ? error.untilMs - Date.now() : 0));
+    if (typeof found === "number") return askAgainIn(Math.max(HOUR_MS, found));
+    if (found === null) return askAgainIn(24 * HOUR_MS);
+    const life = factsOf(issued.pair);
+    const renewAtMs = plan.advisedAtMs(issued.renewAtMs, found.window, life, Math.random());
+    if (renewAtMs !== issued.renewAtMs) {
+      const next = { ...record, issued: { ...issued, renewAtMs } };
+      await this.#records.put(DOMAIN, work.domain, next, work.stored);
+    }
+    return askAgainIn(Math.min(24 * HOUR_MS, Math.max(60_000, found.waitMs ?? 6 * HOUR_MS)));
+  }
+
+  /** All domains share one session with the authority. */
+  #open({ settings: all }: Work): Session {
+    const account = this.#records.get(ACCOUNT, ACCOUNT_ID);
+    const settings = all?.authority;
+    if (account === null || settings?.kind !== "acme")
+      throw new OrchError(fault("version-mismatch", "The ACME account has changed", ""));
+    const { key } = account.value;
+    const present = this.#session;
+    if (present?.settings === settings && present.key === key && Date.now() < present.endsAtMs)
+      return present;
+    const acme = import("./acme.ts")
+      .then(({ Acme }) => Acme.open(settings, key, this.#stop.signal))
+      .catch(async (error: unknown) => {
+        const trouble = error instanceof Trouble ? error : null;
+        session.endsAtMs = Math.max(Date.now() + REOPEN_MS, trouble?.untilMs ?? 0);
+        if (trouble?.kind !== "refused") throw error;
+        // The key of an account that the authority has closed can never have another.
+        if (trouble.type === "unauthorized" && /deactivated|revoked/.test(trouble.message))
+          await this.#records.put(ACCOUNT, ACCOUNT_ID, { key: newKey() }, account);
+        // No validation was spent, and the domain is not the cause.
+        throw new Trouble("passing", trouble.problem);
+      });
+    const session: Session = { settings, key, acme, endsAtMs: Date.now() + HOUR_MS };
+    this.#session = session;
+    return session;
+  }
+
+  /** Ends a session after an error that may concern the account or the whole authority. */
+  #distrust(session: Session, trouble: Trouble): void {
+    if (this.#session !== session) return;
+    if (trouble.kind === "limited" && trouble.status >= 500) {
+      const acme = session.acme.then(() => Promise.reject(trouble));
+      acme.catch(() => null);
+      this.#session = { ...session, acme, endsAtMs: trouble.untilMs };
+    } else if (trouble.kind !== "limited")
+      session.endsAtMs = Math.min(session.endsAtMs, Date.now() + REOPEN_MS);
+  }
+}
+
+function askAgainIn(waitMs: number): Notes {
+  return { advice: { atMs: Date.now(), untilMs: Date.now() + waitMs } };
+}

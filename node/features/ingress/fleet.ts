@@ -1,0 +1,162 @@
+import { z } from "zod";
+import type { ProxyView } from "../../../contract/ingress.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import { same } from "../../../state/equal.ts";
+import type { NodeId } from "../../../state/ids.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import { since } from "../../../state/schemas/levels.ts";
+import type { Asker } from "../../network/peers/request.ts";
+import { type Offer, type Offers, runsProxy, whyUnhealthy } from "./plan.ts";
+import { type ProxyReport, proxyReportSchema } from "./proxy.ts";
+import { type IngressRecords, SETTINGS_NAME } from "./records.ts";
+import { type FleetFacts, proxyView } from "./views.ts";
+
+const RENEW_MS = 30_000;
+const REPORT_MS = 2_000;
+/** How often a proxy that fails or is silent is asked, because no order begins without a proxy. */
+const RECHECK_MS = 5_000;
+/** A report counts as current for this long for each proxy, so a large cluster is asked rarely. */
+const REPORT_AGE_MS = 20;
+
+/** Asks a node about its proxy. With `hasNews`, it first fetches its plan and carries it out. */
+export const PROXY = {
+  schema: since(2, z.object({ kind: z.literal("proxy"), hasNews: z.boolean() })),
+  answer: proxyReportSchema,
+  callers: "members",
+} as const;
+
+interface Parts {
+  readonly state: () => ClusterState;
+  readonly records: Pick<IngressRecords, "settings">;
+  readonly offers: Offers;
+  readonly ask: Asker<z.infer<typeof PROXY.schema>, ProxyReport>;
+  /** Called when a node has carried out its plan. */
+  readonly onConfirmed: () => void;
+}
+
+/** What a node's plan is made of. Null if the node is not to run a proxy. */
+type Wish = { readonly offer: Offer; readonly rest: unknown } | null;
+
+interface Member {
+  /** Undefined unless the node has confirmed the last plan that this manager has told it of. */
+  confirmed?: Wish | undefined;
+  /** Null if the node did not answer the last question. */
+  report?: ProxyReport | null;
+  isAsked: boolean;
+  askedAtMs?: number;
+}
+
+/**
+ * On the manager, tells each node when its plan has changed, until it confirms. It stores nothing:
+ * a new manager makes a new fleet, which asks all nodes.
+ */
+export class Fleet {
+  readonly #parts: Parts;
+  readonly #members: Map<NodeId, Member> = new Map();
+  #survey: { readonly done: Promise<void>; untilMs: number } | null = null;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** Asks the nodes whose plans are outdated. It does not wait, so a slow node delays no other. */
+  tell(nowMs: number = performance.now()): void {
+    const { nodes } = this.#parts.state();
+    for (const id of this.#members.keys())
+      if (nodes.get(id)?.liveness !== "ready") this.#members.delete(id);
+    for (const node of nodes.values()) {
+      if (node.liveness !== "ready") continue;
+      const [member, wish] = [
+        this.#members.get(node.id) ?? { isAsked: false },
+        this.#wishFor(node),
+      ];
+      this.#members.set(node.id, member);
+      const { isAsked, askedAtMs = 0, confirmed, report } = member;
+      const isDoubted = wish !== null && !report?.version && nowMs - askedAtMs >= RECHECK_MS;
+      if (!isAsked && (isDoubted || !isSame(confirmed, wish))) void this.#renew(node, member, wish);
+    }
+  }
+
+  /** Asks the proxies how they are, and returns what the manager then knows. */
+  async survey(): Promise<FleetFacts> {
+    if (this.#parts.records.settings() === null) return this.#facts();
+    this.tell();
+    if (this.#survey === null || performance.now() >= this.#survey.untilMs)
+      this.#survey = { done: this.#askAll(), untilMs: Infinity };
+    await this.#survey.done;
+    return this.#facts();
+  }
+
+  /** Whether every proxy that serves can answer the authority's challenge for a domain. */
+  whyUnready(domain: string): string | null {
+    const { thumbprint } = this.#parts.offers.present();
+    const { proxies, offers } = this.#facts();
+    if (offers.length === 0) return "no proxy serves";
+    const knows = (offer: Offer): boolean =>
+      offer.thumbprint === thumbprint && offer.domains.has(domain);
+    const isStarting = proxies.some(({ state }) => state === "starting");
+    return offers.every(knows) && !isStarting ? null : "not all proxies know the domain yet";
+  }
+
+  #facts(): FleetFacts {
+    const state = this.#parts.state();
+    const isUnused = this.#parts.records.settings() === null;
+    const proxies: ProxyView[] = [];
+    const [offers, refused] = [new Set<Offer>(), new Map<string, string>()];
+    for (const node of state.nodes.values()) {
+      const { confirmed, report } = this.#members.get(node.id) ?? {};
+      const wish = this.#wishFor(node);
+      const isSettled = isUnused || (confirmed !== undefined && same(confirmed?.rest, wish?.rest));
+      proxies.push(proxyView(state, node, { isWanted: wish !== null, isSettled, report }));
+      if (!confirmed || !report || report.version === null) continue;
+      offers.add(confirmed.offer);
+      for (const [digest, reason] of report.refused) refused.set(digest, `${node.name}: ${reason}`);
+    }
+    proxies.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
+    return { proxies, offer: this.#parts.offers.present(), offers: [...offers], refused };
+  }
+
+  #wishFor(node: NodeRecord): Wish {
+    const settings = this.#parts.records.settings();
+    if (!runsProxy(settings, node)) return null;
+    const state = this.#parts.state();
+    // With the version, equal settings are news too, so a failed proxy tries again at once.
+    const version = state.configs.get(SETTINGS_NAME)?.version;
+    const rest = { settings, version, unhealthy: whyUnhealthy(state, node) };
+    return { offer: this.#parts.offers.present(), rest };
+  }
+
+  async #renew(node: NodeRecord, member: Member, wish: Wish): Promise<void> {
+    Object.assign(member, { isAsked: true, askedAtMs: performance.now() });
+    const asked = { kind: "proxy", hasNews: true } as const;
+    const signal = AbortSignal.timeout(RENEW_MS);
+    const report = await this.#parts.ask.one(node, asked, signal).catch(() => null);
+    // A node whose answer was lost may have any plan.
+    Object.assign(member, {
+      isAsked: false,
+      report,
+      confirmed: report === null ? undefined : wish,
+    });
+    if (report !== null) this.#parts.onConfirmed();
+  }
+
+  async #askAll(): Promise<void> {
+    const { nodes } = this.#parts.state();
+    const asked = [...this.#members].filter(([, { confirmed }]) => confirmed);
+    const named = asked.flatMap(([id]) => nodes.get(id) ?? []);
+    const before = new Map(asked.map(([id, { report }]) => [id, report]));
+    const reports = await this.#parts.ask.all(named, { kind: "proxy", hasNews: false }, REPORT_MS);
+    for (const [id, member] of asked) {
+      // The report that came with a confirmation in the meantime may be the newer one.
+      if (member.report !== before.get(id)) continue;
+      // A node that is busy with a new plan answers late, but has not failed.
+      if (reports.has(id) || !member.isAsked) member.report = reports.get(id) ?? null;
+    }
+    if (this.#survey !== null)
+      this.#survey.untilMs = performance.now() + named.length * REPORT_AGE_MS;
+  }
+}
+
+function isSame(a: Wish | undefined, b: Wish): boolean {
+  return a !== undefined && a?.offer === b?.offer && same(a?.rest, b?.rest);
+}

@@ -1,0 +1,103 @@
+import { createHash } from "node:crypto";
+import { text } from "node:stream/consumers";
+import { dial } from "../../../../runtime/daemon/renewal.ts";
+import type { KeyPair } from "../certificates/kinds.ts";
+import { CERTIFICATE_LIST, SOCKET_NAME } from "./config.ts";
+import { type Entries, type MapName, type Maps, shownEntries } from "./maps.ts";
+
+/** A HAProxy that says nothing for this long counts as hung. */
+const ANSWER_MS = 10_000;
+/** A line must fit into one buffer, and a command has less than 600 characters. */
+const COMMANDS_PER_LINE = 50;
+
+export interface Running {
+  readonly pid: number;
+  readonly version: string;
+  /** See `configText`. */
+  readonly mark: string;
+}
+
+/** A domain may be longer than the name of a file. */
+export function certificateFile(domain: string): string {
+  return `${createHash("sha256").update(domain).digest("hex").slice(0, 32)}.pem`;
+}
+
+export function pemOf({ chain, key }: KeyPair): string {
+  return `${chain}\n${key}\n`.replaceAll(/\s*\n\s*/g, "\n");
+}
+
+/** Talks to the socket of the HAProxy in a folder. Each call throws if HAProxy does not answer. */
+export class Admin {
+  readonly #folder: string;
+
+  constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  async info(): Promise<Running> {
+    const answer = await this.#ask("show info");
+    const field = (name: string): string =>
+      new RegExp(`^${name}: (.*)$`, "m").exec(answer)?.[1] ?? "";
+    if (field("Pid") === "") throw new Error("HAProxy has ended");
+    return { pid: Number(field("Pid")), version: field("Version"), mark: field("description") };
+  }
+
+  async maps(): Promise<Maps> {
+    const read = async (name: MapName): Promise<Entries> =>
+      shownEntries(await this.#ask(`show map ${name}.map`));
+    return {
+      targets: await read("targets"),
+      routes: await read("routes"),
+      domains: await read("domains"),
+      node: await read("node"),
+    };
+  }
+
+  /** Runs commands that answer nothing if they succeed. */
+  async perform(commands: readonly string[]): Promise<void> {
+    for (let from = 0; from < commands.length; from += COMMANDS_PER_LINE) {
+      const answer = await this.#ask(commands.slice(from, from + COMMANDS_PER_LINE).join(";"));
+      if (answer !== "") throw new Error(`HAProxy refuses a change: ${answer}`);
+    }
+  }
+
+  /** Adds or replaces the certificate of a domain. Returns null, or why HAProxy refuses it. */
+  async putCertificate(domain: string, pair: KeyPair, isNew: boolean): Promise<string | null> {
+    const file = certificateFile(domain);
+    // An earlier process of the node may have ended in the middle of these steps.
+    await this.#ask(`abort ssl cert ${file}`);
+    if (isNew) await this.removeCertificate(domain);
+    if (isNew) await this.#ask(`new ssl cert ${file}`);
+    const set = await this.#ask(`set ssl cert ${file} <<\n${pemOf(pair)}`);
+    const committed = set.startsWith("Transaction")
+      ? await this.#ask(`commit ssl cert ${file}`)
+      : set;
+    const listed =
+      committed.includes("Success!") && isNew
+        ? await this.#ask(`add ssl crt-list ${CERTIFICATE_LIST} <<\n${file} ${domain}\n`)
+        : committed;
+    if (listed.includes("Success!")) return null;
+    await this.#ask(`abort ssl cert ${file}`);
+    return listed;
+  }
+
+  async removeCertificate(domain: string): Promise<void> {
+    const file = certificateFile(domain);
+    await this.#ask(`del ssl crt-list ${CERTIFICATE_LIST} ${file};del ssl cert ${file}`);
+  }
+
+  /** Calls `onEnd` as soon as the process ends. Returns a function that stops watching. */
+  async watch(onEnd: () => void): Promise<() => void> {
+    const socket = await dial(this.#folder, SOCKET_NAME);
+    socket?.unref().resume().once("close", onEnd);
+    return () => void socket?.off("close", onEnd).destroy();
+  }
+
+  async #ask(line: string): Promise<string> {
+    const socket = await dial(this.#folder, SOCKET_NAME);
+    if (socket === null) throw new Error("HAProxy has ended");
+    socket.setTimeout(ANSWER_MS, () => socket.destroy(new Error("HAProxy does not answer")));
+    socket.write(`${line}\n`);
+    return (await text(socket)).trim();
+  }
+}

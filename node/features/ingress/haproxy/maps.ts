@@ -1,0 +1,93 @@
+import { assert } from "../../../../lib/assert.ts";
+import type { NodeId } from "../../../../state/ids.ts";
+import type { Directory } from "../../../../state/overlay/directory.ts";
+import type { ServiceRow } from "../../../../state/overlay/rows.ts";
+import { targetsOf } from "../../../../state/overlay/targets.ts";
+
+/**
+ * The maps of HAProxy. An entry refers only to those before it, so that adding in this order and
+ * deleting in the reverse one never leaves a request without a task.
+ *
+ * - `targets`: `<pool>/<number>` has a task's address and port, and `<pool>` how many there are.
+ * - `routes`: a domain and path has its pool, which is the service's address and port.
+ * - `domains`: a domain has the digest of its certificate, or `none`.
+ * - `node`: `health` is `up` or `down`, and counts before the Unix time `until`. `thumbprint` is
+ *   that of the ACME account.
+ */
+export const MAP_NAMES = ["targets", "routes", "domains", "node"] as const;
+export type MapName = (typeof MAP_NAMES)[number];
+export type Entries = ReadonlyMap<string, string>;
+export type Maps = Readonly<Record<MapName, Entries>>;
+export type Routing = Pick<Maps, "targets" | "routes">;
+
+export const NO_CERTIFICATE = "none";
+
+/** No such word can end a command of the socket or a line of a file, or begin a comment. */
+const WORD = /^[\w.~%@:+=/-]+$/;
+
+/** `silent`: the nodes whose tunnel does not answer. */
+export function routingOf(
+  directory: Pick<Directory, "services" | "endpointsOf">,
+  silent: ReadonlySet<NodeId>,
+): Routing {
+  const [targets, routes] = [new Map<string, string>(), new Map<string, string>()];
+  const routed = [...directory.services.values()].filter((row) => row.routes !== undefined);
+  for (const service of routed.toSorted(byKey)) {
+    const tasks = targetsOf(directory.endpointsOf(service.key), silent);
+    for (const { domain, path, port } of service.routes ?? []) {
+      const [key, pool] = [`${domain}${path === "/" ? "" : path}/`, `${service.address}:${port}`];
+      if (!routes.has(key)) routes.set(key, pool);
+      if (targets.has(pool)) continue;
+      for (const [i, { address, routePorts }] of tasks.entries()) {
+        const own = routePorts?.find(({ wanted }) => wanted === port)?.own;
+        targets.set(`${pool}/${i}`, `${address}:${own ?? port}`);
+      }
+      targets.set(pool, String(tasks.length));
+    }
+  }
+  return { targets, routes };
+}
+
+function byKey(a: ServiceRow, b: ServiceRow): number {
+  return a.key < b.key ? -1 : 1;
+}
+
+/** The commands of the socket that turn the maps `from` into the maps `to`. */
+export function mapCommands(from: Maps, to: Maps): readonly string[] {
+  const names = MAP_NAMES.filter((name) => from[name] !== to[name]);
+  const puts = names.flatMap((name) =>
+    [...to[name]]
+      .filter(([key, value]) => from[name].get(key) !== value)
+      .map(
+        ([key, value]) =>
+          `${from[name].has(key) ? "set" : "add"} map ${name}.map ${words(key, value)}`,
+      ),
+  );
+  const removals = names
+    .toReversed()
+    .flatMap((name) =>
+      [...from[name].keys()]
+        .filter((key) => !to[name].has(key))
+        .map((key) => `del map ${name}.map ${words(key)}`),
+    );
+  return [...puts, ...removals];
+}
+
+export function mapText(entries: Entries): string {
+  return [...entries].map((entry) => `${words(...entry)}\n`).join("");
+}
+
+/** Reads the answer to `show map`, whose lines have an id, a key and a value. */
+export function shownEntries(answer: string): Entries {
+  return new Map(
+    [...answer.matchAll(/^0x\S+ (\S+) (\S+)$/gm)].map(([, key = "", value = ""]) => [key, value]),
+  );
+}
+
+function words(...texts: readonly string[]): string {
+  assert(
+    texts.every((text) => WORD.test(text)),
+    "the schemas let only plain words into a map",
+  );
+  return texts.join(" ");
+}

@@ -1,0 +1,269 @@
+import { setTimeout as delay } from "node:timers/promises";
+import { z } from "zod";
+import {
+  type CertificateView,
+  certificateSchema,
+  type DomainView,
+  domainSchema,
+  type IngressView,
+  ingressSchema,
+} from "../../../contract/ingress.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { domainsOf } from "../../../state/ingress/routes.ts";
+import { INGRESS_PREFIX } from "../../../state/names.ts";
+import type { StateEvent } from "../../../state/outcome.ts";
+import { since } from "../../../state/schemas/levels.ts";
+import type { LocalNode } from "../../local-node.ts";
+import type { Overlay } from "../overlay/overlay.ts";
+import type { Peers } from "../../network/peers/peers.ts";
+import type { Asker } from "../../network/peers/request.ts";
+import { Repeated } from "../../../io/repeated.ts";
+import type { Vault } from "../secrets/vault.ts";
+import type { NodeSettings } from "../../machine/settings/settings.ts";
+import type { TaskPorts } from "../streams/task-ports.ts";
+import { pause } from "../../../io/waits.ts";
+import { certificateChooser, certificatesOf } from "./certificates/choice.ts";
+import { Issuer } from "./certificates/issuer.ts";
+import { Fleet, PROXY } from "./fleet.ts";
+import { proxyFolder } from "./haproxy/process.ts";
+import { Listeners } from "./listeners.ts";
+import { Offers } from "./plan.ts";
+import { PlanFetcher } from "./plan-fetcher.ts";
+import { catchUp, PlanSource } from "./plan-source.ts";
+import { Proxy, type ProxyReport } from "./proxy.ts";
+import { IngressRecords } from "./records.ts";
+import { domainViews } from "./views.ts";
+
+/** How often a log holder looks whether it has become the manager, with and without an ingress. */
+const LOOK_MS = { used: 1_000, unused: 30_000 } as const;
+/** A look rests this many times its own duration, so a burst of changes cannot starve Raft. */
+const REST_FACTOR = 9;
+const MANAGER_MS = 3_000;
+const RETRY_MS = 100;
+
+/** A question to the manager. The answer has the shape of the API's route. */
+export const INGRESS = {
+  schema: since(
+    2,
+    z.object({
+      kind: z.literal("ingress"),
+      about: z.enum(["status", "domains", "certificates", "root", "renew"]),
+      domain: z.string(),
+    }),
+  ),
+  answer: z.object({ body: z.unknown() }),
+  callers: "members",
+} as const;
+type Asked = z.infer<typeof INGRESS.schema>;
+
+interface Parts {
+  readonly settings: Pick<NodeSettings, "dataDir" | "publish" | "ephemeral">;
+  readonly loop: LocalNode;
+  readonly peers: Peers;
+  readonly overlay: Pick<Overlay, "directory" | "silent" | "follow">;
+  readonly vault: Pick<Vault, "open" | "seal">;
+  readonly listenersOf: TaskPorts;
+  readonly log: (line: string) => void;
+}
+
+/**
+ * Joins the parts of the ingress: this node's proxy, and on the manager the fleet and the issuer.
+ * Its questions work on any node, and throw OrchError. See decision 0089.
+ */
+export class Ingress {
+  readonly #parts: Parts;
+  readonly #records: IngressRecords;
+  readonly #offers: Offers;
+  readonly #proxy: Proxy;
+  readonly #fetcher: PlanFetcher;
+  readonly #issuer: Issuer;
+  readonly #listeners: Listeners;
+  readonly #askProxy: Asker<z.infer<typeof PROXY.schema>, ProxyReport>;
+  readonly #askManager: Asker<Asked, { body: unknown }>;
+  readonly #looks: Repeated = new Repeated(() => this.#look());
+  #led: { readonly term: number; readonly fleet: Fleet } | null = null;
+  #logged = "";
+
+  constructor(parts: Parts) {
+    const { settings, loop: local, peers, overlay, vault, log } = parts;
+    const records = new IngressRecords(local, vault);
+    const folder = proxyFolder(settings.dataDir);
+    this.#parts = parts;
+    this.#records = records;
+    this.#listeners = new Listeners(parts.listenersOf);
+    this.#offers = new Offers(() => local.node.replica.state, records);
+    const source = new PlanSource(peers, local, records, this.#offers);
+    this.#proxy = new Proxy({ folder, publish: settings.publish, overlay, log });
+    this.#fetcher = new PlanFetcher(local, source, this.#proxy);
+    const whyUnready = (domain: string): string | null => this.#fleet.whyUnready(domain);
+    this.#issuer = new Issuer({ records, local, log, whyUnready });
+    this.#askProxy = peers.question(PROXY, ({ hasNews }) =>
+      hasNews ? this.#fetcher.renew() : this.#proxy.status(),
+    );
+    this.#askManager = peers.question(INGRESS, async (asked) => ({
+      body: await this.#answer(asked),
+    }));
+  }
+
+  /** Begins the work. Returns a function that ends it. HAProxy goes on, unless the node is gone. */
+  start(): () => Promise<void> {
+    const { loop, overlay, settings } = this.#parts;
+    overlay.follow(() => this.#proxy.followRows());
+    const stops = [this.#fetcher.start(), loop.watch((events) => this.#note(events))];
+    void this.#looks.now();
+    return async () => {
+      for (const stop of stops) stop();
+      this.#looks.stop();
+      this.#issuer.stop();
+      await this.#proxy.close(settings.ephemeral || loop.hasLeft);
+    };
+  }
+
+  status(timeoutMs: number): Promise<IngressView> {
+    return this.#ask(ingressSchema, "status", timeoutMs);
+  }
+
+  domains(timeoutMs: number): Promise<readonly DomainView[]> {
+    return this.#ask(z.array(domainSchema), "domains", timeoutMs);
+  }
+
+  certificates(timeoutMs: number): Promise<readonly CertificateView[]> {
+    return this.#ask(z.array(certificateSchema), "certificates", timeoutMs);
+  }
+
+  /** The root of the internal authority, in PEM. */
+  root(timeoutMs: number): Promise<string> {
+    return this.#ask(z.string(), "root", timeoutMs);
+  }
+
+  async renew(domain: string, timeoutMs: number): Promise<void> {
+    await this.#ask(z.null(), "renew", timeoutMs, domain);
+  }
+
+  /** Throws `too-old` below feature level 2. */
+  async requireLevel(timeoutMs: number): Promise<void> {
+    const { loop } = this.#parts;
+    const read = { kind: "read", query: { kind: "cluster" }, stale: false } as const;
+    if (loop.node.featureLevel >= 2) return;
+    const response = await loop.request(read, timeoutMs);
+    if (response.kind === "refused") throw new OrchError(response.fault);
+    if (levelSchema.parse(response.body).log.featureLevel >= 2) return;
+    const hint = "Upgrade all nodes, and run `orch cluster finalize`.";
+    throw new OrchError(fault("too-old", "The ingress needs feature level 2", hint));
+  }
+
+  async #ask<Body>(
+    schema: z.ZodType<Body>,
+    about: Asked["about"],
+    timeoutMs: number,
+    domain = "",
+  ): Promise<Body> {
+    const signal = AbortSignal.timeout(timeoutMs);
+    await this.requireLevel(timeoutMs);
+    for (;;) {
+      try {
+        const { manager, memberList } = this.#parts.loop.node;
+        if (manager === null) throw noManager();
+        const named = { id: manager, name: memberList.find(manager)?.name || manager };
+        const { body } = await this.#askManager.one(
+          named,
+          { kind: "ingress", about, domain },
+          signal,
+        );
+        return schema.parse(body);
+      } catch (error) {
+        if (!["no-manager", "unreachable"].includes(faultOf(error).code)) throw error;
+        await pause(RETRY_MS, signal);
+        if (signal.aborted) throw error;
+      }
+    }
+  }
+
+  async #answer({ about, domain }: Asked): Promise<unknown> {
+    const [{ loop, peers }, records] = [this.#parts, this.#records];
+    await catchUp(loop, peers.self, MANAGER_MS);
+    switch (about) {
+      case "certificates":
+        return certificatesOf(records, domainsOf(loop.node.replica.state.jobs.values()));
+      case "root":
+        return this.#issuer.root();
+      case "renew":
+        await this.#issuer.renew(domain);
+        return null;
+      case "status":
+        return { proxies: (await this.#fleet.survey()).proxies, settings: records.settings() };
+      case "domains": {
+        const { state } = loop.node.replica;
+        const [fleet] = await Promise.all([this.#fleet.survey(), this.#listeners.refresh(state)]);
+        const nowMs = Date.now();
+        const choose = certificateChooser(records, nowMs);
+        return domainViews({
+          state,
+          settings: records.settings(),
+          fleet,
+          nowMs,
+          certificateOf: (name) => choose(name)?.view ?? null,
+          portsOf: (service) => this.#listeners.of(service),
+          standing: (name) => this.#issuer.standing(name),
+        });
+      }
+    }
+  }
+
+  get #fleet(): Fleet {
+    const { replica } = this.#parts.loop.node;
+    const { term } = replica.raft;
+    if (this.#led?.term !== term) {
+      this.#offers.outdate();
+      const fleet = new Fleet({
+        state: () => replica.state,
+        records: this.#records,
+        offers: this.#offers,
+        ask: this.#askProxy,
+        onConfirmed: () => this.#wake(),
+      });
+      this.#led = { term, fleet };
+    }
+    return this.#led.fleet;
+  }
+
+  #note(events: readonly StateEvent[]): void {
+    const isAboutDomains = events.some(
+      ({ type, config }) => type === "job" || config?.startsWith(INGRESS_PREFIX) === true,
+    );
+    if (isAboutDomains) this.#offers.outdate();
+    if (isAboutDomains || events.some(({ type }) => type === "node")) this.#wake();
+  }
+
+  /** The core is in the middle of a step when it reports events. */
+  #wake(): void {
+    if (this.#records.settings() === null) return;
+    setImmediate(() => {
+      void this.#looks.now();
+      if (this.#parts.loop.node.isManager) this.#issuer.wake();
+    });
+  }
+
+  async #look(): Promise<number> {
+    if (this.#records.settings() === null) return LOOK_MS.unused;
+    const startMs = performance.now();
+    if (!this.#parts.loop.node.isManager) this.#led = null;
+    else
+      try {
+        this.#fleet.tell();
+      } catch (error) {
+        const { message } = faultOf(error);
+        if (message !== this.#logged) this.#parts.log(`The ingress is not updated: ${message}`);
+        this.#logged = message;
+      }
+    await delay((performance.now() - startMs) * REST_FACTOR, null, { ref: false });
+    return LOOK_MS.used;
+  }
+}
+
+const levelSchema = z.object({ log: z.object({ featureLevel: z.int() }) });
+
+function noManager(): OrchError {
+  const hint = "Try again. `orch cluster status` shows which voters are missing.";
+  return new OrchError(fault("no-manager", "No manager answers", hint));
+}

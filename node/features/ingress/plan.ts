@@ -1,0 +1,102 @@
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import type { ClusterState } from "../../../state/cluster.ts";
+import { same } from "../../../state/equal.ts";
+import { domainsOf, type IngressSettings } from "../../../state/ingress/routes.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import { carries } from "../../../state/overlay/membership.ts";
+import type { DataOf } from "../../../state/schemas/data.ts";
+import { domainSchema, ingressSettingsSchema } from "../../../state/schemas/ingress.ts";
+import { holds } from "../../../state/services/constraint.ts";
+import { certificateChooser, thumbprintOf } from "./certificates/choice.ts";
+import type { KeyPair } from "./certificates/kinds.ts";
+import type { IngressRecords } from "./records.ts";
+
+/** The choice of a certificate also changes with the date. */
+const OFFER_AGE_MS = 60_000;
+
+type Records = Pick<IngressRecords, "all" | "get" | "settings">;
+
+const digestSchema = z.string().regex(/^[0-9a-f]{16}$/);
+
+/** What a node's proxy needs besides the rows of the overlay. It has no keys. */
+export const planSchema = z.object({
+  settings: ingressSettingsSchema,
+  /** Whether load balancers are to send requests to this node. */
+  isHealthy: z.boolean(),
+  thumbprint: z
+    .string()
+    .regex(/^[\w-]+$/)
+    .nullable(),
+  /** Each domain, with the digest of its certificate. */
+  domains: z.array(z.tuple([domainSchema, digestSchema.nullable()])),
+});
+export interface Plan extends DataOf<typeof planSchema> {}
+
+/** What the plans of all nodes share, and the keys that belong to it. */
+export interface Offer {
+  readonly thumbprint: string | null;
+  readonly domains: ReadonlyMap<string, string | null>;
+  /** By digest. */
+  readonly pairs: ReadonlyMap<string, KeyPair>;
+}
+
+const DIGESTS: WeakMap<KeyPair, string> = new WeakMap();
+
+function digestOf(pair: KeyPair): string {
+  const digest =
+    DIGESTS.get(pair) ?? createHash("sha256").update(pair.chain).digest("hex").slice(0, 16);
+  DIGESTS.set(pair, digest);
+  return digest;
+}
+
+/** Makes a log holder's offer once for all who ask, because that reads every certificate. */
+export class Offers {
+  readonly #state: () => ClusterState;
+  readonly #records: Records;
+  #offer: Offer | null = null;
+  #untilMs = 0;
+
+  constructor(state: () => ClusterState, records: Records) {
+    this.#state = state;
+    this.#records = records;
+  }
+
+  /** Call this when a job or a record may have changed. */
+  outdate(): void {
+    this.#untilMs = 0;
+  }
+
+  /** Stays the same object as long as its content does. Throws OrchError `key-missing`. */
+  present(): Offer {
+    if (this.#offer !== null && performance.now() < this.#untilMs) return this.#offer;
+    const [old, next] = [this.#offer, offerOf(this.#state(), this.#records, Date.now())];
+    const isKept = old?.thumbprint === next.thumbprint && same([...old.domains], [...next.domains]);
+    this.#offer = isKept ? old : next;
+    this.#untilMs = performance.now() + OFFER_AGE_MS;
+    return this.#offer;
+  }
+}
+
+function offerOf(state: ClusterState, records: Records, nowMs: number): Offer {
+  const choose = certificateChooser(records, nowMs);
+  const [domains, pairs] = [new Map<string, string | null>(), new Map<string, KeyPair>()];
+  for (const domain of domainsOf(state.jobs.values())) {
+    const pair = choose(domain)?.pair;
+    domains.set(domain, pair === undefined ? null : digestOf(pair));
+    if (pair !== undefined) pairs.set(digestOf(pair), pair);
+  }
+  return { thumbprint: thumbprintOf(records), domains, pairs };
+}
+
+/** Whether a node is to run a proxy. Only such a node gets keys. */
+export function runsProxy(settings: IngressSettings | null, node: NodeRecord | undefined): boolean {
+  if (settings?.isEnabled !== true || node === undefined) return false;
+  return settings.constraints.every((constraint) => holds(constraint, node));
+}
+
+/** Why load balancers are to keep away from a node. Null if they may use it. */
+export function whyUnhealthy(state: ClusterState, node: NodeRecord): "overlay" | "drain" | null {
+  if (!carries(node) && [...state.nodes.values()].some(carries)) return "overlay";
+  return node.leaving || node.availability === "draining" ? "drain" : null;
+}

@@ -1,0 +1,296 @@
+import { existsSync } from "node:fs";
+import { z } from "zod";
+import type { IngressProblem } from "../../../contract/ingress.ts";
+import { faultOf, messageOf } from "../../../lib/errors.ts";
+import { plain } from "../../../lib/plain.ts";
+import { makeOwnFolder } from "../../../runtime/file-store.ts";
+import type { DataOf } from "../../../state/schemas/data.ts";
+import type { Overlay } from "../overlay/overlay.ts";
+import { Repeated } from "../../../io/repeated.ts";
+import { within } from "../../../io/waits.ts";
+import type { KeyPair } from "./certificates/kinds.ts";
+import { Admin, type Running } from "./haproxy/admin.ts";
+import type { ProxySetup } from "./haproxy/config.ts";
+import { mapCommands, type Maps, NO_CERTIFICATE, type Routing, routingOf } from "./haproxy/maps.ts";
+import {
+  endHaproxy,
+  isOutdated,
+  markOf,
+  retireOthers,
+  setupOf,
+  shortageOf,
+  startHaproxy,
+} from "./haproxy/process.ts";
+import type { Plan } from "./plan.ts";
+import type { Supply } from "./plan-source.ts";
+
+/** How often HAProxy is checked, or a failed start is repeated. Its end is noticed at once. */
+const CHECK_MS = 5_000;
+/** The manager waits twice as long for a status, and then takes the node for silent. */
+const STATUS_MS = 1_000;
+const HUNG: IngressProblem = {
+  message: "HAProxy does not answer",
+  hint: "If that lasts, the node replaces it within a minute.",
+};
+/** A HAProxy that keeps crashing is started at most this often. */
+const RESTART_MS = 500;
+/** A node without a proxy is woken by its plan. */
+const IDLE_MS = 3_600_000;
+/** Without its node a proxy learns of no new tasks, so it is healthy for one or two such spans. */
+const HEALTHY_S = 60;
+/** New addresses of tasks wait for at most this many certificates. */
+const CERTIFICATES_PER_ROUND = 25;
+
+const problemSchema = z.object({ message: z.string(), hint: z.string() });
+
+export const proxyReportSchema = z.object({
+  /** Of the HAProxy that runs. Null if none does. */
+  version: z.string().nullable(),
+  problem: problemSchema.nullable(),
+  /** Why the proxy takes fewer connections than usual. */
+  shortage: problemSchema.optional(),
+  /** The digests of the certificates that HAProxy refuses, each with its reason. */
+  refused: z.array(z.tuple([z.string(), z.string()])),
+});
+export interface ProxyReport extends DataOf<typeof proxyReportSchema> {}
+
+export interface ProxyParts {
+  readonly folder: string;
+  /** The node's address for published ports. */
+  readonly publish: string;
+  readonly overlay: Pick<Overlay, "directory" | "silent">;
+  readonly log: (line: string) => void;
+}
+
+interface Adopted extends Running {
+  readonly unwatch: () => void;
+  /** What the process has now. */
+  maps: Maps;
+}
+
+/** Keeps this node's HAProxy equal to its plan and to the rows of the overlay. */
+export class Proxy {
+  readonly #parts: ProxyParts;
+  readonly #admin: Admin;
+  readonly #rounds: Repeated = new Repeated(() => this.#round());
+  readonly #refused: Map<string, string> = new Map();
+  /** Null until a log holder has answered. A HAProxy that runs then keeps its certificates. */
+  #supply: Supply | null = null;
+  #process: Adopted | null = null;
+  #problem: IngressProblem | null = null;
+  #shortage: IngressProblem | undefined;
+  /** Null until the overlay has spoken. Before that, a HAProxy that runs may have newer rows. */
+  #rows: { routing?: Routing } | null = null;
+  #hasMore = false;
+  #checkAtMs = 0;
+  #startedMs = -Infinity;
+
+  constructor(parts: ProxyParts) {
+    this.#parts = parts;
+    this.#admin = new Admin(parts.folder);
+  }
+
+  /** Waits for the rows so far, but not for a backlog of certificates. */
+  async report(): Promise<ProxyReport> {
+    await this.#rounds.now();
+    return this.#known();
+  }
+
+  /** Like `report`, but it does not wait for a slow round or a HAProxy that hangs. */
+  async status(): Promise<ProxyReport> {
+    // The round deals with a HAProxy that has ended.
+    const asked = this.#process === null || this.#admin.info().catch(() => true);
+    const [answer] = await Promise.all([
+      within(Promise.resolve(asked), STATUS_MS),
+      within(this.#rounds.now(), STATUS_MS),
+    ]);
+    return answer === null ? { ...this.#known(), version: null, problem: HUNG } : this.#known();
+  }
+
+  /** Resolves when HAProxy has all of it, or has failed. */
+  async supply(supply: Supply): Promise<ProxyReport> {
+    this.#supply = supply;
+    this.#checkAtMs = 0;
+    for (const digest of this.#refused.keys())
+      if (!supply.pairs.has(digest)) this.#refused.delete(digest);
+    do await this.#rounds.now();
+    while (this.#hasMore);
+    return this.report();
+  }
+
+  /** Resolves when HAProxy has the rows that the directory has now. */
+  async followRows(): Promise<void> {
+    this.#rows = {};
+    if (this.#supply === null || this.#supply.plan !== null) await this.#rounds.now();
+  }
+
+  /** Ends the work. HAProxy goes on, unless `isForGood`. */
+  async close(isForGood: boolean): Promise<void> {
+    this.#rounds.stop();
+    await this.#rounds.now();
+    this.#hasMore = false;
+    this.#forget();
+    if (isForGood) await this.#end();
+  }
+
+  #known(): ProxyReport {
+    const version = this.#process?.version ?? null;
+    const shortage = this.#shortage && { shortage: this.#shortage };
+    return { version, problem: this.#problem, ...shortage, refused: [...this.#refused] };
+  }
+
+  async #round(): Promise<number> {
+    this.#hasMore = false;
+    const plan = this.#supply?.plan;
+    try {
+      if (plan === null) await this.#end();
+      else await this.#tend(plan);
+    } catch (error) {
+      this.#note({ message: messageOf(error), hint: "The node tries again by itself." });
+      // The process may have a part of the change, so the next round reads it anew.
+      this.#forget();
+    }
+    if (this.#hasMore) return 0;
+    if (plan) return Math.max(this.#checkAtMs - performance.now(), RESTART_MS);
+    return this.#process === null ? IDLE_MS : CHECK_MS;
+  }
+
+  async #end(): Promise<void> {
+    this.#forget();
+    this.#problem = null;
+    if (!existsSync(this.#parts.folder)) return;
+    await endHaproxy(this.#parts.folder, "finish");
+    this.#parts.log("HAProxy was stopped, because this node is no longer to run a proxy");
+  }
+
+  async #tend(plan: Plan | undefined): Promise<void> {
+    if (this.#process === null && existsSync(this.#parts.folder)) await this.#adopt();
+    if (plan !== undefined && performance.now() >= this.#checkAtMs) await this.#check(plan);
+    if (this.#process === null) return;
+    const adopted = this.#process;
+    const rows = this.#rows === null ? {} : (this.#rows.routing ??= this.#routing());
+    await this.#change(adopted, { ...adopted.maps, ...rows, node: renewed(adopted.maps.node) });
+    if (plan === undefined) return;
+    const domains = await this.#putCertificates(plan, adopted.maps.domains);
+    const gone = [...adopted.maps.domains].filter(
+      ([domain, digest]) =>
+        digest !== NO_CERTIFICATE && (domains.get(domain) ?? NO_CERTIFICATE) === NO_CERTIFICATE,
+    );
+    for (const [domain] of gone) await this.#admin.removeCertificate(domain);
+    await this.#change(adopted, { ...adopted.maps, domains, node: nodeEntries(plan) });
+  }
+
+  async #change(adopted: Adopted, maps: Maps): Promise<void> {
+    await this.#admin.perform(mapCommands(adopted.maps, maps));
+    adopted.maps = maps;
+  }
+
+  /** Starts HAProxy, or reloads it if its setup or its program has changed. */
+  async #check(plan: Plan): Promise<void> {
+    this.#checkAtMs = performance.now() + CHECK_MS;
+    const setup = setupOf(plan.settings, this.#parts.publish);
+    this.#shortage = shortageOf(setup);
+    const running = this.#process === null ? null : await this.#admin.info();
+    if (running?.mark === markOf(setup) && !(await isOutdated(running.pid)))
+      return this.#note(null);
+    this.#startedMs = performance.now();
+    const problem = await this.#start(plan, setup, running !== null);
+    this.#note(problem);
+    if (problem !== null) return;
+    this.#forget();
+    await this.#adopt();
+    const ports = `ports ${setup.httpPort} and ${setup.httpsPort}`;
+    this.#parts.log(`HAProxy was ${running === null ? "started" : "reloaded"} on ${ports}`);
+  }
+
+  async #start(plan: Plan, setup: ProxySetup, isReload: boolean): Promise<IngressProblem | null> {
+    for (;;) {
+      const [pairs, domains] = [new Map<string, KeyPair>(), new Map<string, string>()];
+      for (const [domain, digest] of plan.domains) {
+        const pair = this.#usable(digest);
+        domains.set(domain, digest === null || pair === undefined ? NO_CERTIFICATE : digest);
+        if (pair !== undefined) pairs.set(domain, pair);
+      }
+      const maps = { ...this.#routing(), domains, node: nodeEntries(plan) };
+      const { services } = this.#parts.overlay.directory;
+      try {
+        await startHaproxy(this.#parts.folder, setup, { maps, pairs }, isReload, services);
+        return null;
+      } catch (error) {
+        const { message, hint, details } = faultOf(error);
+        const digest = domains.get(String(details["domain"]));
+        if (details["domain"] === undefined || digest === undefined) return { message, hint };
+        this.#refused.set(digest, message);
+      }
+    }
+  }
+
+  /** Returns the map of the domains as it is afterwards. */
+  async #putCertificates(plan: Plan, before: Maps["domains"]): Promise<Maps["domains"]> {
+    const after = new Map<string, string>();
+    let count = 0;
+    for (const [domain, digest] of plan.domains) {
+      const [had, pair] = [before.get(domain) ?? NO_CERTIFICATE, this.#usable(digest)];
+      after.set(domain, digest === null ? NO_CERTIFICATE : had);
+      if (digest === null || digest === had || pair === undefined) continue;
+      count += 1;
+      this.#hasMore = count > CERTIFICATES_PER_ROUND;
+      if (this.#hasMore) continue;
+      const reason = await this.#admin.putCertificate(domain, pair, had === NO_CERTIFICATE);
+      if (reason === null) after.set(domain, digest);
+      else this.#refused.set(digest, plain(reason.replaceAll(/\s+/g, " ").slice(0, 300)));
+    }
+    return after;
+  }
+
+  #usable(digest: string | null): KeyPair | undefined {
+    return digest === null || this.#refused.has(digest)
+      ? undefined
+      : this.#supply?.pairs.get(digest);
+  }
+
+  #routing(): Routing {
+    return routingOf(this.#parts.overlay.directory, this.#parts.overlay.silent);
+  }
+
+  /** Takes over the HAProxy that runs, if there is one. One that does not answer is killed. */
+  async #adopt(): Promise<void> {
+    const { folder, log } = this.#parts;
+    // Keys must not go to a socket that another user has put there.
+    makeOwnFolder(folder);
+    try {
+      await retireOthers(folder);
+      const [running, maps] = [await this.#admin.info(), await this.#admin.maps()];
+      const unwatch = await this.#admin.watch(() => {
+        this.#forget();
+        void this.#rounds.now();
+      });
+      this.#process = { ...running, maps, unwatch };
+    } catch (error) {
+      if (this.#problem === null) log(`${messageOf(error)}, so the node starts it anew`);
+      await endHaproxy(folder, "kill");
+    }
+  }
+
+  #forget(): void {
+    if (this.#process !== null) this.#checkAtMs = this.#startedMs + RESTART_MS;
+    this.#process?.unwatch();
+    this.#process = null;
+  }
+
+  #note(problem: IngressProblem | null): void {
+    if (problem !== null && problem.message !== this.#problem?.message)
+      this.#parts.log(`The proxy fails: ${problem.message}. ${problem.hint}`);
+    this.#problem = problem;
+  }
+}
+
+function nodeEntries({ isHealthy, thumbprint }: Plan): Maps["node"] {
+  const health = isHealthy ? "up" : "down";
+  return renewed(new Map(Object.entries({ health, thumbprint: thumbprint ?? "none" })));
+}
+
+function renewed(node: Maps["node"]): Maps["node"] {
+  const untilS = (Math.floor(Date.now() / 1_000 / HEALTHY_S) + 2) * HEALTHY_S;
+  return new Map(node).set("until", String(untilS));
+}

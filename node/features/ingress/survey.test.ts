@@ -1,0 +1,83 @@
+import { expect, test } from "vitest";
+import type { DomainView, IngressView } from "../../../contract/ingress.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import {
+  certificateView,
+  domainView,
+  ingressView,
+  nodeView,
+} from "../../../test/fixtures/views.ts";
+import { judgeIngress } from "../../host/doctor/ingress.ts";
+import { clusterMetricsText } from "../metrics/text.ts";
+import { surveyIngress } from "./survey.ts";
+
+const TAKEN = { message: "Port 80 is taken", hint: "End that program." };
+const DNS = { message: "The name does not exist", hint: "Add a record." };
+const NEVER_ENABLED: IngressView = { settings: null, proxies: [] };
+
+async function answer<Body>(body: Body | OrchError): Promise<Body> {
+  if (body instanceof OrchError) throw body;
+  return body;
+}
+
+/** What the doctor and the metrics make of these answers. */
+async function told(status: IngressView | OrchError, domains: readonly DomainView[] | OrchError) {
+  const ingress = { status: () => answer(status), domains: () => answer(domains) };
+  const survey = await surveyIngress(ingress, 1_000);
+  const text = clusterMetricsText([], [nodeView({ id: "id3", status: "down" })], survey);
+  return {
+    findings: judgeIngress(survey).map((each) => `${each.node}: ${each.message}. ${each.hint}`),
+    series: text.match(/^orch_(?!node).*/gm),
+  };
+}
+
+test("a cluster without an ingress notices nothing", async () => {
+  const tooOld = new OrchError(fault("too-old", "", ""));
+  const nothing = { findings: [], series: ["orch_ingress_known{} 1"] };
+  expect(await told(tooOld, tooOld)).toEqual(nothing);
+  expect(await told(NEVER_ENABLED, [domainView({ state: "stopped" })])).toEqual(nothing);
+});
+
+test("failing proxies are named, and domains with one cause share a finding", async () => {
+  const status = ingressView(
+    { problem: { message: "The node is drained", hint: "" } },
+    { state: "failing", problem: TAKEN },
+    { state: "off" },
+    { state: "unknown", problem: { message: "The node does not answer", hint: "" } },
+  );
+  const failing = { state: "failing", problem: DNS, certificate: null } as const;
+  const certificate = certificateView({ name: "*.test", source: "own", renewsAt: null });
+  const { findings, series } = await told(status, [
+    domainView({ domain: "a.test", ...failing }),
+    domainView({ domain: "b.test", path: "/api", ...failing }),
+    domainView({ domain: "c.test", certificate }),
+    domainView({ domain: "d.test", certificate }),
+    domainView({ domain: "e.org" }),
+  ]);
+  expect(findings).toEqual([
+    "n1: Port 80 is taken. End that program.",
+    ": a.test and b.test/api: The name does not exist. Add a record.",
+  ]);
+  expect(series?.map((line) => line.replace(',job_name="hello",service="web"', ""))).toEqual([
+    "orch_ingress_known{} 1",
+    'orch_route_served{domain="a.test",path="/"} 0',
+    'orch_route_served{domain="b.test",path="/api"} 0',
+    'orch_route_served{domain="c.test",path="/"} 1',
+    'orch_route_served{domain="d.test",path="/"} 1',
+    'orch_route_served{domain="e.org",path="/"} 1',
+    'orch_certificate_expiry_timestamp_seconds{certificate="*.test",source="own"} 1775044800',
+    'orch_certificate_expiry_timestamp_seconds{certificate="e.org",source="acme"} 1775044800',
+    'orch_certificate_renewal_timestamp_seconds{certificate="e.org",source="acme"} 1772452800',
+    'orch_proxy_serving{node="id0",node_name="n0"} 1',
+    'orch_proxy_serving{node="id1",node_name="n1"} 0',
+  ]);
+});
+
+test("an answer that fails is reported, and the other one stays", async () => {
+  expect(
+    await told(ingressView({}), new OrchError(fault("key-missing", "No key", "Wait."))),
+  ).toEqual({
+    findings: [": The ingress could not be checked: No key. Wait."],
+    series: ["orch_ingress_known{} 0", 'orch_proxy_serving{node="id0",node_name="n0"} 1'],
+  });
+});

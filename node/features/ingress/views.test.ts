@@ -1,0 +1,112 @@
+import { expect, test } from "vitest";
+import type { CertificateView, ProxyView } from "../../../contract/ingress.ts";
+import { present } from "../../../lib/assert.ts";
+import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { overlayShop } from "../../../test/fixtures/overlay-shop.ts";
+import { shortageOf } from "./haproxy/process.ts";
+import { type DomainFacts, domainViews, proxyView } from "./views.ts";
+
+const DAY_MS = 86_400_000;
+const PROBLEM = { message: "It is broken", hint: "" };
+const OFFER = { thumbprint: null, domains: new Map([["shop.test", "abc"]]), pairs: new Map() };
+const SETTINGS = {
+  isEnabled: true,
+  constraints: [],
+  httpPort: 80,
+  httpsPort: 8443,
+  loadBalancers: [],
+  authority: { kind: "internal" },
+} as const;
+
+function proxy(state: ProxyView["state"], problem: ProxyView["problem"] = null): ProxyView {
+  return { node: "a", name: "a", state, version: null, problem };
+}
+
+function fleet(changes: Partial<DomainFacts["fleet"]>): Pick<DomainFacts, "fleet"> {
+  const usual = { proxies: [proxy("serving")], offer: OFFER, offers: [OFFER], refused: new Map() };
+  return { fleet: { ...usual, ...changes } };
+}
+
+function lasting(days: number, renewsAt: string | null): Pick<DomainFacts, "certificateOf"> {
+  const expiresAt = new Date(days * DAY_MS).toISOString();
+  const named = { name: "shop.test", names: [], issuer: "", serial: "" };
+  return {
+    certificateOf: (): CertificateView => ({ ...named, source: "own", expiresAt, renewsAt }),
+  };
+}
+
+function viewOf(changes: Partial<DomainFacts>, replicas = 2) {
+  const cluster = overlayShop();
+  const routes = [{ domain: "shop.test", path: "/api", port: 80 }];
+  cluster.put("site", serviceSpec("web", { routes, replicas }));
+  cluster.settle();
+  const [view] = domainViews({
+    state: cluster.state,
+    settings: SETTINGS,
+    nowMs: 0,
+    portsOf: () => [80],
+    standing: () => ({ problem: null, nextAttemptAtMs: null }),
+    ...fleet({}),
+    ...lasting(90, null),
+    ...changes,
+  });
+  return present(view, "there is a route");
+}
+
+test("a route that works has its address and its tasks", () => {
+  const url = "https://shop.test:8443/api";
+  expect(viewOf({})).toMatchObject({ url, state: "serving", problem: null, healthyTasks: 2 });
+  expect(viewOf({}, 0)).toMatchObject({ state: "failing", healthyTasks: 0 });
+});
+
+const NONE = { certificateOf: () => null };
+const FAILED = { standing: () => ({ problem: PROBLEM, nextAttemptAtMs: 0 }) };
+
+test.for<[string, Partial<DomainFacts>]>([
+  ["off: The ingress is not enabled", { settings: null }],
+  ["failing: No node has the labels", fleet({ proxies: [proxy("off")] })],
+  ["failing: No proxy serves. On a: It is", fleet({ proxies: [proxy("failing", PROBLEM)] })],
+  ["waiting: undefined", fleet({ proxies: [proxy("starting")] })],
+  ["waiting: undefined", NONE],
+  ["waiting: undefined", fleet({ offers: [OFFER, { ...OFFER, domains: new Map() }] })],
+  ["failing: It is broken", { ...NONE, ...FAILED }],
+  ["failing: No certificate", { ...NONE, settings: { ...SETTINGS, authority: { kind: "none" } } }],
+  ["failing: HAProxy refuses", fleet({ refused: new Map([["abc", "a: bad key"]]) })],
+  ["failing: The certificate expired on 1970-01-01. It is", { ...lasting(0, null), ...FAILED }],
+  ["failing: The service does not listen on port 80. It listens on 81", { portsOf: () => [81] }],
+  ["serving: undefined", { portsOf: () => null }],
+  ["serving: It is broken", FAILED],
+  ["serving: The certificate expires on 1970-01-14", lasting(13, null)],
+  ["serving: undefined", lasting(13, "1970-01-09T00:00:00.000Z")],
+])("%s", ([expected, changes]) => {
+  const { state, problem } = viewOf(changes);
+  expect(`${state}: ${problem?.message}`).toContain(expected);
+});
+
+const RUNS = { version: "3.0", problem: null, refused: [] };
+
+test.for([
+  ["serving", {}],
+  ["starting", { isSettled: false }],
+  ["starting", { isWanted: false, isSettled: false }],
+  ["off", { isWanted: false }],
+  ["unknown", { report: null }],
+  ["failing", { report: { ...RUNS, problem: PROBLEM } }],
+] as const)("a proxy is %s with %j", ([state, changes]) => {
+  const cluster = overlayShop();
+  const node = present(cluster.state.nodes.get(idOf("a")), "it is a member");
+  const facts = { isWanted: true, isSettled: true, report: RUNS, ...changes };
+  expect(proxyView(cluster.state, node, facts).state).toBe(state);
+});
+
+test.for([
+  [20_000, undefined],
+  [1_638, expect.stringContaining("only 1,638 connections instead of 20,000")],
+] as const)("a proxy for %i connections serves, and says if that is few", ([count, message]) => {
+  const { state } = overlayShop();
+  const node = present(state.nodes.get(idOf("a")), "it is a member");
+  const shortage = shortageOf({ maxConnections: count });
+  const report = { ...RUNS, ...(shortage && { shortage }) };
+  const view = proxyView(state, node, { isWanted: true, isSettled: true, report });
+  expect([view.state, view.problem?.message]).toEqual(["serving", message]);
+});

@@ -1,0 +1,63 @@
+import { z } from "zod";
+import { nodeSchema } from "../../../contract/nodes.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { since } from "../../../state/schemas/levels.ts";
+import { type Surveyed, surveyIngress } from "../ingress/survey.ts";
+import type { LocalNode } from "../../local-node.ts";
+import type { Peers } from "../../network/peers/peers.ts";
+import { ServiceCensus, serviceFiguresSchema } from "./services.ts";
+import { clusterMetricsText } from "./text.ts";
+
+/** This is longer than an election, and shorter than the 10 s for which Prometheus waits. */
+export const SCRAPE_MS = 5_000;
+export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
+
+/** Asks the manager for one row for each service. Any other node answers null. */
+export const CENSUS = {
+  schema: since(2, z.object({ kind: z.literal("census") })),
+  answer: z.array(serviceFiguresSchema).nullable(),
+  callers: "members",
+} as const;
+
+/**
+ * Returns the metrics of the cluster, as the manager knows them now. Throws OrchError
+ * `no-manager` or `unreachable` after `timeoutMs`, and `too-old` below feature level 2.
+ */
+export type ClusterMetrics = (timeoutMs: number) => Promise<string>;
+
+export function clusterMetrics(
+  peers: Peers,
+  local: Pick<LocalNode, "node" | "request">,
+  ingress: Surveyed,
+): ClusterMetrics {
+  let counted = { term: 0, census: new ServiceCensus() };
+  const ask = peers.question(CENSUS, async () => {
+    const { raft, state } = local.node.replica;
+    if (raft.role !== "leader") return null;
+    // Another manager may have counted in between, so the counters must start again.
+    if (raft.term !== counted.term) counted = { term: raft.term, census: new ServiceCensus() };
+    return [...counted.census.take(state)];
+  });
+  return async (timeoutMs) => {
+    const signal = AbortSignal.timeout(timeoutMs);
+    const endMs = performance.now() + timeoutMs;
+    // This read proves that the manager has a quorum, and has applied all that is committed.
+    const read = { kind: "read", query: { kind: "nodes" }, stale: false } as const;
+    const response = await local.request(read, timeoutMs);
+    if (response.kind === "refused") throw new OrchError(response.fault);
+    if (local.node.featureLevel < 2) {
+      const message = "The metrics of the cluster need feature level 2";
+      throw new OrchError(fault("too-old", message, "Finish the upgrade of all nodes first."));
+    }
+    const nodes = z.array(nodeSchema).parse(response.body);
+    const manager = nodes.find((node) => node.manager);
+    const [services, survey] = await Promise.all([
+      manager ? ask.one(manager, { kind: "census" }, signal) : null,
+      // If the ingress hangs, there must be time left to send the rest.
+      surveyIngress(ingress, Math.max(1, Math.floor(0.8 * (endMs - performance.now())))),
+    ]);
+    if (services === null)
+      throw new OrchError(fault("no-manager", "The manager has just changed", "Try again."));
+    return clusterMetricsText(services, nodes, survey);
+  };
+}

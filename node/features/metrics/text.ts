@@ -1,0 +1,233 @@
+import type { CertificateView, DomainView, ProxyView } from "../../../contract/ingress.ts";
+import { nodeSchema, type NodeView } from "../../../contract/nodes.ts";
+import type { IngressSurvey } from "../ingress/survey.ts";
+import { ROLLOUT_STATES, type ServiceFigures } from "./services.ts";
+
+/** A metric with one value for each thing. It is a counter if its name ends with `_total`. */
+interface Metric<Thing> {
+  readonly name: string;
+  readonly help: string;
+  /** Null if the metric does not apply to the thing, or if its value is not known. */
+  readonly of: (thing: Thing) => number | boolean | null;
+}
+
+/** A metric with one series for each state, of which at most one is 1. */
+interface StateMetric<Thing> {
+  readonly name: string;
+  readonly help: string;
+  readonly states: readonly string[];
+  readonly of: (thing: Thing) => string | null;
+}
+
+type Metrics<Thing> = readonly (Metric<Thing> | StateMetric<Thing>)[];
+
+const SERVICE_METRICS: Metrics<ServiceFigures> = [
+  {
+    name: "orch_service_wanted_tasks",
+    help: "Tasks that should run now. 0 if the service is stopped, complete or between two runs.",
+    of: ({ wanted }) => wanted,
+  },
+  {
+    name: "orch_service_running_tasks",
+    help: "Wanted tasks that run. A task that waits for its restart does not count.",
+    of: ({ running }) => running,
+  },
+  {
+    name: "orch_service_healthy_tasks",
+    help: "Running tasks that have passed their last health check, or have none.",
+    of: ({ healthy }) => healthy,
+  },
+  {
+    name: "orch_service_pending_tasks",
+    help: "Tasks that wait for a node.",
+    of: ({ pending }) => pending,
+  },
+  {
+    name: "orch_service_failed_tasks",
+    help: "Tasks of a batch service that have failed and are not tried again.",
+    of: ({ kind, failed }) => (kind === "batch" ? failed : null),
+  },
+  {
+    name: "orch_service_restarts_total",
+    help: "Starts of a task after its first one. Each new manager counts from 0.",
+    of: ({ restarts }) => restarts,
+  },
+  {
+    name: "orch_service_rollout",
+    help: "1 for the state of the rollout. failed: orch has rolled the last update back by itself.",
+    states: ROLLOUT_STATES,
+    of: ({ rollout }) => rollout,
+  },
+  {
+    name: "orch_cron_last_success_timestamp_seconds",
+    help: "When the last complete run ended. 0 if no run in the service's history is complete.",
+    of: ({ cron }) => cron && cron.lastSuccessMs / 1_000,
+  },
+  {
+    name: "orch_cron_last_run_failed",
+    help: "1 if the last run that has ended has failed, was replaced, or has an unknown outcome.",
+    of: ({ cron }) => cron && cron.hasFailed,
+  },
+];
+
+function isGone({ status }: NodeView): boolean {
+  return status === "down" || status === "left";
+}
+
+/** What a node has reported is left out while it is gone, because it is no longer current. */
+function ifUp(of: Metric<NodeView>["of"]): Metric<NodeView>["of"] {
+  return (node) => (isGone(node) ? null : of(node));
+}
+
+/** `down`: the names of the nodes that are gone. */
+function nodeMetrics(down: ReadonlySet<string>): Metrics<NodeView> {
+  return [
+    {
+      name: "orch_node_status",
+      help: "1 for the status of the node, as in `orch node ls`.",
+      states: nodeSchema.shape.status.unwrap().options,
+      of: ({ status }) => status,
+    },
+    { name: "orch_node_manager", help: "1 for the manager.", of: ({ manager }) => manager },
+    { name: "orch_node_voter", help: "1 for a voter.", of: ({ role }) => role === "voter" },
+    {
+      name: "orch_node_tasks",
+      help: "Tasks on the node that have not ended.",
+      of: ({ tasks }) => tasks,
+    },
+    {
+      name: "orch_node_disk_pressure",
+      help: "1 if a disk of the node is almost full.",
+      of: ifUp(({ diskPressure }) => diskPressure !== null),
+    },
+    {
+      name: "orch_node_engine_lost",
+      help: "1 if the node's Docker engine has stopped answering.",
+      of: ifUp(({ engineLostAt }) => engineLostAt !== null),
+    },
+    {
+      name: "orch_node_overlay",
+      help: "1 if the node carries the overlay.",
+      of: ifUp(({ overlay }) => overlay?.status === "on"),
+    },
+    {
+      name: "orch_node_broken_tunnels",
+      help: "Nodes that are up, and to which the node's tunnel has no direct path.",
+      of: ifUp(({ overlay }) =>
+        overlay?.status === "on" ? overlay.unreachable.filter((to) => !down.has(to)).length : 0,
+      ),
+    },
+  ];
+}
+
+const SURVEY_METRICS: Metrics<IngressSurvey> = [
+  {
+    name: "orch_ingress_known",
+    help: "0 if this scrape lacks routes, certificates or proxies, because they could not be read.",
+    of: ({ fault }) => fault === null,
+  },
+];
+
+const ROUTE_METRICS: Metrics<DomainView> = [
+  {
+    name: "orch_route_served",
+    help: "1 if the route has a proxy, a valid certificate and a healthy task.",
+    of: ({ state }) => state === "serving",
+  },
+];
+
+const CERTIFICATE_METRICS: Metrics<CertificateView> = [
+  {
+    name: "orch_certificate_expiry_timestamp_seconds",
+    help: "When a certificate that serves a domain expires.",
+    of: ({ expiresAt }) => Date.parse(expiresAt) / 1_000,
+  },
+  {
+    name: "orch_certificate_renewal_timestamp_seconds",
+    help: "When its renewal is due. Absent if orch does not renew it.",
+    of: ({ renewsAt }) => (renewsAt === null ? null : Date.parse(renewsAt) / 1_000),
+  },
+];
+
+const PROXY_METRICS: Metrics<ProxyView> = [
+  {
+    name: "orch_proxy_serving",
+    help: "1 if the proxy of the node serves. Absent if the node is down, or is not to run one.",
+    of: ({ state }) => state === "serving",
+  },
+];
+
+function ingressLines(survey: IngressSurvey, nodes: readonly NodeView[]): readonly string[] {
+  const { routes, proxies } = survey;
+  const gone = new Set(nodes.filter(isGone).map(({ id }) => id));
+  // Several routes may have one certificate, and a series must not come twice.
+  const certificates = new Map(
+    routes
+      .flatMap(({ state, certificate }) => (state === "off" ? [] : (certificate ?? [])))
+      .map((certificate) => [`${certificate.source} ${certificate.name}`, certificate]),
+  );
+  return [
+    ...lines(SURVEY_METRICS, [survey], () => ({})),
+    ...lines(ROUTE_METRICS, routes, ({ domain, path, job, service }) => ({
+      domain,
+      path,
+      job_name: job,
+      service,
+    })),
+    ...lines(CERTIFICATE_METRICS, [...certificates.values()], ({ name, source }) => ({
+      certificate: name,
+      source,
+    })),
+    ...lines(
+      PROXY_METRICS,
+      proxies.filter(({ node }) => !gone.has(node)),
+      ({ node, name }) => ({ node, node_name: name }),
+    ),
+  ];
+}
+
+/** The metrics of a cluster in the text format of Prometheus, version 0.0.4. */
+export function clusterMetricsText(
+  services: readonly ServiceFigures[],
+  nodes: readonly NodeView[],
+  survey: IngressSurvey,
+): string {
+  const down = new Set(nodes.filter(isGone).map(({ name }) => name));
+  return [
+    // Prometheus uses the label `job` itself.
+    ...lines(SERVICE_METRICS, services, ({ job, service, kind }) => ({
+      job_name: job,
+      service,
+      kind,
+    })),
+    ...lines(nodeMetrics(down), nodes, ({ id, name }) => ({ node: id, node_name: name })),
+    ...ingressLines(survey, nodes),
+    "",
+  ].join("\n");
+}
+
+function* lines<Thing>(
+  metrics: Metrics<Thing>,
+  things: readonly Thing[],
+  labelsOf: (thing: Thing) => Readonly<Record<string, string>>,
+): Iterable<string> {
+  const labelled = things.map((thing) => ({ thing, labels: labelText(labelsOf(thing)) }));
+  for (const metric of metrics) {
+    const { name, help } = metric;
+    yield `# HELP ${name} ${help}`;
+    yield `# TYPE ${name} ${name.endsWith("_total") ? "counter" : "gauge"}`;
+    for (const { thing, labels } of labelled) {
+      const value = metric.of(thing);
+      if ("states" in metric)
+        for (const state of metric.states)
+          yield `${name}{${labels},state="${state}"} ${Number(value === state)}`;
+      else if (value !== null) yield `${name}{${labels}} ${Number(value)}`;
+    }
+  }
+}
+
+function labelText(labels: Readonly<Record<string, string>>): string {
+  return Object.entries(labels)
+    .map(([name, text]) => `${name}="${text.replaceAll(/["\\]/g, "\\$&").replaceAll("\n", "\\n")}"`)
+    .join(",");
+}

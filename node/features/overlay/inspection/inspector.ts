@@ -1,0 +1,133 @@
+import { z } from "zod";
+import { fault, OrchError } from "../../../../lib/errors.ts";
+import { takenPorts } from "../../../../state/overlay/handover.ts";
+import { fixedIngressPorts } from "../../../../state/overlay/networks.ts";
+import type { JobSpec } from "../../../../state/spec.ts";
+import { liveOverlaySchema, stepsSchema, trialSchema } from "../../../../contract/overlay.ts";
+import type { CheckStepView, LiveOverlayView, Trial } from "../../../../contract/overlay.ts";
+import { type LocalNode, readJob } from "../../../local-node.ts";
+import type { Peers } from "../../../network/peers/peers.ts";
+import { type NamedNode, namedNodesSchema } from "../../../network/peers/request.ts";
+import { findListeners } from "./listeners.ts";
+import type { LocalOverlay } from "./local-overlay.ts";
+import { tryPath } from "./trial.ts";
+
+/** How long a submission waits for all nodes together. */
+const SURVEY_MS = 5_000;
+
+export const STATUS = {
+  schema: z.object({ kind: z.literal("status") }),
+  answer: liveOverlaySchema,
+  callers: "members",
+} as const;
+export const TRIAL = {
+  schema: z.object({ kind: z.literal("trial"), trial: trialSchema }),
+  answer: stepsSchema,
+  callers: "members",
+} as const;
+export const LISTENERS = {
+  schema: z.object({ kind: z.literal("listeners"), ports: z.array(z.string()) }),
+  answer: z.array(z.object({ port: z.string(), program: z.string() })),
+  callers: "members",
+} as const;
+
+const newPortsSchema = z.object({ ports: z.array(z.string()), nodes: namedNodesSchema });
+
+type Local = Pick<LocalNode, "node" | "request">;
+
+/** Asks nodes about their overlay. `leftMs` is the time that is left for the whole request. */
+export interface OverlayInspector {
+  /** Throws OrchError `unreachable`. */
+  status(node: NamedNode, leftMs: number): Promise<LiveOverlayView>;
+  /** Throws OrchError `unreachable`. */
+  tryPath(trial: Trial, leftMs: number): Promise<readonly CheckStepView[]>;
+  /**
+   * Throws OrchError `conflict` if a program on any node listens on a port that a job would newly
+   * publish. `job` is a spec, or the name of a known job. Returns the nodes that did not answer.
+   */
+  requireFreePorts(
+    job: JobSpec | string,
+    runs: (service: string) => boolean,
+    leftMs: number,
+  ): Promise<readonly string[]>;
+}
+
+export function overlayInspector(
+  peers: Peers,
+  local: Local,
+  overlay: LocalOverlay,
+): OverlayInspector {
+  const status = peers.question(STATUS, () => liveView(overlay));
+  const trials = peers.question(TRIAL, ({ trial }) => tryPath(overlay, trial));
+  return {
+    status: (node, leftMs) => status.one(node, { kind: "status" }, AbortSignal.timeout(leftMs)),
+    tryPath: (trial, leftMs) => {
+      const node = { id: trial.node, name: trial.nodeName };
+      const sent = { ...trial, targets: [...trial.targets] };
+      return trials.one(node, { kind: "trial", trial: sent }, AbortSignal.timeout(leftMs));
+    },
+    requireFreePorts: portCheck(peers, local, overlay),
+  };
+}
+
+function portCheck(
+  peers: Peers,
+  local: Local,
+  overlay: LocalOverlay,
+): OverlayInspector["requireFreePorts"] {
+  const ask = peers.question(LISTENERS, ({ ports }) => findListeners(overlay, ports));
+  return async (job, runs, leftMs) => {
+    // Each of the three waits gets a quarter of the time, so that some is left for the write.
+    const limitMs = Math.ceil(leftMs / 4);
+    const spec = typeof job === "string" ? (await readJob(local, job, limitMs))?.spec : job;
+    const owners = new Map(
+      spec?.services.flatMap((service) =>
+        runs(service.name) && takenPorts(service) === null
+          ? fixedIngressPorts(service).map((port) => [port, service.name] as const)
+          : [],
+      ),
+    );
+    if (spec === undefined || owners.size === 0) return [];
+    const response = await local.request(
+      { kind: "read", query: { kind: "new-ports", spec }, stale: false },
+      limitMs,
+    );
+    if (response.kind === "refused") return ["all nodes"];
+    const news = newPortsSchema.parse(response.body);
+    const ports = news.ports.filter((port) => owners.has(port));
+    if (ports.length === 0) return [];
+    const { nodes } = news;
+    const answers = await ask.all(
+      nodes,
+      { kind: "listeners", ports },
+      Math.min(SURVEY_MS, limitMs),
+    );
+    const listeners = nodes.flatMap(
+      ({ id, name }) => answers.get(id)?.map((each) => ({ ...each, node: name })) ?? [],
+    );
+    const [first] = listeners;
+    if (first === undefined)
+      return nodes.filter(({ id }) => !answers.has(id)).map(({ name }) => name);
+    const { port, program, node } = first;
+    const more = listeners.length > 1 ? ` --json shows all ${listeners.length} conflicts.` : "";
+    throw new OrchError(
+      fault(
+        "conflict",
+        `${spec.name}.${owners.get(port)} cannot publish port ${port}, because ${program} listens on it on node ${node}`,
+        `Every node answers a published port. Choose another port, stop that program, or use \`mode: host\` on other nodes.${more}`,
+        { job: spec.name, listeners },
+      ),
+    );
+  };
+}
+
+async function liveView(overlay: LocalOverlay): Promise<LiveOverlayView> {
+  const { facts, isUserspace, peers, ports, refusedPorts, error } = await overlay.status();
+  const wireguard = facts.kind === "off" ? null : isUserspace ? "userspace" : "kernel";
+  const tunnels = peers.map(({ isSilent, via, ...peer }) => ({
+    ...peer,
+    silent: isSilent,
+    via: via && (overlay.directory.peers.get(via)?.name ?? via),
+  }));
+  return { wireguard, tunnels, ports, refusedPorts, error };
+}

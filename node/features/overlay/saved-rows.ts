@@ -1,0 +1,22 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { OverlayChange } from "../../../state/overlay/rows.ts";
+import { overlayChangeSchema } from "../../../state/schemas/overlay.ts";
+import { writeSecret } from "../../storage/files.ts";
+
+/* With these rows, a machine that boots without a manager can start its containers. */
+
+const ROWS_FILE = "rows.json";
+
+/** Null if the file is missing or damaged. The manager then sends the rows. */
+export function loadRows(folder: string): OverlayChange | null {
+  try {
+    return overlayChangeSchema.parse(JSON.parse(readFileSync(join(folder, ROWS_FILE), "utf8")));
+  } catch {
+    return null;
+  }
+}
+
+export function saveRows(folder: string, rows: OverlayChange): Promise<void> {
+  return writeSecret(join(folder, ROWS_FILE), JSON.stringify(rows));
+}

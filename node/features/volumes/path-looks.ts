@@ -1,0 +1,118 @@
+import { opendir, stat, statfs } from "node:fs/promises";
+import { dirname } from "node:path";
+import { z } from "zod";
+import { MAX_FOUND_PATHS } from "../../../state/schemas/job.ts";
+import { since } from "../../../state/schemas/levels.ts";
+import { pathSchema } from "../../../state/schemas/mount.ts";
+import type { Peers } from "../../network/peers/peers.ts";
+import type { NamedNode } from "../../network/peers/request.ts";
+
+/** How long a submission waits for all nodes together. */
+const SURVEY_MS = 5_000;
+
+/** What a node sees at a path of its machine. */
+const lookSchema = z.object({
+  kind: z.enum(["content", "empty", "missing", "unknown"]),
+  /** Is equal on nodes that see the very same file or folder. */
+  identity: z.string(),
+  isOnNetwork: z.boolean(),
+});
+export type PathLook = Readonly<z.infer<typeof lookSchema>>;
+
+export const PATHS = {
+  schema: since(
+    2,
+    z.object({ kind: z.literal("paths"), paths: z.array(pathSchema).max(MAX_FOUND_PATHS) }),
+  ),
+  answer: z.array(lookSchema),
+  callers: "members",
+} as const;
+
+/** Returns a look for each path, by the id of each node that answers in time. Never throws. */
+export type LookAtPaths = (
+  nodes: readonly NamedNode[],
+  paths: readonly string[],
+  leftMs: number,
+) => Promise<ReadonlyMap<string, readonly PathLook[]>>;
+
+export function pathLooks(peers: Peers): LookAtPaths {
+  const looks = new PathLooks();
+  const ask = peers.question(PATHS, ({ paths }) => looks.at(paths));
+  return (nodes, paths, leftMs) =>
+    ask.all(
+      nodes,
+      { kind: "paths", paths: [...paths] },
+      Math.min(SURVEY_MS, Math.ceil(leftMs / 4)),
+    );
+}
+
+/** The types of NFS, SMB, CIFS, SMB2, Ceph, GFS2, OCFS2, Lustre, 9P and FUSE, as in GlusterFS. */
+const NETWORK_TYPES: ReadonlySet<number> = new Set([
+  0x6969, 0x517b, 0xff534d42, 0xfe534d42, 0x00c36400, 0x01161970, 0x7461636f, 0x0bd00bd0,
+  0x01021997, 0x65735546,
+]);
+const MAX_WAITING = 32;
+const UNKNOWN: PathLook = { kind: "unknown", identity: "", isOnNetwork: false };
+
+/**
+ * Looks at paths of this machine, one at a time. A dead network file system blocks the thread that
+ * asks it, and the log needs the other threads of the pool.
+ */
+export class PathLooks {
+  #last: Promise<unknown> = Promise.resolve();
+  #waiting = 0;
+
+  /** Returns a look for each path. Never throws, but may never return. */
+  async at(paths: readonly string[]): Promise<readonly PathLook[]> {
+    if (this.#waiting >= MAX_WAITING) return paths.map(() => UNKNOWN);
+    this.#waiting += 1;
+    const looks: PathLook[] = [];
+    this.#last = this.#last.then(async () => {
+      for (const path of paths) looks.push(await lookAt(path));
+      this.#waiting -= 1;
+      return null;
+    });
+    await this.#last;
+    return looks;
+  }
+}
+
+async function lookAt(path: string): Promise<PathLook> {
+  const isOnNetwork = await isNetworkPath(path);
+  try {
+    const stats = await stat(path, { bigint: true });
+    const isEmpty = stats.isDirectory()
+      ? await isEmptyFolder(path)
+      : stats.isFile() && stats.size === 0n;
+    // A client of a network file system may have an old time in its cache.
+    const identity = isOnNetwork ? "network" : `${stats.ino} ${stats.birthtimeNs || stats.ctimeNs}`;
+    return { kind: isEmpty ? "empty" : "content", identity, isOnNetwork };
+  } catch (error) {
+    return isMissing(error) ? { kind: "missing", identity: "", isOnNetwork } : UNKNOWN;
+  }
+}
+
+/** A missing path would be created in the file system of its parent. */
+async function isNetworkPath(path: string): Promise<boolean> {
+  try {
+    const { type } = await statfs(path, { bigint: true });
+    return NETWORK_TYPES.has(Number(BigInt.asUintN(32, type)));
+  } catch (error) {
+    return isMissing(error) && path !== "/" && isNetworkPath(dirname(path));
+  }
+}
+
+/** A folder that this user may not read, such as that of a database, counts as full. */
+async function isEmptyFolder(path: string): Promise<boolean> {
+  try {
+    for await (const { name } of await opendir(path)) if (name !== "lost+found") return false;
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function isMissing(error: unknown): boolean {
+  const code = error instanceof Error && "code" in error ? error.code : null;
+  return code === "ENOENT" || code === "ENOTDIR";
+}

@@ -1,0 +1,176 @@
+import { networkInterfaces } from "node:os";
+import { setTimeout as delay } from "node:timers/promises";
+import { z } from "zod";
+import { listInWords } from "../../../lib/words.ts";
+import type { Finding } from "../../../contract/doctor.ts";
+import { ownAddresses } from "../../machine/machine.ts";
+import { run } from "../../features/overlay/command.ts";
+import { firewalldRules, withoutZone } from "../../features/overlay/firewall/firewalld.ts";
+import { tunnelPort } from "../../features/overlay/requirements.ts";
+import { kernelNames, NAME_SERVER_PORT, PROBE_PORT } from "../../features/overlay/site.ts";
+import { hostsOf } from "../../features/overlay/tunnel/paths.ts";
+import { note, problem, shellWord, type Subject } from "./finding.ts";
+import { wantsOverlay } from "./overlay.ts";
+import { type Drop, findDrop, iptablesTable, nftTable, type Packet } from "./packet-filter.ts";
+
+/** A firewall of this machine that keeps other nodes from the node's port. */
+export interface Barrier {
+  readonly protocol: Packet["protocol"];
+  readonly firewall: string;
+  /** False if it may let the nodes pass, and drop only the packets of other senders. */
+  readonly isSure: boolean;
+  readonly fix: string;
+  readonly hint: string;
+}
+
+/** The rules of one table, as its program lists them. `table` is null for iptables. */
+export interface Listing {
+  readonly table: { readonly family: string; readonly name: string } | null;
+  readonly text: string;
+}
+
+/** After a start or a reload of firewalld, the node needs this long to set the zone itself. */
+const ZONE_MS = 5_000;
+const KEEP_NFT = "To keep this after a reboot, add it to the file from which the table is loaded.";
+
+const chainSchema = z.object({
+  family: z.string(),
+  table: z.string(),
+  name: z.string(),
+  hook: z.string().optional(),
+});
+const chainsSchema = z.object({ nftables: z.array(z.object({ chain: chainSchema.optional() })) });
+
+/** Reads the rules that the kernel has now. This needs root. */
+export async function checkFirewall(
+  subject: Subject,
+): Promise<{ findings: Finding[]; barriers: Barrier[] }> {
+  const { settings, site } = subject;
+  const port = tunnelPort(settings.listen);
+  if (port === 0) return { findings: [], barriers: [] };
+  const hosts = hostsOf(ownAddresses(settings, []));
+  const devices = Object.entries(networkInterfaces()).flatMap(([device, addresses = []]) =>
+    addresses.some(({ address, family }) => family === "IPv4" && hosts.includes(address))
+      ? device
+      : [],
+  );
+  const listings = await readListings();
+  const protocols = wantsOverlay(settings) ? (["tcp", "udp"] as const) : (["tcp"] as const);
+  const barriers = protocols.flatMap((protocol) =>
+    listings.flatMap((listing) => barrierIn(listing, { protocol, port }, devices) ?? []),
+  );
+  const inside = wantsOverlay(settings)
+    ? listings.flatMap((listing) => dropsOverlay(listing, site?.tag ?? "00000000") ?? [])
+    : [];
+  return { findings: [...closedPorts(subject, barriers), ...inside], barriers };
+}
+
+async function readListings(): Promise<Listing[]> {
+  const [iptables, chains] = await Promise.all([
+    run("iptables", ["-w", "-S"]).catch(() => null),
+    run("nft", ["--json", "list", "chains"]).catch(() => '{"nftables":[]}'),
+  ]);
+  const tables = new Map<string, NonNullable<Listing["table"]>>();
+  for (const { chain } of chainsSchema.parse(JSON.parse(chains)).nftables) {
+    if (chain?.hook !== "input" && chain?.hook !== "forward") continue;
+    const { family, table: name } = chain;
+    const isOfIptables = iptables !== null && family === "ip" && /^[A-Z]+$/.test(chain.name);
+    if (["ip", "inet"].includes(family) && !isOfIptables && !name.startsWith("orch_"))
+      tables.set(`${family} ${name}`, { family, name });
+  }
+  const listed = [...tables.values()].map(async (table) => ({
+    table,
+    text: await run("nft", ["--json", "list", "table", table.family, table.name]),
+  }));
+  return [{ table: null, text: iptables ?? "" }, ...(await Promise.all(listed))];
+}
+
+/** The barrier is sure only if the packet is dropped on all `devices`. */
+export function barrierIn(
+  listing: Listing,
+  wanted: Omit<Packet, "device">,
+  devices: readonly string[],
+): Barrier | null {
+  const read = listing.table === null ? iptablesTable : nftTable;
+  const tables = devices.map((device) => read(listing.text, { ...wanted, device }));
+  const sure = tables.flatMap((table) => findDrop(table, "surely") ?? []);
+  const [drop] = [...sure, ...tables.flatMap((table) => findDrop(table, "possibly") ?? [])];
+  if (drop === undefined) return null;
+  const isSure = sure.length === devices.length;
+  return { protocol: wanted.protocol, isSure, ...opening(listing, drop, wanted) };
+}
+
+function opening(
+  { table }: Listing,
+  { input, chain, visited }: Drop,
+  { protocol, port }: Omit<Packet, "device">,
+): Pick<Barrier, "firewall" | "fix" | "hint"> {
+  const both = `${port}/${protocol}`;
+  const zone = visited
+    .flatMap((name) => /^(?:filter_)?IN_(?!policy_)(.+)_allow$/.exec(name)?.[1] ?? [])
+    .at(-1);
+  if (table?.name === "firewalld" || zone !== undefined) {
+    const add = `firewall-cmd${zone === undefined ? "" : ` --zone=${shellWord(zone)}`} --add-port=${both}`;
+    return { firewall: "firewalld", fix: `${add} && ${add} --permanent`, hint: "" };
+  }
+  if (visited.includes("ufw-user-input") && (chain === null || chain.startsWith("ufw-"))) {
+    // `allow` replaces a denial of the same port, but only `prepend` comes before other denials.
+    const first = chain === "ufw-user-input" ? `ufw prepend allow ${both} && ` : "";
+    return { firewall: "ufw", fix: `${first}ufw allow ${both}`, hint: "" };
+  }
+  if (table === null) {
+    const fix = `iptables -I INPUT -p ${protocol} --dport ${port} -j ACCEPT`;
+    return { firewall: "iptables", fix, hint: "To keep this after a reboot, use `iptables-save`." };
+  }
+  const place = [table.family, table.name, input].map(shellWord).join(" ");
+  return {
+    firewall: `nftables (table ${table.name})`,
+    fix: `nft insert rule ${place} ${protocol} dport ${port} accept`,
+    hint: KEEP_NFT,
+  };
+}
+
+/** One finding for each firewall that surely drops the node's port. */
+function closedPorts({ settings, isAlone }: Subject, barriers: readonly Barrier[]): Finding[] {
+  const sure = barriers.filter(({ isSure }) => isSure);
+  return [...Map.groupBy(sure, ({ firewall }) => firewall)].map(([firewall, own]) => {
+    const protocols = listInWords(own.map(({ protocol }) => protocol.toUpperCase()));
+    const message = `The firewall, ${firewall}, closes ${protocols} port ${tunnelPort(settings.listen)} to other nodes`;
+    const fix = own.map((barrier) => barrier.fix).join(" && ");
+    return (isAlone ? note : problem)("firewall", message, fix, own[0]?.hint);
+  });
+}
+
+/** A node makes iptables and firewalld let its interfaces pass, but edits no table of a person. */
+function dropsOverlay({ table, text }: Listing, tag: string): Finding | null {
+  if (table === null || table.name === "firewalld") return null;
+  const { bridge, tunnel } = kernelNames(tag);
+  const packets: readonly (readonly [string, Packet])[] = [
+    ["iifname", { protocol: "udp", port: NAME_SERVER_PORT, device: bridge }],
+    ["iifname", { protocol: "udp", port: PROBE_PORT, device: tunnel }],
+    ["iifname", { protocol: "tcp", port: 80, device: bridge, onward: tunnel }],
+    ["oifname", { protocol: "tcp", port: 80, device: tunnel, onward: bridge }],
+  ];
+  const fixes = packets.flatMap(([side, packet]) => {
+    const drop = findDrop(nftTable(text, packet), "surely");
+    if (drop === null) return [];
+    const place = [table.family, table.name, drop.input].map(shellWord).join(" ");
+    return `nft insert rule ${place} ${side} '"orch*"' accept`;
+  });
+  if (fixes.length === 0) return null;
+  const message = `The table ${table.name} of nftables drops the lookups or connections of containers`;
+  return problem("firewall", message, [...new Set(fixes)].join(" && "), KEEP_NFT);
+}
+
+export async function checkZone({ site, overlay }: Subject): Promise<Finding[]> {
+  if (site === null || overlay?.facts.kind !== "on") return [];
+  const isMissing = async (): Promise<boolean> =>
+    withoutZone(await firewalldRules(), site.tag).length > 0;
+  if (!(await isMissing())) return [];
+  await delay(ZONE_MS);
+  if (!(await isMissing())) return [];
+  const add = "firewall-cmd --zone=trusted --add-interface=orchw-+ --add-interface=orchx-+";
+  const message =
+    "firewalld has the overlay in no zone, so published ports do not reach other nodes";
+  return [problem("firewall", message, `${add} && ${add} --permanent`)];
+}

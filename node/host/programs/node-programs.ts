@@ -1,0 +1,40 @@
+import { z } from "zod";
+import { programSchema } from "../../../contract/programs.ts";
+import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
+import { PROGRAM_NAMES } from "../../../lib/programs.ts";
+import { since } from "../../../state/schemas/levels.ts";
+import type { Inspector } from "../../api/backend.ts";
+import type { Peers } from "../../network/peers/peers.ts";
+import { beginInstallation, programState } from "./installation.ts";
+
+/** Every member may send it, as it may send an upgrade. It names no package and no command. */
+export const PROGRAM = {
+  schema: since(
+    3,
+    z.object({ kind: z.literal("program"), program: z.enum(PROGRAM_NAMES), install: z.boolean() }),
+  ),
+  answer: programSchema,
+  callers: "members",
+} as const;
+
+export function nodePrograms(peers: Peers): Inspector["askProgram"] {
+  let turn: Promise<unknown> = Promise.resolve();
+  const asker = peers.question(PROGRAM, async ({ program, install }) => {
+    const answer = turn.then(async () => {
+      if (install) await beginInstallation(program);
+      return programState(program);
+    });
+    turn = answer.catch(() => undefined);
+    return answer;
+  });
+  return async (node, asked, leftMs) => {
+    try {
+      return await asker.one(node, { kind: "program", ...asked }, AbortSignal.timeout(leftMs));
+    } catch (error) {
+      if (faultOf(error).code !== "invalid") throw error;
+      const message = `Node ${node.name} is too old to install ${asked.program}`;
+      const hint = "Run `orch cluster upgrade`, or install the program on its machine.";
+      throw new OrchError(fault("too-old", message, hint));
+    }
+  };
+}

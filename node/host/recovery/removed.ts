@@ -1,0 +1,79 @@
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
+import type { Identity } from "../../core/ports/disk.ts";
+import { hostPortOf } from "../../network/join-target.ts";
+
+/** The file that says why the node of a data folder is no longer a member of its cluster. */
+const REMOVED_FILE = "removed";
+
+interface EndHandlers {
+  readonly fatal: (reason: Fault) => void;
+  readonly left: () => void;
+}
+
+/**
+ * Wraps `handlers`. If the node is no longer a member, the wrappers first write a note into its
+ * data folder. The next start then reports the removal, instead of dialling nodes that would refuse
+ * the connection.
+ */
+export function recordingRemoval(
+  dataDir: string,
+  identity: Identity,
+  handlers: EndHandlers,
+): EndHandlers {
+  return {
+    fatal: (reason) => {
+      if (reason.code === "removed") note(dataDir, identity, reason.message);
+      handlers.fatal(reason);
+    },
+    left: () => {
+      note(dataDir, identity, "it left on request");
+      handlers.left();
+    },
+  };
+}
+
+function note(dataDir: string, { node, clusterId }: Identity, why: string): void {
+  const line = `node ${node} of cluster ${clusterId}, ${new Date().toISOString()}: ${why}\n`;
+  try {
+    writeFileSync(join(dataDir, REMOVED_FILE), line, { mode: 0o600 });
+  } catch {
+    // Ignore the error. The note only makes the next start clearer, and the disk may be the reason
+    // why the node ends.
+  }
+}
+
+/** Whether the folder's node has left its cluster or was removed. */
+export function wasRemoved(dataDir: string): boolean {
+  return existsSync(join(dataDir, REMOVED_FILE));
+}
+
+/** Removes the note, so that the folder's node can start again. */
+export function clearRemoved(dataDir: string): void {
+  rmSync(join(dataDir, REMOVED_FILE), { force: true });
+}
+
+/**
+ * Throws OrchError `removed` if the folder's node is no longer a member of its cluster. The hint
+ * has the command that brings the machine back.
+ */
+export function refuseRemoved(dataDir: string, identity: Identity | null): void {
+  let line: string;
+  try {
+    line = readFileSync(join(dataDir, REMOVED_FILE), "utf8").trim();
+  } catch {
+    return;
+  }
+  const member = identity?.peers.find(({ id }) => id !== identity.node)?.addresses[0];
+  const address = member === undefined ? "ADDRESS" : hostPortOf(member);
+  const again = `orch node rejoin ${address} --data-dir ${dataDir}`;
+  throw new OrchError(
+    fault(
+      "removed",
+      `The node in ${dataDir} is no longer a member of its cluster (${line})`,
+      `To bring this machine back, run \`${again}\`. It asks for the token that \`orch node token\` prints on a member.`,
+      { dir: dataDir },
+    ),
+  );
+}

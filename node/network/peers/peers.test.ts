@@ -1,0 +1,116 @@
+import { text } from "node:stream/consumers";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { present } from "../../../lib/assert.ts";
+import { faultOf } from "../../../lib/errors.ts";
+import { type NodeId, nodeId } from "../../../state/ids.ts";
+import { MemoryNode } from "../../../test/fixtures/api-server.ts";
+import { NodeWorld } from "../../../test/fixtures/node-world.ts";
+import { peersOf } from "../../../test/fixtures/peers.ts";
+import type { Peers } from "./peers.ts";
+
+const NAME = {
+  schema: z.object({ kind: z.literal("name"), greeting: z.string() }),
+  answer: z.string(),
+  callers: "members",
+} as const;
+const ASKED = { kind: "name", greeting: "hi" } as const;
+const { signal } = new AbortController();
+
+/** The manager `a` is connected to `b` and `c`, which have no connection to each other. */
+function star(): Record<"a" | "b" | "c", Peers> & { sent: string[] } {
+  const { world, a } = NodeWorld.founded();
+  const machines = [a, world.join("b", a), world.join("c", a)];
+  world.pass(30_000);
+  const sent: string[] = [];
+  const all: Peers[] = machines.map((machine) =>
+    peersOf(
+      machine.id,
+      new MemoryNode(world, machine),
+      (to, request) => {
+        sent.push(`${to} ${Buffer.from(request).toString()}`);
+        return at(machines.findIndex(({ id }) => id === to)).serve(machine.id, request, signal);
+      },
+      (peer) => machine === a || peer === a.id,
+    ),
+  );
+  const at = (index: number): Peers => present(all[index], "the node exists");
+  return { a: at(0), b: at(1), c: at(2), sent };
+}
+
+function serve(peers: Peers, from: NodeId, request: unknown): Promise<string> {
+  return text(peers.serve(from, Buffer.from(JSON.stringify(request)), signal));
+}
+
+test("a question reaches this node, a peer, and a node behind a log holder", async () => {
+  const { a, b, c, sent } = star();
+  const [, ask] = [a, b, c].map((peers) =>
+    peers.question(NAME, async ({ greeting }) => `${greeting} from ${peers.self}`),
+  );
+  const nodes = [a, b, c].map(({ self }) => ({ id: self, name: self }));
+  const answers = await ask?.all(nodes, ASKED, 5_000);
+  expect(answers).toEqual(new Map(nodes.map(({ id }) => [id, `hi from ${id}`])));
+  const envelope = '{"kind":"inspect","question":{"kind":"name","greeting":"hi"},"node":';
+  expect(sent).toEqual([
+    `id-a ${envelope}null}`,
+    `id-a ${envelope}"id-c"}`,
+    `id-c ${envelope}null}`,
+  ]);
+});
+
+test("a stream is passed on only if its request allows it", async () => {
+  for (const relayed of [() => "The name", null]) {
+    const { a, b, c, sent } = star();
+    const [, read] = [a, b, c].map((peers) =>
+      peers.stream({ ...NAME, relayed }, () => [peers.self]),
+    );
+    expect(await text(present(read, "b reads")(c.self, ASKED, signal))).toBe(c.self);
+    const head = '{"kind":"name","greeting":"hi"';
+    const viaA = [`id-a ${head},"node":"id-c"}`, `id-c ${head},"node":null}`];
+    expect(sent).toEqual(relayed === null ? [`id-c ${head}}`] : viaA);
+    const answer = await serve(a, b.self, { ...ASKED, node: c.self });
+    expect(answer).toBe(relayed === null ? '"id-a"\n' : '"id-c"\n');
+  }
+});
+
+test.each([
+  ["members", ["served", "served", "forbidden"]],
+  ["log-holders", ["served", "forbidden", "forbidden"]],
+] as const)("a request for %s is served only to them", async (callers, expected) => {
+  const { world, a } = NodeWorld.founded();
+  const [holder, worker] = [world.join("b", a), world.join("c", a, { mayVote: false })];
+  world.pass(30_000);
+  const peers = peersOf(a.id, new MemoryNode(world, a));
+  peers.bytes({ ...NAME, callers }, () => [Uint8Array.of(1)]);
+  const outcomes = [holder.id, worker.id, nodeId("stranger")].map((from) =>
+    serve(peers, from, ASKED).then(
+      () => "served",
+      (error: unknown) => faultOf(error).code,
+    ),
+  );
+  expect(await Promise.all(outcomes)).toEqual(expected);
+});
+
+test.each([ASKED, { kind: "inspect", question: ASKED, node: null }])(
+  "an unknown request may be retried only while the node starts: %o",
+  async (request) => {
+    const { a, b } = star();
+    await expect(serve(a, b.self, request)).rejects.toMatchObject({
+      fault: { code: "unreachable" },
+    });
+    a.complete();
+    await expect(serve(a, b.self, request)).rejects.toMatchObject({ fault: { code: "invalid" } });
+  },
+);
+
+test.each([null, { kind: "name" }])("a malformed request is invalid: %o", async (request) => {
+  const { a, b } = star();
+  a.bytes(NAME, () => []);
+  await expect(serve(a, b.self, request)).rejects.toMatchObject({ fault: { code: "invalid" } });
+});
+
+test("a kind cannot be registered twice", () => {
+  const { a } = star();
+  a.bytes(NAME, () => []);
+  expect(() => a.stream({ ...NAME, relayed: null }, () => [])).toThrow("has one handler");
+});

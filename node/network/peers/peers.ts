@@ -1,0 +1,269 @@
+import { setMaxListeners } from "node:events";
+import { z } from "zod";
+import { assert } from "../../../lib/assert.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { parseJson } from "../../../lib/json.ts";
+import { LineDecoder } from "../../../lib/line-buffer.ts";
+import { type NodeId, nodeId } from "../../../state/ids.ts";
+import type { Network } from "../../core/ports/network.ts";
+import type { LocalNode } from "../../local-node.ts";
+import { joinedTexts } from "./joined-texts.ts";
+import { PeerPaths } from "./paths.ts";
+import {
+  type Asker,
+  type BytesRequest,
+  type Call,
+  type Callers,
+  kindsOf,
+  type Question,
+  type Read,
+  type StreamRequest,
+} from "./request.ts";
+
+/** All questions may pass through one relay, which limits the streams of a peer. */
+const PARALLEL_NODES = 24;
+
+type Bytes = AsyncIterable<Uint8Array>;
+type Items<T> = AsyncIterable<T> | Iterable<T>;
+
+/** `node` is the node to which the receiver must pass the request on; null if it answers itself. */
+const onwardSchema = z.object({ node: z.string().nullable() });
+const questionHeadSchema = z.object({
+  kind: z.literal("inspect"),
+  question: z.object({ kind: z.string() }),
+});
+const headSchema = z.object({ kind: z.string() });
+
+/** Serves the requests of other nodes, and sends those of this node. */
+export class Peers {
+  readonly self: NodeId;
+  readonly #local: Pick<LocalNode, "node" | "request">;
+  readonly #network: Pick<Network, "bulk" | "channel">;
+  readonly #paths: PeerPaths;
+  readonly #handlers = new Map<string, (request: unknown, call: Call) => Bytes>();
+  #channels: ((request: unknown, input: Bytes, call: Call) => Bytes) | null = null;
+  #isComplete = false;
+
+  constructor(
+    local: Pick<LocalNode, "node" | "request">,
+    network: Pick<Network, "self" | "isConnected" | "bulk" | "channel">,
+  ) {
+    this.self = network.self;
+    this.#local = local;
+    this.#network = network;
+    this.#paths = new PeerPaths(local, network);
+  }
+
+  /** Registers the handler of a request, and returns the function that sends the request. */
+  bytes<Asked>(
+    { schema, callers }: BytesRequest<Asked>,
+    handle: (asked: Asked, call: Call) => Items<Uint8Array>,
+  ): Read<Asked, Uint8Array> {
+    this.#register(kindsOf(schema), (request, call) => {
+      const asked = parse(schema, request);
+      return this.#guarded(callers, call.from, () => handle(asked, call));
+    });
+    return (node, asked, signal) => this.#send(node, asked, signal);
+  }
+
+  /** Registers the handler of a request, and returns the function that sends the request. */
+  stream<Asked extends object, Answer>(
+    { schema, callers, answer, relayed }: StreamRequest<Asked, Answer>,
+    handle: (asked: Asked, call: Call) => Items<Answer> | Promise<Iterable<Answer>>,
+  ): Read<Asked, Answer> {
+    this.#register(kindsOf(schema), (request, call) => {
+      const asked = parse(schema, request);
+      const onward = relayed === null ? null : parse(onwardSchema, request).node;
+      return this.#guarded(callers, call.from, () =>
+        onward === null
+          ? jsonLines(handle(asked, call))
+          : this.#send(this.#paths.relayTo(onward), { ...asked, node: null }, call.signal),
+      );
+    });
+    return (node, asked, signal) => {
+      if (relayed === null) return values(this.#send(node, asked, signal), answer);
+      const open = (peer: NodeId, onward: NodeId | null): AsyncIterable<Answer> =>
+        values(this.#send(peer, { ...asked, node: onward }, signal), answer);
+      return this.#paths.read(node, relayed(asked), open, signal);
+    };
+  }
+
+  /** Registers the handler of a question, and returns the functions that ask it. */
+  question<Asked, Answer>(
+    { schema, callers, answer }: Question<Asked, Answer>,
+    handle: (asked: Asked) => Promise<Answer>,
+  ): Asker<Asked, Answer> {
+    const send = (peer: NodeId, question: Asked, node: string | null, signal: AbortSignal): Bytes =>
+      this.#send(peer, { kind: "inspect", question, node }, signal);
+    const envelope = onwardSchema.extend({ question: schema });
+    this.#register(kindsOf(schema).map(questionKey), (request, { from, signal }) => {
+      const { question, node } = parse(envelope, request);
+      return this.#guarded(callers, from, () =>
+        node === null
+          ? jsonLines(handle(question).then((value) => [value]))
+          : send(this.#paths.relayTo(node), question, null, signal),
+      );
+    });
+    const one: Asker<Asked, Answer>["one"] = async ({ id, name }, asked, signal, unfit) => {
+      const hint = "`orch node ls` shows whether it is up.";
+      const message = `Node ${name} did not answer in time`;
+      const late = new OrchError(fault("unreachable", message, hint, { node: id }));
+      if (signal.aborted) throw late;
+      const open = (peer: NodeId, onward: NodeId | null): AsyncIterable<Answer> => {
+        // After this error, the next relay is tried.
+        if (unfit?.has(peer) === true) throw late;
+        return values(send(peer, asked, onward, signal), answer);
+      };
+      const ask = async (): Promise<Answer> => {
+        if (id === this.self) return answer.parse(await handle(asked));
+        for await (const value of this.#paths.read(nodeId(id), "The answer", open, signal))
+          return value;
+        throw late;
+      };
+      return new Promise((resolve, reject) => {
+        signal.addEventListener("abort", () => reject(late), { once: true });
+        ask().then(resolve, reject);
+      });
+    };
+    return { one, all: askingAll(one) };
+  }
+
+  /**
+   * Registers the handler of all channels, and returns the function that opens one. Only members
+   * may open channels, and a log holder may pass them on. `what` is as in `PeerPaths.read`.
+   */
+  channel<Asked extends z.infer<typeof onwardSchema>>(
+    schema: z.ZodType<Asked>,
+    handle: (asked: Asked, input: Bytes, signal: AbortSignal) => Bytes,
+  ): (asked: Asked & { node: NodeId }, what: string, input: Bytes, signal: AbortSignal) => Bytes {
+    assert(this.#channels === null, "channels have one handler");
+    this.#channels = (request, input, { signal }) => {
+      const asked = parse(schema, request, "channel");
+      if (asked.node === null) return handle(asked, input, signal);
+      const to = this.#paths.relayTo(asked.node);
+      return this.#network.channel(to, encode({ ...asked, node: null }), input, signal);
+    };
+    return (asked, what, input, signal) => {
+      const open = (peer: NodeId, node: NodeId | null): Bytes =>
+        this.#network.channel(peer, encode({ ...asked, node }), input, signal);
+      return this.#paths.read(asked.node, what, open, signal);
+    };
+  }
+
+  /** Call this when all handlers are registered. Until then, an unknown request may be retried. */
+  complete(): void {
+    this.#isComplete = true;
+  }
+
+  /** Answers the request of another node. See `NetworkHandlers.onBulk`. */
+  async *serve(from: NodeId, payload: Uint8Array, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    const request = decode(payload, "request");
+    const question = questionHeadSchema.safeParse(request).data?.question;
+    const key = question ? questionKey(question.kind) : parse(headSchema, request).kind;
+    const handler = this.#handlers.get(key);
+    if (handler === undefined) throw this.#isComplete ? notKnown("request") : stillStarting();
+    yield* handler(request, { from, signal });
+  }
+
+  /** Answers another node that opens a channel. See `NetworkHandlers.onChannel`. */
+  serveChannel(from: NodeId, payload: Uint8Array, input: Bytes, signal: AbortSignal): Bytes {
+    return this.#guarded("members", from, () => {
+      if (this.#channels === null) throw this.#isComplete ? notKnown("channel") : stillStarting();
+      return this.#channels(decode(payload, "channel"), input, { from, signal });
+    });
+  }
+
+  #register(keys: readonly string[], handler: (request: unknown, call: Call) => Bytes): void {
+    assert(keys.length > 0, "a request has a kind");
+    for (const key of keys) {
+      assert(!this.#handlers.has(key), "a kind of request has one handler");
+      this.#handlers.set(key, handler);
+    }
+  }
+
+  async *#guarded(callers: Callers, from: NodeId, answer: () => Items<Uint8Array>): Bytes {
+    this.#require(callers, from);
+    for await (const piece of answer()) {
+      // The node may have been removed in the meantime.
+      if (callers === "members") this.#require(callers, from);
+      yield piece;
+    }
+  }
+
+  #require(callers: Callers, node: NodeId): void {
+    const { authority } = this.#local.node;
+    if (callers === "log-holders" && !authority.allows(node, { kind: "snapshot-request" })) {
+      const message = `Node ${node} may not read snapshots, because it holds no log`;
+      throw new OrchError(fault("forbidden", message, ""));
+    }
+    if (callers === "members" && !authority.allows(node, { kind: "stream-request" })) {
+      const message = `Node ${node} may not read this, because it is not a member of the cluster`;
+      throw new OrchError(fault("forbidden", message, "", { node }));
+    }
+  }
+
+  #send(peer: NodeId, request: unknown, signal: AbortSignal): Bytes {
+    return this.#network.bulk(peer, encode(request), signal);
+  }
+}
+
+function askingAll<Asked, Answer>(one: Asker<Asked, Answer>["one"]): Asker<Asked, Answer>["all"] {
+  return async (nodes, asked, limitMs) => {
+    const signal = AbortSignal.timeout(limitMs);
+    setMaxListeners(0, signal);
+    const answers = new Map<string, Answer>();
+    const queue = nodes.values();
+    const work = async (): Promise<void> => {
+      for (const node of queue) {
+        const answer = await one(node, asked, signal).catch(() => undefined);
+        if (answer !== undefined) answers.set(node.id, answer);
+      }
+    };
+    await Promise.all(Array.from({ length: PARALLEL_NODES }, work));
+    return answers;
+  };
+}
+
+function questionKey(kind: string): string {
+  return `inspect ${kind}`;
+}
+
+function encode(request: unknown): Uint8Array {
+  return new TextEncoder().encode(JSON.stringify(request));
+}
+
+function decode(payload: Uint8Array, what: "request" | "channel"): unknown {
+  try {
+    return parseJson(new TextDecoder().decode(payload));
+  } catch (error) {
+    throw notKnown(what, error);
+  }
+}
+
+function parse<T>(schema: z.ZodType<T>, request: unknown, what = "request"): T {
+  const result = schema.safeParse(request);
+  if (result.success) return result.data;
+  throw notKnown(what, result.error);
+}
+
+async function* jsonLines(items: Items<unknown> | Promise<Iterable<unknown>>): Bytes {
+  for await (const lines of joinedTexts(await items, (item) => `${JSON.stringify(item)}\n`))
+    yield Buffer.from(lines);
+}
+
+async function* values<T>(chunks: Bytes, schema: z.ZodType<T>): AsyncIterable<T> {
+  // The network cuts long chunks into pieces, so one line may come in several of them.
+  const lines = new LineDecoder();
+  for await (const chunk of chunks)
+    for (const line of lines.add(chunk)) yield schema.parse(parseJson(line));
+}
+
+function notKnown(what: string, cause?: unknown): OrchError {
+  const message = `The other node does not know this kind of ${what}`;
+  const hint = "Install the same version of orch on both nodes.";
+  return new OrchError(fault("invalid", message, hint), cause);
+}
+
+function stillStarting(): OrchError {
+  return new OrchError(fault("unreachable", "The node is still starting", "Try again."));
+}

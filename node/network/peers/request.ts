@@ -1,0 +1,71 @@
+import { z } from "zod";
+import type { NodeId } from "../../../state/ids.ts";
+
+/* How a feature defines a request between nodes. `Peers` serves and sends it. */
+
+/** Who may send a request. A member is checked again for each piece of the answer. */
+export type Callers = "members" | "log-holders";
+
+/** A request that is answered with plain bytes. */
+export interface BytesRequest<Asked> {
+  /** An object with a literal `kind`, or a union of such. List it in test/releases/shapes.ts. */
+  readonly schema: z.ZodType<Asked>;
+  readonly callers: Callers;
+}
+
+/** A request that is answered with any number of JSON values. */
+export interface StreamRequest<Asked, Answer> extends BytesRequest<Asked> {
+  readonly answer: z.ZodType<Answer>;
+  /**
+   * Null if the request only goes to a connected peer. Otherwise a log holder may pass it on, and
+   * this names in errors what the other node has.
+   */
+  readonly relayed: ((asked: Asked) => string) | null;
+}
+
+/** A request that any node answers with one JSON value. A log holder may always pass it on. */
+export interface Question<Asked, Answer> extends BytesRequest<Asked> {
+  readonly answer: z.ZodType<Answer>;
+}
+
+/** What a handler knows about a request. `signal` aborts when the caller has gone. */
+export interface Call {
+  readonly from: NodeId;
+  readonly signal: AbortSignal;
+}
+
+/** Sends a request to another node, and yields its answer. Throws OrchError. */
+export type Read<Asked, Piece> = (
+  node: NodeId,
+  asked: Asked,
+  signal: AbortSignal,
+) => AsyncIterable<Piece>;
+
+export type NamedNode = Readonly<Record<"id" | "name", string>>;
+export const namedNodesSchema = z.array(z.object({ id: z.string(), name: z.string() }));
+
+/** Puts a question to any node, this one included. */
+export interface Asker<Asked, Answer> {
+  /**
+   * Throws OrchError `unreachable` if `signal` aborts before the answer. No node in `unfit` gets
+   * the question, not even to pass it on.
+   */
+  one(
+    node: NamedNode,
+    asked: Asked,
+    signal: AbortSignal,
+    unfit?: ReadonlySet<string>,
+  ): Promise<Answer>;
+  /** Returns the valid answers that arrive in time, by the id of the node. Never throws. */
+  all(
+    nodes: readonly NamedNode[],
+    asked: Asked,
+    limitMs: number,
+  ): Promise<ReadonlyMap<string, Answer>>;
+}
+
+export function kindsOf(schema: z.core.$ZodType): readonly string[] {
+  if (schema instanceof z.ZodUnion) return schema.options.flatMap(kindsOf);
+  if (schema instanceof z.ZodObject) return kindsOf(schema.shape["kind"]);
+  return schema instanceof z.ZodLiteral ? [String(schema.value)] : [];
+}
