@@ -10,8 +10,38 @@ export const MAX_PEM_CHARACTERS: number = 28 * 1024;
 /** A file may also have comments, and parts that are not needed. */
 export const MAX_PEM_FILE_CHARACTERS: number = 4 * MAX_PEM_CHARACTERS;
 
+export const INGRESS_CODES = [
+  "ingress-off",
+  "proxy-missing",
+  "proxy-starting",
+  "proxy-failing",
+  "proxy-unknown",
+  "proxy-drained",
+  "proxy-limited",
+  "port-blocked",
+  "route-no-task",
+  "route-no-overlay",
+  "route-port-closed",
+  "route-not-http",
+  "route-no-answer",
+  "certificate-pending",
+  "certificate-missing",
+  "certificate-failed",
+  "certificate-expiring",
+  "certificate-expired",
+] as const;
+export type IngressCode = (typeof INGRESS_CODES)[number];
+
 const problem = z
-  .object({ message: z.string(), hint: z.string().describe("What to do next") })
+  .object({
+    code: z.enum(INGRESS_CODES).optional().describe("Older nodes send none"),
+    message: z.string(),
+    hint: z.string().describe("What to do next"),
+    remedy: z
+      .array(z.string())
+      .optional()
+      .describe("The arguments of an orch command that ends it"),
+  })
   .nullable();
 export type IngressProblem = NonNullable<DataOf<typeof problem>>;
 

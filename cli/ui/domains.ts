@@ -56,6 +56,6 @@ export function routeBadge({ state, problem }: DomainView): Badge {
   return { text: state, tone: state === "serving" && problem !== null ? "warn" : TONES[state] };
 }
 
-export function problemText(problem: IngressProblem | null): string {
+export function problemText(problem: Pick<IngressProblem, "message" | "hint"> | null): string {
   return problem === null ? "" : sentences(problem.message, problem.hint);
 }

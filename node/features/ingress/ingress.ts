@@ -32,6 +32,7 @@ import { PlanFetcher } from "./plan-fetcher.ts";
 import { catchUp, PlanSource } from "./plan-source.ts";
 import { Proxy, type ProxyReport } from "./proxy.ts";
 import { IngressRecords } from "./records.ts";
+import { type Survey, Surveyor } from "./surveyor.ts";
 import { domainViews } from "./views.ts";
 
 /** How often a log holder looks whether it has become the manager, with and without an ingress. */
@@ -64,6 +65,8 @@ interface Parts {
   readonly vault: Pick<Vault, "open" | "seal">;
   readonly listenersOf: TaskPorts;
   readonly log: (line: string) => void;
+  /** Called on the manager after each survey in the background. */
+  readonly onSurvey?: (survey: Survey) => void;
 }
 
 /**
@@ -81,6 +84,7 @@ export class Ingress {
   readonly #askProxy: Asker<z.infer<typeof PROXY.schema>, ProxyReport>;
   readonly #askManager: Asker<Asked, { body: unknown }>;
   readonly #looks: Repeated = new Repeated(() => this.#look());
+  readonly #surveyor: Surveyor;
   #led: { readonly term: number; readonly fleet: Fleet } | null = null;
   #logged = "";
 
@@ -97,6 +101,12 @@ export class Ingress {
     this.#fetcher = new PlanFetcher(local, source, this.#proxy);
     const whyUnready = (domain: string): string | null => this.#fleet.whyUnready(domain);
     this.#issuer = new Issuer({ records, local, log, whyUnready });
+    this.#surveyor = new Surveyor({
+      term: () => (local.node.isManager ? local.node.replica.raft.term : null),
+      survey: () => this.#survey(),
+      onSurvey: (survey) => parts.onSurvey?.(survey),
+      onError: (error) => this.#logOnce(error),
+    });
     this.#askProxy = peers.question(PROXY, ({ hasNews }) =>
       hasNews ? this.#fetcher.renew() : this.#proxy.status(),
     );
@@ -111,9 +121,11 @@ export class Ingress {
     overlay.follow(() => this.#proxy.followRows());
     const stops = [this.#fetcher.start(), loop.watch((events) => this.#note(events))];
     void this.#looks.now();
+    this.#surveyor.wake();
     return async () => {
       for (const stop of stops) stop();
       this.#looks.stop();
+      this.#surveyor.stop();
       this.#issuer.stop();
       await this.#proxy.close(settings.ephemeral || loop.hasLeft);
     };
@@ -192,22 +204,27 @@ export class Ingress {
         return null;
       case "status":
         return { proxies: (await this.#fleet.survey()).proxies, settings: records.settings() };
-      case "domains": {
-        const { state } = loop.node.replica;
-        const [fleet] = await Promise.all([this.#fleet.survey(), this.#listeners.refresh(state)]);
-        const nowMs = Date.now();
-        const choose = certificateChooser(records, nowMs);
-        return domainViews({
-          state,
-          settings: records.settings(),
-          fleet,
-          nowMs,
-          certificateOf: (name) => choose(name)?.view ?? null,
-          portsOf: (service) => this.#listeners.of(service),
-          standing: (name) => this.#issuer.standing(name),
-        });
-      }
+      case "domains":
+        return (await this.#survey()).routes;
     }
+  }
+
+  async #survey(): Promise<Survey> {
+    const [{ replica }, records] = [this.#parts.loop.node, this.#records];
+    if (records.settings()?.isEnabled === true) await this.#listeners.refresh(replica.state);
+    const fleet = await this.#fleet.survey();
+    const nowMs = Date.now();
+    const choose = certificateChooser(records, nowMs);
+    const routes = domainViews({
+      state: replica.state,
+      settings: records.settings(),
+      fleet,
+      nowMs,
+      certificateOf: (name) => choose(name)?.view ?? null,
+      portsOf: (service) => this.#listeners.of(service),
+      standing: (name) => this.#issuer.standing(name),
+    });
+    return { index: replica.raft.appliedIndex, proxies: fleet.proxies, routes };
   }
 
   get #fleet(): Fleet {
@@ -233,11 +250,16 @@ export class Ingress {
     );
     if (isAboutDomains) this.#offers.outdate();
     if (isAboutDomains || events.some(({ type }) => type === "node")) this.#wake();
+    const { isManager, replica } = this.#parts.loop.node;
+    const isRouted = ({ job }: StateEvent): boolean =>
+      replica.state.jobs.get(job ?? "")?.spec.services.some(({ routes }) => routes) === true;
+    if (isManager && events.some(isRouted)) this.#surveyor.wake();
   }
 
   /** The core is in the middle of a step when it reports events. */
   #wake(): void {
     if (this.#records.settings() === null) return;
+    this.#surveyor.wake();
     setImmediate(() => {
       void this.#looks.now();
       if (this.#parts.loop.node.isManager) this.#issuer.wake();
@@ -252,12 +274,16 @@ export class Ingress {
       try {
         this.#fleet.tell();
       } catch (error) {
-        const { message } = faultOf(error);
-        if (message !== this.#logged) this.#parts.log(`The ingress is not updated: ${message}`);
-        this.#logged = message;
+        this.#logOnce(error);
       }
     await delay((performance.now() - startMs) * REST_FACTOR, null, { ref: false });
     return LOOK_MS.used;
+  }
+
+  #logOnce(error: unknown): void {
+    const { message } = faultOf(error);
+    if (message !== this.#logged) this.#parts.log(`The ingress is not updated: ${message}`);
+    this.#logged = message;
   }
 }
 

@@ -1,6 +1,7 @@
 import type {
   CertificateView,
   DomainView,
+  IngressCode,
   IngressProblem,
   ProxyView,
 } from "../../../contract/ingress.ts";
@@ -50,19 +51,28 @@ export function proxyView(state: ClusterState, node: NodeRecord, facts: ProxyFac
   if (!isWanted) return view(isSettled || isSilent ? "off" : "starting");
   if (isSilent) {
     const hint = "Its HAProxy may still serve, but learns of no change. See `orch node ls`.";
-    return view("unknown", { message: "The node does not answer", hint });
+    return view("unknown", { code: "proxy-unknown", message: "The node does not answer", hint });
   }
   if (!isSettled || report === undefined) return view("starting");
-  if (report.problem !== null) return view("failing", report.problem);
+  if (report.problem !== null) return view("failing", { ...report.problem, code: "proxy-failing" });
   if (report.version === null) return view("starting");
   const unhealthy = whyUnhealthy(state, node);
   if (unhealthy === "overlay") {
     const message = `The node reaches no task. It has no overlay, because ${whyNoOverlay(node)}`;
-    return view("failing", { message, hint: `See \`orch node inspect ${node.name}\`.` });
+    return view("failing", {
+      code: "proxy-failing",
+      message,
+      hint: `See \`orch node inspect ${node.name}\`.`,
+    });
   }
-  if (unhealthy === null) return view("serving", report.shortage);
+  if (unhealthy === null)
+    return view("serving", report.shortage && { ...report.shortage, code: "proxy-limited" });
   const message = "The node is drained, so its health address sends load balancers away";
-  return view("serving", { message, hint: "A node that is only cordoned stays healthy." });
+  return view("serving", {
+    code: "proxy-drained",
+    message,
+    hint: "A node that is only cordoned stays healthy.",
+  });
 }
 
 export interface DomainFacts {
@@ -112,8 +122,8 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
   return views.toSorted((a, b) => Number(routeKey(a) > routeKey(b)) * 2 - 1);
 }
 
-function failing(message: string, hint: string): Verdict {
-  return { state: "failing", problem: { message, hint } };
+function failing(code: IngressCode, message: string, hint: string): Verdict {
+  return { state: "failing", problem: { code, message, hint } };
 }
 
 /** Null if nothing keeps requests from the service. */
@@ -122,7 +132,10 @@ function serviceVerdict(facts: DomainFacts, job: Job, service: ServiceSpec): Ver
   if (job.stopped.includes(service.name)) return { state: "stopped", problem: null };
   if (settings?.isEnabled !== true) {
     const problem = { message: "The ingress is not enabled", hint: "Run `orch ingress enable`." };
-    return { state: "off", problem };
+    return {
+      state: "off",
+      problem: { ...problem, code: "ingress-off", remedy: ["ingress", "enable"] },
+    };
   }
   if (fleet.proxies.some(({ state }) => state === "serving")) return null;
   if (fleet.proxies.some(({ state }) => state === "starting"))
@@ -131,8 +144,16 @@ function serviceVerdict(facts: DomainFacts, job: Job, service: ServiceSpec): Ver
     problem ? { name, ...problem } : [],
   );
   return first === undefined
-    ? failing("No node has the labels that the ingress asks for", "See `orch ingress status`.")
-    : failing(`No proxy serves. On ${first.name}: ${first.message}`, first.hint);
+    ? failing(
+        "proxy-missing",
+        "No node has the labels that the ingress asks for",
+        "See `orch ingress status`.",
+      )
+    : failing(
+        first.code ?? "proxy-failing",
+        `No proxy serves. On ${first.name}: ${first.message}`,
+        first.hint,
+      );
 }
 
 function domainVerdict(
@@ -143,42 +164,59 @@ function domainVerdict(
   const { problem } = standing(domain);
   const add = "Add one with `orch cert add`.";
   if (certificate === null && settings?.authority.kind === "none")
-    return failing("No certificate covers this domain", add);
+    return failing("certificate-missing", "No certificate covers this domain", add);
   if (certificate === null) return { state: problem === null ? "waiting" : "failing", problem };
   const leftMs = Date.parse(certificate.expiresAt) - nowMs;
   const day = certificate.expiresAt.slice(0, 10);
   if (leftMs <= 0) {
     const cause = problem === null ? "" : `. ${problem.message}`;
-    return failing(`The certificate expired on ${day}${cause}`, problem?.hint ?? add);
+    return failing(
+      "certificate-expired",
+      `The certificate expired on ${day}${cause}`,
+      problem?.hint ?? add,
+    );
   }
   const refusal = fleet.refused.get(fleet.offer.domains.get(domain) ?? "");
-  if (refusal !== undefined) return failing(`HAProxy refuses the certificate on ${refusal}`, add);
+  if (refusal !== undefined)
+    return failing("certificate-failed", `HAProxy refuses the certificate on ${refusal}`, add);
   if (fleet.offers.some(({ domains }) => (domains.get(domain) ?? null) === null))
     return { state: "waiting", problem: null };
   if (problem !== null || certificate.renewsAt !== null || leftMs > EXPIRY_WARNING_MS)
     return { state: "serving", problem };
   const message = `The certificate expires on ${day}, and orch does not renew it`;
-  return { state: "serving", problem: { message, hint: "Add a new one with `orch cert add`." } };
+  return {
+    state: "serving",
+    problem: { code: "certificate-expiring", message, hint: "Add a new one with `orch cert add`." },
+  };
 }
 
 /** A problem of the tasks must not hide that the certificate is not renewed. */
 function combined(outer: Verdict, inner: IngressProblem | null): Verdict {
   if (outer.state !== "serving" || inner === null) return outer;
   const also = outer.problem === null ? "" : `. ${outer.problem.message}`;
-  return failing(inner.message + also, inner.hint);
+  return { state: "failing", problem: { ...inner, message: inner.message + also } };
 }
 
 function portProblem(port: number, open: readonly number[] | null): IngressProblem | null {
   if (open === null || open.includes(port)) return null;
   const instead = open.length === 0 ? "" : `. It listens on ${someInWords(open.map(String))}`;
   const hint = "Set `port` in `x-orch.domain`, and let the program listen on 0.0.0.0.";
-  return { message: `The service does not listen on port ${port}${instead}`, hint };
+  return {
+    code: "route-port-closed",
+    message: `The service does not listen on port ${port}${instead}`,
+    hint,
+  };
 }
 
 function taskProblem({ name }: Job, service: ServiceSpec): IngressProblem {
   if (needsAddress(service))
-    return { message: "The service has no healthy task", hint: `See \`orch job status ${name}\`.` };
+    return {
+      code: "route-no-task",
+      message: "The service has no healthy task",
+      hint: `See \`orch job status ${name}\`.`,
+    };
   return {
+    code: "route-no-overlay",
     message: "The proxy cannot reach the service, because its job is not in the overlay",
     hint: "`orch doctor` says why the nodes have no overlay. Then run the job again.",
   };

@@ -123,7 +123,8 @@ export class Issuer {
     // A list of all domains shares one survey.
     if (this.#survey === null) queueMicrotask(() => (this.#survey = null));
     this.#survey ??= this.#look();
-    return standingOf(this.#survey.situationOf(domain));
+    const { problem, nextAttemptAtMs } = standingOf(this.#survey.situationOf(domain));
+    return { problem: problem && { code: "certificate-failed", ...problem }, nextAttemptAtMs };
   }
 
   get #isActive(): boolean {

@@ -1,0 +1,78 @@
+import type { DomainView, ProxyView } from "../../../contract/ingress.ts";
+import { Repeated } from "../../../io/repeated.ts";
+
+/** How often a node looks whether it has become the manager, or a survey is due. */
+const LOOK_MS = 500;
+/** The time between two surveys. It grows in step with the proxies or routes beyond SMALL. */
+const INTERVAL_MS = { changed: 100, waiting: 1_000, idle: 2_000 } as const;
+const SMALL = { proxies: 20, routes: 200 } as const;
+
+export interface Survey {
+  /** The applied log index that the routes reflect. */
+  readonly index: number;
+  readonly proxies: readonly ProxyView[];
+  readonly routes: readonly DomainView[];
+}
+
+interface Parts {
+  /** Null unless this node is the manager. */
+  readonly term: () => number | null;
+  readonly survey: () => Promise<Survey>;
+  readonly onSurvey: (survey: Survey) => void;
+  readonly onError: (error: unknown) => void;
+}
+
+/** Decides when the manager surveys the ingress. Without proxies and routes, only after `wake`. */
+export class Surveyor {
+  readonly #parts: Parts;
+  readonly #looks: Repeated = new Repeated(() => this.#look());
+  #term: number | null = null;
+  #intervalMs = 0;
+  #scale = 1;
+  #lastMs = -Infinity;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** Call this at the start, and when something has changed. A burst of calls shares a survey. */
+  wake(): void {
+    if (this.#intervalMs === INTERVAL_MS.changed) return;
+    this.#intervalMs = INTERVAL_MS.changed;
+    // The core is in the middle of a step when it reports events.
+    setImmediate(() => void this.#looks.now());
+  }
+
+  stop(): void {
+    this.#looks.stop();
+  }
+
+  get #leftMs(): number {
+    return this.#lastMs + this.#intervalMs * this.#scale - performance.now();
+  }
+
+  async #look(): Promise<number> {
+    const term = this.#parts.term();
+    if (term === null) return LOOK_MS;
+    if (term !== this.#term || this.#leftMs <= 0) {
+      [this.#term, this.#intervalMs] = [term, Infinity];
+      const intervalMs = await this.#survey().catch((error: unknown) => {
+        this.#parts.onError(error);
+        return INTERVAL_MS.waiting;
+      });
+      this.#intervalMs = Math.min(this.#intervalMs, intervalMs);
+      this.#lastMs = performance.now();
+    }
+    return Math.max(0, Math.min(LOOK_MS, this.#leftMs));
+  }
+
+  async #survey(): Promise<number> {
+    const survey = await this.#parts.survey();
+    if (this.#parts.term() === this.#term) this.#parts.onSurvey(survey);
+    const [{ routes }, proxies] = [survey, survey.proxies.filter(({ state }) => state !== "off")];
+    const states = new Set([...proxies, ...routes].map(({ state }) => state));
+    this.#scale = Math.max(1, proxies.length / SMALL.proxies, routes.length / SMALL.routes);
+    if (states.size === 0) return Infinity;
+    return states.has("waiting") || states.has("starting") ? INTERVAL_MS.waiting : INTERVAL_MS.idle;
+  }
+}
