@@ -36,7 +36,7 @@ export const manifestSchema = shape("Manifest", {
   blobs: z.array(blobSchema).min(1).max(MAX_BLOBS).describe("An image: configuration, then layers"),
   origin: z
     .enum([...aboutSchema.shape.origin.options, "engine"])
-    .describe("engine: a node has captured it"),
+    .describe("engine: a node has exported it"),
   addedAtMs: z.number(),
 });
 export interface Manifest extends DataOf<typeof manifestSchema> {}

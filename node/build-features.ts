@@ -14,7 +14,7 @@ import { NodeDoctor } from "./host/doctor/node-doctor.ts";
 import type { NodeLoop, Supplies } from "./event-loop.ts";
 import { imageResolver } from "./features/images/resolver.ts";
 import { imageSurvey } from "./features/images/survey.ts";
-import { capture, imageSupply } from "./features/images/travel.ts";
+import { exportImage, imageSupply } from "./features/images/travel.ts";
 import { Ingress } from "./features/ingress/ingress.ts";
 import type { LocalNode } from "./local-node.ts";
 import { pathLooks } from "./features/volumes/path-looks.ts";
@@ -112,7 +112,7 @@ function imageFeatures(
   const survey = imageSurvey(peers, local, engines);
   const inventory = new Inventory(peers.self, local, artifacts);
   const carryOut = artifactOrders(peers, artifacts, (service) =>
-    capture(artifacts, engines.images, service),
+    exportImage(artifacts, engines.images, service),
   );
   const shared = { peers, artifacts, inventory, carryOut };
   const keeper = new Keeper({ ...shared, local, log: parts.log, locate: survey.locate });

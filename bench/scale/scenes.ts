@@ -65,7 +65,7 @@ export interface SceneLoss {
   readonly replacedMs: readonly number[];
   /** How many healthy nodes were declared down. */
   readonly falseDowns: number;
-  /** The number of alerts and indirect probes, including the replies to such probes. */
+  /** The number of suspicions and indirect probes, including the replies to such probes. */
   readonly alarms: number;
   readonly memberBytes: number;
   readonly longest: Longest;

@@ -107,7 +107,7 @@ function awayOf(fates: readonly (readonly [RelativeMount, Fate])[]): readonly Aw
   return fates.flatMap(([mount, fate]): Away[] => (fate.kind === "away" ? [[mount, fate]] : []));
 }
 
-/** Returns null below feature level 2, where each such path stays on the caller's node. */
+/** Returns null below feature level 2, where each such path stays on the submitter. */
 async function survey(
   client: Client,
   { name, defaultName, origin, file }: Submission,

@@ -32,7 +32,7 @@ export interface KnownMembers {
  * An observer can't reach its subject. Either the stream broke (`reset`), or the subject was silent
  * for too long (`silent`).
  */
-export interface Alert {
+export interface SentSuspicion {
   readonly subject: NodeId;
   readonly how: "reset" | "silent";
   /** For how long the observer had not reached the subject when it sent the message. */
@@ -83,10 +83,10 @@ export type NodeMessage =
   /** Whether the sender, a log holder, fails to dial the receiver. */
   | { readonly kind: "undialable"; readonly undialable: boolean }
   /**
-   * All current alerts of the sender. The message goes to every log holder, and the alerts are
-   * valid for `validMs`.
+   * All current suspicions of the sender. The message goes to every log holder, and the suspicions
+   * are valid for `validMs`.
    */
-  | { readonly kind: "alerts"; readonly alerts: readonly Alert[]; readonly validMs: number }
+  | { readonly kind: "alerts"; readonly alerts: readonly SentSuspicion[]; readonly validMs: number }
   /**
    * A worker asks the manager to open a session. `session`: the number that the worker gives the
    * session, which is higher each time.

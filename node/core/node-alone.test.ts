@@ -108,7 +108,7 @@ it("shows the status of a node as unknown if it has no connection to it and does
   if (!Array.isArray(nodes)) throw new Error("refused");
   const silent = nodes.filter(({ status }: NodeView) => status === null);
   expect(nodes.length).toBe(22);
-  // b is connected to no other node, and has not raised any alerts yet.
+  // b is connected to no other node, and has not raised any suspicions yet.
   expect(silent.length).toBe(21);
 });
 

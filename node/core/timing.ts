@@ -353,8 +353,8 @@ export const FULL_MESH_NODES = 16;
 export const RINGS = 8;
 
 /**
- * How many observers must have alerts about a node before SESSION_MISSED_MS applies. If the node
- * has fewer than five observers, a majority of them is enough.
+ * How many observers must have suspicions about a node before SESSION_MISSED_MS applies. If the
+ * node has fewer than five observers, a majority of them is enough.
  */
 export const OBSERVERS_ENOUGH = 3;
 
@@ -383,18 +383,18 @@ export const INDIRECT_PROBES = 2;
 export const INDIRECT_PROBE_MS = 700;
 
 /**
- * The time after which an observer first repeats an alert. While the alert lasts, the observer
- * repeats it less and less often.
+ * The time after which an observer first repeats a suspicion. While the suspicion lasts, the
+ * observer repeats it less and less often.
  */
-export const ALERT_MS = 1_000;
-/** The longest time between two repetitions of an alert. */
-export const ALERT_MAX_MS = 30_000;
+export const SUSPICION_MS = 1_000;
+/** The longest time between two repetitions of a suspicion. */
+export const SUSPICION_MAX_MS = 30_000;
 
 /**
- * How long an alert is valid, in repeat intervals. The margin keeps it valid if a repetition is
+ * How long a suspicion is valid, in repeat intervals. The margin keeps it valid if a repetition is
  * lost.
  */
-export const ALERT_VALID = 3;
+export const SUSPICION_VALID = 3;
 
 /**
  * How long a task that is to stop waits for nodes that still send it new connections. One slow node

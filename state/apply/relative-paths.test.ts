@@ -95,7 +95,7 @@ test.each([
   expect(shop.task("shop", "renamed", 1).spec.volumes).toMatchObject([{ source: "/shop/data" }]);
 });
 
-test("a path in the job's home needs no caller, and keeps the node that the scheduler chose", () => {
+test("a path in the job's home needs no submitter, and keeps the node that the scheduler chose", () => {
   const shop = new Shop(2);
   const home = "/var/lib/orch-data/shop";
   const onB = "scale: 2, deploy: {placement: {constraints: [node.hostname == b]}}";

@@ -29,7 +29,7 @@ interface Earlier {
 }
 
 /**
- * Decides where the relative paths of a submitted job are. A new path is on the node `callerId`,
+ * Decides where the relative paths of a submitted job are. A new path is on the node `submitterId`,
  * unless it is in the job's `dataHome`. A known path keeps its node and its folder if the job now
  * comes from another machine. Changes nothing. Returns a fault if the service of a new path could
  * not run where the path is. With `only`, the result has the chosen services. The others only show
@@ -38,24 +38,24 @@ interface Earlier {
 export function settlePaths(
   tables: Tables,
   whole: JobSpec,
-  callerId: NodeId | undefined,
+  submitterId: NodeId | undefined,
   change: Change,
   only?: readonly string[],
 ): SettledJob | Fault {
   const submitted = chosenServices(whole, only);
   if (!hasRelativePaths(submitted)) return { spec: submitted, records: [] };
   const job = submitted.name;
-  const caller = callerId === undefined ? undefined : tables.nodes.rows.get(callerId);
-  const nearCaller = (record: VolumeRecord): NodeRecord | undefined => {
+  const submitter = submitterId === undefined ? undefined : tables.nodes.rows.get(submitterId);
+  const nearSubmitter = (record: VolumeRecord): NodeRecord | undefined => {
     const node = tables.nodes.rows.get(record.node);
-    return node && caller && engineKey(node) === engineKey(caller) ? node : undefined;
+    return node && submitter && engineKey(node) === engineKey(submitter) ? node : undefined;
   };
   const old = tables.jobs.rows.get(job)?.spec;
   const earlier = earlierPaths(tables, old, whole, only);
   const keep = (volume: VolumeSpec): VolumeSpec => {
     if (!isRelative(volume)) return volume;
     const before = earlier.get(pathName(job, volume.source));
-    const isElsewhere = before !== undefined && nearCaller(before.record) === undefined;
+    const isElsewhere = before !== undefined && nearSubmitter(before.record) === undefined;
     return isElsewhere ? { ...volume, source: before.source } : volume;
   };
   const services = submitted.services.map((each) => ({ ...each, volumes: each.volumes.map(keep) }));
@@ -65,7 +65,7 @@ export function settlePaths(
   for (const service of services) {
     const mounts = dataMounts(job, service);
     const other = mounts.map(find).find((record) => record !== undefined);
-    const node = other === undefined ? caller : nearCaller(other);
+    const node = other === undefined ? submitter : nearSubmitter(other);
     for (const { name } of mounts.filter((each) => each.isRelative && find(each) === undefined)) {
       // No node has such a folder yet, so the scheduler may choose one.
       if (tables.cluster.featureLevel >= 2 && isInHome(job, name)) continue;

@@ -138,7 +138,7 @@ export const planActionSchema = z.discriminatedUnion("kind", [
  */
 export const jobPutSchema = z.object({
   kind: z.literal("job-put"),
-  /** The node on whose machine `orch run` was called. It has the job's new relative paths. */
+  /** The submitter, on whose machine `orch run` ran. It has the job's new relative paths. */
   caller: nodeIdSchema.optional(),
   spec: jobSpecSchema,
   ifVersion,

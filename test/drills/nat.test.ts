@@ -142,7 +142,7 @@ describe("two nodes behind different NATs", () => {
     for (const task of first.values()) expect(await logs(open(3), task)).toContain("first on");
     await put("web", "second");
     await spread("web", 2);
-    // This is long enough for every observer to raise an alert.
+    // This is long enough for every observer to raise a suspicion.
     const endMs = performance.now() + 30_000;
     while (performance.now() < endMs) {
       const views = await open(2).get<NodeView[]>("/v1/nodes");

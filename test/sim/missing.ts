@@ -22,8 +22,8 @@ const SILENT_MS = 5_500;
  */
 const MANAGER_SILENT_MS = 8_000;
 /**
- * Additional time if messages are lost or slow, because heartbeats, alerts and votes may have to be
- * repeated.
+ * Additional time if messages are lost or slow, because heartbeats, suspicions and votes may have
+ * to be repeated.
  */
 const LOSSY_MS = 8_000;
 

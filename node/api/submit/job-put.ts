@@ -43,7 +43,7 @@ export async function prepareJobPut(
     ...(contents.length > 0 && { contents }),
     ...(images.length > 0 && { images }),
   };
-  const from = callerOf(job.spec, body, backend);
+  const from = submitterOf(job.spec, body, backend);
   const command = { kind: "job-put", ...job, ...brought, ...from, ifVersion } as const;
   const search = await searchPaths(command, cluster);
   return {
@@ -59,8 +59,8 @@ export async function prepareJobPut(
   };
 }
 
-/** Names this node as the caller if the job has relative paths and they are on this machine. */
-function callerOf(
+/** Names this node as the submitter if the job has relative paths and they are on this machine. */
+function submitterOf(
   spec: JobSpec,
   submission: JobSubmission,
   backend: Pick<Backend, "local">,

@@ -47,9 +47,9 @@ class Crowd {
   readonly dead = new Set<NodeId>();
   readonly deaf = new Set<NodeId>();
   readonly mute = new Set<NodeId>();
-  /** All nodes about which any log holder ever had an alert. */
+  /** All nodes about which any log holder ever had a suspicion. */
   readonly accused = new Set<NodeId>();
-  /** The largest number of alerts about one node at one time. */
+  /** The largest number of suspicions about one node at one time. */
   mostAtOnce = 0;
   /** How many messages each node received, not counting probes and their replies. */
   readonly toHolders = new Map<NodeId, number>();
@@ -125,7 +125,7 @@ class Crowd {
     }
   }
 
-  /** The observers that have an alert about a node, as far as any log holder knows. */
+  /** The observers that have a suspicion about a node, as far as any log holder knows. */
   suspectedBy(node: NodeId): Set<NodeId> {
     const suspicions = HOLDERS.filter((holder) => !this.dead.has(holder)).flatMap(
       (holder) => this.#watches.get(holder)?.suspicionsOf(node, this.now) ?? [],
@@ -133,26 +133,28 @@ class Crowd {
     return new Set(suspicions.map(({ observer }) => observer));
   }
 
-  /** The number of `node`'s observers and the number of their alerts, as `holder` counts them. */
-  of(holder: NodeId, node: NodeId): { observers: number; alerts: number } {
+  /**
+   * The number of `node`'s observers and the number of their suspicions, as `holder` counts them.
+   */
+  of(holder: NodeId, node: NodeId): { observers: number; suspicions: number } {
     const seen = this.#watches.get(holder)?.tallyOf(node, () => true, this.now);
-    return { observers: seen?.observers ?? 0, alerts: seen?.alerts.length ?? 0 };
+    return { observers: seen?.observers ?? 0, suspicions: seen?.suspicions.length ?? 0 };
   }
 }
 
 describe("many nodes that observe each other", () => {
-  it("raise no alerts while all nodes are up", () => {
+  it("raise no suspicions while all nodes are up", () => {
     const crowd = new Crowd();
     crowd.pass(60_000);
     expect(crowd.accused.size).toBe(0);
   });
 
-  it("never raise two alerts about a healthy node at the same time, even if one message in twenty is lost", () => {
+  it("never raise two suspicions about a healthy node at the same time, even if one message in twenty is lost", () => {
     const crowd = new Crowd();
     crowd.lossPerMille = 50;
     crowd.pass(300_000);
     // Sometimes an observer misses three replies in a row, and then also the answers of both nodes
-    // that it asked for help. It then raises a false alert, but withdraws it within seconds.
+    // that it asked for help. It then raises a false suspicion, but withdraws it within seconds.
     expect(crowd.mostAtOnce).toBeLessThan(2);
     expect(crowd.accused.size).toBeLessThan(COUNT / 4);
   });
@@ -167,7 +169,7 @@ describe("many nodes that observe each other", () => {
     for (const holder of HOLDERS) {
       expect(crowd.of(holder, fallen)).toEqual({
         observers: observers.length,
-        alerts: observers.length,
+        suspicions: observers.length,
       });
     }
     expect([...crowd.accused]).toEqual([fallen]);
@@ -181,8 +183,8 @@ describe("many nodes that observe each other", () => {
     crowd.mute.add(silent);
     crowd.pass(4000);
     for (const holder of HOLDERS) {
-      const { observers, alerts } = crowd.of(holder, silent);
-      expect(alerts).toBe(observers);
+      const { observers, suspicions } = crowd.of(holder, silent);
+      expect(suspicions).toBe(observers);
     }
     crowd.pass(60_000);
     expect([...crowd.accused]).toEqual([silent]);
@@ -208,16 +210,16 @@ describe("many nodes that observe each other", () => {
     crowd.toHolders.clear();
     crowd.pass(1000);
     for (const node of fallen) {
-      const { observers, alerts } = crowd.of(MANAGER, node);
-      expect(alerts).toBe(observers);
-      expect(alerts).toBeGreaterThanOrEqual(OBSERVERS_ENOUGH);
+      const { observers, suspicions } = crowd.of(MANAGER, node);
+      expect(suspicions).toBe(observers);
+      expect(suspicions).toBeGreaterThanOrEqual(OBSERVERS_ENOUGH);
     }
     expect(crowd.accused).toEqual(new Set(fallen));
     crowd.toHolders.clear();
     crowd.pass(600_000);
     crowd.toHolders.clear();
     crowd.pass(60_000);
-    // Twice a minute, each observer repeats its alerts and asks two nodes to probe each failed
+    // Twice a minute, each observer repeats its suspicions and asks two nodes to probe each failed
     // subject.
     const most = Math.max(...crowd.toHolders.values());
     expect(most).toBeLessThan(COUNT * 2 * 4);

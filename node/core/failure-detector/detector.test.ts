@@ -58,18 +58,19 @@ class Bench {
     this.watch.tick(true, this.now);
   }
 
-  /** The node `from` sends alerts about the nodes in `missed`. */
+  /** The node `from` sends suspicions about the nodes in `missed`. */
   says(from: NodeId, ...missed: readonly NodeId[]): void {
-    const alerts = missed.map((subject) => ({ subject, how: "silent" as const, ageMs: 0 }));
-    this.watch.message(from, { kind: "alerts", alerts, validMs: 60_000 }, this.now);
+    const suspicions = missed.map((subject) => ({ subject, how: "silent" as const, ageMs: 0 }));
+    this.watch.message(from, { kind: "alerts", alerts: suspicions, validMs: 60_000 }, this.now);
   }
 
   /**
-   * Returns how many observers a node has according to `tallyOf`, and which of them have alerts.
+   * Returns how many observers a node has according to `tallyOf`, and which of them have
+   * suspicions.
    */
   of(node: NodeId, isThere: (observer: NodeId) => boolean = EVERYONE): [number, NodeId[]] {
-    const { observers, alerts } = this.watch.tallyOf(node, isThere, this.now);
-    return [observers, alerts.map(({ observer }) => observer)];
+    const { observers, suspicions } = this.watch.tallyOf(node, isThere, this.now);
+    return [observers, suspicions.map(({ observer }) => observer)];
   }
 
   missing(node: NodeId): NodeId[] {

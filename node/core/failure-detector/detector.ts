@@ -3,7 +3,7 @@ import type { NodeId } from "../../../state/ids.ts";
 import type { MemberList } from "../membership/member-list.ts";
 import type { NodeMessage } from "../message.ts";
 import { FULL_MESH_NODES, RESTART_GRACE_MS, START_GRACE_MS } from "../timing.ts";
-import { Alerts, type Suspicion } from "./alerts.ts";
+import { Suspicions, type Suspicion } from "./suspicions.ts";
 import { Observer, type ObserverMessage } from "./observer.ts";
 import { type Neighbours, Rings } from "../membership/rings.ts";
 
@@ -20,18 +20,20 @@ export function isDetectorMessage(m: NodeMessage): m is DetectorMessage {
 export interface ObserverTally {
   /** How many observers are up themselves. */
   readonly observers: number;
-  /** The alerts from those observers. */
-  readonly alerts: readonly Suspicion[];
+  /** The suspicions from those observers. */
+  readonly suspicions: readonly Suspicion[];
 }
 
-/** Observes other nodes, and collects the alerts of all observers if this node holds the log. */
+/**
+ * Observes other nodes, and collects the suspicions of all observers if this node holds the log.
+ */
 export class FailureDetector {
   readonly startedAtMs: Millis;
   readonly #self: NodeId;
   readonly #memberList: MemberList;
   readonly #send: (to: NodeId, message: NodeMessage) => void;
   readonly #observer: Observer;
-  readonly #alerts: Alerts = new Alerts();
+  readonly #suspicions: Suspicions = new Suspicions();
   /** The peers with a working stream. */
   readonly #connected: Set<NodeId> = new Set();
   /** The members that this node cannot dial. */
@@ -97,13 +99,13 @@ export class FailureDetector {
     return this.#connected.has(node);
   }
 
-  /** `Observer` documents `rttMs`, `alertOf` and `sureSinceMs`. */
+  /** `Observer` documents `rttMs`, `suspicionOf` and `sureSinceMs`. */
   rttMs(node: NodeId): number | null {
     return this.#observer.rttMs(node);
   }
 
-  alertOf(node: NodeId): Suspicion | null {
-    return this.#observer.alertOf(node);
+  suspicionOf(node: NodeId): Suspicion | null {
+    return this.#observer.suspicionOf(node);
   }
 
   sureSinceMs(node: NodeId, now: Millis): Millis | null {
@@ -146,12 +148,12 @@ export class FailureDetector {
       this.#observer.message(from, m, now);
       return;
     }
-    // Accept only alerts about the sender's own subjects, because a faulty node might report
-    // everybody. Most messages have no alerts and skip the lookup, because it may rebuild the
+    // Accept only suspicions about the sender's own subjects, because a faulty node might report
+    // everybody. Most messages have no suspicions and skip the lookup, because it may rebuild the
     // rings, which is slow while thousands of nodes join.
     const subjects = m.alerts.length === 0 ? [] : this.#neighbours(from).subjects;
-    const alerts = m.alerts.filter(({ subject }) => subjects.includes(subject));
-    this.#alerts.heard(from, { ...m, alerts }, now);
+    const suspicions = m.alerts.filter(({ subject }) => subjects.includes(subject));
+    this.#suspicions.heard(from, { ...m, alerts: suspicions }, now);
   }
 
   /**
@@ -160,7 +162,7 @@ export class FailureDetector {
   tick(hasManager: boolean, now: Millis): void {
     this.#refresh(now);
     this.#observer.tick(hasManager, now);
-    this.#alerts.tick(this.#members, now);
+    this.#suspicions.tick(this.#members, now);
   }
 
   #refresh(now: Millis): void {
@@ -180,25 +182,25 @@ export class FailureDetector {
     return this.#rings.of(node);
   }
 
-  /** All alerts about a node, including those from observers that other nodes can't reach. */
+  /** All suspicions about a node, including those from observers that other nodes can't reach. */
   suspicionsOf(node: NodeId, now: Millis): readonly Suspicion[] {
-    return this.#alerts.of(node, now);
+    return this.#suspicions.of(node, now);
   }
 
   /**
-   * The alerts about a node from observers that are up. `isThere`: whether an observer is up, as
-   * far as the manager knows. An observer that other nodes can't reach does not count, because it
-   * may be cut off itself.
+   * The suspicions about a node from observers that are up. `isThere`: whether an observer is up,
+   * as far as the manager knows. An observer that other nodes can't reach does not count, because
+   * it may be cut off itself.
    */
   tallyOf(node: NodeId, isThere: (observer: NodeId) => boolean, now: Millis): ObserverTally {
     const observers = this.#neighbours(node).observers.filter(
       (observer) =>
         isThere(observer) &&
-        this.#alerts.of(observer, now).every((suspicion) => suspicion.observer === node),
+        this.#suspicions.of(observer, now).every((suspicion) => suspicion.observer === node),
     );
-    const alerts = this.#alerts
+    const suspicions = this.#suspicions
       .of(node, now)
       .filter(({ observer }) => observers.includes(observer));
-    return { observers: observers.length, alerts };
+    return { observers: observers.length, suspicions };
   }
 }

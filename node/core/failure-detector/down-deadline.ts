@@ -26,13 +26,14 @@ export interface Evidence {
    */
   readonly lostAtMs: Millis | null;
   /**
-   * When the manager itself, as an observer, raised its alert about the node; null if it has none.
+   * When the manager itself, as an observer, raised its suspicion about the node; null if it has
+   * none.
    */
   readonly sureSinceMs: Millis | null;
   /** How many observers are up themselves. */
   readonly observers: number;
-  /** The alerts from those observers. */
-  readonly alerts: readonly { readonly sinceMs: Millis }[];
+  /** The suspicions from those observers. */
+  readonly suspicions: readonly { readonly sinceMs: Millis }[];
 }
 
 /**
@@ -45,10 +46,10 @@ const OPENED_MS = SESSION_BROKEN_MS / 2;
  * Silence may only mean that the link between the manager and the node is broken. So the wait
  * depends on the node's observers:
  *
- * - If enough observers have alerts about the node, the manager waits for one missed beat.
- * - If only some have alerts, it waits for three.
- * - If none has alerts, the node is probably up, and only the manager can't reach it. The manager
- *   waits longer, but then declares the node down, because nobody can give it work.
+ * - If enough observers have suspicions about the node, the manager waits for one missed beat.
+ * - If only some have suspicions, it waits for three.
+ * - If none has suspicions, the node is probably up, and only the manager can't reach it. The
+ *   manager waits longer, but then declares the node down, because nobody can give it work.
  *
  * As long as the manager hears from a node, it does not declare it down, whatever the observers
  * report.
@@ -62,13 +63,13 @@ export function downAtMs(evidence: Evidence): Millis {
   if (session !== null) return session.lastHeardMs + SILENT_MS[agreed];
   if (expectedAtMs !== null) return expectedAtMs + START_GRACE_MS;
   if (agreed === "nobody") return managesSinceMs + SESSION_ALONE_MS;
-  // In a small cluster a single alert can be enough. But the only alert may be the manager's own,
-  // so the manager still gives the node time to open a session.
-  const isAgreed = agreed === "enough" && evidence.alerts.length > 1;
+  // In a small cluster a single suspicion can be enough. But the only suspicion may be the
+  // manager's own, so the manager still gives the node time to open a session.
+  const isAgreed = agreed === "enough" && evidence.suspicions.length > 1;
   const soonest = isAgreed ? soonestDownAtMs(evidence) : managesSinceMs + OPENED_MS;
   if (lostAtMs !== null) return Math.max(lostAtMs + SESSION_BROKEN_MS, soonest);
   if (agreed === "some") return managesSinceMs + SESSION_GRACE_MS;
-  const missedSinceMs = Math.min(...evidence.alerts.map(({ sinceMs }) => sinceMs));
+  const missedSinceMs = Math.min(...evidence.suspicions.map(({ sinceMs }) => sinceMs));
   return Math.max(missedSinceMs + SESSION_BROKEN_MS, soonest);
 }
 
@@ -86,8 +87,8 @@ export function soonestDownAtMs({
     return session.brokenAtMs + SESSION_BROKEN_MS;
   if (session !== null) return session.lastHeardMs + SESSION_MISSED_MS;
   if (expectedAtMs !== null) return expectedAtMs + START_GRACE_MS;
-  // The node has OPENED_MS to open a session. If the manager raised its own alert about the node
-  // before being elected, the timeout counts from that alert.
+  // The node has OPENED_MS to open a session. If the manager raised its own suspicion about the
+  // node before being elected, the timeout counts from that suspicion.
   return Math.max(
     managesSinceMs,
     Math.min(managesSinceMs, sureSinceMs ?? managesSinceMs) + OPENED_MS,
@@ -103,12 +104,12 @@ const SILENT_MS: Readonly<Record<Agreement, number>> = {
 };
 
 /**
- * How many observers have alerts about the node: enough to confirm that it is down, some, or
+ * How many observers have suspicions about the node: enough to confirm that it is down, some, or
  * nobody. A node without observers counts as `some`.
  */
-function agreement({ observers, alerts }: Evidence): Agreement {
+function agreement({ observers, suspicions }: Evidence): Agreement {
   if (observers === 0) return "some";
-  if (alerts.length === 0) return "nobody";
+  if (suspicions.length === 0) return "nobody";
   const enough = Math.min(OBSERVERS_ENOUGH, Math.floor(observers / 2) + 1);
-  return alerts.length >= enough ? "enough" : "some";
+  return suspicions.length >= enough ? "enough" : "some";
 }

@@ -10,7 +10,7 @@ const NOTHING: Evidence = {
   lostAtMs: null,
   sureSinceMs: null,
   observers: 8,
-  alerts: [],
+  suspicions: [],
 };
 
 it.each<[string, Partial<Evidence>, string[], string]>([
@@ -40,7 +40,7 @@ it.each<[string, Partial<Evidence>, string[], string]>([
   ],
   [
     "a node that a new manager never heard from",
-    { observers: 2, alerts: [{ sinceMs: NOW - 4_200 }, { sinceMs: NOW - 4_400 }] },
+    { observers: 2, suspicions: [{ sinceMs: NOW - 4_200 }, { sinceMs: NOW - 4_400 }] },
     ["n2", "n1"],
     "it has not contacted this manager, which was elected 0.8 s ago, and observers have not reached it for 4.4 s; not reached by n1 and n2 (2 of 2 observers)",
   ],

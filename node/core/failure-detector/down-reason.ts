@@ -13,7 +13,7 @@ export function describeDown(evidence: Evidence, missing: readonly string[], now
 }
 
 function bySession(evidence: Evidence, now: Millis): string {
-  const { session, expectedAtMs, managesSinceMs, lostAtMs, alerts } = evidence;
+  const { session, expectedAtMs, managesSinceMs, lostAtMs, suspicions } = evidence;
   if (session !== null && session.brokenAtMs !== null) {
     return `its connection to the manager broke ${seconds(now - session.brokenAtMs)} ago`;
   }
@@ -27,8 +27,8 @@ function bySession(evidence: Evidence, now: Millis): string {
   if (lostAtMs !== null) {
     return `${absent}, and its connection to the manager's node broke ${seconds(now - lostAtMs)} ago`;
   }
-  if (alerts.length === 0) return absent;
-  const missedSinceMs = Math.min(...alerts.map(({ sinceMs }) => sinceMs));
+  if (suspicions.length === 0) return absent;
+  const missedSinceMs = Math.min(...suspicions.map(({ sinceMs }) => sinceMs));
   return `${absent}, and observers have not reached it for ${seconds(now - missedSinceMs)}`;
 }
 

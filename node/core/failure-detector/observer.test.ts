@@ -3,8 +3,8 @@ import type { NodeId } from "../../../state/ids.ts";
 import { idOf } from "../../../test/fixtures/cluster.ts";
 import { ObserverBench, SELF } from "../../../test/fixtures/observer-bench.ts";
 import {
-  ALERT_MAX_MS,
-  ALERT_MS,
+  SUSPICION_MAX_MS,
+  SUSPICION_MS,
   INDIRECT_PROBE_MS,
   INDIRECT_PROBES,
   NEW_SUBJECT_ASK_MS,
@@ -92,7 +92,7 @@ describe("an observer", () => {
     expect(s.observer.rttMs(A)).toBe(40);
   });
 
-  it("sends no alerts while all is well, except an empty list to log holders that reconnected", () => {
+  it("sends no suspicions while all is well, except an empty list to log holders that reconnected", () => {
     const s = new ObserverBench([A, B], [C, D]);
     s.pass(20_000);
     expect(s.of("probe-indirect")).toEqual([]);
@@ -101,7 +101,7 @@ describe("an observer", () => {
     s.observer.peerLost(C, s.now);
     s.observer.peerUp(C, s.now);
     s.pass(1000);
-    // C may still have alerts from an earlier process of this node. The empty list clears them.
+    // C may still have suspicions from an earlier process of this node. The empty list clears them.
     expect(s.of("alerts")).toMatchObject([{ to: C, message: { alerts: [] } }]);
   });
 });
@@ -140,7 +140,7 @@ describe("the nodes that are asked to probe a missing subject", () => {
       const others = Array.from({ length: count - 1 }, (_, i) => idOf(`other-${i}`));
       const s = new ObserverBench([A, ...others], [C, D, E]);
       s.mute.add(A);
-      s.pass(PROBE_SILENT_MS + 3 * ALERT_MS);
+      s.pass(PROBE_SILENT_MS + 3 * SUSPICION_MS);
       const [first, second, third] = asked(s).map((helpers) => helpers.toSorted().join());
       expect(new Set([first, second, third]).size).toBe(3);
     }
@@ -170,8 +170,8 @@ describe("the nodes that are asked to probe a missing subject", () => {
     s.pass(600_000);
     const times = s.of("probe-indirect").flatMap(({ to, atMs }) => (to === C ? [atMs] : []));
     const gaps = times.slice(1).map((atMs, i) => atMs - (times[i] ?? 0));
-    expect(gaps[0]).toBe(ALERT_MS);
-    expect(gaps.at(-1)).toBe(ALERT_MAX_MS);
+    expect(gaps[0]).toBe(SUSPICION_MS);
+    expect(gaps.at(-1)).toBe(SUSPICION_MAX_MS);
     expect(gaps).toEqual(gaps.toSorted((a, b) => a - b));
   });
 });

@@ -1,10 +1,10 @@
 import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import type { Alert, NodeMessage } from "../message.ts";
+import type { SentSuspicion, NodeMessage } from "../message.ts";
 import {
-  ALERT_MAX_MS,
-  ALERT_MS,
-  ALERT_VALID,
+  SUSPICION_MAX_MS,
+  SUSPICION_MS,
+  SUSPICION_VALID,
   INDIRECT_PROBE_MS,
   INDIRECT_PROBES,
   NEW_SUBJECT_ASK_MS,
@@ -16,7 +16,7 @@ import {
   STALL_MS,
   TICK_MS,
 } from "../timing.ts";
-import type { Suspicion } from "./alerts.ts";
+import type { Suspicion } from "./suspicions.ts";
 
 export type ObserverMessage = Extract<
   NodeMessage,
@@ -40,8 +40,8 @@ interface Subject {
   indirect: IndirectProbe | null;
   /** When another node last reached the subject although this one could not. */
   heardByOthersAtMs: Millis | null;
-  alert: {
-    readonly how: Alert["how"];
+  suspicion: {
+    readonly how: SentSuspicion["how"];
     readonly sinceMs: Millis;
     readonly raisedAtMs: Millis;
   } | null;
@@ -71,8 +71,8 @@ export interface ObserverContext {
   readonly self: NodeId;
   readonly send: (to: NodeId, message: NodeMessage) => void;
   /**
-   * The log holders, possibly including this node. They are connected to every node, and all alerts
-   * go to them.
+   * The log holders, possibly including this node. They are connected to every node, and all
+   * suspicions go to them.
    */
   readonly holders: () => readonly NodeId[];
   /** Whether the cluster has more than FULL_MESH_NODES. */
@@ -84,9 +84,9 @@ const SMOOTHING = 8;
 
 /**
  * Probes a few other nodes, the subjects. If a subject does not reply, this node asks other nodes
- * to probe it too. If they can't reach the subject either, this node alerts the log holders.
+ * to probe it too. If they can't reach the subject either, this node tells the log holders.
  *
- * If this node hears nothing, it may be cut off itself. So it raises no alerts after its own
+ * If this node hears nothing, it may be cut off itself. So it raises no suspicions after its own
  * process stalled, nor while it has lost both the manager and most of its subjects, nor for a few
  * seconds afterwards, while its connections recover.
  */
@@ -109,9 +109,9 @@ export class Observer {
   #unreliableUntilMs: Millis = 0;
   #changedAtMs: Millis = 0;
   #notifiedAtMs: Millis = 0;
-  /** How long to wait before unchanged alerts are repeated. */
-  #everyMs = ALERT_MS;
-  /** The log holders that have the current alerts. A holder that reconnects gets them again. */
+  /** How long to wait before unchanged suspicions are repeated. */
+  #everyMs = SUSPICION_MS;
+  /** The log holders that have the current suspicions. A holder that reconnects gets them again. */
   readonly #notified: Set<NodeId> = new Set();
   #changed = false;
 
@@ -137,31 +137,31 @@ export class Observer {
     return this.#subjects.get(node)?.rttMs ?? null;
   }
 
-  /** This node's alert about a subject; null if there is none. */
-  alertOf(node: NodeId): Suspicion | null {
-    const alert = this.#subjects.get(node)?.alert ?? null;
-    return alert === null
+  /** This node's suspicion about a subject; null if there is none. */
+  suspicionOf(node: NodeId): Suspicion | null {
+    const suspicion = this.#subjects.get(node)?.suspicion ?? null;
+    return suspicion === null
       ? null
-      : { observer: this.#context.self, how: alert.how, sinceMs: alert.sinceMs };
+      : { observer: this.#context.self, how: suspicion.how, sinceMs: suspicion.sinceMs };
   }
 
   /**
-   * When this node raised its alert about a subject; null if there is none, or if this node may
+   * When this node raised its suspicion about a subject; null if there is none, or if this node may
    * itself be cut off.
    */
   sureSinceMs(node: NodeId, now: Millis): Millis | null {
     return now < this.#unreliableUntilMs
       ? null
-      : (this.#subjects.get(node)?.alert?.raisedAtMs ?? null);
+      : (this.#subjects.get(node)?.suspicion?.raisedAtMs ?? null);
   }
 
   /** Replaces the subjects. `members`: all members of the cluster. */
   watch(subjects: readonly NodeId[], members: Pick<ReadonlySet<NodeId>, "has">, now: Millis): void {
     const wanted = new Set(subjects);
-    for (const [id, { alert }] of this.#subjects) {
+    for (const [id, { suspicion }] of this.#subjects) {
       if (wanted.has(id)) continue;
       this.#subjects.delete(id);
-      if (alert !== null) this.#changed = true;
+      if (suspicion !== null) this.#changed = true;
     }
     for (const id of wanted) if (!this.#subjects.has(id)) this.#subjects.set(id, newSubject(now));
     for (const id of this.#lost.keys()) if (!members.has(id)) this.#lost.delete(id);
@@ -252,10 +252,10 @@ export class Observer {
     if (isAlone) this.#unreliableUntilMs = now + PROBE_SILENT_MS;
     for (const [id, subject] of this.#subjects) {
       if (isAlone) this.#clearSuspicion(subject);
-      else this.#updateAlert(id, subject, now);
+      else this.#updateSuspicion(id, subject, now);
     }
     this.#endAllRelayed(now);
-    this.#sendAlerts(now);
+    this.#sendSuspicions(now);
   }
 
   /**
@@ -290,12 +290,12 @@ export class Observer {
   }
 
   /**
-   * Withdraws the alert and forgets the last indirect probes. If this node was cut off, the missing
-   * replies say nothing about the subject.
+   * Withdraws the suspicion and forgets the last indirect probes. If this node was cut off, the
+   * missing replies say nothing about the subject.
    */
   #clearSuspicion(subject: Subject): void {
-    if (subject.alert !== null) this.#changed = true;
-    subject.alert = null;
+    if (subject.suspicion !== null) this.#changed = true;
+    subject.suspicion = null;
     subject.indirect = null;
     subject.heardByOthersAtMs = null;
   }
@@ -323,16 +323,16 @@ export class Observer {
     return lostAtMs === undefined || lostAtMs < watchedAtMs ? null : lostAtMs;
   }
 
-  #updateAlert(id: NodeId, subject: Subject, now: Millis): void {
+  #updateSuspicion(id: NodeId, subject: Subject, now: Millis): void {
     if (!this.#isMissing(id, subject, now)) {
       this.#clearSuspicion(subject);
       return;
     }
     if (subject.heardByOthersAtMs !== null && now - subject.heardByOthersAtMs < PROBE_SILENT_MS) {
       // Other nodes still reach the subject, so only the link between it and this node has failed.
-      // Withdraw the alert.
-      if (subject.alert !== null) this.#changed = true;
-      subject.alert = null;
+      // Withdraw the suspicion.
+      if (subject.suspicion !== null) this.#changed = true;
+      subject.suspicion = null;
     }
     const { indirect } = subject;
     // While others reach the subject, keep asking every second, because it may still fail at any
@@ -348,10 +348,10 @@ export class Observer {
     const isOver =
       indirect !== null &&
       (indirect.unanswered.size === 0 || now - indirect.atMs >= INDIRECT_PROBE_MS);
-    if (subject.alert !== null || isHeardByOthers || !isOver) return;
+    if (subject.suspicion !== null || isHeardByOthers || !isOver) return;
     if (now < this.#unreliableUntilMs) return;
     const brokeAtMs = this.#brokeAtMs(id, subject);
-    subject.alert =
+    subject.suspicion =
       brokeAtMs === null
         ? { how: "silent", sinceMs: subject.heardAtMs, raisedAtMs: now }
         : { how: "reset", sinceMs: brokeAtMs, raisedAtMs: now };
@@ -401,10 +401,10 @@ export class Observer {
     this.#context.send(asker, { kind: "probe-indirect-reply", n: askerN, there });
   }
 
-  /** Sends changed alerts immediately, and repeats unchanged ones at growing intervals. */
-  #sendAlerts(now: Millis): void {
+  /** Sends changed suspicions immediately, and repeats unchanged ones at growing intervals. */
+  #sendSuspicions(now: Millis): void {
     if (this.#changed) this.#changedAtMs = now;
-    const missing = [...this.#subjects].filter(([, { alert }]) => alert !== null);
+    const missing = [...this.#subjects].filter(([, { suspicion }]) => suspicion !== null);
     const isDue = missing.length > 0 && now - this.#notifiedAtMs >= this.#everyMs;
     if (this.#changed || isDue) {
       this.#notified.clear();
@@ -416,10 +416,14 @@ export class Observer {
     for (const id of this.#notified) if (!holders.includes(id)) this.#notified.delete(id);
     const unnotified = holders.filter((id) => !this.#notified.has(id));
     if (unnotified.length === 0) return;
-    const alerts = missing.flatMap(([subject, { alert }]) =>
-      alert === null ? [] : [{ subject, how: alert.how, ageMs: now - alert.sinceMs }],
+    const suspicions = missing.flatMap(([subject, { suspicion }]) =>
+      suspicion === null ? [] : [{ subject, how: suspicion.how, ageMs: now - suspicion.sinceMs }],
     );
-    const message: NodeMessage = { kind: "alerts", alerts, validMs: ALERT_VALID * this.#everyMs };
+    const message: NodeMessage = {
+      kind: "alerts",
+      alerts: suspicions,
+      validMs: SUSPICION_VALID * this.#everyMs,
+    };
     for (const holder of unnotified) {
       this.#notified.add(holder);
       this.#context.send(holder, message);
@@ -436,7 +440,7 @@ function newSubject(now: Millis): Subject {
     rttMs: null,
     indirect: null,
     heardByOthersAtMs: null,
-    alert: null,
+    suspicion: null,
   };
 }
 
@@ -445,11 +449,11 @@ function isSilent({ heardAtMs }: Subject, now: Millis): boolean {
 }
 
 /**
- * The backoff before an alert or a request is repeated: a second at first, then growing with the
+ * The backoff before a suspicion or a request is repeated: a second at first, then growing with the
  * age of the problem.
  */
 function paceMs(ageMs: number): number {
-  return Math.min(Math.max(ALERT_MS, Math.floor(ageMs / 4)), ALERT_MAX_MS);
+  return Math.min(Math.max(SUSPICION_MS, Math.floor(ageMs / 4)), SUSPICION_MAX_MS);
 }
 
 /** Returns the list rotated by `by` places. */

@@ -48,7 +48,9 @@ export class NodeLiveness implements ManagerPart {
       const lostAtMs = detector.lost.get(id) ?? null;
       const evidence = { ...own, lostAtMs, ...detector.tallyOf(id, isReady, now) };
       if (now < downAtMs(evidence)) continue;
-      const missing = evidence.alerts.map(({ observer }) => nodes.get(observer)?.name ?? observer);
+      const missing = evidence.suspicions.map(
+        ({ observer }) => nodes.get(observer)?.name ?? observer,
+      );
       this.#propose(id, "down", now, [], describeDown(evidence, missing, now));
     }
   }

@@ -21,8 +21,14 @@ function sessions(): SessionTable {
 
 /** Returns when the node is declared down, given that one of its observers can't reach it. */
 function downAt(table: SessionTable, node: NodeId, lostAtMs: number | null): number {
-  const alerts = [{ sinceMs: START }];
-  return downAtMs({ ...table.evidence(node), lostAtMs, sureSinceMs: null, observers: 3, alerts });
+  const suspicions = [{ sinceMs: START }];
+  return downAtMs({
+    ...table.evidence(node),
+    lostAtMs,
+    sureSinceMs: null,
+    observers: 3,
+    suspicions,
+  });
 }
 
 describe("a node is declared down", () => {

@@ -4,7 +4,7 @@ import type { Millis } from "../../../lib/millis.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import type { Suspicion } from "../failure-detector/alerts.ts";
+import type { Suspicion } from "../failure-detector/suspicions.ts";
 import type { Measured } from "../membership/gossip.ts";
 import { missingJob } from "../../../state/jobs/missing-job.ts";
 
@@ -16,7 +16,7 @@ export interface ViewContext {
   /** The raft ids of the standbys. */
   readonly learners: ReadonlySet<number>;
   readonly usage: (node: NodeId) => Measured | null;
-  /** The observers that can't reach a node, according to their last alerts. */
+  /** The observers that can't reach a node, according to their last suspicions. */
   readonly suspectedBy: (node: NodeId) => readonly Suspicion[];
   /** Whether other nodes can't connect to a node, as far as the answering node can tell. */
   readonly isUndialable: (node: NodeId) => boolean;

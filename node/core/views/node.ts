@@ -17,7 +17,7 @@ import {
   type NodeDevices,
 } from "../../../state/services/devices.ts";
 import type { Resources, ServiceSpec } from "../../../state/spec.ts";
-import type { Suspicion } from "../failure-detector/alerts.ts";
+import type { Suspicion } from "../failure-detector/suspicions.ts";
 import type { Measured } from "../membership/gossip.ts";
 import type { ViewContext } from "./answer.ts";
 import { dateOf, dateOrNull } from "./date.ts";
@@ -61,8 +61,8 @@ export function nodeView(state: ClusterState, node: NodeRecord, context: ViewCon
 }
 
 /**
- * Returns the alerts about a node, except those of observers that are down. Such an observer may
- * have lost every other node before it failed.
+ * Returns the suspicions about a node, except those of observers that are down. Such an observer
+ * may have lost every other node before it failed.
  */
 function suspicionsOf(state: ClusterState, node: NodeRecord, context: ViewContext): Suspicion[] {
   return context

@@ -111,7 +111,7 @@ describe("nodes", () => {
   });
 });
 
-it("the alerts of an observer that is down make no node suspect", () => {
+it("the suspicions of an observer that is down make no node suspect", () => {
   const cluster = busy();
   cluster.liveness("a", "down");
   expect(ask(cluster, { kind: "node", node: "b" })).toMatchObject({

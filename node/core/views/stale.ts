@@ -1,6 +1,6 @@
 import { fault } from "../../../lib/errors.ts";
 import type { NodeId } from "../../../state/ids.ts";
-import type { Suspicion } from "../failure-detector/alerts.ts";
+import type { Suspicion } from "../failure-detector/suspicions.ts";
 import type { NodeSetup } from "../node-setup.ts";
 import type { Replica } from "../replica.ts";
 import type { Query, Response } from "../request.ts";
@@ -69,9 +69,9 @@ export function staleAnswer(query: Query, sources: StaleSources): Response {
 }
 
 /**
- * The alerts about a node, plus this node's own broken connections. Without a manager, this node
- * may be cut off, and then it raises no alerts. Its users should still see which nodes it can't
- * reach.
+ * The suspicions about a node, plus this node's own broken connections. Without a manager, this
+ * node may be cut off, and then it raises no suspicions. Its users should still see which nodes it
+ * can't reach.
  */
 function suspectedBy(
   node: NodeId,

@@ -15,7 +15,10 @@ export interface LocalKnowledge {
   readonly self: NodeId;
   readonly memberList: Pick<MemberList, "members" | "find">;
   readonly manager: NodeId | null;
-  readonly detector: Pick<FailureDetector, "isConnected" | "alertOf" | "isUndialable" | "rttMs">;
+  readonly detector: Pick<
+    FailureDetector,
+    "isConnected" | "suspicionOf" | "isUndialable" | "rttMs"
+  >;
   readonly digests: Pick<Digests, "usage" | "of">;
   readonly now: Millis;
 }
@@ -40,13 +43,13 @@ export function knownNodeOf(node: string, knowledge: LocalKnowledge): QueryResul
 
 function knownNode({ id, name, addresses, holdsLog }: Member, knowledge: LocalKnowledge): NodeView {
   const { self, memberList, manager, detector, digests, now } = knowledge;
-  const alert = detector.alertOf(id);
+  const suspicion = detector.suspicionOf(id);
   const isHere = id === self || detector.isConnected(id);
   const digest = digests.of(id);
   return {
     id,
     name,
-    status: alert !== null ? "suspect" : isHere ? "ready" : null,
+    status: suspicion !== null ? "suspect" : isHere ? "ready" : null,
     // Null for a log holder. The member list says whether it votes, but after a restart that is
     // only a guess until the first update.
     role: holdsLog ? null : "member",
@@ -62,7 +65,7 @@ function knownNode({ id, name, addresses, holdsLog }: Member, knowledge: LocalKn
     usage: usageView(digests.usage(id), now),
     rttMs: roundedRtt(detector.rttMs(id)),
     suspectedBy:
-      alert === null ? [] : [suspicionView(alert, memberList.find(self)?.name ?? "", now)],
+      suspicion === null ? [] : [suspicionView(suspicion, memberList.find(self)?.name ?? "", now)],
     tasks: digest?.tasks ?? null,
     version: digest?.orchVersion ?? null,
     driver: null,

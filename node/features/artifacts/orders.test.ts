@@ -14,6 +14,6 @@ test("the manager gives up an order for its own engine if that hangs", async () 
     1,
   );
   const service = serviceSpec("s");
-  const done = carryOut({ kind: "capture", node, key: "k", architecture: "x64", service });
+  const done = carryOut({ kind: "export", node, key: "k", architecture: "x64", service });
   await expect(done).rejects.toThrow("has not ended in time");
 });

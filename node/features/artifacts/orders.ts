@@ -37,15 +37,15 @@ type OrderRequest = z.infer<typeof ORDER.schema>;
 /** Ends when the node has carried out the order. Throws if it could not. */
 export type CarryOut = (order: Order) => Promise<void>;
 
-/** `capture` copies the service's image from this node's engine into its store. */
+/** `exportImage` copies the service's image from this node's engine into its store. */
 export function artifactOrders(
   peers: Pick<Peers, "self" | "stream">,
   artifacts: Pick<Artifacts, "take"> & { readonly store: Pick<Artifacts["store"], "remove"> },
-  capture: (service: Imaged) => Promise<void>,
+  exportImage: (service: Imaged) => Promise<void>,
   limitMs: number = ORDER_MS,
 ): CarryOut {
   const obey = async (asked: OrderRequest): Promise<never[]> => {
-    if (asked.kind === "capture") await capture(asked);
+    if (asked.kind === "capture") await exportImage(asked);
     else await artifacts.store.remove(asked.id, asked.addedAtMs);
     return [];
   };

@@ -82,7 +82,7 @@ test("each architecture that runs is copied from its own engine", () => {
   ]);
   const held = heldOf([A, B, C].map((node) => [node, [MANIFEST]]));
   const situation = { ...CALM, wants: want({ nodes }), held, holders: [A, B, C] };
-  expect(plan(situation)).toMatchObject([{ kind: "capture", node: C }]);
+  expect(plan(situation)).toMatchObject([{ kind: "export", node: C }]);
 });
 
 test.each([

@@ -22,7 +22,7 @@ export type Order = Pick<Manifest, "key" | "architecture"> & { readonly node: No
     | { readonly kind: "take"; readonly held: Held }
     | { readonly kind: "drop"; readonly held: Held }
     /** The node copies the image from its engine. */
-    | { readonly kind: "capture"; readonly service: ServiceSpec }
+    | { readonly kind: "export"; readonly service: ServiceSpec }
   );
 
 export interface Situation {
@@ -59,7 +59,7 @@ export function plan(situation: Situation): readonly Order[] {
   const rank = ({ key }: Order): number => Number(wants.get(key)?.isPulled ?? false);
   return [
     ...held.flatMap((each) => copyOrders(each, situation)),
-    ...wants.values().flatMap((want) => captures(want, byKey.get(want.key) ?? [], situation)),
+    ...wants.values().flatMap((want) => imageExports(want, byKey.get(want.key) ?? [], situation)),
   ].toSorted((a, b) => rank(a) - rank(b));
 }
 
@@ -83,7 +83,7 @@ function copyOrders(held: Held, situation: Situation): readonly Order[] {
     .map((node) => ({ kind: "take", node, key, architecture, held }));
 }
 
-function captures(want: Want, held: readonly Held[], situation: Situation): readonly Order[] {
+function imageExports(want: Want, held: readonly Held[], situation: Situation): readonly Order[] {
   const { key, service, isNeeded, isPulled, nodes } = want;
   const { holders, mayTry, failures } = situation;
   if (service === null || !isNeeded || holders.length === 0) return [];
@@ -95,6 +95,6 @@ function captures(want: Want, held: readonly Held[], situation: Situation): read
     const node = candidates.find((id) => mayTry(id, key));
     return node === undefined
       ? []
-      : [{ kind: "capture", node, key, architecture, service } as const];
+      : [{ kind: "export", node, key, architecture, service } as const];
   });
 }

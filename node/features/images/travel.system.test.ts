@@ -8,13 +8,13 @@ import type { Manifest } from "../../../contract/artifacts.ts";
 import { packImage } from "../../../runtime/docker/images/archive.ts";
 import { Room } from "../artifacts/room.ts";
 import { ArtifactStore } from "../artifacts/store.ts";
-import { capture } from "./travel.ts";
+import { exportImage } from "./travel.ts";
 
 const root = mkdtempSync(join(tmpdir(), "orch-travel-"));
 afterAll(() => rmSync(root, { recursive: true }));
 
-/** Captures an image with so many layers, and returns the names of what the node then has. */
-async function captured(count: number, imageBudgetMib: number): Promise<string[]> {
+/** Exports an image with so many layers, and returns the names of what the node then has. */
+async function exported(count: number, imageBudgetMib: number): Promise<string[]> {
   const texts = new Map<string, string>();
   const blobOf = (text: string) => {
     const hash = `sha256:${createHash("sha256").update(text).digest("hex")}`;
@@ -36,14 +36,14 @@ async function captured(count: number, imageBudgetMib: number): Promise<string[]
   const hold = (manifest: Manifest) =>
     room.holding(manifest.blobs, claims, () => store.keep(manifest));
   const service = { image: "app:1", imagePin: { ...pin, digest: null }, options: {} };
-  await capture({ store, room, hold, dateMs: 0 }, engine, service);
+  await exportImage({ store, room, hold, dateMs: 0 }, engine, service);
   return store.manifests().map(({ name }) => name);
 }
 
 test("a node without a budget still hands out an image of its engine", async () => {
-  expect(await captured(1, 0)).toEqual(["app:1"]);
+  expect(await exported(1, 0)).toEqual(["app:1"]);
 });
 
 test("an image with too many layers is refused", async () => {
-  await expect(captured(256, 1)).rejects.toThrow("app:1 has over 255 layers");
+  await expect(exported(256, 1)).rejects.toThrow("app:1 has over 255 layers");
 });

@@ -77,7 +77,7 @@ async function load(
 }
 
 /** Copies an image from the engine into this node's store. Throws if that is not possible. */
-export async function capture(
+export async function exportImage(
   artifacts: Pick<Artifacts, "dateMs" | "store" | "room" | "hold">,
   images:
     | (Pick<ImageSource, "details"> & { readonly loader: Pick<ImageLoader, "save"> })

@@ -2,9 +2,9 @@ import { describe, expect, it } from "vitest";
 import { idOf } from "../../../test/fixtures/cluster.ts";
 import { ObserverBench, SELF, START_MS } from "../../../test/fixtures/observer-bench.ts";
 import {
-  ALERT_MAX_MS,
-  ALERT_MS,
-  ALERT_VALID,
+  SUSPICION_MAX_MS,
+  SUSPICION_MS,
+  SUSPICION_VALID,
   INDIRECT_PROBE_MS,
   INDIRECT_PROBES,
   PROBE_MS,
@@ -20,12 +20,12 @@ const [D, E, F] = [idOf("d"), idOf("e"), idOf("f")];
 /** How long it takes until an observer asks others to probe a silent subject, plus one tick. */
 const MISSED_MS = PROBE_SILENT_MS + TICK_MS;
 /**
- * How long it takes until an observer raises an alert about a silent subject, because the indirect
- * probes have failed too.
+ * How long it takes until an observer raises a suspicion about a silent subject, because the
+ * indirect probes have failed too.
  */
 const GIVEN_UP_MS = MISSED_MS + INDIRECT_PROBE_MS + TICK_MS;
 
-describe("an alert", () => {
+describe("a suspicion", () => {
   it("is raised at once if the stream broke and no other node reaches the subject", () => {
     const s = new ObserverBench([A, B], [C, D]);
     s.says.set(C, false).set(D, false);
@@ -46,9 +46,9 @@ describe("an alert", () => {
     const s = new ObserverBench([A, B], [C, D]);
     s.mute.add(A);
     s.pass(PROBE_SILENT_MS + INDIRECT_PROBE_MS - TICK_MS);
-    expect(s.alerts(C)).toEqual([]);
+    expect(s.suspicions(C)).toEqual([]);
     s.pass(TICK_MS);
-    expect(s.alerts(C)).toEqual([A]);
+    expect(s.suspicions(C)).toEqual([A]);
     const last = s.of("alerts").at(-1);
     expect(last?.message.alerts).toMatchObject([{ how: "silent", ageMs: s.now - START_MS }]);
   });
@@ -58,7 +58,7 @@ describe("an alert", () => {
     s.mute.add(A);
     s.says.set(C, false);
     s.pass(PROBE_SILENT_MS + INDIRECT_PROBE_MS - TICK_MS);
-    expect(s.alerts(C)).toEqual([]);
+    expect(s.suspicions(C)).toEqual([]);
   });
 
   it("is not raised early because of a repeated reply, or a reply from a node that was not asked", () => {
@@ -69,17 +69,17 @@ describe("an alert", () => {
     for (const from of [C, C, B, E])
       s.hear(from, { kind: "probe-indirect-reply", n, there: false });
     s.pass(2 * TICK_MS);
-    expect(s.alerts(C)).toEqual([]);
+    expect(s.suspicions(C)).toEqual([]);
     s.hear(D, { kind: "probe-indirect-reply", n, there: false });
     s.pass(TICK_MS);
-    expect(s.alerts(C)).toEqual([A]);
+    expect(s.suspicions(C)).toEqual([A]);
   });
 
   it("is raised at once if there is nobody to ask", () => {
     const s = new ObserverBench([A], [SELF]);
     s.mute.add(A);
     s.pass(MISSED_MS);
-    expect(s.alerts(SELF)).toEqual([A]);
+    expect(s.suspicions(SELF)).toEqual([A]);
   });
 
   it("is not raised while another node reaches the subject", () => {
@@ -97,29 +97,29 @@ describe("an alert", () => {
     s.says.set(C, true).set(D, true);
     s.pass(600_000);
     s.says.set(C, false).set(D, false);
-    s.pass(ALERT_MS + 2 * TICK_MS);
-    expect(s.alerts(C)).toEqual([A]);
+    s.pass(SUSPICION_MS + 2 * TICK_MS);
+    expect(s.suspicions(C)).toEqual([A]);
   });
 
   it("is withdrawn when another node reaches the subject", () => {
     const s = new ObserverBench([A, B], [C, D]);
     s.mute.add(A);
     s.pass(GIVEN_UP_MS);
-    expect(s.alerts(C)).toEqual([A]);
+    expect(s.suspicions(C)).toEqual([A]);
     s.says.set(D, true);
-    s.pass(2 * ALERT_MS);
-    expect(s.alerts(C)).toEqual([]);
+    s.pass(2 * SUSPICION_MS);
+    expect(s.suspicions(C)).toEqual([]);
   });
 
   it("is not withdrawn because of an old reply, or a reply from a node that was not asked", () => {
     const s = new ObserverBench([A, B], [C, D]);
     s.mute.add(A);
-    s.pass(GIVEN_UP_MS + 3 * ALERT_MS);
+    s.pass(GIVEN_UP_MS + 3 * SUSPICION_MS);
     const numbers = s.of("probe-indirect").map(({ message }) => message.n);
     s.hear(C, { kind: "probe-indirect-reply", n: numbers[0] ?? 0, there: true });
     s.hear(E, { kind: "probe-indirect-reply", n: numbers.at(-1) ?? 0, there: true });
     s.pass(TICK_MS);
-    expect(s.alerts(C)).toEqual([A]);
+    expect(s.suspicions(C)).toEqual([A]);
   });
 
   it("is repeated every second at first and less often later, and stays valid in between", () => {
@@ -130,26 +130,26 @@ describe("an alert", () => {
     s.pass(900_000);
     const told = s.of("alerts");
     const gaps = told.slice(1).map(({ atMs }, i) => atMs - (told[i]?.atMs ?? 0));
-    expect(gaps[0]).toBe(ALERT_MS);
-    expect(gaps.at(-1)).toBe(ALERT_MAX_MS);
+    expect(gaps[0]).toBe(SUSPICION_MS);
+    expect(gaps.at(-1)).toBe(SUSPICION_MAX_MS);
     for (const [i, gapMs] of gaps.entries()) {
       const validMs = told[i]?.message.validMs ?? 0;
-      // The alert must stay valid even if one repetition is lost.
+      // The suspicion must stay valid even if one repetition is lost.
       expect(validMs).toBeGreaterThan(gapMs + (gaps[i + 1] ?? 0));
-      expect(validMs).toBeLessThanOrEqual(ALERT_VALID * ALERT_MAX_MS);
+      expect(validMs).toBeLessThanOrEqual(SUSPICION_VALID * SUSPICION_MAX_MS);
     }
   });
 
-  it("is sent again at once when another subject fails, together with the new alert", () => {
+  it("is sent again at once when another subject fails, together with the new suspicion", () => {
     const s = new ObserverBench([A, B, F], [C]);
     s.mute.add(A);
     s.pass(120_000);
     s.mute.add(B);
     s.pass(GIVEN_UP_MS);
     s.clear();
-    s.pass(2 * ALERT_MS);
+    s.pass(2 * SUSPICION_MS);
     expect(s.of("alerts")).toHaveLength(2);
-    expect(s.alerts(C)).toEqual([A, B]);
+    expect(s.suspicions(C)).toEqual([A, B]);
   });
 
   it("is cleared once when the subject replies again", () => {
@@ -171,10 +171,10 @@ describe("an alert", () => {
     s.observer.peerLost(A, s.now);
     expect([...s.observer.lost.keys()]).toEqual([A]);
     s.pass(INDIRECT_PROBE_MS + 2 * TICK_MS);
-    expect(s.alerts(C)).toEqual([A]);
+    expect(s.suspicions(C)).toEqual([A]);
     s.observer.peerUp(A, s.now);
     s.pass(TICK_MS);
-    expect(s.alerts(C)).toEqual([]);
+    expect(s.suspicions(C)).toEqual([]);
     expect(s.observer.lost.size).toBe(0);
   });
 
@@ -197,10 +197,10 @@ describe("an alert", () => {
     s.mute.add(A);
     s.observer.peerLost(A, s.now);
     s.pass(GIVEN_UP_MS);
-    expect(s.alerts(C)).toEqual([A]);
+    expect(s.suspicions(C)).toEqual([A]);
     s.watch([B]);
     s.pass(TICK_MS);
-    expect(s.alerts(C)).toEqual([]);
+    expect(s.suspicions(C)).toEqual([]);
     expect(s.observer.lost.size).toBe(0);
     s.clear();
     s.pass(5000);
@@ -232,7 +232,7 @@ describe("an observer that may be cut off itself", () => {
     s.pass(PROBE_SILENT_MS - TICK_MS);
     expect(s.of("alerts")).toEqual([]);
     s.pass(MISSED_MS);
-    expect(s.alerts(C)).toEqual([A]);
+    expect(s.suspicions(C)).toEqual([A]);
   });
 
   it("does not treat a slightly late tick as a stall", () => {
@@ -241,7 +241,7 @@ describe("an observer that may be cut off itself", () => {
     s.pass(2000);
     s.mute.add(A);
     for (let i = 0; i < 10; i++) s.stall(TICK_MS + STALL_MS);
-    expect(s.alerts(C)).toEqual([A]);
+    expect(s.suspicions(C)).toEqual([A]);
   });
 
   it("notices a node that fails after the stall as soon as any other", () => {
@@ -252,7 +252,7 @@ describe("an observer that may be cut off itself", () => {
     s.mute.add(A);
     s.stall(60_000);
     s.pass(GIVEN_UP_MS + PROBE_SILENT_MS);
-    expect(s.alerts(C)).toEqual([A]);
+    expect(s.suspicions(C)).toEqual([A]);
   });
 
   it("does not count indirect probes that ended while it stalled", () => {
@@ -266,7 +266,7 @@ describe("an observer that may be cut off itself", () => {
     expect(s.of("alerts").flatMap(({ message }) => message.alerts)).toEqual([]);
   });
 
-  it("raises no alert when it reaches nobody and has no manager", () => {
+  it("raises no suspicion when it reaches nobody and has no manager", () => {
     const s = new ObserverBench([A, B, C], [A, B, C]);
     for (const id of [A, B, C]) s.mute.add(id);
     s.hasManager = false;
@@ -274,7 +274,7 @@ describe("an observer that may be cut off itself", () => {
     expect(s.of("alerts").flatMap(({ message }) => message.alerts)).toEqual([]);
   });
 
-  it("raises no alert when it hears nobody at all, even if its session has not ended yet", () => {
+  it("raises no suspicion when it hears nobody at all, even if its session has not ended yet", () => {
     const s = new ObserverBench([A, B, C], [A, D]);
     s.neighbour = D;
     s.pass(10_000);
@@ -284,7 +284,7 @@ describe("an observer that may be cut off itself", () => {
     expect(s.of("alerts").flatMap(({ message }) => message.alerts)).toEqual([]);
   });
 
-  it("raises alerts when all streams broke at once, because the other nodes may have failed", () => {
+  it("raises suspicions when all streams broke at once, because the other nodes may have failed", () => {
     const s = new ObserverBench([A, B], [SELF]);
     s.pass(10_000);
     for (const id of [A, B]) {
@@ -292,31 +292,31 @@ describe("an observer that may be cut off itself", () => {
       s.observer.peerLost(id, s.now);
     }
     s.pass(SESSION_BROKEN_MS);
-    expect(s.alerts(SELF)).toEqual([A, B]);
+    expect(s.suspicions(SELF)).toEqual([A, B]);
   });
 
-  it("raises alerts when it hears the manager, or has only one subject", () => {
+  it("raises suspicions when it hears the manager, or has only one subject", () => {
     const many = new ObserverBench([A, B], [SELF]);
     many.neighbour = C;
     many.mute.add(A).add(B);
     many.pass(GIVEN_UP_MS);
-    expect(many.alerts(SELF)).toEqual([A, B]);
+    expect(many.suspicions(SELF)).toEqual([A, B]);
     const one = new ObserverBench([A], [SELF]);
     one.mute.add(A);
     one.hasManager = false;
     one.pass(GIVEN_UP_MS);
-    expect(one.alerts(SELF)).toEqual([A]);
+    expect(one.suspicions(SELF)).toEqual([A]);
   });
 
-  it("withdraws alerts from just before it noticed that it was cut off", () => {
+  it("withdraws suspicions from just before it noticed that it was cut off", () => {
     const s = new ObserverBench([A, B], [D]);
     s.neighbour = C;
     s.mute.add(A).add(B);
     s.pass(GIVEN_UP_MS);
-    expect(s.alerts(D)).toEqual([A, B]);
+    expect(s.suspicions(D)).toEqual([A, B]);
     s.hasManager = false;
     s.pass(TICK_MS);
-    expect(s.alerts(D)).toEqual([]);
+    expect(s.suspicions(D)).toEqual([]);
   });
 
   it("asks other nodes again after it was cut off, because their replies could not arrive", () => {
