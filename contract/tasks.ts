@@ -6,6 +6,7 @@ import { EMPTY_BODY, NAME_SCHEMA, QUERY, READ_QUERY, taskParams } from "./input.
 import { deviceSchema } from "./nodes.ts";
 import { reasonSchema } from "./reason.ts";
 import { listOf, one, read, write } from "./route.ts";
+import { reportCodeSchema } from "../state/schemas/task.ts";
 
 export const taskSchema = shape("Task", {
   id: z.string(),
@@ -47,6 +48,10 @@ export const taskSchema = shape("Task", {
   reason: reasonSchema
     .nullable()
     .describe("What the message says, for programs; null if it does not come from the scheduler"),
+  code: reportCodeSchema
+    .nullable()
+    .optional()
+    .describe("What the task's node reports, for programs; null if that has no code"),
   previous: z.string().nullable().describe("The previous task of the slot"),
   version: count,
   createdAt: time,

@@ -170,6 +170,8 @@ export interface ContainerStatus {
    * code then says nothing about its work. After a `stop` step, this may be set or not.
    */
   readonly isInterrupted?: true;
+  /** Set if the kernel has killed it for lack of memory. */
+  readonly isOutOfMemory?: true;
   /** Set if the container is known to have a writable volume, also one that its image declares. */
   readonly hasVolumes?: true;
   /** The engine's id of the container. Absent for a process. */

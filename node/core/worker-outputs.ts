@@ -8,6 +8,7 @@ import { leaseNote } from "./operator-log.ts";
 import type { Replica, ReplicaOutput } from "./replica.ts";
 import type { SessionClient } from "./session-client.ts";
 import { REPORT_HOLD_MS } from "./timing.ts";
+import { withoutCode } from "../../state/tasks/report-code.ts";
 
 export interface WorkerOutputsContext {
   readonly worker: Worker;
@@ -126,7 +127,7 @@ function withoutEnd(report: TaskReport): readonly TaskReport[] {
   if (!isTerminal(report.state)) return [report];
   if (report.state === "rejected" || report.attempts === 0) return [];
   const unended = { ...report, state: "running", exitCode: null, finishedAtMs: null } as const;
-  return [{ ...unended, healthy: false, pause: "unseen", message: UNSAVED }];
+  return [{ ...withoutCode(unended), healthy: false, pause: "unseen", message: UNSAVED }];
 }
 
 function mustWait(step: EngineStep): boolean {

@@ -135,14 +135,14 @@ async function hasVolume(client: Docker, name: string): Promise<boolean> {
 function externalMissing(name: string, { slot, task }: ContainerSpec): Fault {
   const message = `${slot} needs the volume "${name}", which does not exist on this node`;
   const hint = `Create it with \`docker volume create ${name}\`, or remove \`external\` from the file.`;
-  return fault("engine-refused", message, hint, { task });
+  return fault("engine-refused", message, hint, { task, volume: name });
 }
 
 /** The fault if the service would start without its data. */
 function dataMissing(name: string, { slot, task }: ContainerSpec): Fault {
   const message = `The volume ${name} of ${slot} is not on this node's engine, although the service has had data in it`;
   const hint = `If the data is lost or no longer needed, run \`orch volume forget ${name}\` to start with an empty volume.`;
-  return fault("engine-refused", message, hint, { task });
+  return fault("engine-refused", message, hint, { task, volume: name });
 }
 
 /**

@@ -198,6 +198,7 @@ export function statusFrom(task: TaskId, state: EngineState): ContainerStatus {
     state: "exited",
     exitCode,
     message: typeof said === "string" && said !== "" ? said : exitMessage(exitCode),
+    ...(state.OOMKilled === true && { isOutOfMemory: true }),
     health: null,
     startedAtMs,
     finishedAtMs: timeOf(state.FinishedAt),

@@ -346,7 +346,7 @@ test("a task that exceeds its memory limit ends with that reason", async () => {
   const limits = { cpuMilli: 500, memoryMib: 32 };
   await bench.runs(spec("exec awk 'BEGIN { s = \"x\"; while (1) s = s s }'", { limits }));
   const status = await bench.hears(TASK, ["running", "exited"]);
-  expect(status).toMatchObject({ exitCode: 137, message: "out of memory" });
+  expect(status).toMatchObject({ exitCode: 137, message: "out of memory", isOutOfMemory: true });
 });
 
 function printed(user: string | null, script: string): Promise<string> {

@@ -380,7 +380,7 @@ export class ProcessDriver implements Driver {
   }
 
   #tell(task: ProcessTask, change: Partial<ContainerStatus>): void {
-    const { isInterrupted: _dropped, ...before } = task.status;
+    const { isInterrupted: _dropped, isOutOfMemory: _old, ...before } = task.status;
     task.status = { ...before, ...change };
     if (!this.#closed) this.#listener(task.status);
   }

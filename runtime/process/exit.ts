@@ -20,8 +20,8 @@ export function settleExit(ended: EndedRun, how: "watched" | "found"): Partial<C
   const { folder, run, leader } = ended;
   const record = readExit(folder);
   const { exitCode, cause, finishedAtMs } = record?.run === run ? record : recordKill(ended);
-  const message =
-    exitCode === KILLED && ranOutOfMemory(folder) ? "out of memory" : exitMessage(exitCode);
+  const isOutOfMemory = exitCode === KILLED && ranOutOfMemory(folder);
+  const message = isOutOfMemory ? "out of memory" : exitMessage(exitCode);
   const hasRebooted = (leader?.boot ?? bootId()) !== bootId();
   // A script may signal its own group when it is done. So a signal counts only if the node or the
   // machine went down too.
@@ -35,6 +35,7 @@ export function settleExit(ended: EndedRun, how: "watched" | "found"): Partial<C
     message,
     finishedAtMs,
     ...(isInterrupted && { isInterrupted }),
+    ...(isOutOfMemory && { isOutOfMemory }),
   };
 }
 

@@ -47,10 +47,10 @@ function conditionOf(
   task: WorkerTask,
   seen: ContainerStatus | null,
   now: Millis,
-): Pick<TaskReport, "healthy" | "message"> {
+): Pick<TaskReport, "healthy" | "message" | "code"> {
   const health = healthOf(task, seen, now);
-  if (health.message !== "" || task.lastFailure === null) return health;
-  return { ...health, message: `${RESTARTED}${task.lastFailure}` };
+  if (health.message !== "" || task.restartNote === null) return health;
+  return { ...health, code: "restarted", message: task.restartNote };
 }
 
 /**
@@ -74,7 +74,7 @@ export function endAttempt(task: WorkerTask, end: EndedAttempt, now: Millis): vo
   if (isTerminal(task.report.state)) return addExitCode(task, end.exitCode);
   task.exitPending = false;
   task.exitCode = end.exitCode;
-  task.lastFailure = null;
+  task.restartNote = null;
   const { assignment, report } = task;
   const judged = withHealth(task, end, now);
   if (assignment === null || report.state === "stopping") return;
@@ -96,6 +96,7 @@ function settleEnd(task: WorkerTask, assignment: Assignment, end: EndedAttempt, 
   // The exit code of an interrupted run means nothing. A rollout would take it for a crash.
   const { exitCode } = isInterrupted ? task.report : end;
   const reason = isInterrupted ? INTERRUPTED : end.reason;
+  const code = isInterrupted ? "other" : end.code;
   if (next.kind === "complete") {
     updateReport(task, {
       state: "complete",
@@ -114,6 +115,7 @@ function settleEnd(task: WorkerTask, assignment: Assignment, end: EndedAttempt, 
       pause: null,
       exitCode,
       message,
+      code: code === "exited" && next.attempts > 1 ? "other" : code,
       finishedAtMs: end.finishedAtMs,
     });
   } else if (assignment.desired === "running") {
@@ -132,9 +134,9 @@ function settleEnd(task: WorkerTask, assignment: Assignment, end: EndedAttempt, 
     }
     if (next.delayMs > 0) backOff(task, next.delayMs, now);
     const isFailing = exitCode !== 0 && isFailingAfter(task, next.restarts, now);
-    if (exitCode !== 0 && !end.isUnobserved) task.lastFailure = end.reason;
+    if (exitCode !== 0 && !end.isUnobserved) task.restartNote = `${RESTARTED}${end.reason}`;
     const message = restartMessage(end, next.delayMs);
-    updateReport(task, { healthy: false, pause: "restart", isFailing, exitCode, message });
+    updateReport(task, { healthy: false, pause: "restart", isFailing, exitCode, message, code });
   }
 }
 
@@ -181,7 +183,8 @@ export function endUnassigned(task: WorkerTask, now: Millis): void {
   const reason = exitCode === null ? "its container has ended" : `exited with code ${exitCode}`;
   const isInterrupted = !task.exitPending && task.wasInterrupted;
   const cause = { isUnobserved: true, isInterrupted, isRefused: false };
-  endAttempt(task, { exitCode, reason, ranMs: 0, ...cause, finishedAtMs: now }, now);
+  const code = exitCode === null ? "other" : "exited";
+  endAttempt(task, { exitCode, reason, code, ranMs: 0, ...cause, finishedAtMs: now }, now);
 }
 
 /** Whether the task's container is known to have run. */

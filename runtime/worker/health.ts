@@ -2,14 +2,18 @@ import type { Millis } from "../../lib/millis.ts";
 import type { TaskReport } from "../../state/tasks/task.ts";
 import type { ContainerStatus } from "../engine.ts";
 import type { EndedAttempt } from "./restart.ts";
-import type { WorkerTask } from "./task.ts";
+import { lastExplanation, type WorkerTask } from "./task.ts";
 
 /**
  * This file says what a task's health checks mean for the task. The engine makes the checks. If
  * they fail, the worker stops the container, and the restart policy decides what comes next.
  */
 
-const NOT_YET = "its health check has not passed yet";
+const NOT_YET = {
+  healthy: false,
+  code: "not-healthy-yet",
+  message: "its health check has not passed yet",
+} as const;
 
 /** The engine's own defaults for a container whose spec does not say how often it is checked. */
 const USUAL = { retries: 3, intervalMs: 30_000 } as const;
@@ -22,28 +26,26 @@ export function healthOf(
   task: WorkerTask,
   seen: ContainerStatus | null,
   now: Millis,
-): Pick<TaskReport, "healthy" | "message"> {
+): Pick<TaskReport, "healthy" | "message" | "code"> {
   const { report } = task;
   if (seen === null) {
     const isKnown = report.state === "running" && report.pause === null;
-    if (isKnown && report.healthy === false) return { healthy: false, message: report.message };
+    if (isKnown && report.healthy === false) return { healthy: false, ...lastExplanation(task) };
     if (isKnown) return { healthy: report.healthy, message: "" };
-    return hasOwnCheck(task)
-      ? { healthy: false, message: NOT_YET }
-      : { healthy: null, message: "" };
+    return hasOwnCheck(task) ? NOT_YET : { healthy: null, message: "" };
   }
   switch (seen.health) {
     case null:
       return { healthy: null, message: seen.message };
     case "starting":
-      return { healthy: false, message: NOT_YET };
+      return NOT_YET;
     case "healthy":
       // Without an assignment, no stop has begun yet.
       if (task.assignment === null) task.unhealthy = null;
       task.healthySinceMs ??= now;
       return { healthy: true, message: seen.message };
     case "unhealthy":
-      return { healthy: false, message: fail(task, seen, now) };
+      return { healthy: false, code: "unhealthy", message: fail(task, seen, now) };
   }
 }
 
@@ -84,6 +86,7 @@ export function withHealth(task: WorkerTask, end: EndedAttempt, now: Millis): En
       ...end,
       exitCode: null,
       reason,
+      code: "unhealthy",
       ranMs: workedMs,
       isUnobserved: false,
       isInterrupted: false,

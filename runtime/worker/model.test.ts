@@ -108,7 +108,7 @@ class World {
   take(output: WorkerOutput): void {
     if (output.checkpoint !== null) this.memory = output.checkpoint;
     // Each process begins with a whole checkpoint, and goes on with changes.
-    this.worker.featureLevel = 2;
+    this.worker.featureLevel = 3;
     this.wakeAtMs = output.wakeAtMs;
     for (const report of output.reports) {
       const before = this.reported.get(report.task);

@@ -178,7 +178,10 @@ function endOf(
   const note = message === "" ? "" : ` (${message})`;
   const reason = exitCode === null ? `exited${note}` : `exited with code ${exitCode}${note}`;
   const isInterrupted = status.isInterrupted === true;
-  return { exitCode, reason, ranMs, isUnobserved, isInterrupted, isRefused: false, finishedAtMs };
+  const isPlain = exitCode !== null && message === "";
+  const code = status.isOutOfMemory ? "out-of-memory" : isPlain ? "exited" : "other";
+  const cause = { isUnobserved, isInterrupted, isRefused: false };
+  return { exitCode, reason, code, ranMs, ...cause, finishedAtMs };
 }
 
 /**
@@ -223,6 +226,7 @@ function onRemoved(
     {
       exitCode: null,
       reason: REMOVED_REASON,
+      code: "other",
       ranMs,
       isUnobserved,
       isRefused: false,

@@ -1,5 +1,4 @@
 import type { Millis } from "../../lib/millis.ts";
-import { PULLS } from "../../state/services/image.ts";
 import { updateReport, type WorkerTask } from "./task.ts";
 
 /**
@@ -19,13 +18,16 @@ export function onPullProgress(task: WorkerTask, text: string, now: Millis): voi
   if (now < nextMs) return;
   const gapMs = Math.min(GAP_MS.max, Math.max(GAP_MS.min, (now - sinceMs) / 4));
   task.pull = { sinceMs, nextMs: now + gapMs };
-  updateReport(task, { message: `${PULLS}${task.assignment.container.image}: ${text}` });
+  updateReport(task, {
+    code: "pulling",
+    message: `pulls ${task.assignment.container.image}: ${text}`,
+  });
 }
 
 /** Called when a step has ended. The task may stay `preparing`, but not because of a pull. */
 export function endPull(task: WorkerTask): void {
   task.pull = null;
-  if (task.report.message.startsWith(PULLS)) updateReport(task, { message: "" });
+  if (task.report.code === "pulling") updateReport(task, { message: "" });
 }
 
 /**

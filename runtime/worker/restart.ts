@@ -1,5 +1,6 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { RestartPolicy } from "../../state/spec.ts";
+import type { ReportCode } from "../../state/tasks/report-code.ts";
 
 /** What the restart policy needs to know about the end of an attempt. */
 export interface AttemptEnd {
@@ -28,6 +29,7 @@ export interface AttemptEnd {
 export interface EndedAttempt extends Omit<AttemptEnd, "restarts"> {
   /** Why the attempt ended, in words. */
   readonly reason: string;
+  readonly code: ReportCode | "other";
   readonly finishedAtMs: Millis;
 }
 

@@ -9,9 +9,10 @@ import type { Assignment } from "./checkpoint.ts";
 import { rememberEnd } from "./observation.ts";
 import { mayHaveStarted } from "./one-start.ts";
 import { backOffMs } from "./restart.ts";
-import type { Goal, StepKind, WorkerTask } from "./task.ts";
-import { advance, updateReport, endBackOff, goalOf, backOff } from "./task.ts";
+import type { Explanation, Goal, StepKind, WorkerTask } from "./task.ts";
+import { advance, updateReport, endBackOff, goalOf, backOff, lastExplanation } from "./task.ts";
 import { endPull } from "./pulls.ts";
+import type { ReportCode } from "../../state/tasks/report-code.ts";
 
 /**
  * This file updates a task when it gets or loses its assignment, and when a step begins or ends.
@@ -75,16 +76,16 @@ export function completeStop(task: WorkerTask, now: Millis): void {
     healthy: null,
     pause: null,
     exitCode: task.exitPending ? null : task.exitCode,
-    message: stopMessage(task),
+    ...stopExplanation(task),
     finishedAtMs: now,
   });
   endBackOff(task);
 }
 
 /** A task that was failing keeps the reason, so that people can see why it was moved. */
-function stopMessage({ report }: WorkerTask): string {
-  if (report.isFailing) return report.message;
-  return report.attempts > 0 ? "" : "stopped before it was started";
+function stopExplanation(task: WorkerTask): Explanation {
+  if (task.report.isFailing) return lastExplanation(task);
+  return { message: task.report.attempts > 0 ? "" : "stopped before it was started" };
 }
 
 function wantsContainer(goal: Goal): boolean {
@@ -223,9 +224,10 @@ function attemptRefused(task: WorkerTask, reason: Fault, now: Millis): void {
   task.retries = 0;
   if (!wantsContainer(goalOf(task))) return;
   const attempts = task.report.attempts + 1;
+  const code = refusalCode(reason);
   if (!hasRun(task) && !mayHaveStarted(task)) {
     const message = withHint(reason.message, reason);
-    updateReport(task, { state: "rejected", attempts, message, finishedAtMs: now });
+    updateReport(task, { state: "rejected", attempts, message, code, finishedAtMs: now });
     return;
   }
   updateReport(task, { attempts });
@@ -234,6 +236,7 @@ function attemptRefused(task: WorkerTask, reason: Fault, now: Millis): void {
     {
       exitCode: null,
       reason: reason.message,
+      code,
       ranMs: 0,
       isUnobserved: false,
       isRefused: true,
@@ -241,6 +244,11 @@ function attemptRefused(task: WorkerTask, reason: Fault, now: Millis): void {
     },
     now,
   );
+}
+
+function refusalCode({ code, details }: Fault): ReportCode | "other" {
+  if (code === "image-missing" || "image" in details) return "image-missing";
+  return "volume" in details ? "volume-missing" : "other";
 }
 
 /** Appends the fault's hint to the message, because a report has no field for hints. */

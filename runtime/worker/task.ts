@@ -3,14 +3,10 @@ import type { Millis } from "../../lib/millis.ts";
 import { plain } from "../../lib/plain.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { TaskReport, TaskState } from "../../state/tasks/task.ts";
-import {
-  MAX_MESSAGE_CHARACTERS,
-  RESTARTED,
-  TRANSITIONS,
-  isTerminal,
-} from "../../state/tasks/task.ts";
+import { MAX_MESSAGE_CHARACTERS, TRANSITIONS, isTerminal } from "../../state/tasks/task.ts";
 import type { ContainerSpec, ContainerStatus, EngineStep } from "../engine.ts";
 import type { Assignment } from "./checkpoint.ts";
+import { reportCode, withoutCode } from "../../state/tasks/report-code.ts";
 
 /**
  * This file describes one task on its worker: its goal, the state of its container, and its last
@@ -210,8 +206,8 @@ export interface WorkerTask {
   restarts: number;
   /** When the first failure in a row happened. Null if the last attempt did not fail. */
   failingSinceMs: Millis | null;
-  /** Why the last attempt failed. Null if it did not. */
-  lastFailure: string | null;
+  /** What the next attempt says about the failure of the last one. Null if that did not fail. */
+  restartNote: string | null;
   /** Whether the exit code of the current or last run is still unknown. */
   exitPending: boolean;
   exitCode: number | null;
@@ -233,7 +229,7 @@ export function newTask(
   assignment: Assignment | null,
   remembered: TaskReport | null,
 ): WorkerTask {
-  const report = remembered ?? {
+  const report: TaskReport = (remembered && withCode(remembered, assignment)) ?? {
     task: id,
     state: "assigned",
     healthy: null,
@@ -287,14 +283,18 @@ export function newTask(
     retries: 0,
     restarts: 0,
     failingSinceMs: null,
-    lastFailure: report.message.startsWith(RESTARTED)
-      ? report.message.slice(RESTARTED.length)
-      : null,
+    restartNote: report.code === "restarted" ? report.message : null,
     exitPending: running,
     exitCode: report.exitCode,
     wasInterrupted: false,
     endedRuns: [],
   };
+}
+
+/** Before feature level 3, the disk has no codes. */
+function withCode(report: TaskReport, assignment: Assignment | null): TaskReport {
+  if (report.message === "") return report;
+  return { ...report, code: reportCode({ ...assignment?.container, ...report }) ?? "other" };
 }
 
 export function goalOf(task: WorkerTask): Goal {
@@ -334,7 +334,13 @@ export function advance(task: WorkerTask, state: TaskState): void {
  */
 export function updateReport(task: WorkerTask, fields: Partial<TaskReport>): void {
   const message = plain(fields.message ?? task.report.message).slice(0, MAX_MESSAGE_CHARACTERS);
-  const next: TaskReport = { ...task.report, ...fields, message };
+  const code = fields.message === undefined ? task.report.code : (fields.code ?? "other");
+  const next: TaskReport = {
+    ...withoutCode(task.report),
+    ...withoutCode(fields),
+    message,
+    ...(message !== "" && code && { code }),
+  };
   const { state } = task.report;
   assert(
     next.state === state || TRANSITIONS[state].includes(next.state),
@@ -344,6 +350,13 @@ export function updateReport(task: WorkerTask, fields: Partial<TaskReport>): voi
   if (sameReport(next, task.report)) return;
   task.report = next;
   task.changed = true;
+}
+
+/** A message for people, and its code for programs. */
+export type Explanation = Pick<TaskReport, "message" | "code">;
+
+export function lastExplanation({ report }: WorkerTask): Explanation {
+  return { message: report.message, code: report.code ?? "other" };
 }
 
 function sameReport(a: TaskReport, b: TaskReport): boolean {

@@ -205,6 +205,7 @@ describe("the restart policy after an exit", () => {
     const over = state !== "running";
     expect(bench.last.reports).toEqual([
       report({
+        ...(state !== "complete" && { code: "exited" }),
         state: over ? (code === 0 ? "complete" : "failed") : "running",
         healthy: over ? null : false,
         pause: over ? null : "restart",
@@ -236,6 +237,7 @@ describe("the restart policy after an exit", () => {
     expect(bench.after(1).steps).toEqual(["start"]);
     expect(bench.ended("start").last.reports).toEqual([
       report({
+        code: "restarted",
         state: "running",
         attempts: 2,
         exitCode: 3,
@@ -355,6 +357,7 @@ describe("an engine that fails", () => {
       expect(waits).toEqual([1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000]);
       expect(bench.report).toEqual(
         report({
+          code: "other",
           state,
           isFailing: true,
           startedAtMs,

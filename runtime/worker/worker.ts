@@ -17,6 +17,7 @@ import { endBackOff, goalOf, newTask, nextStep } from "./task.ts";
 import { refuseSecondStart } from "./one-start.ts";
 import { isPredecessor, mustWait } from "./predecessors.ts";
 import { imagesFirst, onPullProgress } from "./pulls.ts";
+import { withoutCode } from "../../state/tasks/report-code.ts";
 
 const UNCHECKED = "nobody has seen its container since its node started";
 
@@ -81,6 +82,7 @@ export class Worker {
   #saved: { readonly checkpoint: WorkerCheckpoint; readonly changesLeft: number } | null = null;
   /** As the manager last said. Before level 2, a disk must get whole checkpoints. */
   featureLevel = 0;
+  readonly #hasLoadedCodes: boolean;
   readonly #lease: WorkerLease;
 
   /**
@@ -93,6 +95,7 @@ export class Worker {
   }) {
     this.#lease = new WorkerLease(options.leaseUntilMs);
     const reports = new Map(options.memory?.reports.map((report) => [report.task, report]));
+    this.#hasLoadedCodes = [...reports.values()].some(({ code }) => code !== undefined);
     for (const assignment of options.memory?.assignments ?? []) {
       const remembered = reports.get(assignment.task) ?? null;
       this.#add(newTask(assignment.task, assignment, remembered));
@@ -278,7 +281,7 @@ export class Worker {
     this.#hasSentUnchecked = true;
     return reports.map((report) =>
       report.state === "running"
-        ? { ...report, healthy: false, pause: "unseen", message: UNCHECKED }
+        ? { ...withoutCode(report), healthy: false, pause: "unseen", message: UNCHECKED }
         : report,
     );
   }
@@ -466,7 +469,9 @@ export class Worker {
     const assignments = tasks.flatMap(({ assignment }) => assignment ?? []);
     const reports = tasks.flatMap(({ assignment, report }) => (assignment === null ? [] : report));
     const removed = [...this.#unsaved].filter((id) => !this.#tasks.get(id)?.assignment);
-    const part = { assignments, reports, ending };
+    // An older orch must be able to read the disk until the upgrade is finalized.
+    const savesCodes = this.featureLevel >= 3 || this.#hasLoadedCodes;
+    const part = { assignments, reports: savesCodes ? reports : reports.map(withoutCode), ending };
     this.#unsaved.clear();
     this.#saved =
       saved === null

@@ -18,6 +18,7 @@ import {
 import { type DataGroup, dataGroups, type GroupMount } from "./data-groups.ts";
 import { isEligible } from "./filter.ts";
 import type { FoundVolume } from "./found-data.ts";
+import { reportCode } from "../../state/tasks/report-code.ts";
 
 /** The node that has some data. */
 export interface DataPlace {
@@ -106,13 +107,12 @@ export class DataPlaces {
   missingFor(slot: number, mounts: readonly DataMount[], tasks: readonly Task[]): Reason | null {
     const last = tasks.findLast(({ node }) => node !== null);
     if (last?.state !== "rejected" || this.#state.featureLevel < 2) return null;
-    const { message, usedVolumes } = last;
+    if (reportCode(last) !== "volume-missing") return null;
     for (const { volume, node, nodeName } of mounts.flatMap(
       (each) => this.find(each, slot) ?? [],
     )) {
       const record = node === last.node ? this.#state.nodes.get(node) : undefined;
-      const isNamed = typeof message === "string" && message.includes(volume);
-      if (isNamed && usedVolumes.includes(volume) && record && lacksVolume(record, volume))
+      if (last.usedVolumes.includes(volume) && record && lacksVolume(record, volume))
         return { code: "data-missing", volume, nodeName };
     }
     return null;

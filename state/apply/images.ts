@@ -12,6 +12,7 @@ import type { JobSpec, ServiceSpec } from "../spec.ts";
 import type { Tables } from "../tables/tables.ts";
 import type { Task } from "../tasks/task.ts";
 import { startsFirst } from "../jobs/update-order.ts";
+import { reportCode } from "../tasks/report-code.ts";
 
 /**
  * Chooses the pin of each service of a submitted job: either its pin in `old` or the newly resolved
@@ -50,8 +51,7 @@ export function hasGotImage(tables: Tables, old: Job, resolved: readonly Resolve
     const slots = isSent(pin) ? tables.tasks.services(old.name).get(service) : undefined;
     return [...(slots?.values() ?? [])].some((tasks) => {
       const task = tasks.at(-1);
-      if (task?.state !== "rejected" || typeof task.message !== "string") return false;
-      return task.message.includes(`"${task.spec.image}"`);
+      return task?.state === "rejected" && reportCode(task) === "image-missing";
     });
   });
 }

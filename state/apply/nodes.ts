@@ -20,6 +20,7 @@ import { naming, rename } from "./node-names.ts";
 import { awaitOutcome, isIrreplaceable } from "./one-start.ts";
 import { reinstate } from "./reinstate.ts";
 import { adoptData, releaseEngineId, updateData } from "./volumes.ts";
+import { withoutCode } from "../tasks/report-code.ts";
 
 /**
  * Admits a new member, or a member that lost its log and needs a new raft id. A new member that
@@ -286,7 +287,7 @@ function endUnobserved(
     finishedAtMs: change.timeMs,
     modifiedIndex: change.index,
   };
-  tables.putTask(ended, change, message);
+  tables.putTask(withoutCode(ended), change, message);
   updateData(tables, ended, change);
 }
 

@@ -4,6 +4,7 @@ import { mayHaveBegun, startsOnce } from "../tasks/one-start.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
 import { openRuns, timetableKey } from "../services/timetable.ts";
+import { withoutCode } from "../tasks/report-code.ts";
 
 /** Whether the task has not ended, and no other task may do its work. False at feature level 1. */
 export function isIrreplaceable(tables: Tables, task: Task): boolean {
@@ -14,7 +15,7 @@ export function isIrreplaceable(tables: Tables, task: Task): boolean {
 export function awaitOutcome(tables: Tables, task: Task, node: NodeRecord, change: Change): void {
   const message = `its outcome is unknown, because its node ${node.name} went down`;
   // The worker's next report differs from this message, so its return causes an event too.
-  tables.putTask({ ...task, message, modifiedIndex: change.index }, change, message);
+  tables.putTask({ ...withoutCode(task), message, modifiedIndex: change.index }, change, message);
 }
 
 /** Whether the task goes on although its run has ended. Later runs may use its slot meanwhile. */

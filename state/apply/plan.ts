@@ -27,6 +27,7 @@ import { hasOldVersion, type TaskVersion, versionAfter, versionBeside } from "..
 import { advanceRollout, promote, retire } from "./rollout-steps.ts";
 import { openRuns, runOfSlot, timetableKey } from "../services/timetable.ts";
 import { PRIORITY_GAP, taskPriority } from "../jobs/priority.ts";
+import { withoutCode } from "../tasks/report-code.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -270,7 +271,7 @@ function lose(tables: Tables, task: Task, reason: Reason, change: Change): boole
     message: reason,
     ...end,
   };
-  tables.putTask(lost, change, reason);
+  tables.putTask(withoutCode(lost), change, reason);
   updateData(tables, lost, change);
   return true;
 }

@@ -11,7 +11,7 @@ import {
   TRANSITIONS,
 } from "../tasks/task.ts";
 import { updateData } from "./volumes.ts";
-import { PULLS } from "../services/image.ts";
+import { reportCode, withoutCode } from "../tasks/report-code.ts";
 
 /**
  * Stores what a worker reports about its own tasks. Reports that are out of date are skipped: those
@@ -44,7 +44,7 @@ function fits(task: Task, report: TaskReport): boolean {
 function merge(task: Task, report: TaskReport, change: Change): Task {
   const startedAtMs = startOf(task, report, change.timeMs);
   return {
-    ...task,
+    ...withoutCode(task),
     state: report.state,
     healthy: report.healthy,
     pause: report.pause,
@@ -61,6 +61,7 @@ function merge(task: Task, report: TaskReport, change: Change): Task {
       : null,
     modifiedIndex: change.index,
     ...(report.listens !== undefined && { listens: report.listens }),
+    ...(report.code !== undefined && { code: report.code }),
   };
 }
 
@@ -110,14 +111,11 @@ function eventMessage(before: Task, after: Task): TaskMessage | null {
     // The manager finds the changes of the overlay through events.
     if (after.address !== null && before.pause !== after.pause) return after.message;
     // A pull gets only one event, because progress events would push out all others.
-    if (isPulling(before) && (isPulling(after) || after.message === "")) return null;
+    const isProgress = reportCode(after) === "pulling" || after.message === "";
+    if (reportCode(before) === "pulling" && isProgress) return null;
     return before.message === after.message ? null : after.message;
   }
   if (after.message !== "") return after.message;
   if (before.attempts !== after.attempts) return `attempt ${after.attempts}`;
   return after.healthy === false ? "unhealthy" : "healthy";
-}
-
-function isPulling({ message }: Task): boolean {
-  return typeof message === "string" && message.startsWith(PULLS);
 }

@@ -61,6 +61,26 @@ export const MAX_LISTENS = 64;
  */
 const listensSchema = since(2, z.array(portNumberSchema).max(MAX_LISTENS).nullable().optional());
 
+/** What a worker's message says, for programs. Read it with `reportCode`. */
+export const reportCodeSchema = z.enum([
+  "pulling",
+  // It runs again after a failure.
+  "restarted",
+  // Its first health check has not passed yet.
+  "not-healthy-yet",
+  // Its health check fails, or has ended the last attempt.
+  "unhealthy",
+  "out-of-memory",
+  // The last attempt has ended, and the exit code is all that is known.
+  "exited",
+  "image-missing",
+  // The node lacks a volume that is external, or that had data.
+  "volume-missing",
+]);
+
+/** Absent if the message is empty, is the manager's, or was reported before level 3. */
+const codeSchema = since(3, z.enum([...reportCodeSchema.options, "other"]).optional());
+
 /** A port of a task that was placed on a node, so its host port is known. */
 export const taskPortSchema = z.object({
   container: portNumberSchema,
@@ -167,6 +187,7 @@ export const taskSchema = z.object({
   /** The node on which a move has stopped the slot's task. It goes when a trial has passed. */
   movedFrom: since(2, nodeIdSchema.optional()),
   moveFailure: since(2, moveFailureSchema.optional()),
+  code: codeSchema,
   // New fields are optional and come last, because snapshots have the values in this order.
 });
 
@@ -200,6 +221,7 @@ export const taskReportSchema = z.object({
   startedAtMs: z.int().nullable(),
   finishedAtMs: z.int().nullable(),
   listens: listensSchema,
+  code: codeSchema,
 });
 
 /** The fields of a service from which its containers are created. */

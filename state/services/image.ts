@@ -20,9 +20,6 @@ export const DOCKER_HUB = "docker.io";
 export const TOKEN_USER = "<token>";
 const HUB_ALIASES: ReadonlySet<string> = new Set(["index.docker.io", "registry-1.docker.io"]);
 
-/** How a task's message begins while its image is pulled. */
-export const PULLS = "pulls ";
-
 /**
  * Whether the image is known to come from a registry. The containerd store also gives a digest to
  * an image that was built or loaded, and always uses the digest as the id.

@@ -12,6 +12,7 @@ import { note } from "../../output/output.ts";
 import { oneService } from "../../target.ts";
 import { isInteractive } from "../../terminal.ts";
 import type { ExecFlags } from "./exec.ts";
+import { reportCode } from "../../../state/tasks/report-code.ts";
 
 export interface TaskRunFlags extends ExecFlags {
   readonly entrypoint?: string;
@@ -109,13 +110,14 @@ async function run(
   return stop.aborted ? 1 : exitCodeOf(ended);
 }
 
-type Ended = Pick<TaskView, "state" | "exitCode" | "message" | "nodeName" | "startedAt">;
+type Ended = Pick<TaskView, "state" | "exitCode" | "message" | "code" | "nodeName" | "startedAt">;
 
 /** Throws OrchError if the command has not ended by itself. */
-export function exitCodeOf({ state, exitCode, message, nodeName, startedAt }: Ended): number {
+export function exitCodeOf(task: Ended): number {
+  const { state, exitCode, message, nodeName, startedAt } = task;
   // A command that was stopped may end with 0, although its work is not done.
   if (exitCode !== null && state === (exitCode === 0 ? "complete" : "failed")) {
-    if (message.includes("out of memory")) note("The command ran out of memory.");
+    if (reportCode(task) === "out-of-memory") note("The command ran out of memory.");
     return exitCode;
   }
   const end = state === "failed" ? "stopped" : state;

@@ -17,6 +17,7 @@ import { explainsEmptySlot } from "./empty-slot.ts";
 import { shownState } from "./one-start.ts";
 import { messageText, reasonView } from "./reason.ts";
 import { taskMessage } from "./task-message.ts";
+import { reportCode } from "../../../state/tasks/report-code.ts";
 
 export function taskView(state: ClusterState, task: Task): TaskView {
   const node = task.node === null ? undefined : state.nodes.get(task.node);
@@ -48,6 +49,7 @@ export function taskView(state: ClusterState, task: Task): TaskView {
         ? `the Docker engine of ${node?.name ?? "its node"} has stopped answering`
         : messageText(message, state),
     reason: reasonView(message, state),
+    code: isUnknown(task, node) ? null : reportCode(task),
     previous: task.previous,
     version: task.version,
     createdAt: dateOf(task.createdAtMs, state),

@@ -13,6 +13,7 @@ import type { ServiceEntry } from "../catalog.ts";
 import { attachedNetwork, withPrefix } from "../objects/network-shape.ts";
 import type { Scene } from "./scene.ts";
 import { shownNode, type TaskEntry } from "./task-entries.ts";
+import { reportCode } from "../../../../state/tasks/report-code.ts";
 
 /** Swarm's states of a task, each with its usual message. */
 const MESSAGES = {
@@ -124,11 +125,14 @@ function statusOf(state: ClusterState, task: Task): object {
 }
 
 /** Begins with Swarm's words where scripts search for them. Empty if nothing is wrong. */
-function errorOf({ pause, exitCode, message }: Task, shown: SwarmState, reason: string): string {
+function errorOf(task: Task, shown: SwarmState, reason: string): string {
+  const { pause, exitCode, message } = task;
   if (shown === "failed" || (shown === "ready" && pause === "restart")) {
     if (exitCode === null || exitCode === 0) return reason;
-    const rest = reason.replace(/(?:^|: )exited with code \d+$/, "");
-    return `task: non-zero exit (${exitCode})${rest === "" ? "" : `: ${rest}`}`;
+    const exit = `task: non-zero exit (${exitCode})`;
+    if (reportCode(task) === "exited" && reason === message)
+      return shown === "failed" ? exit : `${exit}: restarting`;
+    return reason === "" ? exit : `${exit}: ${reason}`;
   }
   if (shown === "pending" && typeof message !== "string" && message.code === "no-node-fits")
     return `no suitable node (${reason})`;
