@@ -272,7 +272,7 @@ function failsMove(job: Job, rejected: Task): boolean {
  * Returns when the slot of this ended task gets a new task of the same version. 0 means
  * immediately, and null means never.
  */
-function replaceAt(task: Task, service: ServiceSpec, jobVersion: number): Millis | null {
+export function replaceAt(task: Task, service: ServiceSpec, jobVersion: number): Millis | null {
   if (task.mustRestart === true) return 0;
   const { condition, delayMs } = service.restart;
   const endMs = task.finishedAtMs ?? 0;

@@ -29,7 +29,8 @@ import {
   replacementDelay,
 } from "./replacement-delay.ts";
 import { firstWait, type IsSeenRunning, isWaiting, mayRollOut, releasedAt } from "./start-order.ts";
-import { openRollout, versionAfter } from "../state/jobs/rollout.ts";
+import { openRollout, updatesAhead, versionAfter } from "../state/jobs/rollout.ts";
+import { stepFailure } from "./rollout/failed-steps.ts";
 import { Room } from "./rollout/room.ts";
 import { serviceAhead } from "./rollout/sequence.ts";
 import { planReplacements } from "./rollout/steps.ts";
@@ -106,6 +107,7 @@ export function schedule(
     cache.begin(job);
     // The other steps for this job follow in the next pass, because they depend on these.
     if (pass.leaveLostEngines(job) || pass.markMoves(job)) continue;
+    pass.failSteps(job);
     for (const [service, diff] of diffsOf(state, job, now)) pass.fill(job, service, diff);
     for (const service of job.spec.services) pass.release(job, service);
     pass.advanceTimetables(job, passOptions.calendar);
@@ -275,6 +277,10 @@ class Pass {
     }
   }
 
+  failSteps(job: Job): void {
+    this.#last ??= stepFailure(this.#state, job);
+  }
+
   /** Begins and ends the runs of the job's schedules. Their tasks follow in the next pass. */
   advanceTimetables(job: Job, calendar: Calendar | undefined): void {
     for (const next of timetableSteps(this.#state, job, calendar, this.#now)) {
@@ -388,6 +394,10 @@ class Pass {
       mayUpdate:
         mayRollOut(state, job, service, this.#now) &&
         serviceAhead(state, job, service, this.#now) === null,
+      isBehindPause:
+        state.featureLevel >= 3 &&
+        updatesAhead(job, service).some((each) => each.state === "paused") &&
+        !mayRollOut(state, job, service, this.#now),
       wait: firstWait(state, job, service),
       room: new Room(state, job, diff.failedNodes, () => this.#usePlacer()),
       isSeen: this.#isSeenRunning,

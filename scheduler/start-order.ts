@@ -8,7 +8,8 @@ import { resultOf } from "./batch-result.ts";
 import { wantedSlots } from "./slots.ts";
 import type { Dependency, ServiceSpec } from "../state/spec.ts";
 import { isTerminal, type Task } from "../state/tasks/task.ts";
-import { openRollout } from "../state/jobs/rollout.ts";
+import { openRollout, updatesAhead } from "../state/jobs/rollout.ts";
+import { isBehindFailedStep, isCleared } from "../state/jobs/steps.ts";
 
 /*
  * Services of a job that depend on others (`depends_on`). Their tasks are placed at once, so that
@@ -53,7 +54,10 @@ export function firstWait(
   service: ServiceSpec,
   isSeen: IsSeenRunning = () => true,
 ): Wait | null {
+  // The version that serves does not need the steps of one that has failed.
+  const skipsSteps = isCleared(job, service.name) && isBehindFailedStep(job, service);
   const waits = service.dependsOn.flatMap((dependency) => {
+    if (skipsSteps && dependency.condition === "completed") return [];
     const wait = waitFor(state, job, dependency, isSeen);
     return wait !== null && (dependency.isRequired || wait.trouble === "") ? [wait] : [];
   });
@@ -170,7 +174,7 @@ function isRolledBackPast(job: Job, task: Task, wait: Wait): boolean {
   if (rollout?.kind !== "rollback" || rollout.failure === null) return false;
   const { version } = rollout.failure;
   return (
-    version === job.serviceVersions[wait.service] &&
+    version >= serviceVersion(job, wait.service) &&
     version < (job.serviceVersions[task.service] ?? 0)
   );
 }
@@ -200,8 +204,6 @@ export function mayRollOut(
   const rollout = openRollout(job, service.name);
   const wait = firstWait(state, job, service);
   if (rollout?.kind === "rollback") return rollout.from === null || wait?.condition !== "completed";
-  const isUpdating = ({ service: name }: Dependency): boolean =>
-    openRollout(job, name)?.kind === "update" && !job.stopped.includes(name);
-  if (wait?.isPending !== true && service.dependsOn.some(isUpdating)) return false;
+  if (wait?.isPending !== true && updatesAhead(job, service).length > 0) return false;
   return (updatedAt(job, wait) ?? Infinity) <= now;
 }

@@ -44,6 +44,8 @@ export interface StepContext {
   readonly now: Millis;
   /** False while the new version waits for another service. */
   readonly mayUpdate: boolean;
+  /** Whether it waits for an update that is paused, which only a user can change. */
+  readonly isBehindPause: boolean;
   readonly wait: Terms["wait"];
   readonly room: Room;
   /** Whether the manager knows from the task's own node that the task runs. */
@@ -117,6 +119,9 @@ class Replacements {
   plan(): void {
     const failure = this.#firstFailure();
     if (failure !== null) return this.#record(failure);
+    const isStuck = this.#context.isBehindPause && this.#rollout?.kind === "update";
+    if (isStuck && this.#slots.some((slot) => this.#needsUpdate(slot)))
+      return this.#record("pause");
     if (this.#waitsForNode()) return;
     for (const slot of this.#slots) this.#judge(slot);
     if (!this.#finish()) this.#beginTurns();

@@ -2,7 +2,7 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
 import { slotName } from "../ids.ts";
-import { type Job, retryingAll } from "../jobs/job.ts";
+import { type Job, retryingAll, withoutFailures } from "../jobs/job.ts";
 import { findVersion, type JobVersion, rollbackTarget } from "../jobs/job-history.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import { problemOf } from "../schemas/data.ts";
@@ -21,8 +21,9 @@ import {
   stopTask,
   versionMismatch,
 } from "./jobs.ts";
-import { dataOf, keyOfFile } from "./pins.ts";
+import { removedFile } from "./pins.ts";
 import { type Intent, startRollouts } from "./rollout-start.ts";
+import { withClearedVersions } from "./step-records.ts";
 import { checkStandalone, checkSwarmNames } from "./swarm-names.ts";
 import { checkModes } from "./job-checks.ts";
 
@@ -53,12 +54,14 @@ export function applyJobVerb(tables: Tables, command: Verb, change: Change): Out
   if (renewed.length === 0 && same(spec, old.spec))
     return { kind: "done", changed: false, version: old.version };
   const version = old.version + 1;
+  // The tasks that serve have never run after the steps of the failed version.
+  const ignoresSteps = kind === "rollback" && tables.history.of(old.name).at(-1)?.isMixed === true;
   const job: Job = {
-    ...retryingAll(old),
+    ...retryingAll(kind === "rollback" ? withoutFailures(old) : old),
     version,
     spec,
     stopped,
-    serviceVersions: serviceVersions(tables, old, spec, version, renewed),
+    serviceVersions: serviceVersions(tables, old, spec, version, renewed, ignoresSteps),
     updatedAtMs: change.timeMs,
     modifiedIndex: change.index,
   };
@@ -173,16 +176,12 @@ function rolledBack(tables: Tables, job: Job, to: number | null): Draft | Fault 
   return { spec, stopped, kind: "rollback", renewed: [], cause, from: version };
 }
 
-/** A user may have removed an external config or secret that only the history used. */
 function checkFiles(tables: Tables, job: string, { services, version }: JobVersion): Fault | null {
-  for (const file of services.flatMap(({ files }) => files)) {
-    const config = tables.configsOf(file.kind).rows.get(keyOfFile(job, file));
-    if (config !== undefined && dataOf(config, file.version) !== null) continue;
-    const message = `Job "${job}" cannot return to version ${version}, because its ${file.kind} "${file.name}" was removed`;
-    const hint = "Choose another version with --to, or run the Compose file of that version.";
-    return fault("conflict", message, hint, { job, version, [file.kind]: file.name });
-  }
-  return null;
+  const file = removedFile(tables, job, services);
+  if (file === undefined) return null;
+  const message = `Job "${job}" cannot return to version ${version}, because its ${file.kind} "${file.name}" was removed`;
+  const hint = "Choose another version with --to, or run the Compose file of that version.";
+  return fault("conflict", message, hint, { job, version, [file.kind]: file.name });
 }
 
 /** Stops the current task of a slot, and lets the scheduler replace it. It may have ended. */
@@ -205,6 +204,12 @@ export function applyTaskRestart(
     return refused(fault("conflict", message, hint, { task: task.id }));
   }
   if (task.mustRestart === true) return UNCHANGED;
+  // If a step fails the second time, that must not take back the release that it has let start.
+  if (job !== undefined && task.state === "complete") {
+    const next = withClearedVersions(tables, job, job);
+    if (!same(job, next))
+      tables.putJob({ ...next, modifiedIndex: change.index }, change, null, null);
+  }
   const marked: Task = { ...task, mustRestart: true };
   const reason =
     command.cause === undefined

@@ -2,7 +2,8 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
-import { type Job, retryingAll } from "../jobs/job.ts";
+import { type Job, retryingAll, withoutFailures } from "../jobs/job.ts";
+import { isStep } from "../jobs/steps.ts";
 import type { Stamp } from "../jobs/job-history.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { TaskMessage } from "../tasks/reason.ts";
@@ -31,6 +32,7 @@ import { isChosen } from "../services/chosen.ts";
 import { hasSameTasks } from "../services/service-change.ts";
 import { isBatch } from "../services/slots.ts";
 import { startRollouts } from "./rollout-start.ts";
+import { stepRetries } from "./step-records.ts";
 import { checkGuessedName, checkModes, checkServiceSizes } from "./job-checks.ts";
 import { checkStandalone, checkSwarmNames, withSwarmFields } from "./swarm-names.ts";
 import { missingJob } from "../jobs/missing-job.ts";
@@ -76,9 +78,12 @@ export function applyJobPut(
   const paused = (old?.rollouts ?? []).filter(
     ({ state, service }) => state === "paused" && isChosen(only, service),
   );
-  const isUnchanged =
-    old?.stopped.length === stopped.length && paused.length === 0 && same(old.spec, spec);
-  if (isUnchanged && !hasGotImage(tables, old, images)) {
+  const steps = stepRetries(tables, old, only);
+  const isResumed = paused.length > 0 || steps.isDue;
+  const isUnchanged = old?.stopped.length === stopped.length && !isResumed && same(old.spec, spec);
+  // A mixture that a user submits becomes a version to which `orch rollback` may return.
+  const isAdopted = only === undefined && tables.history.of(spec.name).at(-1)?.isMixed === true;
+  if (isUnchanged && !isAdopted && !hasGotImage(tables, old, images)) {
     // If a folder was moved, one submission with the job's name is enough. After that, the name can
     // be guessed again.
     const next = { ...old, ...times, origin: origin ?? old.origin };
@@ -88,7 +93,8 @@ export function applyJobPut(
   }
   const version = (old?.version ?? tables.cluster.jobFloor) + 1;
   const job: Job = {
-    ...(isUnchanged && withoutSecondStarts(tables, old)),
+    ...(isUnchanged && withoutFailures(withoutSecondStarts(tables, old))),
+    ...steps.kept,
     ...(old && only && sparingOthers(withoutSecondStarts(tables, old), only, isUnchanged)),
     name: spec.name,
     version,
@@ -98,7 +104,7 @@ export function applyJobPut(
     stopped,
     removing: false,
     serviceVersions: {
-      ...serviceVersions(tables, old, spec, version, old?.stopped ?? []),
+      ...serviceVersions(tables, old, spec, version, [...(old?.stopped ?? []), ...steps.renewed]),
       ...Object.fromEntries(paused.map(({ service }) => [service, version])),
       ...kept,
     },
@@ -209,7 +215,7 @@ function checkRestored(old: Job | undefined, command: CommandOf<"job-restore">):
  * are ignored. So are changes to the labels, because the containers do not have them, and to the
  * retries of batch work, which must not repeat what is done. A service always counts as changed if
  * it is in `renewed`, if its unused seeds change, or if it depends on a changed service with
- * `restart: true`.
+ * `restart: true`. With `ignoresSteps`, a changed step restarts nothing.
  */
 export function serviceVersions(
   { cluster, volumes }: Tables,
@@ -217,6 +223,7 @@ export function serviceVersions(
   spec: JobSpec,
   version: number,
   renewed: readonly string[],
+  ignoresSteps = false,
 ): Job["serviceVersions"] {
   const before = new Map<string, ServiceSpec>();
   for (const service of old?.spec.services ?? []) {
@@ -234,6 +241,7 @@ export function serviceVersions(
   }
   // A set also visits the names that are added during the loop.
   for (const name of changed) {
+    if (ignoresSteps && isStep(spec, name)) continue;
     for (const { name: other, dependsOn } of spec.services) {
       if (dependsOn.some(({ service, restarts }) => restarts && service === name)) {
         changed.add(other);
@@ -313,7 +321,17 @@ function start(
     portConflict(tables, job.spec, stopped) ?? routeConflict(tables, job.spec, stopped);
   if (conflict !== null) return refused(conflict);
   const version = job.version + 1;
-  const next = { ...retryingAll(job), version, stopped, updatedAtMs: change.timeMs };
+  // A failed step that is started gets another try.
+  const failedSteps = job.failedSteps?.filter(
+    ({ step }) => job.stopped.includes(step) === stopped.includes(step),
+  );
+  const next = {
+    ...retryingAll(job),
+    ...(failedSteps && { failedSteps }),
+    version,
+    stopped,
+    updatedAtMs: change.timeMs,
+  };
   const message = `version ${version} ${how === "" ? "starts the job again" : how}`;
   tables.putJob({ ...next, modifiedIndex: change.index }, change, null, message, stamp);
   return { kind: "done", changed: true, version };

@@ -2,6 +2,8 @@ import { present } from "../../lib/assert.ts";
 import { type Fault, fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import type { Job } from "../jobs/job.ts";
+import { openRollout } from "../jobs/rollout.ts";
+import { isBehindFailedStep, isCleared } from "../jobs/steps.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import { problemOf } from "../schemas/data.ts";
 import { MAX_WEIGHT } from "../schemas/placement.ts";
@@ -29,10 +31,13 @@ export function applyOneOffCreate(
   if (owner.removing) return refused(beingRemoved(owner.name));
   if (tables.jobs.rows.has(name))
     return refused(fault("conflict", `Job "${name}" already exists`, "Try again.", { job: name }));
-  const source = present(
+  const newest = present(
     owner.spec.services.find((each) => each.name === command.service),
     "the job has the service",
   );
+  // The new code of a paused update must not run without its migration.
+  const serving = isBehindFailedStep(owner, newest) ? openRollout(owner, newest.name)?.from : null;
+  const source = serving && !isCleared(owner, newest.name) ? serving.spec : newest;
   const service = placed(tables, owner, source, oneOffService(source, command));
   if ("code" in service) return refused(service);
   const problem = source.oneOff ? "it is a one-off command" : problemOf(serviceSchema, service);

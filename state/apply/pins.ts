@@ -116,3 +116,17 @@ function missing(
     : "Run the job again with its Compose file, which has the content.";
   return fault("not-found", message, hint, { job, service, [kind]: name });
 }
+
+/** A user may have removed an external config or secret that only the history used. */
+export function removedFile(
+  tables: Tables,
+  job: string,
+  services: JobSpec["services"],
+): ServiceFile | undefined {
+  return services
+    .flatMap(({ files }) => files)
+    .find((file) => {
+      const config = tables.configsOf(file.kind).rows.get(keyOfFile(job, file));
+      return config === undefined || dataOf(config, file.version) === null;
+    });
+}

@@ -25,6 +25,7 @@ import { outlastsRun } from "./one-start.ts";
 import { dataElsewhere, recordData, updateData, usedVolumes } from "./volumes.ts";
 import { hasOldVersion, type TaskVersion, versionAfter, versionBeside } from "../jobs/rollout.ts";
 import { advanceRollout, promote, retire } from "./rollout-steps.ts";
+import { failStep } from "./step-failure.ts";
 import { openRuns, runOfSlot, timetableKey } from "../services/timetable.ts";
 import { PRIORITY_GAP, taskPriority } from "../jobs/priority.ts";
 import { withoutCode } from "../tasks/report-code.ts";
@@ -48,6 +49,8 @@ export function applyPlan(tables: Tables, command: CommandOf<"plan">, change: Ch
       changed = putTimetable(tables, action, change) || changed;
     } else if (action.kind === "rollout") {
       changed = advanceRollout(tables, action, change) || changed;
+    } else if (action.kind === "step-failed") {
+      changed = failStep(tables, action, change) || changed;
     } else if (action.kind === "expire") {
       if (tables.jobs.rows.get(action.job)?.modifiedIndex !== action.jobIndex) continue;
       applyJobRemove(tables, { kind: "job-remove", job: action.job, force: true }, change);
@@ -61,7 +64,10 @@ export function applyPlan(tables: Tables, command: CommandOf<"plan">, change: Ch
 
 function applyToTask(
   tables: Tables,
-  action: Exclude<PlanAction, { kind: "create" | "timetable" | "rollout" | "expire" }>,
+  action: Exclude<
+    PlanAction,
+    { kind: "create" | "timetable" | "rollout" | "step-failed" | "expire" }
+  >,
   change: Change,
 ): boolean {
   const task = tables.tasks.all.get(action.task);

@@ -1,12 +1,14 @@
 import type { Millis } from "../../lib/millis.ts";
 import type { Job } from "../jobs/job.ts";
 import { counts, isOutdated, MONITOR_MS, openRollout, type Rollout } from "../jobs/rollout.ts";
+import { isStep } from "../jobs/steps.ts";
 import { serviceSchema } from "../schemas/service.ts";
 import { hasSameTasks } from "../services/service-change.ts";
 import { isBatch } from "../services/slots.ts";
 import type { ServiceSpec } from "../spec.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { isLive, type Task } from "../tasks/task.ts";
+import { withClearedVersions } from "./step-records.ts";
 
 /** What a new version of a job is for. */
 export interface Intent {
@@ -28,6 +30,7 @@ export function startRollouts(
   change: Change,
 ): Job {
   if (old === undefined) return job;
+  const next = withClearedVersions(tables, old, job);
   const earlier = new Map(old.spec.services.map((service) => [service.name, service]));
   const rollouts = job.spec.services.flatMap((service): Rollout | readonly [] => {
     const { name } = service;
@@ -64,15 +67,12 @@ export function startRollouts(
       failure: intent.failure ?? null,
     };
   });
-  return rollouts.length === 0 && job.rollouts === undefined ? job : { ...job, rollouts };
+  return rollouts.length === 0 && job.rollouts === undefined ? next : { ...next, rollouts };
 }
 
 /** Such a service may be a migration, which must neither run twice at once nor be rolled back. */
 function runsToEnd(job: Job, service: ServiceSpec): boolean {
-  if (isBatch(service)) return true;
-  return job.spec.services.some(({ dependsOn }) =>
-    dependsOn.some((each) => each.service === service.name && each.condition === "completed"),
-  );
+  return isBatch(service) || isStep(job.spec, service.name);
 }
 
 /**
@@ -107,11 +107,16 @@ function lastWorking(
     !isOutdated(old, task) &&
     (counts(task) || task.pause === "unseen") &&
     (task.attempts <= 1 || now - (task.startedAtMs ?? 0) >= MONITOR_MS);
+  // A service that goes back with another one has the other's failure, but works itself.
+  const hasFailed =
+    open !== null &&
+    open.failure !== null &&
+    (open.state === "paused" || open.failedSlots.length > 0);
   // A user has turned away from the version that a working rollback replaces.
-  if (open !== null && open.from !== null && (open.kind === "update" || open.failure !== null)) {
+  if (open !== null && open.from !== null && (open.kind === "update" || hasFailed)) {
     const live = tasks.filter(isLive);
     const isThrough = live.length >= Math.max(1, spec.replicas) && live.every(works);
-    if (!isThrough || open.failure !== null) return open.from;
+    if (!isThrough || hasFailed) return open.from;
   }
   return open?.kind === "rollback" || tasks.some(works) ? { version: old.version, spec } : null;
 }

@@ -1,21 +1,21 @@
 import { isWorking } from "../tasks/check-task.ts";
 import type { PlanAction } from "../command.ts";
-import { same } from "../equal.ts";
-import { withoutMissing } from "../jobs/dependencies.ts";
 import { type Job, serviceVersion } from "../jobs/job.ts";
-import { mayJoinOverlay } from "../overlay/networks.ts";
 import type { Reason } from "../tasks/reason.ts";
-import { counts, isOutdated, openRollout, type Rollout, rulesOf } from "../jobs/rollout.ts";
-import { jobSpecSchema } from "../schemas/job.ts";
+import {
+  counts,
+  isOutdated,
+  openRollout,
+  type Rollout,
+  rulesOf,
+  updatesAhead,
+} from "../jobs/rollout.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { isUp, type Task } from "../tasks/task.ts";
-import { joinOverlay } from "./job-overlay.ts";
-import { withFreeRoutes } from "./job-routes.ts";
 import { stopTask } from "./jobs.ts";
 import { withoutMove } from "./moves.ts";
-import { withoutSecondStarts } from "./one-start.ts";
-import { startRollouts } from "./rollout-start.ts";
-import { checkSwarmNames } from "./swarm-names.ts";
+import { updatedFrom } from "./rollback-scope.ts";
+import { rollBack } from "./rollback.ts";
 
 type ActionOf<Kind extends PlanAction["kind"]> = Extract<PlanAction, { kind: Kind }>;
 
@@ -90,68 +90,28 @@ export function advanceRollout(
   const { step } = action;
   if (step === "done")
     return put({ state: "done", from: null, finishedAtMs: change.timeMs }, "is complete");
+  const isLevel3 = tables.cluster.featureLevel >= 3;
+  const ahead = updatesAhead(job, service).find(({ state }) => state === "paused");
+  if (step === "pause" && isLevel3 && ahead !== undefined && rollout.failure === null)
+    return put(
+      { state: "paused", failure: ahead.failure },
+      `is paused with that of ${ahead.service}`,
+    );
   if (step === "pause") return put({ state: "paused" }, "is paused: only failed slots are left");
   if (rollout.failedSlots.includes(step.slot)) return false;
   const version = serviceVersion(job, service.name);
-  const failure = { ...step, service: service.name, version };
+  const tasks =
+    isLevel3 && step.cause !== "no-room"
+      ? tables.tasks.ofSlot(job.name, service.name, step.slot)
+      : [];
+  const task = tasks.findLast((each) => !isOutdated(job, each))?.id;
+  const failure = { ...step, service: service.name, version, ...(task && { task }) };
   const failed = { failure, failedSlots: [...rollout.failedSlots, step.slot] };
   const { failureAction, maxFailureRatio } = rulesOf(service, rollout);
   if (failureAction === "continue" || failed.failedSlots.length / action.slots <= maxFailureRatio)
     return put(failed, `goes on, although slot ${step.slot} has failed`);
-  if (failureAction === "rollback" && rollBack(tables, job, failure, change)) return true;
+  const from = failureAction === "rollback" ? updatedFrom(job, service.name) : null;
+  if (from && rollBack(tables, job, { failure, cause: service, failed: [from] }, change))
+    return true;
   return put({ ...failed, state: "paused" }, `is paused, because slot ${step.slot} has failed`);
-}
-
-/**
- * Gives the job a new version in which the failed service is as it was. So are the services whose
- * updates waited for it. Returns false if there is no old version, or it no longer fits the job.
- */
-function rollBack(
-  tables: Tables,
-  job: Job,
-  failure: NonNullable<Rollout["failure"]>,
-  change: Change,
-): boolean {
-  const fromOf = (name: string): Rollout["from"] => {
-    const rollout = openRollout(job, name);
-    return rollout?.kind === "update" ? rollout.from : null;
-  };
-  const from = fromOf(failure.service);
-  if (from === null) return false;
-  const names = new Set([failure.service]);
-  // A set also visits the names that are added during the loop.
-  for (const failed of names)
-    for (const { name, dependsOn } of job.spec.services)
-      if (dependsOn.some(({ service }) => service === failed) && fromOf(name) !== null)
-        names.add(name);
-  const earlier = job.spec.services.map((service) =>
-    names.has(service.name) ? (fromOf(service.name)?.spec ?? service) : service,
-  );
-  const services = withFreeRoutes(tables, job, earlier);
-  // Only `service-remove` makes dependencies optional. An old version cannot work without a service
-  // that the failed file has dropped.
-  const wanted = {
-    ...job.spec,
-    services: job.removed?.[0] === undefined ? services : withoutMissing(services),
-  };
-  if (!jobSpecSchema.safeParse(wanted).success) return false;
-  if (checkSwarmNames(tables, wanted) !== null) return false;
-  // The other services keep their tasks, which would have no addresses in the overlay.
-  const staysOutside = job.spec.services.some(
-    (each) => mayJoinOverlay(each) && each.overlay === undefined,
-  );
-  const spec = joinOverlay(tables, { ...job, spec: wanted }, wanted, { ...job, staysOutside });
-  if ("code" in spec) return false;
-  const version = job.version + 1;
-  const serviceVersions = { ...job.serviceVersions };
-  for (const name of names) serviceVersions[name] = version;
-  const times = { updatedAtMs: change.timeMs, modifiedIndex: change.index };
-  const next = { ...withoutSecondStarts(tables, job), ...times, version, spec, serviceVersions };
-  const started = startRollouts(tables, job, next, { kind: "rollback", failure }, change);
-  const message = `version ${version} rolls ${failure.service} back to version ${from.version}, because slot ${failure.slot} has failed`;
-  // Later commits may have left the service as it was, and changed others.
-  const equal = tables.history.of(job.name).findLast((each) => same(each.services, spec.services));
-  const stamp = tables.history.stampFrom(job.name, equal?.version ?? from.version);
-  tables.putJob(started, change, null, message, stamp);
-  return true;
 }

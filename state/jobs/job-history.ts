@@ -1,5 +1,6 @@
 import { type Fault, fault } from "../../lib/errors.ts";
 import { configKey } from "../services/config.ts";
+import { hasSameTasks } from "../services/service-change.ts";
 import { same } from "../equal.ts";
 import { fileTerms } from "./file-users.ts";
 import type { Rows } from "../collections/indexed-map.ts";
@@ -52,8 +53,16 @@ export const HISTORIES: TableDescriptor<string, Row> = {
   hashedText: ({ job, versions }) => `${job} ${versions.map(hashedVersion).join()}`,
 };
 
-function hashedVersion({ version, hasFailed, ownBytes, stamp }: JobVersion): string {
-  return `${version} ${hasFailed} ${ownBytes}${stamp === undefined ? "" : JSON.stringify(stamp)}`;
+function hashedVersion({
+  version,
+  hasFailed,
+  ownBytes,
+  stamp,
+  undone,
+  isMixed,
+}: JobVersion): string {
+  const extras = [stamp, undone, isMixed].map((each) => (each ? JSON.stringify(each) : ""));
+  return `${version} ${hasFailed} ${ownBytes}${extras.join("")}`;
 }
 
 export function filesOfHistory({ job, versions }: Row): readonly string[] {
@@ -78,6 +87,17 @@ export class JobHistory {
   /** The versions of a job, the oldest first. The last one is the present version. */
   of(job: string): readonly JobVersion[] {
     return this.#table.rows.get(job)?.versions ?? [];
+  }
+
+  /** A service as it was in a version. Null if the history does not have it. */
+  serviceAt(
+    job: string,
+    service: string,
+    version: number | undefined,
+  ): { readonly version: number; readonly spec: ServiceSpec } | null {
+    const found = this.of(job).find((each) => each.version === version);
+    const spec = found?.services.find(({ name }) => name === service);
+    return found && spec ? { version: found.version, spec } : null;
   }
 
   get rows(): Rows<string, Row> {
@@ -113,7 +133,7 @@ export class JobHistory {
       each === last ? { ...each, ownBytes: this.#ownBytes(name, each, services) } : each,
     );
     const next = { version, services, cause, hasFailed: false, ownBytes: 0, createdAtMs };
-    this.#put(name, [...earlier, { ...next, ...(stamp && { stamp }) }]);
+    this.#put(name, [...earlier, { ...next, ...(stamp && { stamp }), ...marksOf(job, known) }]);
     const dropped = known.length < MAX_VERSIONS ? [] : [...this.#dropOldest(name)];
     // The largest history gives way, so that one job cannot push out the versions of the others.
     while (this.#total() > MAX_HISTORY_BYTES) {
@@ -184,10 +204,71 @@ function bytesOf(versions: readonly JobVersion[]): number {
   return versions.reduce((sum, { ownBytes }) => sum + ownBytes, 0);
 }
 
-/** The newest version that differs from the present one and has not failed. */
+/** What an automatic rollback means for the job's new version. A scaled mixture stays one. */
+function marksOf(
+  { undone, version, spec }: Job,
+  known: readonly JobVersion[],
+): Pick<JobVersion, "undone" | "isMixed"> {
+  if (undone === undefined) return {};
+  const isAlike = ({ services }: JobVersion): boolean =>
+    services.length === spec.services.length && differing(spec.services, services).length === 0;
+  const last = known.at(-1);
+  if (undone.version !== version) return last?.isMixed && isAlike(last) ? { isMixed: true } : {};
+  const isMixed = !known.some((each) => isGood(each) && isAlike(each));
+  return {
+    undone: { failed: undone.failed, services: undone.services },
+    ...(isMixed && { isMixed }),
+  };
+}
+
+/** The names of the services that `others` lacks, or has with other tasks. */
+function differing(services: readonly ServiceSpec[], others: readonly ServiceSpec[]): string[] {
+  const byName = new Map(others.map((each) => [each.name, each]));
+  return services.flatMap((service) => {
+    const other = byName.get(service.name);
+    return other !== undefined && hasSameTasks(service, other) ? [] : service.name;
+  });
+}
+
+/** Whether somebody has submitted the version, and it has not failed. */
+function isGood({ hasFailed, undone, isMixed }: JobVersion): boolean {
+  return !hasFailed && undone === undefined && isMixed === undefined;
+}
+
+/**
+ * The newest good version that differs from the present one. After an automatic rollback it need
+ * not differ, because the user wants to be rid of the failed release, and not of the one before.
+ */
 export function rollbackTarget(versions: readonly JobVersion[]): JobVersion | undefined {
-  const present = versions.at(-1)?.services;
-  return versions.findLast(({ services, hasFailed }) => !hasFailed && !same(services, present));
+  const present = versions.at(-1);
+  if (present?.undone !== undefined) return versions.findLast(isGood);
+  return versions.findLast((each) => isGood(each) && !same(each.services, present?.services));
+}
+
+/** Sums up the automatic rollbacks that have made the present version. Null if a user made it. */
+export function automaticRollback(versions: readonly JobVersion[]): {
+  /** The submitted version that has failed. */
+  readonly failed: number;
+  /** The last submitted version that has not failed. */
+  readonly to: number | null;
+  readonly wentBack: string[];
+  /** The other services that are not as in `to`. */
+  readonly staysNew: string[];
+} | null {
+  const first = versions.findLastIndex(({ undone }) => undone === undefined) + 1;
+  const rollbacks = versions.slice(first).flatMap(({ undone }) => undone ?? []);
+  if (rollbacks.length === 0) return null;
+  const failed = Math.max(...rollbacks.map((each) => each.failed));
+  const target = rollbackTarget(versions);
+  const before = target ?? versions.findLast(({ version }) => version < failed);
+  const services = versions.at(-1)?.services ?? [];
+  const back = new Set(rollbacks.flatMap((each) => each.services));
+  return {
+    failed,
+    to: target?.version ?? null,
+    wentBack: services.map(({ name }) => name).filter((name) => back.has(name)),
+    staysNew: differing(services, before?.services ?? []).filter((name) => !back.has(name)),
+  };
 }
 
 /** Returns the version with this number, or a fault that says which versions there are. */

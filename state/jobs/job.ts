@@ -36,14 +36,26 @@ export function serviceVersion(job: Job, service: string): number {
 
 /**
  * A slot whose task has given up before this version gets another try. That is the job's version,
- * unless the latest versions were only for other services.
+ * unless the latest versions were only for other services, or the service is a failed step.
  */
 export function retryVersion(job: Job, service: string): number {
+  if (hasFailedStep(job, service)) return serviceVersion(job, service);
   return job.retryVersions?.[service] ?? job.version;
+}
+
+/** Whether this step has failed for good, and no later version has asked for another try. */
+export function hasFailedStep(job: Job, name: string): boolean {
+  const failure = job.failedSteps?.find(({ step }) => step === name);
+  return failure !== undefined && failure.version >= serviceVersion(job, name);
 }
 
 /** Returns the job without `retryVersions`, for a new version that concerns all its services. */
 export function retryingAll({ retryVersions: _dropped, ...job }: Job): Job {
+  return job;
+}
+
+/** Returns the job without the records of a failed deployment, for a version that replaces it. */
+export function withoutFailures({ failedSteps: _steps, undone: _undone, ...job }: Job): Job {
   return job;
 }
 

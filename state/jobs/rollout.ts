@@ -44,6 +44,15 @@ export function openRollout(job: Job, service: string): Rollout | null {
   return job.rollouts?.find((each) => each.service === service && each.state !== "done") ?? null;
 }
 
+/** Returns the open updates of the services that this one depends on. Its own waits for them. */
+export function updatesAhead(job: Job, { dependsOn }: ServiceSpec): readonly Rollout[] {
+  return dependsOn
+    .flatMap(({ service }) =>
+      job.stopped.includes(service) ? [] : (openRollout(job, service) ?? []),
+    )
+    .filter(({ kind }) => kind === "update");
+}
+
 export function isOutdated(job: Job, task: Task): boolean {
   return task.version < serviceVersion(job, task.service);
 }

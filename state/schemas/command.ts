@@ -17,7 +17,7 @@ import { containerFields, MAX_REPLICAS, nameSchema, serviceSchema } from "./serv
 import { stampSchema as stamp } from "./stamp.ts";
 import { taskPortSchema, taskReportSchema } from "./task.ts";
 import { resolvedImageSchema } from "./image.ts";
-import { rolloutFailureSchema } from "./rollout.ts";
+import { rolloutFailureSchema, stepFailureSchema } from "./rollout.ts";
 
 const text = z.string();
 const slotNumber = z.int();
@@ -122,6 +122,8 @@ export const planActionSchema = z.discriminatedUnion("kind", [
     slots: countSchema,
     step: z.union([z.enum(["done", "pause"]), rolloutFailureSchema]),
   }),
+  /** Records that a step has failed for good, and fails the rollouts that wait for it. */
+  since(3, z.object({ kind: z.literal("step-failed"), job: text, failure: stepFailureSchema })),
   /** Gives up a task whose engine has stopped answering, so that its slot gets another one. */
   z.object({ kind: z.literal("lose"), task: taskIdSchema, reason: reasonSchema }),
   /** Lets a task start, because the services that it depends on are ready. */

@@ -1,5 +1,7 @@
 import { z } from "zod";
 import { countSchema } from "./ids.ts";
+import { since } from "./levels.ts";
+import { undoneSchema } from "./rollout.ts";
 import { nameSchema } from "./service.ts";
 import { stampSchema } from "./stamp.ts";
 
@@ -14,6 +16,10 @@ export const versionRowSchema = z.object({
   ownBytes: countSchema,
   createdAtMs: countSchema,
   stamp: stampSchema,
+  /** Set if an automatic rollback has made the version. */
+  undone: since(3, undoneSchema.optional()),
+  /** Set if it has services of several versions, which nobody has submitted together. */
+  isMixed: since(3, z.literal(true).optional()),
 });
 
 export const historyRowSchema = z.object({ job: nameSchema, versions: z.array(versionRowSchema) });

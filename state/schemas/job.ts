@@ -4,7 +4,7 @@ import { buildRecordSchema } from "./image.ts";
 import { since } from "./levels.ts";
 import { kindProblems } from "./kind-rules.ts";
 import { duplicateOf, nameSchema, serviceNameSchema, serviceSchema } from "./service.ts";
-import { rolloutSchema } from "./rollout.ts";
+import { rolloutSchema, stepFailureSchema, undoneSchema } from "./rollout.ts";
 import type { DataOf } from "./data.ts";
 import { pathSchema } from "./mount.ts";
 
@@ -175,6 +175,12 @@ export const jobSchema = z.object({
   removed: z.array(z.object({ service: serviceNameSchema, version: countSchema })).optional(),
   /** The last rollout of each service that had one. */
   rollouts: z.array(rolloutSchema).optional(),
+  /** See `hasFailedStep`. */
+  failedSteps: since(3, z.array(stepFailureSchema).optional()),
+  /** For each service that awaits steps, the last version in which they had let it start. */
+  clearedVersions: since(3, z.record(serviceNameSchema, countSchema).optional()),
+  /** The last automatic rollback since a file was submitted, with the `version` that it made. */
+  undone: since(3, undoneSchema.extend({ version: countSchema }).optional()),
   /** When each service with the pull policy `refresh` last took its digest from the registry. */
   refreshed: z.array(z.object({ service: serviceNameSchema, atMs: countSchema })).optional(),
   createdAtMs: countSchema,

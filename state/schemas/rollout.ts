@@ -1,5 +1,6 @@
 import { z } from "zod";
-import { countSchema } from "./ids.ts";
+import { countSchema, taskIdSchema } from "./ids.ts";
+import { since } from "./levels.ts";
 import { messageSchema } from "./reason.ts";
 import { serviceNameSchema, serviceSchema } from "./service.ts";
 
@@ -9,6 +10,16 @@ export const rolloutFailureSchema = z.object({
   cause: z.enum(["ended", "rejected", "deadline", "no-room"]),
   detail: messageSchema,
 });
+
+/** A step that has failed for good. `version` is the last version of the job that found it so. */
+export const stepFailureSchema = rolloutFailureSchema.extend({
+  step: serviceNameSchema,
+  version: countSchema,
+  task: taskIdSchema.optional(),
+});
+
+/** An automatic rollback: the version that has failed, and the services that went back. */
+export const undoneSchema = z.object({ failed: countSchema, services: z.array(serviceNameSchema) });
 
 /** The way of one service to its present version. It stays until the service changes again. */
 export const rolloutSchema = z.object({
@@ -29,6 +40,12 @@ export const rolloutSchema = z.object({
   failedSlots: z.array(countSchema),
   /** The latest failure. An automatic rollback begins with the failure that caused it. */
   failure: rolloutFailureSchema
-    .extend({ service: serviceNameSchema, version: countSchema })
+    .extend({
+      service: serviceNameSchema,
+      version: countSchema,
+      task: since(3, taskIdSchema.optional()),
+      /** The failed step that `service` waited for. The slot and the task are then the step's. */
+      step: since(3, serviceNameSchema.optional()),
+    })
     .nullable(),
 });

@@ -133,8 +133,9 @@ function waitText(
 }
 
 export function failureText(state: ClusterState, failure: NonNullable<Rollout["failure"]>): string {
-  const { version, service, slot } = failure;
-  return `version ${version} failed, because the new task of ${service}.${slot} ${causeText(state, failure)}`;
+  const { version, service, slot, step } = failure;
+  const what = step === undefined ? `the new task of ${service}.${slot}` : `the step ${step}`;
+  return `version ${version} failed, because ${what} ${causeText(state, failure)}`;
 }
 
 /** Says what has happened to a new task, such as `has ended (exited with code 1)`. */

@@ -1,0 +1,43 @@
+import type { JobSpec, ServiceSpec } from "../spec.ts";
+import { hasFailedStep, type Job, serviceVersion } from "./job.ts";
+
+/* A step is a service that others await until it has completed, such as a migration. */
+
+export function isStep({ services }: JobSpec, name: string): boolean {
+  return services.some(({ dependsOn }) =>
+    dependsOn.some(({ service, condition }) => service === name && condition === "completed"),
+  );
+}
+
+/** The steps without which the service does not start. */
+export function stepsOf({ dependsOn }: ServiceSpec): readonly string[] {
+  return dependsOn.flatMap(({ service, condition, isRequired }) =>
+    condition === "completed" && isRequired ? service : [],
+  );
+}
+
+/** The names that `next` gives for the service, for these services in turn, and so on. */
+export function reachedFrom(
+  { services }: JobSpec,
+  service: ServiceSpec,
+  next: (service: ServiceSpec) => readonly string[],
+): ReadonlySet<string> {
+  const names = new Set(next(service));
+  // A set also visits the names that are added during the loop.
+  for (const name of names) {
+    const found = services.find((each) => each.name === name);
+    for (const other of found ? next(found) : []) names.add(other);
+  }
+  return names;
+}
+
+/** Whether one of the service's steps, or of their steps, has failed for good. */
+export function isBehindFailedStep(job: Job, service: ServiceSpec): boolean {
+  if (job.failedSteps === undefined) return false;
+  return [...reachedFrom(job.spec, service, stepsOf)].some((name) => hasFailedStep(job, name));
+}
+
+/** Whether the service, as it is now, has been allowed to start before. */
+export function isCleared(job: Job, service: string): boolean {
+  return (job.clearedVersions?.[service] ?? 0) >= serviceVersion(job, service);
+}
