@@ -60,3 +60,26 @@ test("after `stop`, every call of `now` ends, and none begins a run", async () =
   for (let call = 0; call < 3; call++) await repeated.now();
   expect(runs).toBe(1);
 });
+
+test("only the earliest wish for a run has a timer, also if it was made during a run", async () => {
+  const timersMs = new Set<number>();
+  const waitsMs = [90_000, Infinity];
+  const repeated = new Repeated(
+    () => Promise.resolve(waitsMs.shift() ?? 0),
+    (delayMs) => {
+      timersMs.add(delayMs);
+      return () => void timersMs.delete(delayMs);
+    },
+  );
+  const first = repeated.now();
+  for (const delayMs of [30_000, 10, 60_000]) repeated.runWithin(delayMs);
+  await first;
+  expect([...timersMs]).toEqual([10]);
+  await repeated.now();
+  expect([...timersMs]).toEqual([]);
+  repeated.runWithin(30_000);
+  expect([...timersMs]).toEqual([30_000]);
+  repeated.stop();
+  repeated.runWithin(1);
+  expect([...timersMs]).toEqual([]);
+});

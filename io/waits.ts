@@ -13,9 +13,27 @@ export async function within<T>(promise: Promise<T>, limitMs: number): Promise<T
   }
 }
 
-/** Waits for `delayMs`, or until `signal` aborts. */
-export async function pause(delayMs: number, signal: AbortSignal): Promise<void> {
-  await delay(delayMs, undefined, { signal }).catch(() => undefined);
+/** Waits for `delayMs`, or until `signal` aborts. Without `ref`, the process may end meanwhile. */
+export async function pause(
+  delayMs: number,
+  signal: AbortSignal,
+  { ref }: { readonly ref: boolean } = { ref: true },
+): Promise<void> {
+  await delay(delayMs, undefined, { signal, ref }).catch(() => undefined);
+}
+
+/** Asks `isDone` at once, and then every `everyMs`. Returns false if `limitMs` has passed first. */
+export async function pollUntil(
+  isDone: () => boolean | Promise<boolean>,
+  limitMs: number,
+  everyMs: number,
+): Promise<boolean> {
+  const deadlineMs = performance.now() + limitMs;
+  while (!(await isDone())) {
+    if (performance.now() >= deadlineMs) return false;
+    await delay(everyMs);
+  }
+  return true;
 }
 
 /** Yields `look()` every `everyMs` while `work` runs, and once more after it has succeeded. */

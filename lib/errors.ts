@@ -99,3 +99,10 @@ export function faultOf(error: unknown): Fault {
     },
   );
 }
+
+/** The system code of an error, such as `ENOENT`; null if it has none. */
+export function codeOf(error: unknown): string | null {
+  if (error instanceof AggregateError) return codeOf(error.errors[0]);
+  if (!(error instanceof Error) || !("code" in error)) return null;
+  return typeof error.code === "string" ? error.code : null;
+}

@@ -1,6 +1,7 @@
 import { performance } from "node:perf_hooks";
 import { NONE } from "../consensus/message.ts";
 import { present } from "../lib/assert.ts";
+import { backoffMs } from "../lib/backoff.ts";
 import { type Fault, faultOf } from "../lib/errors.ts";
 import type { Millis } from "../lib/millis.ts";
 import { Prng } from "../lib/prng.ts";
@@ -459,7 +460,7 @@ export class NodeLoop implements LocalNode, Inbox {
       (error: unknown) => {
         this.#fetching = null;
         this.#fetchAgainAtMs = epochMs() + this.#fetchWaitMs;
-        this.#fetchWaitMs = Math.min(2 * this.#fetchWaitMs, FETCH_WAIT_MOST_MS);
+        this.#fetchWaitMs = backoffMs(this.#fetchWaitMs, 1, FETCH_WAIT_MOST_MS);
         const { code, message } = faultOf(error);
         if (code === "data-unwritable") this.#diskFailed(error);
         else if (!this.#stopped) this.#parts.log(`A snapshot could not be fetched: ${message}`);

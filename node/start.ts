@@ -2,7 +2,8 @@ import { randomBytes } from "node:crypto";
 import { rmSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
+import { replaceFile } from "../io/files.ts";
+import { pollUntil } from "../io/waits.ts";
 import { type EngineAddress, engineAddresses } from "../runtime/docker/address.ts";
 import type { EngineChoice } from "../runtime/engines.ts";
 import { endTasks } from "../runtime/stop-all.ts";
@@ -17,7 +18,6 @@ import { Peers } from "./network/peers/peers.ts";
 import { serveSnapshots } from "./features/streams/snapshots.ts";
 import { followDocker } from "./features/engine/docker.ts";
 import { followSearch } from "./host/entry/manager-search.ts";
-import { writeSecret } from "./storage/files.ts";
 import type { StartMode } from "./host/entry/enter.ts";
 import { createNetwork } from "./network/libp2p/libp2p.ts";
 import { LIMITS } from "./network/libp2p/network-limits.ts";
@@ -72,7 +72,7 @@ export async function prepareNode(
       return [...parts.greeting, ...apiLines(await started)];
     },
     untilManaged: async () => {
-      while (parts.loop.node.manager === null) await delay(MANAGER_LOOK_MS);
+      await pollUntil(() => parts.loop.node.manager !== null, Infinity, MANAGER_LOOK_MS);
     },
     stop: async (isRestart = false) => {
       // If `start` has failed, it has already closed everything and thrown the reason.
@@ -152,7 +152,7 @@ async function start(
   if (settings.worker) closers.add(followDocker(parts));
   closers.add(parts.relay.follow(parts));
   closers.add(followDisks(settings, parts));
-  await writeSecret(join(dataDir.path, SETTINGS_FILE), `${JSON.stringify(settings.explicit)}\n`);
+  await replaceFile(join(dataDir.path, SETTINGS_FILE), `${JSON.stringify(settings.explicit)}\n`);
   await overlayBuilt;
   const traefik = new TraefikProvider(loop, overlay, log);
   const pages = new TaskServer([traefik, metricsPage(loop, backend.clusterMetrics)], overlay, log);
@@ -199,6 +199,6 @@ async function adminToken(path: string): Promise<string> {
   const known = await readFile(path, "utf8").catch(() => "");
   if (known.trim() !== "") return known.trim();
   const token = randomBytes(32).toString("base64url");
-  await writeSecret(path, `${token}\n`);
+  await replaceFile(path, `${token}\n`);
   return token;
 }

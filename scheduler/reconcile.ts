@@ -1,4 +1,5 @@
 import { unreachable } from "../lib/assert.ts";
+import { backoffMs } from "../lib/backoff.ts";
 import type { Millis } from "../lib/millis.ts";
 import { isPassedCheck } from "../state/tasks/check-task.ts";
 import { type Job, retryVersion, serviceVersion } from "../state/jobs/job.ts";
@@ -314,8 +315,7 @@ export function mayRetry(task: Task): boolean {
 
 /** Returns when the slot of a rejected task may try the same node again. */
 export function rejectionEndsAt({ finishedAtMs, rejections }: Task): Millis {
-  const waitMs = Math.min(REJECTED_WAIT_MS << Math.min(rejections, 6), REJECTED_WAIT_MAX_MS);
-  return (finishedAtMs ?? 0) + waitMs;
+  return (finishedAtMs ?? 0) + backoffMs(REJECTED_WAIT_MS, rejections, REJECTED_WAIT_MAX_MS);
 }
 
 /** Returns when a slot may get its next task, because its last few are old enough. */

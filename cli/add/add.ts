@@ -1,5 +1,6 @@
 import type { DoctorView } from "../../contract/doctor.ts";
 import type { NodeView } from "../../contract/nodes.ts";
+import { mapParallel } from "../../io/parallel.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { findingLines } from "../../runtime/local/doctor-report.ts";
 import { parseAnswer } from "../boundary.ts";
@@ -151,14 +152,11 @@ export class Addition {
   }
 
   async #join(waiting: readonly Machine[], cluster: Cluster): Promise<void> {
-    const queue = waiting.values();
-    const work = async (): Promise<void> => {
-      for (const machine of queue)
-        await this.#attempt(machine.shell.name, async () =>
-          this.#record(machine, await machine.add(cluster), cluster),
-        );
-    };
-    await Promise.all(Array.from({ length: AT_ONCE }, work));
+    await mapParallel(waiting, AT_ONCE, async (machine) => {
+      await this.#attempt(machine.shell.name, async () =>
+        this.#record(machine, await machine.add(cluster), cluster),
+      );
+    });
     if (this.#results.some(({ outcome }) => outcome === "joined")) await this.#checkPorts();
   }
 

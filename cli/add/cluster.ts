@@ -1,7 +1,7 @@
-import { execFile } from "node:child_process";
 import type { ClusterView } from "../../contract/cluster.ts";
 import type { IngressView } from "../../contract/ingress.ts";
 import type { NodeView, TokenView } from "../../contract/nodes.ts";
+import { runProgram } from "../../io/programs.ts";
 import { parseAnswer } from "../boundary.ts";
 import type { Client } from "../client/client.ts";
 import { destinationArguments, type SshTarget } from "../ssh/target.ts";
@@ -53,11 +53,8 @@ function hostsOf(targets: readonly SshTarget[]): Promise<string[]> {
 }
 
 /** An alias of the user's ssh configuration means nothing to another machine. */
-function hostOf(target: SshTarget): Promise<string> {
-  return new Promise((resolve) => {
-    const words = ["-G", ...destinationArguments(target)];
-    execFile("ssh", words, { timeout: SSH_SETTINGS_MS }, (_error, stdout) =>
-      resolve(/^hostname (\S+)/m.exec(stdout)?.[1] ?? target.host),
-    );
-  });
+async function hostOf(target: SshTarget): Promise<string> {
+  const words = ["-G", ...destinationArguments(target)];
+  const { stdout } = await runProgram("ssh", words, { limitMs: SSH_SETTINGS_MS });
+  return /^hostname (\S+)/m.exec(stdout)?.[1] ?? target.host;
 }

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
 import { dirname } from "node:path";
-import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { codeOf, fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { Choice } from "../client/choice.ts";
 import {
   changeContexts,
@@ -13,7 +13,7 @@ import {
 } from "../client/contexts.ts";
 import { defaultSockets, findChoice } from "../client/endpoint-sources.ts";
 import type { GlobalFlags } from "../context.ts";
-import { codeOf, usageError } from "../errors.ts";
+import { usageError } from "../errors.ts";
 import { type SshTarget, sshUrl } from "../ssh/target.ts";
 
 /* Decides which cluster `orch node add` means, and remembers its machines. */

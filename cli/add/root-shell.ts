@@ -1,8 +1,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { createInterface } from "node:readline";
-import { fault, OrchError } from "../../lib/errors.ts";
-import { codeOf } from "../errors.ts";
+import { codeOf, fault, OrchError } from "../../lib/errors.ts";
 import { hasBeat, SILENCE_S, watchHeartbeat, withoutBeats } from "../ssh/heartbeat.ts";
 import { lateFault, type LoginPlan, planLogin, watchLogin } from "../ssh/patience.ts";
 import {

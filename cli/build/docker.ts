@@ -1,14 +1,12 @@
-import { execFile } from "node:child_process";
+import { runProgram } from "../../io/programs.ts";
 import { architectureOf } from "../../lib/architecture.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { codeOf } from "../errors.ts";
 import type { OwnImage } from "../artifacts/inspected.ts";
 
 /* Asks the user's own `docker` command, so that its contexts and settings apply. */
 
 /** An engine that needs longer to describe its images counts as absent. */
 const LIMIT_MS = 10_000;
-const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
 interface Outcome {
   readonly stdout: string;
@@ -17,17 +15,12 @@ interface Outcome {
   readonly isLate: boolean;
 }
 
-export function docker(words: readonly string[]): Promise<Outcome> {
-  const limits = { timeout: LIMIT_MS, killSignal: "SIGKILL", maxBuffer: MAX_OUTPUT_BYTES } as const;
-  return new Promise((resolve) => {
-    execFile("docker", words, limits, (error, stdout, stderr) => {
-      const isLate = error?.killed === true;
-      let failure = error && (stderr.trim().split("\n", 1)[0] || error.message);
-      if (isLate) failure = `docker has not answered within ${LIMIT_MS / 1_000} s`;
-      if (codeOf(error) === "ENOENT") failure = "this machine has no docker command";
-      resolve({ stdout, failure, isLate });
-    });
-  });
+export async function docker(words: readonly string[]): Promise<Outcome> {
+  const { stdout, stderr, end, isLate } = await runProgram("docker", words, { limitMs: LIMIT_MS });
+  let failure = end === 0 ? null : stderr.trim().split("\n", 1)[0] || `docker ended with ${end}`;
+  if (isLate) failure = `docker has not answered within ${LIMIT_MS / 1_000} s`;
+  if (end === "ENOENT") failure = "this machine has no docker command";
+  return { stdout, failure, isLate };
 }
 
 /** Returns why this machine cannot build, or null if its engine answers. */

@@ -1,10 +1,10 @@
 import type { Duplex } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Dispatcher } from "undici";
-import { type Fault, OrchError } from "../../lib/errors.ts";
+import { backoffMs } from "../../lib/backoff.ts";
+import { codeOf, type Fault, OrchError } from "../../lib/errors.ts";
 import type { Stamp } from "../../state/jobs/job-history.ts";
 import { parseAnswer } from "../boundary.ts";
-import { codeOf } from "../errors.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { splitLines } from "../streams.ts";
 import { ownSocketConnector } from "./own-socket.ts";
@@ -333,7 +333,7 @@ export class Client {
         throw latest === null ? timeoutFault(timeoutMs, failures) : new OrchError(latest);
       }
       await delay(waitMs, undefined, { signal: call.signal });
-      waitMs = Math.min(waitMs * 2, ROUND_WAIT_MS.last);
+      waitMs = backoffMs(waitMs, 1, ROUND_WAIT_MS.last);
     }
   }
 

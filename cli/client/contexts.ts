@@ -1,17 +1,10 @@
-import {
-  lchownSync,
-  mkdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { mkdirSync, readFileSync, statSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, isAbsolute, join } from "node:path";
-import { messageOf } from "../../lib/errors.ts";
+import { replaceFileNow } from "../../io/files.ts";
+import { codeOf, messageOf } from "../../lib/errors.ts";
 import { isRecord } from "../boundary.ts";
-import { codeOf, usageError } from "../errors.ts";
+import { usageError } from "../errors.ts";
 
 /** A cluster that this user has given a name. */
 export interface Context {
@@ -65,18 +58,12 @@ export function readContexts(): Contexts {
 export function changeContexts(change: (contexts: Contexts) => Contexts): Contexts {
   const changed = change(readContexts());
   const path = contextsFile();
-  const draft = `${path}.${process.pid}`;
   try {
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-    try {
-      writeFileSync(draft, `${JSON.stringify(changed, null, 2)}\n`, { mode: 0o600, flush: true });
-      // sudo may keep the user's home folder, and the user must still be able to read the file.
-      const { uid, gid } = statSync(dirname(path));
-      if (process.geteuid?.() === 0 && uid !== 0) lchownSync(draft, uid, gid);
-      renameSync(draft, path);
-    } finally {
-      rmSync(draft, { force: true });
-    }
+    // sudo may keep the user's home folder, and the user must still be able to read the file.
+    const folder = statSync(dirname(path));
+    const owner = process.geteuid?.() === 0 && folder.uid !== 0 ? folder : null;
+    replaceFileNow(path, `${JSON.stringify(changed, null, 2)}\n`, { isShared: true, owner });
   } catch (error) {
     const message = `Cannot write the contexts to ${path}: ${messageOf(error)}`;
     throw usageError(message, "Set XDG_CONFIG_HOME to a folder that you may write to.", error);

@@ -1,8 +1,8 @@
 import { existsSync, lstatSync, readFileSync, statSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
+import { codeOf } from "../../lib/errors.ts";
 import { isRecord } from "../boundary.ts";
-import { codeOf } from "../errors.ts";
 import { type Choice, chooseCluster } from "./choice.ts";
 import { readContexts } from "./contexts.ts";
 import type { DevPointer, EndpointSources } from "./endpoint.ts";

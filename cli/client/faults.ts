@@ -1,4 +1,5 @@
 import {
+  codeOf,
   type ErrorCode,
   ERRORS,
   fault,
@@ -7,7 +8,6 @@ import {
   OrchError,
 } from "../../lib/errors.ts";
 import { parseAnswer } from "../boundary.ts";
-import { codeOf } from "../errors.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /* What the user is told when a call fails. */

@@ -1,4 +1,4 @@
-import { setTimeout as delay } from "node:timers/promises";
+import { pause } from "../../io/waits.ts";
 import { type Fault, OrchError } from "../../lib/errors.ts";
 import type { EventView } from "../../contract/cluster.ts";
 import { parseAnswer } from "../boundary.ts";
@@ -49,7 +49,7 @@ export async function* followEvents(
     }
     // When a node stops, its stream ends without an error. This counts as a broken connection too.
     broken += 1;
-    await delay(RETRY_MS * broken, undefined, { signal }).catch(() => undefined);
+    await pause(RETRY_MS * broken, signal);
   }
 }
 

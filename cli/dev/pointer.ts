@@ -1,5 +1,6 @@
-import { lstat, mkdir, rename, rm, writeFile } from "node:fs/promises";
+import { lstat, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { replaceFile } from "../../io/files.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { devPointerFolder, readDevPointer } from "../client/endpoint-sources.ts";
 
@@ -20,9 +21,8 @@ export async function writeDevPointer(hosts: readonly string[]): Promise<void> {
       ),
     );
   }
-  const path = join(folder, `${process.pid}.json`);
-  await writeFile(path, JSON.stringify({ hosts, pid: process.pid }), { mode: 0o600 });
-  await rename(path, join(folder, "current.json"));
+  const text = JSON.stringify({ hosts, pid: process.pid });
+  await replaceFile(join(folder, "current.json"), text, { sync: "nothing", isShared: true });
 }
 
 /**

@@ -1,11 +1,11 @@
 import { readdirSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import type { VolumeView } from "../../contract/volumes.ts";
+import { codeOf } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import { isSeeded } from "../../state/tasks/seeds.ts";
 import { pathName } from "../../state/tasks/volume.ts";
 import type { Client } from "../client/client.ts";
-import { codeOf } from "../errors.ts";
 import { shellWord } from "../ssh/target.ts";
 import type { Away } from "./fates.ts";
 import type { Start } from "./seeds.ts";

@@ -1,8 +1,8 @@
-import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
-import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
+import { mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { exportJob } from "../../compose/export/job.ts";
+import { replaceFile } from "../../io/files.ts";
 import { messageOf } from "../../lib/errors.ts";
 import { usageError } from "../errors.ts";
 import type { Plan } from "./plan.ts";
@@ -54,9 +54,7 @@ export async function writeFiles(
         continue;
       }
       await mkdir(folder, { recursive: true, mode: 0o700 });
-      const draft = `${path}.${randomUUID()}`;
-      await writeFile(draft, text, { mode: 0o600, flag: "wx" });
-      await rename(draft, path);
+      await replaceFile(path, text, { sync: "nothing", isShared: true });
       written.push({ path, result: "written" });
     } catch (error) {
       throw usageError(

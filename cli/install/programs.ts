@@ -1,6 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { ProgramView } from "../../contract/programs.ts";
+import { mapParallel } from "../../io/parallel.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import type { Program } from "../../lib/programs.ts";
@@ -101,10 +102,5 @@ async function inTurns<Result>(
   nodes: readonly Node[],
   work: (node: Node) => Promise<Result[]>,
 ): Promise<Result[]> {
-  const [queue, results] = [nodes.values(), new Map<Node, Result[]>()];
-  const worker = async (): Promise<void> => {
-    for (const node of queue) results.set(node, await work(node));
-  };
-  await Promise.all(Array.from({ length: AT_ONCE }, worker));
-  return nodes.flatMap((node) => results.get(node) ?? []);
+  return (await mapParallel(nodes, AT_ONCE, work)).flat();
 }

@@ -1,5 +1,5 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type { LogLineView, TaskView } from "../../contract/tasks.ts";
+import { pause } from "../../io/waits.ts";
 import { type Fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { parseAnswer } from "../boundary.ts";
 import { type Client, pathOf } from "../client/client.ts";
@@ -63,7 +63,7 @@ export async function* taskLines(
         ? performance.now() - failingSinceMs >= client.timeoutMs
         : !isOpen || broken > MAX_BROKEN_IN_A_ROW;
       if (!passing || isTimeUp) throw error;
-      await delay(Math.min(200 * broken, 1_000), undefined, { signal }).catch(() => undefined);
+      await pause(Math.min(200 * broken, 1_000), signal);
     }
   }
 }

@@ -1,7 +1,6 @@
-import { execFile } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
+import { outputOf } from "../../io/programs.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { BUNDLE_FOLDER, launcherFile } from "../../runtime/installation.ts";
 import { under, writeArchive } from "./archive.ts";
@@ -33,7 +32,7 @@ export async function ownCopy(work: string): Promise<OwnCopy> {
   const bundler = join(root, "packaging/bundle.ts");
   const bundle = join(existsSync(bundler) ? work : root, BUNDLE_FOLDER);
   const readFacts = async (): Promise<BundleFacts> => {
-    if (existsSync(bundler)) await promisify(execFile)(process.execPath, [bundler, work]);
+    if (existsSync(bundler)) await outputOf(process.execPath, [bundler, work]);
     return bundleFactsSchema.parse(JSON.parse(readFileSync(join(bundle, FACTS_FILE), "utf8")));
   };
   const facts = await readFacts().catch(refuse);

@@ -1,4 +1,5 @@
-import { type ChildProcessWithoutNullStreams, execFile } from "node:child_process";
+import { type ChildProcessWithoutNullStreams } from "node:child_process";
+import { runProgram } from "../../io/programs.ts";
 import { destinationArguments, type SshTarget } from "./target.ts";
 
 /*
@@ -50,7 +51,7 @@ export function watchHeartbeat(
     clearInterval(ticks);
     // The next login must not use a ControlMaster that has the dead link. Its other sessions stay.
     const words = ["-O", "stop", ...destinationArguments(target)];
-    execFile("ssh", words, { timeout: 1_000 }, () => onSilence());
+    void runProgram("ssh", words, { limitMs: 1_000 }).then(() => onSilence());
   }, 1_000).unref();
   ssh.once("close", () => clearInterval(ticks));
 }

@@ -1,7 +1,6 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import type { Duplex } from "node:stream";
-import { OrchError } from "../../lib/errors.ts";
-import { codeOf } from "../errors.ts";
+import { codeOf, OrchError } from "../../lib/errors.ts";
 import { bridgeFault, bridgeScript } from "./bridge-script.ts";
 import { watchHeartbeat, withoutBeats } from "./heartbeat.ts";
 import { lateFault, type LoginPlan, type Patience, planLogin, watchLogin } from "./patience.ts";

@@ -1,5 +1,5 @@
-import { execFile } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
+import { runProgram } from "../../io/programs.ts";
 import { fault, type Fault } from "../../lib/errors.ts";
 import { note } from "../output/output.ts";
 import { SILENCE_S, withHeartbeat } from "./heartbeat.ts";
@@ -87,10 +87,8 @@ async function connectSeconds(
   mayAsk: boolean,
 ): Promise<number> {
   // `ssh -G` prints the settings for a host. If it fails, the login will say why.
-  const settings = await new Promise<string>((resolve) => {
-    const words = ["-G", ...destinationArguments(target)];
-    execFile("ssh", words, { timeout: LOGIN_MS.unattended }, (_error, stdout) => resolve(stdout));
-  });
+  const words = ["-G", ...destinationArguments(target)];
+  const { stdout: settings } = await runProgram("ssh", words, { limitMs: LOGIN_MS.unattended });
   const own = /^connecttimeout ([1-9]\d*)/m.exec(settings)?.[1];
   if (own !== undefined) return Number(own);
   const which = hasOthers ? "others" : "alone";

@@ -2,8 +2,7 @@ import { closeSync, existsSync, openSync, readSync } from "node:fs";
 import { homedir } from "node:os";
 import { dirname, join, relative, resolve } from "node:path";
 import type { FileContent, Files } from "../../compose/document/files.ts";
-import { messageOf } from "../../lib/errors.ts";
-import { codeOf } from "../errors.ts";
+import { codeOf, messageOf } from "../../lib/errors.ts";
 
 /** The names of Compose files, in the order in which Docker Compose looks for them. */
 const NAMES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];

@@ -1,7 +1,7 @@
 import { createReadStream } from "node:fs";
-import { messageOf, OrchError } from "../../lib/errors.ts";
+import { codeOf, messageOf, OrchError } from "../../lib/errors.ts";
 import { type ConfigKind, configTooLarge, maxBytesOf } from "../../state/config-content.ts";
-import { codeOf, usageError } from "../errors.ts";
+import { usageError } from "../errors.ts";
 
 /**
  * Reads the content of a config or secret from a file, or from stdin for `-`. Stops reading when it

@@ -11,8 +11,8 @@ import {
 } from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
+import { codeOf } from "../../lib/errors.ts";
 import type { Origin } from "../../state/jobs/job.ts";
-import { codeOf } from "../errors.ts";
 import { stateFolder } from "../state-folder.ts";
 
 /**

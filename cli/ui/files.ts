@@ -1,7 +1,6 @@
-import { execFile } from "node:child_process";
 import { readdir, readFile } from "node:fs/promises";
 import { extname, join } from "node:path";
-import { promisify } from "node:util";
+import { outputOf } from "../../io/programs.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { pageSource } from "../../runtime/installation.ts";
 import { withTemporaryFolder } from "../temporary-folder.ts";
@@ -22,7 +21,7 @@ export async function pageFiles(): Promise<PageFiles> {
   try {
     if ("folder" in source) return await read(source.folder);
     return await withTemporaryFolder(async (folder) => {
-      await promisify(execFile)(process.execPath, [source.builder, folder]);
+      await outputOf(process.execPath, [source.builder, folder]);
       return read(folder);
     });
   } catch (error) {

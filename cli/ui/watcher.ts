@@ -2,6 +2,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { EventView } from "../../contract/cluster.ts";
 import type { LocalView } from "../../contract/local.ts";
 import type { Link } from "../../contract/page.ts";
+import { pause } from "../../io/waits.ts";
 import { type Fault, faultOf } from "../../lib/errors.ts";
 import type { Client } from "../client/client.ts";
 import { followEvents } from "../client/follow-events.ts";
@@ -80,7 +81,7 @@ export class Watcher {
       const tookMs = performance.now() - beganMs;
       for (const listener of this.#listeners) listener();
       const restMs = this.link.kind === "live" ? within(REST_MS, 2 * tookMs) : REST_MS.least;
-      const tick = delay(within(TICK_MS, 15 * tookMs), null, { signal }).catch(() => null);
+      const tick = pause(within(TICK_MS, 15 * tookMs), signal);
       await Promise.all([delay(restMs), tick]);
     }
     this.#moveTo(null);
@@ -139,7 +140,7 @@ export class Watcher {
       } catch {
         // The next read says what is wrong.
       }
-      await delay(RETRY_MS, null, { signal }).catch(() => null);
+      await pause(RETRY_MS, signal);
     }
   }
 

@@ -1,6 +1,7 @@
 import type { ClusterView } from "../../contract/cluster.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import { MAX_START_MS } from "../../contract/upgrade.ts";
+import { mapParallel } from "../../io/parallel.ts";
 import { type Fault, fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
 import { nextSteps } from "../../state/feature-level.ts";
@@ -202,14 +203,11 @@ async function forAll<Item extends { readonly node: Member }>(
   check: (item: Item) => Promise<void>,
 ): Promise<void> {
   const failures: { readonly name: string; readonly reason: Fault }[] = [];
-  const queue = items.values();
-  const work = async (): Promise<void> => {
-    for (const item of queue)
-      await check(item).catch((error: unknown) =>
-        failures.push({ name: item.node.name, reason: faultOf(error) }),
-      );
-  };
-  await Promise.all(Array.from({ length: PARALLEL_NODES }, work));
+  await mapParallel(items, PARALLEL_NODES, async (item) => {
+    await check(item).catch((error: unknown) =>
+      failures.push({ name: item.node.name, reason: faultOf(error) }),
+    );
+  });
   const [first] = failures;
   if (first === undefined) return;
   const lines = [...Map.groupBy(failures, ({ reason }) => reason.message)].map(

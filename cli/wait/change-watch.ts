@@ -1,4 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
+import { pause } from "../../io/waits.ts";
 import { OrchError } from "../../lib/errors.ts";
 import type { EventView } from "../../contract/cluster.ts";
 import { type EventSource, followEvents } from "../client/follow-events.ts";
@@ -62,7 +63,7 @@ export class ChangeWatch {
         // Any other error only means that there are no events for now. If the cluster itself cannot
         // answer, the command's next read says why.
       }
-      await delay(READ_AGAIN_MS, undefined, { signal: this.#signal }).catch(() => undefined);
+      await pause(READ_AGAIN_MS, this.#signal);
     }
   }
 

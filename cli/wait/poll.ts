@@ -1,4 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
+import { backoffMs } from "../../lib/backoff.ts";
 import type { Client } from "../client/client.ts";
 import type { CommandContext } from "../context.ts";
 import { Progress, type ProgressLine } from "../output/progress.ts";
@@ -18,12 +19,12 @@ export async function poll<View>(
   const deadlineMs = performance.now() + timeoutMs;
   const progress = new Progress(context);
   try {
-    for (let waitMs: number = WAIT_MS.first; ; waitMs = Math.min(2 * waitMs, WAIT_MS.last)) {
+    for (let round = 0; ; round++) {
       const view = await context.client.get<View>(path);
       const lines = awaited(view);
       if (lines.length === 0 || performance.now() >= deadlineMs) return view;
       progress.setAll(lines);
-      await delay(waitMs);
+      await delay(backoffMs(WAIT_MS.first, round, WAIT_MS.last));
     }
   } finally {
     progress.close();

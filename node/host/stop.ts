@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
+import { pollUntil } from "../../io/waits.ts";
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import { requireNode } from "../storage/data-dir.ts";
 import { LOCK_FILE } from "../storage/layout.ts";
@@ -51,13 +51,8 @@ export async function untilFree(path: string): Promise<void> {
 }
 
 async function hasEnded(path: string, pid: number): Promise<boolean> {
-  const endMs = performance.now() + END_MS;
   // Do not try to take the lock, because that disturbs a node that starts or deletes its folder.
-  while (hasOpen(pid, join(path, LOCK_FILE))) {
-    if (performance.now() > endMs) return false;
-    await delay(LOOK_MS);
-  }
-  return true;
+  return pollUntil(() => !hasOpen(pid, join(path, LOCK_FILE)), END_MS, LOOK_MS);
 }
 
 /** The process that has locked the folder; null if there is none. Its id may be unknown. */

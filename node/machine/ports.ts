@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { createServer } from "node:net";
-import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { codeOf, fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { NodeSettings } from "./settings/settings.ts";
 
 const SECOND_NODE =
@@ -29,7 +29,7 @@ async function probe(flag: "--listen" | "--api", host: string, port: number): Pr
     await once(server, "listening");
   } catch (error) {
     const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-    const taken = error instanceof Error && "code" in error && error.code === "EADDRINUSE";
+    const taken = codeOf(error) === "EADDRINUSE";
     throw new OrchError(
       taken
         ? fault(

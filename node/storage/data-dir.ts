@@ -1,23 +1,20 @@
 import { randomBytes } from "node:crypto";
 import {
   chmodSync,
-  closeSync,
   existsSync,
-  fsyncSync,
   mkdirSync,
-  openSync,
   readdirSync,
   readFileSync,
   renameSync,
   rmSync,
   statSync,
-  writeSync,
+  writeFileSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { replaceFileNow, syncFolderNow } from "../../io/files.ts";
 import { STARTING_DATA_FORMAT } from "../../lib/data-format.ts";
-import { OrchError } from "../../lib/errors.ts";
+import { codeOf, OrchError } from "../../lib/errors.ts";
 import { damaged, noNode, refusal, trying, unwritable } from "./errors.ts";
-import { syncFolderNow } from "./files.ts";
 import { FORMAT_FILE, formatText, readFormat, writeFormat } from "./format-file.ts";
 import {
   type DataDir,
@@ -203,7 +200,7 @@ function makeFolder(path: string): void {
 function probe(path: string): void {
   const file = join(path, `${PROBE_FILE}.${process.pid}${TEMPORARY}`);
   try {
-    writeSynced(file, Buffer.alloc(4096));
+    writeFileSync(file, Buffer.alloc(4096), { mode: 0o600, flush: true });
   } finally {
     rmSync(file, { force: true });
   }
@@ -274,22 +271,5 @@ function presence(path: string): string {
 
 /** Replaces a file. A crash leaves either the old content or the new one. */
 function writeDurably(folder: string, name: string, text: string): void {
-  const temporary = join(folder, `${name}${TEMPORARY}`);
-  writeSynced(temporary, Buffer.from(text));
-  renameSync(temporary, join(folder, name));
-  syncFolderNow(folder);
-}
-
-function writeSynced(file: string, bytes: Uint8Array): void {
-  const fd = openSync(file, "w", 0o600);
-  try {
-    for (let at = 0; at < bytes.length;) at += writeSync(fd, bytes, at);
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
-  }
-}
-
-function codeOf(error: unknown): unknown {
-  return error instanceof Error && "code" in error ? error.code : null;
+  replaceFileNow(join(folder, name), text, { sync: "folder" });
 }

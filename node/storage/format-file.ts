@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { replaceFile, syncFolder } from "../../io/files.ts";
 import { DATA_FORMAT } from "../../lib/data-format.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { damaged, trying, USE_NEWER } from "./errors.ts";
-import { syncFolder, writeSecret } from "./files.ts";
 
 /** The file that names the format of a data folder. An orch refuses a format that is too new. */
 export const FORMAT_FILE = "format.json";
@@ -15,7 +15,7 @@ export function formatText(format: number, version: string): string {
 
 /** Replaces the file durably, in one step. Rejects with the system's error. */
 export async function writeFormat(path: string, format: number, version: string): Promise<void> {
-  await writeSecret(join(path, FORMAT_FILE), formatText(format, version));
+  await replaceFile(join(path, FORMAT_FILE), formatText(format, version));
   await syncFolder(path);
 }
 

@@ -12,7 +12,7 @@ import {
 } from "node:fs";
 import { open, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { syncFolder, syncFolderNow } from "./files.ts";
+import { syncFolder, syncFolderNow } from "../../io/files.ts";
 import {
   FRAME_HEAD_BYTES,
   frameBytes,

@@ -3,6 +3,7 @@ import { open } from "node:fs/promises";
 import { crc32 } from "node:zlib";
 import type { SnapshotId, SnapshotMeta } from "../../consensus/snapshot.ts";
 import { assert } from "../../lib/assert.ts";
+import { codeOf } from "../../lib/errors.ts";
 import type { SnapshotSum } from "../core/ports/disk.ts";
 import { chainAfter, Damage, markerOfText, textOfMarker } from "./records.ts";
 import type { Marker } from "./records.ts";
@@ -254,7 +255,7 @@ export async function openIfThere(path: string, flags: "r" | "r+"): Promise<File
   try {
     return await open(path, flags);
   } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return null;
+    if (codeOf(error) === "ENOENT") return null;
     throw error;
   }
 }

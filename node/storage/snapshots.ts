@@ -1,11 +1,11 @@
 import { mkdir, readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { SnapshotId, SnapshotMeta } from "../../consensus/snapshot.ts";
+import { syncFolder } from "../../io/files.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { SnapshotDownload, SnapshotSum } from "../core/ports/disk.ts";
 import { damaged, unwritable } from "./errors.ts";
 import type { FailStop } from "./fail-stop.ts";
-import { syncFolder } from "./files.ts";
 import { SNAPSHOT_FOLDER } from "./layout.ts";
 import { Damage, textOfMarker } from "./records.ts";
 import type { Marker } from "./records.ts";

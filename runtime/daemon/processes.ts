@@ -1,5 +1,6 @@
 import { readdir, readFile } from "node:fs/promises";
-import { setTimeout as delay } from "node:timers/promises";
+import { sendSignal } from "../../io/signals.ts";
+import { pollUntil } from "../../io/waits.ts";
 
 const END_MS = 30_000;
 const LOOK_MS = 10;
@@ -26,17 +27,11 @@ export async function findProcesses(
 
 /** Kills a process, and waits until its ports are free. */
 export async function killProcess(pid: number): Promise<void> {
-  const untilMs = performance.now() + END_MS;
-  try {
-    process.kill(pid, "SIGKILL");
-  } catch {
-    return;
-  }
+  if (!sendSignal(pid, "SIGKILL")) return;
   // A zombie with one thread counts as ended, because its sockets are closed by then.
-  while (!/^$|State:\tZ.*Threads:\t1\n/s.test(await readProc(pid, "status"))) {
-    if (performance.now() > untilMs) throw new Error(`process ${pid} does not end`);
-    await delay(LOOK_MS);
-  }
+  const hasEnded = async (): Promise<boolean> =>
+    /^$|State:\tZ.*Threads:\t1\n/s.test(await readProc(pid, "status"));
+  if (!(await pollUntil(hasEnded, END_MS, LOOK_MS))) throw new Error(`process ${pid} does not end`);
 }
 
 function readProc(pid: number | string, file: string): Promise<string> {

@@ -1,6 +1,6 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import { z } from "zod";
+import { pollUntil } from "../../io/waits.ts";
 import type { ChannelInput, ChannelOutput } from "../../lib/channel.ts";
 import type { Fault } from "../../lib/errors.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
@@ -387,12 +387,8 @@ export class DockerDriver implements Driver {
   }
 
   async #untilGone(task: TaskId): Promise<void> {
-    const until = performance.now() + REMOVE_MS;
-    while ((await this.#lookUp(task)) !== null) {
-      if (performance.now() > until)
-        throw new Error(`the container of task ${task} is still being removed`);
-      await delay(100);
-    }
+    if (!(await pollUntil(async () => (await this.#lookUp(task)) === null, REMOVE_MS, 100)))
+      throw new Error(`the container of task ${task} is still being removed`);
   }
 
   /**

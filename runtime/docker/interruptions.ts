@@ -1,8 +1,8 @@
-import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { constants, uptime } from "node:os";
 import { text } from "node:stream/consumers";
 import type Docker from "dockerode";
+import { runProgram } from "../../io/programs.ts";
 import type { ContainerStatus } from "../engine.ts";
 import { CALL_MS, isPodman, statusOf, withTimeout } from "./client.ts";
 import { type ContainerEvent, isExit, parseEvent } from "./events.ts";
@@ -146,11 +146,8 @@ export class Interruptions {
   async #endsWithMachine({ finishedAtMs }: ContainerStatus): Promise<boolean> {
     const isFresh = Date.now() - (finishedAtMs ?? 0) < LATE_MS;
     if (!this.#parts.isLocal || !isFresh || !existsSync("/run/systemd/system")) return false;
-    return new Promise((resolve) => {
-      execFile("systemctl", ["is-system-running"], { timeout: ASK_MS }, (_, state) =>
-        resolve(state.trim() === "stopping"),
-      );
-    });
+    const { stdout } = await runProgram("systemctl", ["is-system-running"], { limitMs: ASK_MS });
+    return stdout.trim() === "stopping";
   }
 
   /** When the engine or its machine last started. Docker makes its default bridge at each start. */

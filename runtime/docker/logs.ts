@@ -1,7 +1,7 @@
 import { Readable } from "node:stream";
 import { StringDecoder } from "node:string_decoder";
-import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
+import { pause } from "../../io/waits.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { LineBuffer, MAX_LINE_CHARACTERS } from "../../lib/line-buffer.ts";
 import type { Millis } from "../../lib/millis.ts";
@@ -143,7 +143,7 @@ export async function* dockerLogs(
       throw error;
     }
     if (!options.follow) return;
-    await delay(FOLLOW_RETRY_MS, undefined, { signal }).catch(() => undefined);
+    await pause(FOLLOW_RETRY_MS, signal);
     const startedAtMs = signal.aborted ? null : await source.startedAtMs();
     if (startedAtMs === null) return;
     sinceMs = place.lastMs ?? sinceMs;

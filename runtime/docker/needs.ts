@@ -1,6 +1,6 @@
 import { mkdir, stat } from "node:fs/promises";
 import type Docker from "dockerode";
-import { type Fault, fault, OrchError } from "../../lib/errors.ts";
+import { codeOf, type Fault, fault, OrchError } from "../../lib/errors.ts";
 import { INTERFACE_OPTION } from "../../state/schemas/network.ts";
 import { engineVolumeName } from "../../state/tasks/volume.ts";
 import type { ContainerSpec, EngineStorage } from "../engine.ts";
@@ -168,6 +168,6 @@ export async function requireMachine(storage: EngineStorage, spec: ContainerSpec
 export function isMissing(path: string): Promise<boolean> {
   return stat(path).then(
     () => false,
-    (error: unknown) => error instanceof Error && "code" in error && error.code === "ENOENT",
+    (error: unknown) => codeOf(error) === "ENOENT",
   );
 }

@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
-import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import { z } from "zod";
 import type { ContainerCreateOptions } from "dockerode";
+import { pollUntil } from "../../io/waits.ts";
 import { OrchError } from "../../lib/errors.ts";
 import { needsEngine, networkKey, networksOf } from "../../state/overlay/networks.ts";
 import type { NetworkSpec } from "../../state/spec.ts";
@@ -254,12 +254,7 @@ export class Networks {
 
   /** Waits for a network that another node on this engine is creating. */
   async #appears(name: string): Promise<boolean> {
-    const until = performance.now() + CALL_MS;
-    while (!(await this.#exists(name))) {
-      if (performance.now() > until) return false;
-      await delay(50);
-    }
-    return true;
+    return pollUntil(() => this.#exists(name), CALL_MS, 50);
   }
 
   async #sweep(limitMs: number = CALL_MS): Promise<void> {

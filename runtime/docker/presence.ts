@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { setTimeout as delay } from "node:timers/promises";
+import { pause } from "../../io/waits.ts";
 import { messageOf } from "../../lib/errors.ts";
 import { type EngineAddress, engineAddresses, whyNoSocket } from "./address.ts";
 
@@ -36,7 +36,7 @@ export async function followEngine(
   let told = first;
   let known = first.kind === "there" ? first.address : null;
   while (!signal.aborted) {
-    await delay(ASK_MS, undefined, { signal, ref: false }).catch(() => undefined);
+    await pause(ASK_MS, signal, { ref: false });
     if (signal.aborted) return;
     const asked = await askEngines(
       known === null ? engineAddresses(env) : [known],

@@ -1,5 +1,6 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
+import { mapParallel } from "../../io/parallel.ts";
+import { pause } from "../../io/waits.ts";
 import { type TaskId, taskId } from "../../state/ids.ts";
 import type { ContainerStatus, OtherContainer } from "../engine.ts";
 import type { Owner } from "../owner.ts";
@@ -88,7 +89,7 @@ export class Survey {
   async repeat(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const waitMs = this.problem === null ? SURVEY_MS : RETRY_MS;
-      await delay(waitMs, undefined, { signal, ref: false }).catch(() => undefined);
+      await pause(waitMs, signal, { ref: false });
       if (!signal.aborted) await this.look();
     }
   }
@@ -167,30 +168,27 @@ export class Survey {
       if (before?.state === "running") queue.push({ task, before, listed: before });
     }
     let failures = 0;
-    const work = async (): Promise<void> => {
-      for (let doubt = queue.shift(); doubt !== undefined; doubt = queue.shift()) {
-        const { task } = doubt;
-        const id = own.get(task)?.Id ?? this.ids.get(task);
-        let inspection: Inspection = null;
-        // If all inspections hang, waiting for each of them would take minutes.
-        if (id !== undefined)
-          inspection = failures < PARALLEL_INSPECTIONS ? await this.inspect(id, task) : "failed";
-        if (inspection === "failed") {
-          failures += 1;
-          this.#uninspected.add(task);
-          if (id !== undefined && !own.has(task)) this.unlistedIds.set(task, id);
-        } else this.#uninspected.delete(task);
-        if (purpose === "look") this.#reportMissedStart(task, inspection);
-        const status = this.statuses.resolve(doubt, inspection, Date.now());
-        if (
-          status !== null &&
-          (purpose === "look" || this.#firstList === "done" || status.state === "gone")
-        )
-          this.#tell(status);
-        if (id !== undefined && status !== null && status.state !== "gone") this.ids.set(task, id);
-      }
-    };
-    await Promise.all(Array.from({ length: PARALLEL_INSPECTIONS }, work));
+    await mapParallel(queue, PARALLEL_INSPECTIONS, async (doubt) => {
+      const { task } = doubt;
+      const id = own.get(task)?.Id ?? this.ids.get(task);
+      let inspection: Inspection = null;
+      // If all inspections hang, waiting for each of them would take minutes.
+      if (id !== undefined)
+        inspection = failures < PARALLEL_INSPECTIONS ? await this.inspect(id, task) : "failed";
+      if (inspection === "failed") {
+        failures += 1;
+        this.#uninspected.add(task);
+        if (id !== undefined && !own.has(task)) this.unlistedIds.set(task, id);
+      } else this.#uninspected.delete(task);
+      if (purpose === "look") this.#reportMissedStart(task, inspection);
+      const status = this.statuses.resolve(doubt, inspection, Date.now());
+      if (
+        status !== null &&
+        (purpose === "look" || this.#firstList === "done" || status.state === "gone")
+      )
+        this.#tell(status);
+      if (id !== undefined && status !== null && status.state !== "gone") this.ids.set(task, id);
+    });
     return all;
   }
 

@@ -1,5 +1,6 @@
 import type Docker from "dockerode";
 import { z } from "zod";
+import { mapParallel } from "../../io/parallel.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { TaskUsage } from "../engine.ts";
 import { CALL_MS, statusOf, withTimeout } from "./client.ts";
@@ -35,9 +36,7 @@ interface TaskContainer {
 
 /** Measures containers. Leaves out those that do not run. Throws the client's errors. */
 export async function measure(containers: readonly TaskContainer[]): Promise<TaskUsage[]> {
-  const found: (TaskUsage | null)[] = [];
-  for (let next = 0; next < containers.length; next += PARALLEL)
-    found.push(...(await Promise.all(containers.slice(next, next + PARALLEL).map(usageOf))));
+  const found = await mapParallel(containers, PARALLEL, usageOf);
   return found.filter((usage) => usage !== null);
 }
 

@@ -2,6 +2,7 @@ import { posix } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import { z } from "zod";
+import { pause } from "../../io/waits.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { referencesOf } from "../../state/schemas/sidecar.ts";
 import { writtenData } from "../../state/tasks/volume.ts";
@@ -64,7 +65,7 @@ export async function followVolumes(
     const names = await volumeNames(address);
     if (names !== null && !signal.aborted) tell(names);
     await delay(PAUSE_MS, undefined, { ref: false });
-    await delay(RELIST_MS, undefined, { signal: round.signal, ref: false }).catch(() => undefined);
+    await pause(RELIST_MS, round.signal, { ref: false });
     signal.removeEventListener("abort", end);
     end();
   }

@@ -1,5 +1,6 @@
-import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
+import { pause } from "../../io/waits.ts";
+import { backoffMs } from "../../lib/backoff.ts";
 import { exitMessage } from "../exit-message.ts";
 import { withTimeout, CALL_MS } from "./client.ts";
 import type { Owner } from "../owner.ts";
@@ -48,8 +49,8 @@ export async function watchContainers(
       // The engine does not answer. Try again without reporting it, because users already see it
       // when steps fail.
     }
-    await delay(waitMs, undefined, { signal, ref: false }).catch(() => undefined);
-    waitMs = Math.min(waitMs * 2, RECONNECT_MS.most);
+    await pause(waitMs, signal, { ref: false });
+    waitMs = backoffMs(waitMs, 1, RECONNECT_MS.most);
   }
 }
 

@@ -1,6 +1,6 @@
-import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { rename, writeFile } from "node:fs/promises";
+import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { replaceFile, replaceFileNow } from "../../io/files.ts";
 import { ownBuild } from "../daemon/launch.ts";
 import type { EngineAddress } from "../docker/address.ts";
 import { bootId, isAlive, type GroupLeader, ownGroupLeader } from "../process/shim.ts";
@@ -40,8 +40,7 @@ export async function writeLease(folder: string, note: LeaseRecord): Promise<voi
   const { untilMs, tasks, docker } = note;
   const written: Written = { boot: bootId(), untilUptimeMs: untilMs, tasks, docker };
   const path = leasePath(folder);
-  await writeFile(`${path}.new`, JSON.stringify(written), { mode: 0o600 });
-  await rename(`${path}.new`, path);
+  await replaceFile(path, JSON.stringify(written), { sync: "nothing" });
 }
 
 /**
@@ -81,8 +80,7 @@ function pidPath(folder: string): string {
 /** Writes the file that identifies this process as the watchdog. */
 export function writePid(folder: string): void {
   const own: WatchdogProcess = { ...ownGroupLeader(), build: ownBuild() };
-  writeFileSync(`${pidPath(folder)}.new`, JSON.stringify(own), { mode: 0o600 });
-  renameSync(`${pidPath(folder)}.new`, pidPath(folder));
+  replaceFileNow(pidPath(folder), JSON.stringify(own), { sync: "nothing", isShared: true });
 }
 
 /**

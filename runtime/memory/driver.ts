@@ -1,4 +1,4 @@
-import { setTimeout as delay } from "node:timers/promises";
+import { pause } from "../../io/waits.ts";
 import type { ChannelOutput } from "../../lib/channel.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { momentMs } from "../../lib/moment.ts";
@@ -44,7 +44,7 @@ export class MemoryDriver extends MemoryEngine implements Driver {
       seen = new Set(container.output);
       for (const line of shown) yield { stream: "stdout", timeMs: line.timeMs, text: line.text };
       if (!options.follow) return;
-      await delay(FOLLOW_MS, undefined, { signal: options.signal }).catch(() => undefined);
+      await pause(FOLLOW_MS, options.signal);
     }
   }
 

@@ -1,6 +1,6 @@
 import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
+import { pause } from "../../io/waits.ts";
 import type { ChannelInput, ChannelOutput } from "../../lib/channel.ts";
 import { fault, type Fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { every } from "../pulse.ts";
@@ -347,7 +347,7 @@ export class ProcessDriver implements Driver {
     try {
       const until = performance.now() + waitMs;
       for (let left = waitMs; this.#runs(task) && left > 0; left = until - performance.now()) {
-        await delay(Math.min(left, 20), undefined, { signal: limit.signal }).catch(() => undefined);
+        await pause(Math.min(left, 20), limit.signal);
       }
       return !this.#runs(task);
     } finally {

@@ -1,7 +1,8 @@
-import { mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { open, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { z } from "zod";
+import { replaceFileNow } from "../../io/files.ts";
 import { present } from "../../lib/assert.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { taskId } from "../../state/ids.ts";
@@ -61,8 +62,7 @@ export interface ExitRecord {
 export function writeTask(folder: string, task: StoredTask): void {
   mkdirSync(join(folder, "work"), { recursive: true, mode: 0o700 });
   const path = join(folder, "spec.json");
-  writeFileSync(`${path}.new`, JSON.stringify(task), { mode: 0o600 });
-  renameSync(`${path}.new`, path);
+  replaceFileNow(path, JSON.stringify(task), { sync: "nothing" });
 }
 
 /**

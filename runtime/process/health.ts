@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
-import { setTimeout as delay } from "node:timers/promises";
+import { sendSignal } from "../../io/signals.ts";
+import { pause } from "../../io/waits.ts";
 import { messageOf } from "../../lib/errors.ts";
 import type { Health } from "../engine.ts";
 import {
@@ -39,7 +40,7 @@ export async function followHealth(
   const ranMs = (): number => Math.max(0, Date.now() - run.startedAtMs);
   while (!signal.aborted) {
     const waitMs = nextCheckMs(check, state, ranMs());
-    await delay(waitMs, undefined, { signal, ref: false }).catch(() => undefined);
+    await pause(waitMs, signal, { ref: false });
     if (signal.aborted) return;
     const beganMs = ranMs();
     const failure = await checkOnce(run, signal);
@@ -105,10 +106,5 @@ async function checkOnce(
 }
 
 function killAll({ pid }: ChildProcess): void {
-  if (pid === undefined) return;
-  try {
-    process.kill(-pid, "SIGKILL");
-  } catch {
-    // All of them have ended.
-  }
+  if (pid !== undefined) sendSignal(-pid, "SIGKILL");
 }

@@ -1,7 +1,7 @@
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { createServer } from "node:net";
-import { fault, OrchError } from "../../lib/errors.ts";
+import { codeOf, fault, OrchError } from "../../lib/errors.ts";
 import type { TaskPort } from "../../state/tasks/task.ts";
 
 /**
@@ -52,5 +52,5 @@ async function isUdpTaken(port: number): Promise<boolean> {
 
 /** Other errors, such as a missing permission, say nothing about the port. */
 function isInUse(error: unknown): boolean {
-  return error instanceof Error && "code" in error && error.code === "EADDRINUSE";
+  return codeOf(error) === "EADDRINUSE";
 }

@@ -1,7 +1,7 @@
 import type { FileHandle } from "node:fs/promises";
 import { copyFile, open, rename, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
+import { pause } from "../../io/waits.ts";
 import { MAX_LINE_CHARACTERS } from "../../lib/line-buffer.ts";
 import { momentMs } from "../../lib/moment.ts";
 import type { LogLine, LogOptions } from "../engine.ts";
@@ -84,7 +84,7 @@ export class TaskLogs {
       tail = null;
       sinceMs = null;
       if (!options.follow || options.signal.aborted || state() === "gone") return;
-      await delay(FOLLOW_MS, undefined, { signal: options.signal }).catch(() => undefined);
+      await pause(FOLLOW_MS, options.signal);
     }
   }
 }

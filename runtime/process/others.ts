@@ -1,6 +1,6 @@
 import { readdir, readFile, readlink } from "node:fs/promises";
 import { basename, dirname } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
+import { pollUntil } from "../../io/waits.ts";
 import { type TaskId, taskId } from "../../state/ids.ts";
 import type { OtherContainer } from "../engine.ts";
 import type { OwnerId } from "../owner.ts";
@@ -71,9 +71,8 @@ export async function endOther(
   killMs: number,
 ): Promise<boolean> {
   for (const [signal, waitMs] of [["SIGTERM", graceMs] as const, ["SIGKILL", killMs] as const]) {
-    const untilMs = performance.now() + waitMs;
     if (isAlive(leader)) signalGroup(leader, signal);
-    while (isAlive(leader) && performance.now() < untilMs) await delay(LOOK_MS);
+    await pollUntil(() => !isAlive(leader), waitMs, LOOK_MS);
   }
   if (isAlive(leader)) return false;
   releaseLimits(folder);

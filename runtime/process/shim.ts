@@ -3,6 +3,7 @@ import type { ChildProcess } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { once } from "node:events";
 import { Duplex, Readable } from "node:stream";
+import { sendSignal } from "../../io/signals.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import { MAX_DURATION_MS } from "../../state/schemas/service.ts";
 import type { OwnerId } from "../owner.ts";
@@ -159,12 +160,8 @@ export function signalGroup(leader: GroupLeader, signal: NodeJS.Signals): void {
 }
 
 export function killGroup(pid: number, signal: NodeJS.Signals): void {
-  if (!(pid > 1)) return;
-  try {
-    process.kill(-pid, signal);
-  } catch {
-    // ESRCH means that the group has ended. On macOS, EPERM means that only zombies are left.
-  }
+  // This fails if the group has ended, and on macOS if only zombies are left.
+  if (pid > 1) sendSignal(-pid, signal);
 }
 
 /** Returns the values by which other processes identify this process. */

@@ -1,3 +1,4 @@
+import { backoffMs } from "../../lib/backoff.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { RestartPolicy } from "../../state/spec.ts";
 import type { ReportCode } from "../../state/tasks/report-code.ts";
@@ -81,15 +82,5 @@ export function restartDecision(policy: RestartPolicy, end: AttemptEnd): Restart
  */
 function restartDelayMs(firstMs: number, before: number): number {
   const longest = Math.max(MAX_RESTART_DELAY_MS, firstMs);
-  return backOffMs(Math.max(firstMs, MIN_RESTART_DELAY_MS), before, longest);
-}
-
-/**
- * Returns the delay before the next retry: `firstMs`, doubled for each of the `times` earlier
- * retries, up to `longestMs`.
- */
-export function backOffMs(firstMs: number, times: number, longestMs: number): number {
-  let delayMs = firstMs;
-  for (let i = 0; i < times && delayMs < longestMs; i++) delayMs *= 2;
-  return Math.min(delayMs, longestMs);
+  return backoffMs(Math.max(firstMs, MIN_RESTART_DELAY_MS), before, longest);
 }

@@ -1,4 +1,5 @@
 import { assert, present } from "../../lib/assert.ts";
+import { backoffMs } from "../../lib/backoff.ts";
 import type { Fault } from "../../lib/errors.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { isTerminal } from "../../state/tasks/task.ts";
@@ -8,7 +9,6 @@ import { endAttempt, endUnassigned, hasRun, isFailingAfter, recordStart } from "
 import type { Assignment } from "./checkpoint.ts";
 import { rememberEnd } from "./observation.ts";
 import { mayHaveStarted } from "./one-start.ts";
-import { backOffMs } from "./restart.ts";
 import type { Explanation, Goal, StepKind, WorkerTask } from "./task.ts";
 import { advance, updateReport, endBackOff, goalOf, backOff, lastExplanation } from "./task.ts";
 import { endPull } from "./pulls.ts";
@@ -192,7 +192,7 @@ function failStep(task: WorkerTask, kind: StepKind, reason: Fault, now: Millis):
   if (kind === "stop" && task.container === "absent" && !task.mayLinger)
     return endUnassigned(task, now);
   const isUrgent = task.leased && kind === "stop";
-  const retryMs = backOffMs(FIRST_RETRY_MS, task.retries, MAX_RETRY_MS);
+  const retryMs = backoffMs(FIRST_RETRY_MS, task.retries, MAX_RETRY_MS);
   backOff(task, isUrgent ? LEASED_RETRY_MS : retryMs, now);
   task.retries += 1;
   const goal = goalOf(task);

@@ -27,6 +27,7 @@ const USUAL = {
 const FOR_NAMESPACES = {
   dockerd: "docker.io",
   busybox: "busybox-static",
+  strace: "strace",
   sysctl: "procps",
   iptables: "iptables",
   nft: "nftables",

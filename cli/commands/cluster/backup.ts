@@ -1,6 +1,7 @@
 import { once } from "node:events";
-import { type FileHandle, open, rename, rm } from "node:fs/promises";
-import { dirname, resolve } from "node:path";
+import { type FileHandle } from "node:fs/promises";
+import { resolve } from "node:path";
+import { replaceFileWith } from "../../../io/files.ts";
 import { someInWords } from "../../../lib/words.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { INGRESS_PREFIX, isIngressName } from "../../../state/names.ts";
@@ -82,53 +83,12 @@ function toStdout(lines: AsyncIterable<string>): Promise<Backup> {
  * whole backup has been checked and synced.
  */
 async function toFile(lines: AsyncIterable<string>, file: string): Promise<Backup> {
-  const path = resolve(file);
-  // The name contains the pid, because another process may write a backup to the same file.
-  const temporary = `${path}.${process.pid}.tmp`;
-  const handle = await create(temporary, file);
+  const write = (handle: FileHandle): Promise<Backup> =>
+    readBackup(lines, "The node's answer", (line) => handle.writeFile(`${line}\n`));
   try {
-    const backup = await writeAll(handle, lines);
-    await rename(temporary, path);
-    await syncFolder(dirname(path));
-    return backup;
+    return await replaceFileWith(resolve(file), write, { sync: "folder", isShared: true });
   } catch (error) {
-    await rm(temporary, { force: true });
-    if (error instanceof OrchError) throw error;
-    throw unwritable(file, error);
-  }
-}
-
-async function writeAll(handle: FileHandle, lines: AsyncIterable<string>): Promise<Backup> {
-  try {
-    const backup = await readBackup(lines, "The node's answer", async (line) => {
-      await handle.write(`${line}\n`);
-    });
-    await handle.sync();
-    return backup;
-  } finally {
-    await handle.close();
-  }
-}
-
-async function create(temporary: string, file: string): Promise<FileHandle> {
-  try {
-    // An earlier attempt may have left a file with another mode, or somebody may have put a
-    // symbolic link there.
-    await rm(temporary, { force: true });
-    return await open(temporary, "wx", 0o600);
-  } catch (error) {
-    throw unwritable(file, error);
-  }
-}
-
-async function syncFolder(path: string): Promise<void> {
-  // Windows cannot do this.
-  if (process.platform === "win32") return;
-  const folder = await open(path, "r");
-  try {
-    await folder.sync();
-  } finally {
-    await folder.close();
+    throw error instanceof OrchError ? error : unwritable(file, error);
   }
 }
 

@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
 import { createReadStream } from "node:fs";
-import { fault, faultOf, messageOf, OrchError } from "../../../lib/errors.ts";
+import { codeOf, fault, faultOf, messageOf, OrchError } from "../../../lib/errors.ts";
 import type { WriteView } from "../../../contract/common.ts";
 import type { ConfigView } from "../../../contract/configs.ts";
 import type { JobSpecView, JobView } from "../../../contract/jobs.ts";
@@ -17,7 +17,7 @@ import type { JobContent, JobSpec } from "../../../state/spec.ts";
 import { dataNames, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { type Backup, readBackup } from "../../backup/file.ts";
 import { restorableData } from "../../backup/data.ts";
-import { codeOf, usageError } from "../../errors.ts";
+import { usageError } from "../../errors.ts";
 import { type Client, pathOf } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";
 import { splitLines } from "../../streams.ts";

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { createServer, type Socket } from "node:net";
-import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
-import { codeOf, usageError } from "../../errors.ts";
+import { codeOf, fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { usageError } from "../../errors.ts";
 import { Channel } from "../../client/channel.ts";
 import type { Client } from "../../client/client.ts";
 import type { CommandContext } from "../../context.ts";

@@ -1,10 +1,10 @@
 import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
-import { messageOf } from "../../../lib/errors.ts";
+import { codeOf, messageOf } from "../../../lib/errors.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
 import type { TaskView } from "../../../contract/tasks.ts";
 import { launcherFile } from "../../../runtime/installation.ts";
-import { codeOf, usageError } from "../../errors.ts";
+import { usageError } from "../../errors.ts";
 import { Client } from "../../client/client.ts";
 import { newPool } from "../../client/undici.ts";
 import type { GlobalFlags } from "../../context.ts";

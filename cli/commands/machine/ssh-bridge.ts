@@ -6,11 +6,11 @@ import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { HealthView } from "../../../contract/local.ts";
+import { codeOf } from "../../../lib/errors.ts";
 import { parseAnswer } from "../../boundary.ts";
 import { defaultSockets } from "../../client/endpoint-sources.ts";
 import { reasonOf } from "../../client/faults.ts";
 import { ownSocket } from "../../client/own-socket.ts";
-import { codeOf } from "../../errors.ts";
 import {
   BRIDGE_EXIT,
   ERROR_HEADER,

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from "fastify";
 import { assert } from "../../../lib/assert.ts";
-import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { codeOf, fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { isLoopbackHost } from "../../../lib/loopback.ts";
 
 /** Throws OrchError `invalid` unless `host` is a loopback host. */
@@ -36,7 +36,7 @@ export async function listenOnTcp(
 }
 
 function listenFault(address: string, error: unknown): OrchError {
-  const code = error instanceof Error && "code" in error ? error.code : null;
+  const code = codeOf(error);
   if (code === "EADDRINUSE") {
     return new OrchError(
       fault(

@@ -1,4 +1,4 @@
-import { setTimeout as delay } from "node:timers/promises";
+import { within } from "../../../io/waits.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import type { LogLine } from "../../../runtime/engine.ts";
 import type { EventView } from "../../../contract/cluster.ts";
@@ -139,20 +139,14 @@ export async function begin(stream: HttpStream, signal: AbortSignal): Promise<St
   first.catch(() => undefined);
   const { waitMs, strict } = stream.first;
   if (waitMs === 0) return { pieces, first };
-  const over = new AbortController();
-  const late = delay(waitMs, "late" as const, { signal: over.signal }).catch(() => "late" as const);
-  try {
-    if ((await Promise.race([first, late])) === "late" && strict) {
-      throw new OrchError(
-        fault(
-          "unreachable",
-          `The node that has the data did not answer within ${waitMs} ms`,
-          "Check with `orch node ls` whether the node is up, or wait longer with --timeout.",
-        ),
-      );
-    }
-  } finally {
-    over.abort();
+  if ((await within(first, waitMs)) === null && strict) {
+    throw new OrchError(
+      fault(
+        "unreachable",
+        `The node that has the data did not answer within ${waitMs} ms`,
+        "Check with `orch node ls` whether the node is up, or wait longer with --timeout.",
+      ),
+    );
   }
   return { pieces, first };
 }

@@ -1,3 +1,4 @@
+import { backoffMs } from "../../../lib/backoff.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import type { Usage } from "../../../runtime/engine.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
@@ -239,7 +240,7 @@ export class SessionTable {
     if (isUnacked(known) && now - known.awaitedSinceMs > known.patienceMs) {
       this.touch(node);
       known.firstSeq = known.seq + 1;
-      known.patienceMs = Math.min(2 * known.patienceMs, UPDATE_LOST_MAX_MS);
+      known.patienceMs = backoffMs(known.patienceMs, 1, UPDATE_LOST_MAX_MS);
     }
   }
 

@@ -1,12 +1,12 @@
 import { z } from "zod";
 import { architectureOf } from "../../../lib/architecture.ts";
+import { backoffMs } from "../../../lib/backoff.ts";
 import { messageOf } from "../../../lib/errors.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import type { Asker } from "../../network/peers/request.ts";
 import { Repeated } from "../../../io/repeated.ts";
-import { pause } from "../../../io/waits.ts";
 import { Ages } from "./times.ts";
 import type { ArtifactParts, Artifacts } from "./artifacts.ts";
 import { type Inventory, noManager } from "./inventory.ts";
@@ -73,22 +73,12 @@ export class Keeper {
 
   /** Begins to follow the cluster. Returns a function that ends this. */
   start(): () => void {
-    const stopped = new AbortController();
-    let isSettling = false;
-    const soon = (): void => {
-      if (isSettling) return;
-      isSettling = true;
-      void pause(SETTLE_MS, stopped.signal).then(() => {
-        isSettling = false;
-        return this.#passes.now();
-      });
-    };
+    const soon = (): void => this.#passes.runWithin(SETTLE_MS);
     const unwatch = this.#parts.local.watch(soon);
     soon();
     return () => {
       unwatch();
       this.#passes.stop();
-      stopped.abort();
     };
   }
 
@@ -193,7 +183,7 @@ export class Keeper {
         // Other nodes may have failed at the same key while this order ran.
         const failures = this.#failures.get(order.key) ?? new Map<NodeId, Failure>();
         const lastMs = failures.get(node)?.waitMs ?? RETRY_MS.first / 2;
-        const waitMs = Math.min(RETRY_MS.last, 2 * lastMs);
+        const waitMs = backoffMs(lastMs, 1, RETRY_MS.last);
         const message = `${artifacts.named(node).name}: ${messageOf(error)}`;
         failures.set(node, { waitMs, untilMs: performance.now() + waitMs, message });
         this.#failures.set(order.key, failures);

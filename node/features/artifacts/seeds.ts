@@ -1,9 +1,8 @@
-import { execFile } from "node:child_process";
 import { createHash, randomUUID } from "node:crypto";
 import { lstatSync } from "node:fs";
 import { link, mkdir, readdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { promisify } from "node:util";
+import { outputOf } from "../../../io/programs.ts";
 import { TOP } from "../../../runtime/folder-archive.ts";
 
 /* Gives a new path of a job its first content. See decision 0100. */
@@ -54,5 +53,5 @@ export async function fillOnce(
 
 /** One flush of the file system is far quicker than one for each file. */
 export async function flush(path: string): Promise<void> {
-  await promisify(execFile)("sync", ["-f", path]);
+  await outputOf("sync", ["-f", path]);
 }

@@ -2,9 +2,9 @@ import { constants, existsSync, readdirSync, readFileSync, statSync } from "node
 import { mkdir, open, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type BlobView, type Manifest, manifestSchema } from "../../../contract/artifacts.ts";
+import { replaceFile, syncFolder } from "../../../io/files.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { contentOfBlob } from "../../../runtime/blobs.ts";
-import { syncFolder, writeSecret } from "../../storage/files.ts";
 import { noteGarbage, withGarbage } from "./garbage.ts";
 import { idOf } from "./manifest.ts";
 
@@ -145,7 +145,7 @@ export class ArtifactStore {
       const manifests = join(this.folder, "manifests");
       await mkdir(manifests, { recursive: true, mode: 0o700 });
       await syncFolder(join(this.folder, "blobs"));
-      await writeSecret(join(manifests, idOf(manifest)), JSON.stringify(manifest));
+      await replaceFile(join(manifests, idOf(manifest)), JSON.stringify(manifest));
       for (const folder of [manifests, this.folder, dirname(this.folder)]) await syncFolder(folder);
       this.#note(manifest);
     });

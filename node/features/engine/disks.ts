@@ -1,5 +1,5 @@
 import { statfs } from "node:fs/promises";
-import { setTimeout as delay } from "node:timers/promises";
+import { pause } from "../../../io/waits.ts";
 import type { Engines } from "../../../runtime/engines.ts";
 import { describePressure, type DiskPressure } from "../../../state/nodes/node-record.ts";
 import type { Inbox } from "../../local-node.ts";
@@ -53,7 +53,7 @@ export function followDisks(settings: NodeSettings, { engines, loop, log }: Part
   void (async () => {
     while (!signal.aborted) {
       await look();
-      await delay(MEASURE_MS, undefined, { signal, ref: false }).catch(() => undefined);
+      await pause(MEASURE_MS, signal, { ref: false });
     }
   })();
   return () => stop.abort();

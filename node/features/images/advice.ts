@@ -1,4 +1,5 @@
 import type { ImageAdvice, ImageOffer } from "../../../contract/image-advice.ts";
+import { mapParallel } from "../../../io/parallel.ts";
 import { architectureOf, platformFor } from "../../../lib/architecture.ts";
 import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
 import { listInWords } from "../../../lib/words.ts";
@@ -53,32 +54,28 @@ export async function adviseAll(
   lookups: Lookups,
 ): Promise<readonly ImageAdvice[]> {
   const all: ImageAdvice[] = [];
-  const queue = job.services.entries();
-  const work = async (): Promise<void> => {
-    for (const [index, each] of queue) {
-      const { name, image, options } = each;
-      if (image === null || parseImage(image).digest !== null) continue;
-      const service = { ...each, image };
-      const offer = offerFor(service, question.offers);
-      if (offer === undefined && !question.pull) continue;
-      const architectures = question.architectures[index] ?? [];
-      const answer =
-        offer?.build === "always"
-          ? verdict("build")
-          : await advise({
-              service,
-              offer: offer ?? { build: null, local: null },
-              pull: question.pull,
-              architectures,
-              sources: await lookups.sources(withoutPolicy(service)),
-              isInRegistry: (digest) => lookups.isInRegistry(image, digest),
-            });
-      if ("code" in answer) throw new OrchError(answer);
-      const about = { service: name, image, platform: options.platform ?? null, architectures };
-      all[index] = { ...about, ...answer, offer: offer?.service ?? null };
-    }
-  };
-  await Promise.all(Array.from({ length: PARALLEL_SERVICES }, work));
+  await mapParallel(job.services, PARALLEL_SERVICES, async (each, index) => {
+    const { name, image, options } = each;
+    if (image === null || parseImage(image).digest !== null) return;
+    const service = { ...each, image };
+    const offer = offerFor(service, question.offers);
+    if (offer === undefined && !question.pull) return;
+    const architectures = question.architectures[index] ?? [];
+    const answer =
+      offer?.build === "always"
+        ? verdict("build")
+        : await advise({
+            service,
+            offer: offer ?? { build: null, local: null },
+            pull: question.pull,
+            architectures,
+            sources: await lookups.sources(withoutPolicy(service)),
+            isInRegistry: (digest) => lookups.isInRegistry(image, digest),
+          });
+    if ("code" in answer) throw new OrchError(answer);
+    const about = { service: name, image, platform: options.platform ?? null, architectures };
+    all[index] = { ...about, ...answer, offer: offer?.service ?? null };
+  });
   return Object.values(all);
 }
 

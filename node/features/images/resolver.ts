@@ -1,6 +1,7 @@
 import { z } from "zod";
 import type { Manifest } from "../../../contract/artifacts.ts";
 import type { ImageAdvice } from "../../../contract/image-advice.ts";
+import { mapParallel } from "../../../io/parallel.ts";
 import { architectureOf } from "../../../lib/architecture.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import type { Engines } from "../../../runtime/engines.ts";
@@ -217,24 +218,19 @@ export class ImageResolver {
     const images: ResolvedImage[] = [];
     const failures: Resolution["failures"][number][] = [];
     const remarks: Remark[] = [];
-    const queue = job.services.values();
-    const work = async (): Promise<void> => {
-      for (const each of queue) {
-        const { name, image } = each;
-        if (image === null || parseImage(image).digest !== null) continue;
-        const service = { ...each, image };
-        const choice = await (msUntil(endMs) === 0
-          ? LATE
-          : Promise.race([this.#choose(service, round), tooLate]));
-        if (choice?.kind === "failed") failures.push({ ...choice, service: name, image });
-        if (choice?.kind !== "found") continue;
-        if (round.pushed === null && choice.source === "registry")
-          remarks.push(doubtRemark(service));
-        if (choice.hasOlder) remarks.push(olderRemark(service));
-        images.push({ service: name, source: choice.source, pin: this.#pinOf(choice.pin) });
-      }
-    };
-    await Promise.all(Array.from({ length: PARALLEL_SERVICES }, work));
+    await mapParallel(job.services, PARALLEL_SERVICES, async (each) => {
+      const { name, image } = each;
+      if (image === null || parseImage(image).digest !== null) return;
+      const service = { ...each, image };
+      const choice = await (msUntil(endMs) === 0
+        ? LATE
+        : Promise.race([this.#choose(service, round), tooLate]));
+      if (choice?.kind === "failed") failures.push({ ...choice, service: name, image });
+      if (choice?.kind !== "found") return;
+      if (round.pushed === null && choice.source === "registry") remarks.push(doubtRemark(service));
+      if (choice.hasOlder) remarks.push(olderRemark(service));
+      images.push({ service: name, source: choice.source, pin: this.#pinOf(choice.pin) });
+    });
     return { images, failures, remarks };
   }
 

@@ -1,3 +1,4 @@
+import { backoffMs } from "../../../lib/backoff.ts";
 import type { Node } from "../../core/node.ts";
 import { Repeated } from "../../../io/repeated.ts";
 import type { PlanSource, Supply } from "./plan-source.ts";
@@ -61,7 +62,7 @@ export class PlanFetcher {
       const supply = await this.#source.any();
       if (supply !== null) await this.#take(supply);
     }
-    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS.last);
+    this.#retryMs = backoffMs(this.#retryMs, 1, RETRY_MS.last);
     return this.#retryMs;
   }
 

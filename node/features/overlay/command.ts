@@ -1,9 +1,6 @@
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { text } from "node:stream/consumers";
-import { messageOf } from "../../../lib/errors.ts";
+import { runProgram } from "../../../io/programs.ts";
 
 const LIMIT_MS = 30_000;
 
@@ -25,35 +22,14 @@ export async function run(
   words: readonly string[],
   input?: string,
 ): Promise<string> {
-  const options = { env: { PATH: PROGRAM_PATH, LC_ALL: "C" }, detached: true };
-  let limit: NodeJS.Timeout | undefined;
-  try {
-    const child =
-      input === undefined
-        ? spawn(program, words, options)
-        : spawn("/bin/sh", [...THROUGH_PIPE, program, ...words], options);
-    await once(child, "spawn");
-    limit = setTimeout(() => killGroup(child), LIMIT_MS);
-    // A program that ends without reading its input says why through its exit code.
-    child.stdin.on("error", () => {}).end(input);
-    const ended = once(child, "close");
-    const [output, complaint] = await Promise.all([text(child.stdout), text(child.stderr), ended]);
-    if (child.exitCode === 0) return output;
-    throw new Error(complaint.trim() || `it ended with ${child.exitCode ?? child.signalCode}`);
-  } catch (error) {
-    const reason = messageOf(error).replaceAll(/\s+/g, " ").slice(0, 400);
-    throw new Error(`${program} failed: ${reason}`, { cause: error });
-  } finally {
-    clearTimeout(limit);
-  }
-}
-
-function killGroup({ pid }: ChildProcess): void {
-  try {
-    if (pid !== undefined) process.kill(-pid, "SIGKILL");
-  } catch {
-    // The program has just ended.
-  }
+  const env = { PATH: PROGRAM_PATH, LC_ALL: "C" };
+  const options = { env, detached: true, limitMs: LIMIT_MS, input };
+  const { stdout, stderr, end } = await (input === undefined
+    ? runProgram(program, words, options)
+    : runProgram("/bin/sh", [...THROUGH_PIPE, program, ...words], options));
+  if (end === 0) return stdout;
+  const reason = stderr.trim() || `it ended with ${end}`;
+  throw new Error(`${program} failed: ${reason.replaceAll(/\s+/g, " ").slice(0, 400)}`);
 }
 
 export function hasProgram(program: string): boolean {

@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { replaceFile } from "../../../io/files.ts";
 import type { OverlayChange } from "../../../state/overlay/rows.ts";
 import { overlayChangeSchema } from "../../../state/schemas/overlay.ts";
-import { writeSecret } from "../../storage/files.ts";
 
 /* With these rows, a machine that boots without a manager can start its containers. */
 
@@ -18,5 +18,5 @@ export function loadRows(folder: string): OverlayChange | null {
 }
 
 export function saveRows(folder: string, rows: OverlayChange): Promise<void> {
-  return writeSecret(join(folder, ROWS_FILE), JSON.stringify(rows));
+  return replaceFile(join(folder, ROWS_FILE), JSON.stringify(rows));
 }

@@ -2,8 +2,8 @@ import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
+import { replaceFile, syncFolder } from "../../../io/files.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
-import { syncFolder, writeSecret } from "../../storage/files.ts";
 import { KEY_BYTES } from "../../../runtime/local/sealing.ts";
 import { SEALING_KEY_FILE } from "../../storage/layout.ts";
 
@@ -38,7 +38,7 @@ export class SealingKey {
 
   /** Resolves when the key is on the disk. */
   async keep(bytes: Uint8Array): Promise<void> {
-    await writeSecret(
+    await replaceFile(
       join(this.#folder, SEALING_KEY_FILE),
       `${Buffer.from(bytes).toString("base64url")}\n`,
     );

@@ -1,6 +1,7 @@
 import { opendir, stat, statfs } from "node:fs/promises";
 import { dirname } from "node:path";
 import { z } from "zod";
+import { codeOf } from "../../../lib/errors.ts";
 import { MAX_FOUND_PATHS } from "../../../state/schemas/job.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import { pathSchema } from "../../../state/schemas/mount.ts";
@@ -113,6 +114,6 @@ async function isEmptyFolder(path: string): Promise<boolean> {
 }
 
 function isMissing(error: unknown): boolean {
-  const code = error instanceof Error && "code" in error ? error.code : null;
+  const code = codeOf(error);
   return code === "ENOENT" || code === "ENOTDIR";
 }

@@ -1,3 +1,4 @@
+import { mapParallel } from "../../../io/parallel.ts";
 import { faultOf } from "../../../lib/errors.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
 import type { Checkup } from "./checkup.ts";
@@ -67,14 +68,13 @@ export async function visitAll(
     }
   };
   // Nodes that probably do not answer must not use up the time of the others.
-  const queue = [...nodes.entries()]
-    .toSorted(([, a], [, b]) => Number(b.status === "ready") - Number(a.status === "ready"))
-    .values();
+  const queue = [...nodes.entries()].toSorted(
+    ([, a], [, b]) => Number(b.status === "ready") - Number(a.status === "ready"),
+  );
   const visits: Visit[] = [];
-  const work = async (): Promise<void> => {
-    for (const [at, node] of queue) visits[at] = { node, outcome: await visit(node, at) };
-  };
-  await Promise.all(Array.from({ length: PARALLEL_NODES }, work));
+  await mapParallel(queue, PARALLEL_NODES, async ([at, node]) => {
+    visits[at] = { node, outcome: await visit(node, at) };
+  });
   return visits;
 }
 

@@ -1,13 +1,13 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { replaceFile } from "../../../io/files.ts";
 import { messageOf } from "../../../lib/errors.ts";
 import { same } from "../../../state/equal.ts";
 import { addressesSchema, MAX_ADDRESSES } from "../../../state/schemas/node.ts";
 import type { NodeInput } from "../../core/effect.ts";
 import type { AddressMemory, FoundAddresses } from "../../network/libp2p/path-finder.ts";
 import { Repeated } from "../../../io/repeated.ts";
-import { writeSecret } from "../../storage/files.ts";
 
 const ADDRESSES_FILE = "addresses.json";
 /** How soon a write that has failed is tried again. */
@@ -78,7 +78,7 @@ export class AddressKeeper implements AddressMemory {
     const [found, { dataDir, log }] = [this.#found, this.#parts];
     if (found === this.#written) return RETRY_MS;
     try {
-      await writeSecret(join(dataDir.path, ADDRESSES_FILE), JSON.stringify(found));
+      await replaceFile(join(dataDir.path, ADDRESSES_FILE), JSON.stringify(found));
       this.#written = found;
     } catch (error) {
       log(`The addresses of the other nodes could not be saved: ${messageOf(error)}`);

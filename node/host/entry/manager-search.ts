@@ -1,4 +1,5 @@
-import { setTimeout as delay } from "node:timers/promises";
+import { pause } from "../../../io/waits.ts";
+import { backoffMs } from "../../../lib/backoff.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Member } from "../../core/message.ts";
 import type { Node } from "../../core/node.ts";
@@ -44,8 +45,8 @@ export function followSearch(
   const isOver = (): boolean => stopped.signal.aborted || node.manager !== null;
   let said = "";
   const follow = async (): Promise<void> => {
-    for (let waitMs = FIRST_LOOK_MS; ; waitMs = Math.min(2 * waitMs, LAST_LOOK_MS)) {
-      await delay(waitMs, null, { signal: stopped.signal }).catch(() => null);
+    for (let round = 0; ; round++) {
+      await pause(backoffMs(FIRST_LOOK_MS, round, LAST_LOOK_MS), stopped.signal);
       const findings = isOver()
         ? []
         : await examine(node, network, new AddressBook(context.worked));

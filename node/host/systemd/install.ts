@@ -1,6 +1,7 @@
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { replaceFileNow } from "../../../io/files.ts";
 import { type ErrorCode, type Fault, fault, OrchError } from "../../../lib/errors.ts";
 import { plain } from "../../../lib/plain.ts";
 import { engineAddresses } from "../../../runtime/docker/address.ts";
@@ -187,8 +188,7 @@ async function writeFiles(files: Files): Promise<void> {
     else if (text !== textOf(path)) {
       mkdirSync(dirname(path), { recursive: true });
       // systemd takes an empty unit, which a loss of power could leave, for a masked one.
-      writeFileSync(`${path}.new`, text, { mode: 0o644, flush: true });
-      renameSync(`${path}.new`, path);
+      replaceFileNow(path, text, { mode: 0o644, sync: "file" });
     }
   }
   await systemctl("daemon-reload");

@@ -1,22 +1,18 @@
-import { execFile } from "node:child_process";
 import { z } from "zod";
+import { runProgram } from "../../../io/programs.ts";
 
 /** No step takes this long, even on a slow disk. */
 const LIMIT_MS = 600_000;
 const LAST_LINES = 5;
 
 /** Runs a program and returns its output. Throws an Error with the end of its complaint. */
-export function run(program: string, ...words: readonly string[]): Promise<string> {
+export async function run(program: string, ...words: readonly string[]): Promise<string> {
   const env = { ...process.env, LC_ALL: "C", DEBIAN_FRONTEND: "noninteractive" };
-  const options = { cwd: "/", env, timeout: LIMIT_MS, killSignal: "SIGKILL" } as const;
-  return new Promise((resolve, reject) => {
-    execFile(program, words, options, (error, stdout, stderr) => {
-      if (error === null) return resolve(stdout.trim());
-      const said = stderr.trim().split("\n").slice(-LAST_LINES).join(" ");
-      const end = `${program} ended with ${error.code ?? error.signal}`;
-      reject(new Error(said === "" ? end : said, { cause: error }));
-    }).stdin?.end();
-  });
+  const options = { cwd: "/", env, limitMs: LIMIT_MS };
+  const { stdout, stderr, end } = await runProgram(program, words, options);
+  if (end === 0) return stdout.trim();
+  const said = stderr.trim().split("\n").slice(-LAST_LINES).join(" ");
+  throw new Error(said || `${program} ended with ${end}`);
 }
 
 /** Like `run`. The script gets the words as `$1` and so on. */

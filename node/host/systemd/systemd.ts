@@ -1,7 +1,6 @@
-import { execFile } from "node:child_process";
 import { existsSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { promisify } from "node:util";
+import { outputOf } from "../../../io/programs.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { isOwnUnit, pathsOf, UNIT_NAME, UNIT_VARIABLE } from "./unit.ts";
 
@@ -34,7 +33,7 @@ export function isUnderAnyUnit(): boolean {
 export async function systemctl(verb: string, ...flags: readonly string[]): Promise<string> {
   const words = [verb, ...flags, ...(verb === "daemon-reload" ? [] : [UNIT_NAME])];
   try {
-    return (await promisify(execFile)("systemctl", words)).stdout;
+    return await outputOf("systemctl", words);
   } catch (error) {
     const message = messageOf(error).trim().replaceAll("\n", ": ");
     const hint = "`systemctl status orch` and `journalctl -u orch` say more.";

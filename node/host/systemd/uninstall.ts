@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, rmdirSync, rmSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { z } from "zod";
-import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { codeOf, fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { plain } from "../../../lib/plain.ts";
 import { type EngineAddress, engineAddresses } from "../../../runtime/docker/address.ts";
 import { askEngines } from "../../../runtime/docker/presence.ts";
@@ -118,7 +118,7 @@ function namesIn(dataDir: string): readonly string[] {
   try {
     return readdirSync(dataDir).filter((name) => name !== "lost+found");
   } catch (error) {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return [];
+    if (codeOf(error) === "ENOENT") return [];
     const message = `Cannot read ${dataDir}: ${messageOf(error)}`;
     throw new OrchError(fault("forbidden", message, "Run the command as the node's user."), error);
   }

@@ -3,8 +3,8 @@ import { rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { z } from "zod";
 import { faultSchema } from "../../../contract/common.ts";
+import { replaceFile, syncFolder } from "../../../io/files.ts";
 import { BUNDLE_FOLDER } from "../../../runtime/installation.ts";
-import { syncFolder, writeSecret } from "../../storage/files.ts";
 import { run, runScript } from "./programs.ts";
 import { textOf } from "./systemd.ts";
 
@@ -75,7 +75,7 @@ export function readAttempt(): Attempt | null {
 }
 
 export async function writeAttempt(attempt: Attempt): Promise<void> {
-  await writeSecret(RECORD, `${JSON.stringify(attempt)}\n`);
+  await replaceFile(RECORD, `${JSON.stringify(attempt)}\n`);
   await syncFolder(UPGRADE_FOLDER);
 }
 
@@ -92,7 +92,7 @@ export function installerState(): "none" | "present" | "masked" {
 
 /** Starts the installer, now and at every boot. Does nothing to one that runs. */
 export async function startInstaller(): Promise<void> {
-  await writeSecret(INSTALLER_FILE, INSTALLER_UNIT);
+  await replaceFile(INSTALLER_FILE, INSTALLER_UNIT);
   await run("chmod", "644", INSTALLER_FILE);
   await run("systemctl", "daemon-reload");
   await run("systemctl", "enable", INSTALLER);

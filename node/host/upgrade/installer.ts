@@ -1,6 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { nodeSchema } from "../../../contract/nodes.ts";
 import type { LocalView } from "../../../contract/local.ts";
+import { pollUntil } from "../../../io/waits.ts";
 import { type Fault, fault, faultOf, messageOf } from "../../../lib/errors.ts";
 import { orchVersion } from "../../../runtime/installation.ts";
 import { askNode } from "../../machine/readiness.ts";
@@ -118,8 +119,7 @@ async function restartingAfter(change: () => Promise<unknown>): Promise<void> {
 /** systemd would wait 90 s for a node that hangs, and its tasks would be replaced meanwhile. */
 async function halt(): Promise<void> {
   await signal("SIGUSR2");
-  const endMs = performance.now() + END_MS;
-  while ((await unitState()).pid !== null && performance.now() < endMs) await delay(LOOK_MS);
+  await pollUntil(async () => (await unitState()).pid === null, END_MS, LOOK_MS);
   await signal("SIGKILL");
   await systemctl("stop");
 }

@@ -1,6 +1,8 @@
 import { randomBytes } from "node:crypto";
 import { performance } from "node:perf_hooks";
 import type { Connection, Stream } from "@libp2p/interface";
+import { pollUntil } from "../../../io/waits.ts";
+import { backoffMs } from "../../../lib/backoff.ts";
 import { every } from "../../../runtime/pulse.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { PeerAddress } from "../../core/ports/network.ts";
@@ -251,10 +253,7 @@ export class Connections {
       peer.timer = null;
       peer.dialling?.abort();
     }
-    const deadlineMs = performance.now() + ms;
-    const busy = (): boolean => [...this.#peerStreams].some((peerStream) => !peerStream.idle);
-    while (busy() && performance.now() < deadlineMs)
-      await new Promise((resolve) => setTimeout(resolve, 5));
+    await pollUntil(() => [...this.#peerStreams].every(({ idle }) => idle), ms, 5);
   }
 
   #peer(id: NodeId): Peer {
@@ -324,14 +323,14 @@ export class Connections {
     const { backoffFirstMs, backoffLastMs, inboundWaitMs, unhurriedMs } = this.#init.limits;
     const jitter = 0.5 + Math.random() / 2;
     if (peer.canWait) {
-      const waitMs = this.#init.self < peer.id ? inboundWaitMs * 2 ** peer.failures : Infinity;
-      return Math.min(waitMs, unhurriedMs) * jitter;
+      const firstMs = this.#init.self < peer.id ? inboundWaitMs : unhurriedMs;
+      return backoffMs(firstMs, peer.failures, unhurriedMs) * jitter;
     }
     // Let the node with the smaller id dial first. If the peer was never connected, it may not know
     // this node's address, so wait only briefly.
     if (peer.failures === 0 && this.#init.self > peer.id)
       return inboundWaitMs * jitter * (peer.everUp ? 2 : 0.3);
-    return Math.min(backoffLastMs, backoffFirstMs * 2 ** Math.min(peer.failures, 16)) * jitter;
+    return backoffMs(backoffFirstMs, peer.failures, backoffLastMs) * jitter;
   }
 
   async #attempt(peer: Peer): Promise<void> {

@@ -1,6 +1,7 @@
 import { networkInterfaces } from "node:os";
 import { performance } from "node:perf_hooks";
 import type { PrivateKey } from "@libp2p/interface";
+import { backoffMs } from "../../../lib/backoff.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import {
   isLoopback,
@@ -172,7 +173,7 @@ export class Discovery {
     const { askLastMs } = this.#init.limits;
     if (this.#ask !== null) clearTimeout(this.#ask);
     const waitMs = this.#askInMs * (0.5 + Math.random());
-    this.#askInMs = Math.min(2 * this.#askInMs, askLastMs);
+    this.#askInMs = backoffMs(this.#askInMs, 1, askLastMs);
     this.#ask = setTimeout(() => {
       this.#ask = null;
       const missing = this.#init.missing();

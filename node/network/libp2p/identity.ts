@@ -1,4 +1,4 @@
-import { chmod, mkdir, open, readFile, rename, rm } from "node:fs/promises";
+import { chmod, mkdir, readFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import {
   generateKeyPair,
@@ -8,7 +8,8 @@ import {
 } from "@libp2p/crypto/keys";
 import type { PrivateKey } from "@libp2p/interface";
 import { peerIdFromPrivateKey } from "@libp2p/peer-id";
-import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { replaceFile } from "../../../io/files.ts";
+import { codeOf, fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { nodeId, type NodeId } from "../../../state/ids.ts";
 
 /** The node id that belongs to a private key. */
@@ -67,26 +68,10 @@ async function parseIdentityKey(path: string, bytes: Uint8Array): Promise<Privat
 
 async function makeIdentityKey(path: string): Promise<PrivateKey> {
   const key = await generateKeyPair("Ed25519");
-  const temporary = `${path}.tmp`;
   try {
     await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-    // A crash may have left this file behind. Delete it, because it never became the node's key.
-    await rm(temporary, { force: true });
-    const file = await open(temporary, "wx", 0o600);
-    try {
-      await file.writeFile(privateKeyToProtobuf(key));
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await chmod(temporary, 0o600);
-    await rename(temporary, path);
-    const folder = await open(dirname(path), "r");
-    try {
-      await folder.sync();
-    } finally {
-      await folder.close();
-    }
+    await replaceFile(path, privateKeyToProtobuf(key), { sync: "folder" });
+    await chmod(path, 0o600);
   } catch (error) {
     throw new OrchError(
       fault(
@@ -99,8 +84,4 @@ async function makeIdentityKey(path: string): Promise<PrivateKey> {
     );
   }
   return key;
-}
-
-function codeOf(error: unknown): string {
-  return error instanceof Error && "code" in error ? String(error.code) : "";
 }

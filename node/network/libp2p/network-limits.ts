@@ -1,3 +1,5 @@
+import { backoffMs } from "../../../lib/backoff.ts";
+
 /**
  * The times, sizes and counts that limit the libp2p adapter, each with its reason. They are in one
  * object so that a test can use smaller ones.
@@ -312,5 +314,5 @@ export const LIMITS: Limits = {
 
 /** How long a dial may take after dials to all addresses have run out of time so many times. */
 export function dialLimitMs({ dialMs, slowDialMs }: Limits, lateRounds: number): number {
-  return Math.min(dialMs * 2 ** Math.floor(lateRounds), slowDialMs);
+  return backoffMs(dialMs, Math.floor(lateRounds), slowDialMs);
 }

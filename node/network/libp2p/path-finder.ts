@@ -1,5 +1,6 @@
 import { performance } from "node:perf_hooks";
 import type { Connection, IdentifyResult } from "@libp2p/interface";
+import { backoffMs } from "../../../lib/backoff.ts";
 import { every } from "../../../runtime/pulse.ts";
 import { nodeId, type NodeId } from "../../../state/ids.ts";
 import {
@@ -192,8 +193,8 @@ export class PathFinder {
       await use(connection);
       retry.nextAtMs = Infinity;
     } catch {
-      const waitMs = limits.testFirstMs * 2 ** Math.min(retry.failures++, 16);
-      retry.nextAtMs = performance.now() + Math.min(waitMs, limits.testLastMs);
+      const waitMs = backoffMs(limits.testFirstMs, retry.failures++, limits.testLastMs);
+      retry.nextAtMs = performance.now() + waitMs;
     }
     this.#testing.delete(peer);
   }

@@ -1,5 +1,6 @@
 import { setMaxListeners } from "node:events";
 import { z } from "zod";
+import { mapParallel } from "../../../io/parallel.ts";
 import { assert } from "../../../lib/assert.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
@@ -212,14 +213,10 @@ function askingAll<Asked, Answer>(one: Asker<Asked, Answer>["one"]): Asker<Asked
     const signal = AbortSignal.timeout(limitMs);
     setMaxListeners(0, signal);
     const answers = new Map<string, Answer>();
-    const queue = nodes.values();
-    const work = async (): Promise<void> => {
-      for (const node of queue) {
-        const answer = await one(node, asked, signal).catch(() => undefined);
-        if (answer !== undefined) answers.set(node.id, answer);
-      }
-    };
-    await Promise.all(Array.from({ length: PARALLEL_NODES }, work));
+    await mapParallel(nodes, PARALLEL_NODES, async (node) => {
+      const answer = await one(node, asked, signal).catch(() => undefined);
+      if (answer !== undefined) answers.set(node.id, answer);
+    });
     return answers;
   };
 }

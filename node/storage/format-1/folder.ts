@@ -1,9 +1,9 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
+import { replaceFile } from "../../../io/files.ts";
 import { snapshotChunks } from "../../../state/snapshot/snapshot.ts";
 import type { DiskImage } from "../../core/ports/disk.ts";
 import { openDisk } from "../disk.ts";
-import { writeSecret } from "../files.ts";
 import type { DataDir } from "../layout.ts";
 import { convertLog } from "./convert.ts";
 
@@ -51,5 +51,5 @@ async function addFields(file: string, fields: object): Promise<void> {
     .then((text): unknown => JSON.parse(text))
     .catch(() => null);
   if (typeof stored === "object" && stored !== null)
-    await writeSecret(file, JSON.stringify({ ...stored, ...fields }));
+    await replaceFile(file, JSON.stringify({ ...stored, ...fields }));
 }

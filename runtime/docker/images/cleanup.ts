@@ -1,9 +1,10 @@
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import type Docker from "dockerode";
 import { z } from "zod";
+import { replaceFileNow } from "../../../io/files.ts";
 import { parseImage } from "../../../state/services/image.ts";
 import type { EngineStorage } from "../../engine.ts";
 import type { Owner } from "../../owner.ts";
@@ -145,8 +146,7 @@ export class DockerStorage implements EngineStorage {
     try {
       if (!existsSync(dirname(this.#path))) mkdirSync(dirname(this.#path), { mode: 0o700 });
       const text = JSON.stringify(Object.fromEntries(this.#pulled));
-      writeFileSync(`${this.#path}.new`, text, { mode: 0o600 });
-      renameSync(`${this.#path}.new`, this.#path);
+      replaceFileNow(this.#path, text, { sync: "nothing" });
     } catch {
       // The disk may be full. The list in memory still works, and is saved again after each check
       // for unused images.

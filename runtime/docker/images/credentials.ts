@@ -1,9 +1,9 @@
-import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { z } from "zod";
-import { messageOf } from "../../../lib/errors.ts";
+import { runProgram } from "../../../io/programs.ts";
+import { codeOf, messageOf } from "../../../lib/errors.ts";
 import { DOCKER_HUB, type Login, registryHost, TOKEN_USER } from "../../../state/services/image.ts";
 import { helperNameSchema } from "../../../state/schemas/image.ts";
 
@@ -72,7 +72,7 @@ async function ofNode(server: string, environment: NodeJS.ProcessEnv): Promise<C
   const folder = environment["DOCKER_CONFIG"] ?? "";
   const path = join(folder === "" ? join(homedir(), ".docker") : folder, "config.json");
   const content = await readFile(path, "utf8").catch((error: unknown) => {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return "";
+    if (codeOf(error) === "ENOENT") return "";
     throw error;
   });
   if (content.trim() === "") return { kind: "none" };
@@ -98,31 +98,21 @@ async function ofHelper(
   if (!helperNameSchema.safeParse(name).success)
     throw new Error(`"${name}" is not the name of a credential helper`);
   const program = `docker-credential-${name}`;
-  const output = await new Promise<string | null>((resolve, reject) => {
-    const options = { env, timeout: HELPER_MS, killSignal: "SIGKILL" } as const;
-    const child = execFile(program, ["get"], options, (error, stdout, stderr) => {
-      if (error === null) return resolve(stdout);
-      if (stdout.includes("credentials not found")) return resolve(null);
-      if (error.code === "ENOENT")
-        return reject(new Error(`${program} is not in the PATH of orch`));
-      if (error.killed === true)
-        return reject(new Error(`${program} did not answer within ${HELPER_MS / 1000} s`));
-      // Helpers print errors to stdout. Do not quote it if it is JSON, which may contain the
-      // password.
-      const complaint = stderr.trim() || (stdout.includes("{") ? "" : stdout.trim());
-      reject(
-        new Error(
-          `${program} failed: ${complaint.slice(0, MAX_COMPLAINT_CHARACTERS) || `exit code ${error.code}`}`,
-        ),
-      );
-    });
-    // A helper may end without reading its input.
-    child.stdin?.on("error", () => undefined).end(server);
-  });
-  if (output === null) return { kind: "none" };
+  const options = { env, limitMs: HELPER_MS, input: server };
+  const { stdout, stderr, end, isLate } = await runProgram(program, ["get"], options);
+  if (end !== 0) {
+    if (stdout.includes("credentials not found")) return { kind: "none" };
+    if (end === "ENOENT") throw new Error(`${program} is not in the PATH of orch`);
+    if (isLate) throw new Error(`${program} did not answer within ${HELPER_MS / 1000} s`);
+    // Helpers print errors to stdout. Do not quote it if it is JSON, which may contain the
+    // password.
+    const complaint = stderr.trim() || (stdout.includes("{") ? "" : stdout.trim());
+    const reason = complaint.slice(0, MAX_COMPLAINT_CHARACTERS) || `exit code ${end}`;
+    throw new Error(`${program} failed: ${reason}`);
+  }
   const { Username: username, Secret: password } = parse(
     answerSchema,
-    output,
+    stdout,
     `the answer of ${program}`,
   );
   if (password === "") return { kind: "none" };

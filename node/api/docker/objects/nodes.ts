@@ -1,5 +1,5 @@
-import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
+import { pollUntil } from "../../../../io/waits.ts";
 import { nodeId } from "../../../../state/ids.ts";
 import { editIndex } from "../../../../state/tasks/maintenance.ts";
 import { isLine, LABEL_KEY, MAX_LINE } from "../../../../state/names.ts";
@@ -121,8 +121,8 @@ async function remove(call: DockerCall): Promise<Reply> {
   await write(call, command, { "not-found": () => notFound("node", call.request.id) });
   // A log holder stays until it has left Raft. Scripts expect that the next list does not have it.
   // A node that removes itself must answer before it ends.
-  const untilMs = performance.now() + (node === call.backend.local().id ? 0 : REMOVAL_MS);
-  while (performance.now() < untilMs && (await call.askOne(IS_MEMBER, node))) await delay(RETRY_MS);
+  if (node !== call.backend.local().id)
+    await pollUntil(async () => !(await call.askOne(IS_MEMBER, node)), REMOVAL_MS, RETRY_MS);
   return UPDATED;
 }
 

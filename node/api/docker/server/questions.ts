@@ -1,4 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
+import { pollUntil } from "../../../../io/waits.ts";
 import { ERRORS, fault, faultOf, OrchError } from "../../../../lib/errors.ts";
 import type { Network } from "../../../core/ports/network.ts";
 import type { LocalNode } from "../../../local-node.ts";
@@ -87,11 +88,8 @@ export class Questions {
     const read = { kind: "read", query: { kind: "token" }, stale: false } as const;
     const response = await this.#local.request(read, Math.ceil(endMs - performance.now()));
     if (response.kind === "refused") throw new OrchError(response.fault);
-    const lateMs = performance.now() + CATCH_UP_MS;
-    while (node.replica.raft.appliedIndex < response.index) {
-      if (performance.now() > lateMs) return null;
-      await delay(CATCH_UP_POLL_MS);
-    }
+    const hasCaughtUp = (): boolean => node.replica.raft.appliedIndex >= response.index;
+    if (!(await pollUntil(hasCaughtUp, CATCH_UP_MS, CATCH_UP_POLL_MS))) return null;
     const answers = (): Iterable<unknown> => {
       if (!node.holdsLog) throw noManager();
       const world = { state: node.replica.state, manager: response.manager, dateMs: Date.now() };

@@ -1,8 +1,7 @@
-import { execFile } from "node:child_process";
 import { chmod, lstat, mkdir, readlink, rm, symlink } from "node:fs/promises";
 import { createServer, type Socket } from "node:net";
 import { dirname, resolve } from "node:path";
-import { promisify } from "node:util";
+import { runProgram } from "../../../../io/programs.ts";
 import { fault, messageOf, OrchError } from "../../../../lib/errors.ts";
 import { answers, bindSocket, type SocketAccess } from "../../socket.ts";
 import type { DockerSettings } from "../../../machine/settings/settings.ts";
@@ -115,8 +114,6 @@ export class DockerSockets {
 
 async function groupId(group: string): Promise<number | null> {
   if (/^\d+$/.test(group)) return Number(group);
-  return promisify(execFile)("getent", ["group", "--", group], { timeout: GROUP_LOOKUP_MS }).then(
-    ({ stdout }) => Number(stdout.split(":")[2]),
-    () => null,
-  );
+  const found = await runProgram("getent", ["group", "--", group], { limitMs: GROUP_LOOKUP_MS });
+  return found.end === 0 ? Number(found.stdout.split(":")[2]) : null;
 }

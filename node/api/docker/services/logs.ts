@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { backoffMs } from "../../../../lib/backoff.ts";
 import { faultOf } from "../../../../lib/errors.ts";
 import type { LogLine } from "../../../../runtime/engine.ts";
 import { taskStateSchema } from "../../../../state/schemas/task.ts";
@@ -146,8 +147,8 @@ class LogSession {
 
   async #fill(question: Question<Subject>): Promise<void> {
     this.#track(this.#subject.sources);
-    for (let waitMs = FIRST_POLL_MS; this.#options.follow; waitMs = Math.min(2 * waitMs, POLL_MS)) {
-      await pause(waitMs, this.#signal);
+    for (let round = 0; this.#options.follow; round++) {
+      await pause(backoffMs(FIRST_POLL_MS, round, POLL_MS), this.#signal);
       // Otherwise the readers of new tasks would pile up behind a client that does not read.
       await this.#outlet.room();
       if (this.#signal.aborted) return;

@@ -1,3 +1,4 @@
+import { Repeated } from "../../../../io/repeated.ts";
 import { fault, faultOf, OrchError } from "../../../../lib/errors.ts";
 import { domainsOf } from "../../../../state/ingress/routes.ts";
 import type { LocalNode } from "../../../local-node.ts";
@@ -58,11 +59,12 @@ export class Issuer {
   readonly #parts: IssuerParts;
   #term: Term | null = null;
   #survey: Survey | null = null;
-  #timer: NodeJS.Timeout | undefined;
-  /** These two are on the monotonic clock. */
-  #wakeAtMs = Infinity;
+  readonly #looks: Repeated = new Repeated(() => {
+    this.#run();
+    return Promise.resolve(Infinity);
+  });
+  /** On the monotonic clock. */
   #restUntilMs = 0;
-  #isStopped = false;
 
   constructor(parts: IssuerParts) {
     this.#parts = parts;
@@ -74,8 +76,7 @@ export class Issuer {
   }
 
   stop(): void {
-    this.#isStopped = true;
-    clearTimeout(this.#timer);
+    this.#looks.stop();
     this.#resign();
   }
 
@@ -151,18 +152,12 @@ export class Issuer {
 
   /** Has the issuer look at all domains within `waitMs`, or as soon after that as it has rested. */
   #wakeIn(waitMs: number): void {
-    const nowMs = performance.now();
-    const wishMs = nowMs + Math.max(GATHER_MS, Math.min(waitMs, MAX_SLEEP_MS));
-    const atMs = Math.max(wishMs, this.#restUntilMs);
-    if (atMs >= this.#wakeAtMs || this.#isStopped) return;
-    this.#wakeAtMs = atMs;
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#run(), atMs - nowMs).unref();
+    const restMs = this.#restUntilMs - performance.now();
+    this.#looks.runWithin(Math.max(GATHER_MS, restMs, Math.min(waitMs, MAX_SLEEP_MS)));
   }
 
   /** Looks at all domains, and puts those that have a step to take in line. */
   #run(): void {
-    this.#wakeAtMs = Infinity;
     if (!this.#isActive) return this.#resign();
     this.#guarded(() => {
       const [term, survey] = [this.#present, this.#look()];

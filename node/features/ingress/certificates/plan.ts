@@ -1,4 +1,5 @@
 import type { IngressProblem } from "../../../../contract/ingress.ts";
+import { backoffMs } from "../../../../lib/backoff.ts";
 import type { Attempts, DomainRecord, Failure, Issued } from "./kinds.ts";
 import type { Facts } from "./pem.ts";
 
@@ -175,10 +176,10 @@ export function allowedAtMs({ nowMs, notes, record }: Situation, attempts: Attem
     failure !== null &&
     failure.doubt !== null &&
     (doubt === null || (doubt !== failure.doubt && failure.refusals < MAX_REFUSALS_AN_HOUR));
-  const backoffMs = lasts(failure, nowMs) && !isMended ? failure.untilMs : 0;
-  if (probed === undefined || doubt === null) return Math.max(limitMs, backoffMs);
+  const retryMs = lasts(failure, nowMs) && !isMended ? failure.untilMs : 0;
+  if (probed === undefined || doubt === null) return Math.max(limitMs, retryMs);
   const patienceMs = probed.nameExists ? probed.sinceMs + PROBE_PATIENCE_MS : Infinity;
-  return Math.max(limitMs, backoffMs, patienceMs);
+  return Math.max(limitMs, retryMs, patienceMs);
 }
 
 /** When the domain needs a new certificate from the authority. */
@@ -275,7 +276,7 @@ export function afterPause(
 ): Notes {
   const count = pause && (pause.problem === null) === (problem === null) ? pause.count + 1 : 0;
   const [firstMs, mostMs] = problem === null ? [250, 10_000] : [2_000, 5 * MINUTE_MS];
-  const untilMs = nowMs + Math.max(askedMs, Math.min(mostMs, firstMs * 2 ** count));
+  const untilMs = nowMs + Math.max(askedMs, backoffMs(firstMs, count, mostMs));
   return { pause: { count, problem, atMs: nowMs, untilMs } };
 }
 

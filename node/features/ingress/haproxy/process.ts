@@ -1,10 +1,11 @@
-import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { chmod, mkdir, readFile, readlink, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 import type { IngressProblem } from "../../../../contract/ingress.ts";
+import { runProgram } from "../../../../io/programs.ts";
+import { sendSignal } from "../../../../io/signals.ts";
+import { pollUntil } from "../../../../io/waits.ts";
 import { fault, messageOf, OrchError } from "../../../../lib/errors.ts";
 import { plain } from "../../../../lib/plain.ts";
 import { findProcesses, killProcess } from "../../../../runtime/daemon/processes.ts";
@@ -136,13 +137,10 @@ export async function startHaproxy(
 }
 
 /** Returns what HAProxy has complained about, or null if it runs. */
-function launch(words: readonly string[]): Promise<string | null> {
-  const options = { cwd: "/", env: { PATH: PROGRAM_PATH, LC_ALL: "C" }, timeout: START_MS };
-  return new Promise((resolve) => {
-    execFile("haproxy", words, options, (error, _, stderr) =>
-      resolve(error === null ? null : stderr || error.message),
-    );
-  });
+async function launch(words: readonly string[]): Promise<string | null> {
+  const options = { cwd: "/", env: { PATH: PROGRAM_PATH, LC_ALL: "C" }, limitMs: START_MS };
+  const { stderr, end } = await runProgram("haproxy", words, options);
+  return end === 0 ? null : stderr || `it ended with ${end}`;
 }
 
 function folderError(folder: string, error: unknown): OrchError {
@@ -199,11 +197,7 @@ async function findHaproxies(folder: string): Promise<readonly number[]> {
 }
 
 function finish(pid: number): void {
-  try {
-    process.kill(pid, "SIGUSR1");
-  } catch {
-    // It has just ended.
-  }
+  sendSignal(pid, "SIGUSR1");
 }
 
 /**
@@ -216,11 +210,11 @@ export async function retireOthers(folder: string): Promise<void> {
   if (!all.includes(newest)) return;
   const others = all.filter((pid) => pid !== newest);
   for (const pid of others) finish(pid);
-  const [admin, untilMs] = [new Admin(folder), performance.now() + TAKEOVER_MS];
-  while (others.length > 0 && (await admin.info().catch(() => null))?.pid !== newest) {
-    if (performance.now() > untilMs) throw new Error("The old HAProxy does not give way");
-    await delay(10);
-  }
+  const admin = new Admin(folder);
+  const answers = async (): Promise<boolean> =>
+    (await admin.info().catch(() => null))?.pid === newest;
+  if (others.length > 0 && !(await pollUntil(answers, TAKEOVER_MS, 10)))
+    throw new Error("The old HAProxy does not give way");
 }
 
 /** Frees the ports. With `finish`, open requests go on. */

@@ -1,5 +1,6 @@
 import { readdir, readFile, readlink } from "node:fs/promises";
 import { setTimeout as delay } from "node:timers/promises";
+import { pollUntil } from "../../../../io/waits.ts";
 import { nodeAddress } from "../../../../state/overlay/addresses.ts";
 import { Gate, removeGate } from "../firewall/gate.ts";
 import { NAME_SERVER_PORT, type Site } from "../site.ts";
@@ -53,12 +54,9 @@ export async function displace(
 }
 
 async function becomesIdle(pid: number, protocol: string, limitMs: number): Promise<boolean> {
-  const untilMs = performance.now() + limitMs;
-  do {
-    await delay(LOOK_MS);
-    if ((await busySockets(pid, protocol)).length === 0) return true;
-  } while (performance.now() < untilMs);
-  return false;
+  await delay(LOOK_MS);
+  const isIdle = async (): Promise<boolean> => (await busySockets(pid, protocol)).length === 0;
+  return pollUntil(isIdle, limitMs - LOOK_MS, LOOK_MS);
 }
 
 /** The inodes of a process's sockets that have a peer, or something waiting to be read. */

@@ -2,7 +2,7 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { readFile, rm, writeFile } from "node:fs/promises";
-import { setTimeout as delay } from "node:timers/promises";
+import { pollUntil } from "../../../../io/waits.ts";
 import { messageOf } from "../../../../lib/errors.ts";
 import { launch } from "../../../../runtime/daemon/launch.ts";
 import { hasProgram, PROGRAM_PATH, run } from "../command.ts";
@@ -53,7 +53,7 @@ export async function removeDevice(tag: string): Promise<void> {
     await run("ip", ["link", "del", "dev", device]);
   // A wireguard-go that is still ending would remove the socket of the next one.
   const socket = controlSocket(device);
-  for (let ms = 0; ms < END_LIMIT_MS && existsSync(socket); ms += POLL_MS) await delay(POLL_MS);
+  await pollUntil(() => !existsSync(socket), END_LIMIT_MS, POLL_MS);
   await rm(socket, { force: true });
 }
 

@@ -1,3 +1,4 @@
+import { backoffMs } from "../../../../lib/backoff.ts";
 import { isPrivateHost, type TcpAddress } from "../../../../lib/tcp-address.ts";
 import { same } from "../../../../state/equal.ts";
 import type { NodeId } from "../../../../state/ids.ts";
@@ -104,8 +105,7 @@ export class Link {
 
   /** `endpoint`: where the peer's node answers on a private network, or null. */
   searched(endpoint: string | null, nowMs: number): void {
-    const waitMs = SEARCH_MS.first * 2 ** Math.min(this.#searches++, 16);
-    this.#searchAtMs = nowMs + Math.min(waitMs, SEARCH_MS.longest);
+    this.#searchAtMs = nowMs + backoffMs(SEARCH_MS.first, this.#searches++, SEARCH_MS.longest);
     if (endpoint === null) return;
     this.#better = endpoint;
     this.#moves += 1;

@@ -1,6 +1,7 @@
 import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import { networkInterfaces } from "node:os";
+import { Repeated } from "../../../../io/repeated.ts";
 import { blockText, isInRange } from "../../../../lib/ip-range.ts";
 import { isPrivateHost, type TcpAddress } from "../../../../lib/tcp-address.ts";
 import { every } from "../../../../runtime/pulse.ts";
@@ -22,7 +23,6 @@ import {
   listenersOf,
   otherPeers,
 } from "./paths.ts";
-import { Chore } from "./chore.ts";
 import { findEndpoint, knock, MtuGauge, unfragmentedMtus } from "./probes.ts";
 import {
   type DeviceRoute,
@@ -72,8 +72,8 @@ export class Tunnel {
   readonly #services: string;
   readonly #gauge: MtuGauge = new MtuGauge();
   readonly #stopTicks: () => void;
-  readonly #inquiry: Chore;
-  readonly #chores: readonly Chore[];
+  readonly #inquiry: Repeated;
+  readonly #chores: readonly Repeated[];
   #links: ReadonlyMap<NodeId, Link> = new Map();
   #measuring: readonly Link[] = [];
   #settings: DeviceSettings | null = null;
@@ -95,11 +95,11 @@ export class Tunnel {
     this.#address = nodeAddress(parts.site.subnet);
     this.#services = blockText(serviceBlock(parts.site.range));
     this.#stopTicks = every(TICK_MS, () => this.#tick());
-    this.#inquiry = new Chore(() => this.#inquire(), INQUIRY_MS);
+    this.#inquiry = this.#startChore(() => this.#inquire(), INQUIRY_MS);
     this.#chores = [
-      new Chore(() => this.#redial(), CHORE_MS),
-      new Chore(() => this.#measure(), CHORE_MS),
-      new Chore(() => this.#searchPrivatePaths(), INQUIRY_MS),
+      this.#startChore(() => this.#redial(), CHORE_MS),
+      this.#startChore(() => this.#measure(), CHORE_MS),
+      this.#startChore(() => this.#searchPrivatePaths(), INQUIRY_MS),
       this.#inquiry,
     ];
   }
@@ -175,6 +175,7 @@ export class Tunnel {
   close(): void {
     this.#isClosed = true;
     this.#stopTicks();
+    for (const chore of this.#chores) chore.stop();
     this.#gauge.close();
   }
 
@@ -182,10 +183,23 @@ export class Tunnel {
     return [...this.#links.values()];
   }
 
+  /** Chores share the timer of the ticks, so that they do not wake a quiet node. */
+  #startChore(work: () => Promise<void>, waitMs: number): Repeated {
+    const chore = new Repeated(async () => {
+      if (this.#settings === null) return TICK_MS;
+      // A chore that fails waits longer. It says nothing, because `repair` meets the same error.
+      return work().then(
+        () => waitMs,
+        () => 6 * waitMs,
+      );
+    }, every);
+    chore.runWithin(TICK_MS);
+    return chore;
+  }
+
   #tick(): void {
     if (this.#settings === null) return;
     this.#nowMs += TICK_MS;
-    for (const chore of this.#chores) chore.tick();
     const links = this.#all;
     for (const { row } of tickLinks(links, this.#nowMs)) void this.probe(row.node);
     const silent = links.filter((link) => link.isSilent).map(({ row }) => row.node);
@@ -196,7 +210,7 @@ export class Tunnel {
     for (const link of links)
       if (before.has(link.row.node) !== after.has(link.row.node))
         this.#parts.log(this.#describe(link));
-    if (silent.some((node) => !this.silent.has(node))) this.#inquiry.hurry();
+    if (silent.some((node) => !this.silent.has(node))) this.#inquiry.runWithin(TICK_MS);
     this.silent = new Set(silent);
     this.unreachable = unreachable;
     this.#parts.onChange();

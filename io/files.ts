@@ -1,0 +1,88 @@
+import fs from "node:fs";
+import { type FileHandle, open, rename, rm } from "node:fs/promises";
+import { dirname } from "node:path";
+
+export interface ReplaceOptions {
+  /** By default, only the owner may read the file. */
+  readonly mode?: number;
+  /**
+   * What a loss of power leaves. `file`, the default: the old content or the new one. `folder`: the
+   * new one. `nothing`: possibly an empty file.
+   */
+  readonly sync?: "nothing" | "file" | "folder";
+  /** Whether other processes may replace the file at the same time. */
+  readonly isShared?: boolean;
+}
+
+/** Writes a file atomically: a reader sees all of the old content, or all of the new one. */
+export function replaceFile(
+  path: string,
+  content: string | Uint8Array,
+  options: ReplaceOptions = {},
+): Promise<void> {
+  return replaceFileWith(path, (file) => file.writeFile(content), options);
+}
+
+/** Like `replaceFile`, for content that comes in pieces. If `write` throws, the old file stays. */
+export async function replaceFileWith<Result>(
+  path: string,
+  write: (file: FileHandle) => Promise<Result>,
+  { mode = 0o600, sync = "file", isShared = false }: ReplaceOptions,
+): Promise<Result> {
+  const draft = draftOf(path, isShared);
+  // A crash may have left a file with another mode, or somebody may have put a link there.
+  await rm(draft, { force: true });
+  const file = await open(draft, "wx", mode);
+  try {
+    const result = await write(file);
+    if (sync !== "nothing") await file.sync();
+    await file.close();
+    await rename(draft, path);
+    if (sync === "folder") await syncFolder(dirname(path));
+    return result;
+  } catch (error) {
+    await Promise.allSettled([file.close(), rm(draft)]);
+    throw error;
+  }
+}
+
+/** Like `replaceFile`, but blocks until it is done. */
+export function replaceFileNow(
+  path: string,
+  content: string,
+  options: ReplaceOptions & { readonly owner?: Pick<fs.Stats, "uid" | "gid"> | null } = {},
+): void {
+  const { mode = 0o600, sync = "file", isShared = false, owner = null } = options;
+  const draft = draftOf(path, isShared);
+  fs.rmSync(draft, { force: true });
+  try {
+    fs.writeFileSync(draft, content, { flag: "wx", mode, flush: sync !== "nothing" });
+    if (owner !== null) fs.lchownSync(draft, owner.uid, owner.gid);
+    fs.renameSync(draft, path);
+  } catch (error) {
+    fs.rmSync(draft, { force: true });
+    throw error;
+  }
+  if (sync === "folder") syncFolderNow(dirname(path));
+}
+
+function draftOf(path: string, isShared: boolean): string {
+  return isShared ? `${path}.${process.pid}.tmp` : `${path}.tmp`;
+}
+
+/** Makes the names of the files in a folder durable. Windows cannot do this. */
+export async function syncFolder(path: string): Promise<void> {
+  if (process.platform === "win32") return;
+  const folder = await open(path, "r");
+  await folder.sync().finally(() => folder.close());
+}
+
+/** Like `syncFolder`, but blocks until it is done. */
+export function syncFolderNow(path: string): void {
+  const fd = fs.openSync(path, "r");
+  try {
+    fs.fsyncSync(fd);
+  } finally {
+    fs.closeSync(fd);
+  }
+}
