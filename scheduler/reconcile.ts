@@ -12,6 +12,7 @@ import { failedNodes, type FailedNodes, NO_FAILED_NODES } from "./failed-nodes.t
 import {
   hasOldVersion,
   isOutdated,
+  isStartedBy,
   mayAdvance,
   openRollout,
   versionAfter,
@@ -238,6 +239,7 @@ function settleEnded(
   const isRetry = newest.state === "rejected" && isSame;
   // The rollout must see its failure. Otherwise the slot stays empty until each node has tried.
   if (isRetry && !isReturn && failsRollout(job, newest)) return;
+  if (isSame && !isReturn && hasFailedInRollout(job, newest)) return;
   if (isRetry && failsMove(job, newest)) return;
   if (mustWait && (!isRetry || isReturn)) {
     diff.wakeAtMs = Math.min(diff.wakeAtMs ?? dueMs, dueMs);
@@ -260,6 +262,13 @@ function failsRollout(job: Job, rejected: Task): boolean {
   const { trial, desired, service, slot } = rejected;
   const isJudged = trial === "alone" && desired === "running";
   return isJudged && mayAdvance(openRollout(job, service), slot) && !mayRetry(rejected);
+}
+
+/** A scaling gives failed tasks another try, which must not hide them from their rollout. */
+function hasFailedInRollout(job: Job, task: Task): boolean {
+  const rollout = openRollout(job, task.service);
+  const hasFailed = task.state === "failed" && task.desired === "running";
+  return hasFailed && mayAdvance(rollout, task.slot) && isStartedBy(rollout, job, task);
 }
 
 /** Whether the failure of a move must be recorded first, because it says where the slot goes. */

@@ -278,7 +278,7 @@ class Pass {
   }
 
   failSteps(job: Job): void {
-    this.#last ??= stepFailure(this.#state, job);
+    this.#last ??= stepFailure(this.#state, job, this.#now, (atMs) => this.#wakeAt(atMs));
   }
 
   /** Begins and ends the runs of the job's schedules. Their tasks follow in the next pass. */

@@ -192,6 +192,20 @@ describe("no rollout waits for", () => {
     expect(cluster.starts("migrate")).toBe("1 2");
   });
 
+  test("a step that still restarts at its progress deadline", () => {
+    const cluster = deployed();
+    const restart = { ...ONCE.restart, condition: "on-failure", maxAttempts: null } as const;
+    const changes = { migrate: { command: null, restart, progressDeadlineMs: 20_000 } };
+    cluster.deploy(2, changes, 1);
+    cluster.report(cluster.task("j", "migrate", 1), "running", { pause: "restart", exitCode: 1 });
+    cluster.run(15);
+    expect(cluster.rollback).toBeNull();
+    cluster.run(5);
+    expect(cluster.rollback).toMatchObject({ failed: 2 });
+    cluster.deploy(2, changes, 10);
+    expect(cluster.starts("migrate")).toBe("1 2 2");
+  });
+
   test("a step whose own dependency has failed", () => {
     const cluster = deployed();
     cluster.deploy(

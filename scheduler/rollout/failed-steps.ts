@@ -1,3 +1,4 @@
+import type { Millis } from "../../lib/millis.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { PlanAction } from "../../state/command.ts";
 import { type Job, retryVersion } from "../../state/jobs/job.ts";
@@ -5,18 +6,28 @@ import { isOutdated, openRollout, type RolloutFailure } from "../../state/jobs/r
 import { stepsOf } from "../../state/jobs/steps.ts";
 import { isBatch } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { isTerminal, type Task } from "../../state/tasks/task.ts";
+import { isLive, isTerminal, type Task } from "../../state/tasks/task.ts";
 import { resultOf } from "../batch-result.ts";
 import { mayRetry, replaceAt } from "../reconcile.ts";
 import { wantedSlots } from "../slots.ts";
 import { firstWait, isWaiting, releasedAt, waitReason } from "../start-order.ts";
+import { patienceMs } from "./trial.ts";
 
 type Failure = Omit<RolloutFailure, "slot">;
 
 /** Finds a step that has failed for good. Each version may bring new services that wait for it. */
-export function stepFailure(state: ClusterState, job: Job): PlanAction | null {
+export function stepFailure(
+  state: ClusterState,
+  job: Job,
+  now: Millis,
+  wakeAt: (atMs: Millis) => void,
+): PlanAction | null {
   if (state.featureLevel < 3) return null;
   const { version, spec, stopped, failedSteps = [] } = job;
+  const isDue = (atMs: Millis): boolean => {
+    if (atMs > now) wakeAt(atMs);
+    return atMs <= now;
+  };
   const awaited = new Set(
     spec.services.flatMap((each) => (stopped.includes(each.name) ? [] : stepsOf(each))),
   );
@@ -25,7 +36,7 @@ export function stepFailure(state: ClusterState, job: Job): PlanAction | null {
     for (const slot of wantedSlots(state, job, step)) {
       const newest = state.tasksOfSlot(job.name, step.name, slot).at(-1);
       const task = newest && !isOutdated(job, newest) ? newest : undefined;
-      const how = failureOf(state, job, step, task);
+      const how = failureOf(state, job, step, task, isDue);
       if (how === null) continue;
       const failure = { ...how, slot, step: step.name, version, ...(task && { task: task.id }) };
       return { kind: "step-failed", job: job.name, failure };
@@ -38,13 +49,17 @@ function failureOf(
   job: Job,
   step: ServiceSpec,
   task: Task | undefined,
+  isDue: (atMs: Millis) => boolean,
 ): Failure | null {
   if (task?.state === "complete") return null;
   if (task?.mustRestart === true) return null;
   if (job.stopped.includes(step.name)) return { cause: "ended", detail: "it was stopped" };
   if (task === undefined) return null;
-  if (!isTerminal(task.state)) return isWaiting(task) ? endlessWait(state, job, step, task) : null;
   const detail = task.message;
+  // Without a limit on its restarts, a task never gives up.
+  if (task.pause === "restart" && isLive(task) && step.restart.maxAttempts === null)
+    return isDue(task.createdAtMs + patienceMs(step)) ? { cause: "ended", detail } : null;
+  if (!isTerminal(task.state)) return isWaiting(task) ? endlessWait(state, job, step, task) : null;
   const since = retryVersion(job, step.name);
   if (task.state === "rejected")
     return mayRetry(task) || task.version < since ? null : { cause: "rejected", detail };

@@ -8,6 +8,7 @@ import {
   counts,
   hasOldVersion,
   isOutdated,
+  isStartedBy,
   mayAdvance,
   MONITOR_MS,
   openRollout,
@@ -142,9 +143,7 @@ class Replacements {
 
   /** Whether this rollout has started the task. */
   #isNew(task: Task): boolean {
-    if (this.#rollout === null || isOutdated(this.#context.job, task)) return false;
-    if (task.trial !== undefined) return true;
-    return task.promotedAtMs !== undefined && task.createdAtMs >= this.#rollout.startedAtMs;
+    return isStartedBy(this.#rollout, this.#context.job, task);
   }
 
   #isDue(atMs: Millis): boolean {

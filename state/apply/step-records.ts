@@ -58,7 +58,8 @@ export function stepRetries(
 ): { isDue: boolean; renewed: readonly string[]; kept: Pick<Job, "failedSteps"> } {
   if (old?.failedSteps === undefined) return { isDue: false, renewed: [], kept: {} };
   // A user may have restarted the step's task.
-  const works = (task: Task): boolean => isComplete(task) || task.state === "running";
+  const works = (task: Task): boolean =>
+    isComplete(task) || (task.state === "running" && task.pause === null);
   const due = old.failedSteps
     .filter(({ step }) => isChosen(only, step) && hasFailedStep(old, step))
     .map(({ step }) => ({ step, tasks: presentTasks(tables, old, step) }))

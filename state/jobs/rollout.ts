@@ -57,6 +57,12 @@ export function isOutdated(job: Job, task: Task): boolean {
   return task.version < serviceVersion(job, task.service);
 }
 
+export function isStartedBy(rollout: Rollout | null, job: Job, task: Task): boolean {
+  if (rollout === null || isOutdated(job, task)) return false;
+  if (task.trial !== undefined) return true;
+  return task.promotedAtMs !== undefined && task.createdAtMs >= rollout.startedAtMs;
+}
+
 /** Whether the task counts toward the promised healthy count of its service. */
 export function counts(task: Task | undefined): boolean {
   return task !== undefined && task.trial === undefined && isUp(task);

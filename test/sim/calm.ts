@@ -27,6 +27,7 @@ export const CALM = {
   editsServices: false,
   usesVerbs: false,
   hasOrder: false,
+  hasReleases: false,
   hasKinds: false,
   hasSidecars: false,
   hasDevices: false,

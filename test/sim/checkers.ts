@@ -14,6 +14,7 @@ import { ElectionChecks, hasQuorum } from "./election-checks.ts";
 import type { SimHost } from "./host.ts";
 import { LogHistory } from "./log-history.ts";
 import { checkCommitShown } from "./commit-check.ts";
+import { ReleaseCheck } from "./release-check.ts";
 import { StartOrder } from "./start-order.ts";
 import { SuccessCheck } from "./success-check.ts";
 import { CacheCheck } from "./cache-check.ts";
@@ -255,6 +256,7 @@ export class Checkers {
     const keys = new Set<string>();
     const values = new Map<string, string[]>();
     const order = new StartOrder();
+    const releases = new ReleaseCheck();
     const cache = new CacheCheck();
     const success = new SuccessCheck();
     for (const { index, kind, data } of this.#log.committed(this.#applied)) {
@@ -273,6 +275,7 @@ export class Checkers {
       const [broken] = promises?.() ?? [];
       if (broken !== undefined) throw new Violation("promised count", `${broken}, at ${index}`);
       order.applied(state, index);
+      releases.applied(state, command, index);
       if (state.timeMs + state.dateOffsetMs < dateMs)
         throw new Violation("time", `the date goes back at ${index}`);
       if (key !== null && keys.has(key)) {

@@ -7,12 +7,13 @@ import { type NodeId, slotName } from "../../state/ids.ts";
 import { openRuns } from "../../state/services/timetable.ts";
 import { lacksGpu } from "./devices.ts";
 import { slotsToFill, unfinishedWork } from "./kinds.ts";
+import { needlessWait } from "./release-check.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import type { Task } from "../../state/tasks/task.ts";
 import type { SimHost } from "./host.ts";
 import { PRIMARY_SLOT, primariesOf } from "../../state/schemas/sidecar.ts";
-import { openRollout } from "../../state/jobs/rollout.ts";
+import { isOutdated, openRollout } from "../../state/jobs/rollout.ts";
 
 /** Says why a cluster has not converged after all faults ended; null if it has converged. */
 export function convergence(hosts: ReadonlyMap<NodeId, SimHost>): string | null {
@@ -122,6 +123,22 @@ function waitsInVain({ released, spec }: Task, job: Job): boolean {
   });
 }
 
+/** Whether the task waits for a failed step, and no task of its version is known to have run. */
+function lacksStep(state: ClusterState, job: Job, task: Task): boolean {
+  const hasRun = state
+    .tasksOfJob(job.name)
+    .some(
+      (each) =>
+        each.service === task.service && each.startedAtMs !== null && !isOutdated(job, each),
+    );
+  if (task.released !== null || (hasRun && state.featureLevel >= 3)) return false;
+  return task.spec.dependsOn.some(
+    ({ service, condition }) =>
+      condition === "completed" &&
+      state.tasksOfSlot(job.name, service, 1).at(-1)?.state === "failed",
+  );
+}
+
 /**
  * Checks that every wanted slot runs exactly once, on the node that the state names, and that
  * nothing else runs.
@@ -151,6 +168,8 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
   }
   for (const job of state.jobs.values()) {
     if (job.removing) return `${job.name} is still being removed`;
+    const wait = needlessWait(state, job);
+    if (wait !== null) return wait;
     for (const service of job.spec.services) {
       const fails = cannotLast(service);
       // Such a service may have a slot or a dependency that never becomes ready.
@@ -164,6 +183,7 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
         const newest = state.tasksOfSlot(job.name, service.name, slot).at(-1);
         if (newest !== undefined && hasGivenUp(newest)) continue;
         if (newest !== undefined && (lacksData(newest) || waitsInVain(newest, job))) continue;
+        if (newest !== undefined && lacksStep(state, job, newest)) continue;
         if (lacksGpu(state, newest)) continue;
         // A paused update leaves a slot its old version.
         const isPaused = openRollout(job, service.name)?.state === "paused";

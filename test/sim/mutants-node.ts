@@ -407,4 +407,18 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     find: "if (!needsCheck || node === null",
     replace: "if (needsCheck || !needsCheck || node === null",
   },
+  {
+    rule: "decision 0051",
+    name: "a rollout waits for a step that has failed",
+    file: "scheduler/schedule.ts",
+    find: "pass.failSteps(job);",
+    replace: "",
+  },
+  {
+    rule: "decision 0051",
+    name: "a service goes back without the others of its image",
+    file: "state/apply/rollback-scope.ts",
+    find: "featureLevel >= 3 && hasDefaultAction(cause)",
+    replace: "featureLevel < 0",
+  },
 ];

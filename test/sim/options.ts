@@ -85,6 +85,8 @@ export interface SimOptions {
   readonly hasFiles: boolean;
   /** Whether users also submit a job whose services have health checks and depend on each other. */
   readonly hasOrder: boolean;
+  /** Whether users also submit a job whose migration or whose new code may fail. */
+  readonly hasReleases: boolean;
   /** Whether users also scale, restart and roll back their jobs. */
   readonly usesVerbs: boolean;
   /** Whether users also put, roll back and remove single services. */
@@ -247,6 +249,7 @@ export function drawOptions(seed: number): SimOptions {
     hasDevices: new Prng(seed ^ 0xde71).chance(200),
     hasOverlay: new Prng(seed ^ 0x0e71).chance(400),
     hasProxy: new Prng(seed ^ 0x7aef).chance(400),
+    hasReleases: new Prng(seed ^ 0x57e9).chance(400),
     hasOrder: new Prng(seed ^ 0x0dde).chance(600),
     losesFolder: seed % 3 === 0,
     removesJobs: prng.chance(500),

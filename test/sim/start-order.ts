@@ -33,7 +33,11 @@ export class StartOrder {
       if (version < (job.serviceVersions[service] ?? 0)) continue;
       // Nor does a service that was rolled back need the `setup` of the failed version.
       const rollout = job.rollouts?.find((each) => each.service === service);
-      if (rollout?.kind === "rollback" && rollout.failure?.version === setup && setup < version)
+      if (
+        rollout?.kind === "rollback" &&
+        (rollout.failure?.version ?? 0) >= setup &&
+        setup < version
+      )
         continue;
       // The id begins with the index of the entry that created the task.
       const createdIndex = Number.parseInt(id.split("-")[0] ?? "", 36);

@@ -7,7 +7,7 @@ import { checkHistory, jobVerb } from "./history.ts";
 import { GPU_JOBS, withGpus } from "./devices.ts";
 import type { SimOptions } from "./options.ts";
 import { Violation } from "./violation.ts";
-import { withRolloutRules } from "./rollout-rules.ts";
+import { release, RELEASES, withRolloutRules } from "./rollout-rules.ts";
 import type { SimHost } from "./host.ts";
 import { checkServiceWrites, serviceCommand, STACK } from "./services.ts";
 
@@ -79,6 +79,7 @@ export class Workload {
       | "hasData"
       | "hasFiles"
       | "hasOrder"
+      | "hasReleases"
       | "hasSidecars"
       | "hasKinds"
       | "removesJobs"
@@ -97,6 +98,7 @@ export class Workload {
       ...others.flat(),
       ...(options.hasDevices ? GPU_JOBS : []),
       ...(hasOrder ? [ORDER] : []),
+      ...(options.hasReleases ? [RELEASES, RELEASES] : []),
       ...(options.hasSidecars ? [SIDECARS] : []),
       ...(options.hasKinds ? [KINDS, KINDS, KINDS, KINDS] : []),
     ];
@@ -285,6 +287,7 @@ function jobSpec(prng: Prng, name: string): JobSpec {
   if (name === SIDECARS) return withSidecars(prng);
   if (name === KINDS) return withKinds(prng);
   if (name === ORDER) return inOrder(prng);
+  if (name === RELEASES) return release(prng, jobSpec(prng, "other"));
   const crashing = prng.chance(200);
   return {
     name,
