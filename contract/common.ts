@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { keysOf } from "../lib/collections.ts";
 import { ERRORS, type Fault } from "../lib/errors.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 
@@ -25,13 +26,6 @@ export function shape<Fields extends z.ZodRawShape>(
   fields: Fields,
 ): z.ZodObject<Fields> {
   return named(id, z.object(fields));
-}
-
-/** Returns the keys of a table. Unlike Object.keys, it keeps their exact type. */
-export function keysOf<T extends object>(table: T): Extract<keyof T, string>[] {
-  const keys: Extract<keyof T, string>[] = [];
-  for (const key in table) keys.push(key);
-  return keys;
 }
 
 export const writeSchema = shape("Write", {

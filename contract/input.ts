@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { parseDurationMs } from "../lib/duration.ts";
-import { fault, type Fault } from "../lib/errors.ts";
+import { fault, type Fault, orNull } from "../lib/errors.ts";
 import type { Moment } from "../lib/moment.ts";
 import type { Commit } from "../state/jobs/job-history.ts";
 import { MAX_SENDER_LENGTH } from "../state/names.ts";
@@ -86,11 +86,7 @@ function parseCommit(text: string): Commit | null {
 }
 
 function parseSender(text: string): string | null {
-  try {
-    return senderSchema.parse(decodeURIComponent(text));
-  } catch {
-    return null;
-  }
+  return orNull(() => senderSchema.parse(decodeURIComponent(text)));
 }
 
 /**

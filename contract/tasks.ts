@@ -1,7 +1,8 @@
 import { z } from "zod";
+import { keysOf } from "../lib/collections.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 import { TRANSITIONS } from "../state/tasks/task.ts";
-import { count, faultSchema, keysOf, named, shape, time } from "./common.ts";
+import { count, faultSchema, named, shape, time } from "./common.ts";
 import { EMPTY_BODY, NAME_SCHEMA, QUERY, READ_QUERY, taskParams } from "./input.ts";
 import { deviceSchema } from "./nodes.ts";
 import { reasonSchema } from "./reason.ts";

@@ -11,8 +11,16 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
+import { z } from "zod";
 import { need } from "../test/needs/need.ts";
-import { replaceFile, replaceFileNow, replaceFileWith } from "./files.ts";
+import {
+  fileKind,
+  readFileText,
+  readJsonFile,
+  replaceFile,
+  replaceFileNow,
+  replaceFileWith,
+} from "./files.ts";
 import { runProgram } from "./programs.ts";
 
 let folder: string;
@@ -67,4 +75,14 @@ test("the old content stays if the new one breaks off", async () => {
   );
   await expect(replaced).rejects.toThrow("cut");
   expect([readFileSync(path, "utf8"), readdirSync(folder)]).toEqual(["old", ["file"]]);
+});
+
+test("a file that is missing or damaged reads as null", () => {
+  expect([readFileText(path), fileKind(path), fileKind(folder)]).toEqual([null, null, "folder"]);
+  const values = ["{", "[]", "7"].map((text) => {
+    writeFileSync(path, text);
+    return readJsonFile(path, z.number());
+  });
+  expect(values).toEqual([null, null, 7]);
+  expect([readFileText(path), fileKind(path)]).toEqual(["7", "file"]);
 });

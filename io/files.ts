@@ -1,6 +1,9 @@
 import fs from "node:fs";
-import { type FileHandle, open, rename, rm } from "node:fs/promises";
+import type { FileHandle } from "node:fs/promises";
 import { dirname } from "node:path";
+import { orNull } from "../lib/errors.ts";
+
+/* Every command loads this file. `fs.promises` is loaded only when it is used. */
 
 export interface ReplaceOptions {
   /** By default, only the owner may read the file. */
@@ -31,17 +34,17 @@ export async function replaceFileWith<Result>(
 ): Promise<Result> {
   const draft = draftOf(path, isShared);
   // A crash may have left a file with another mode, or somebody may have put a link there.
-  await rm(draft, { force: true });
-  const file = await open(draft, "wx", mode);
+  await fs.promises.rm(draft, { force: true });
+  const file = await fs.promises.open(draft, "wx", mode);
   try {
     const result = await write(file);
     if (sync !== "nothing") await file.sync();
     await file.close();
-    await rename(draft, path);
+    await fs.promises.rename(draft, path);
     if (sync === "folder") await syncFolder(dirname(path));
     return result;
   } catch (error) {
-    await Promise.allSettled([file.close(), rm(draft)]);
+    await Promise.allSettled([file.close(), fs.promises.rm(draft)]);
     throw error;
   }
 }
@@ -73,8 +76,12 @@ function draftOf(path: string, isShared: boolean): string {
 /** Makes the names of the files in a folder durable. Windows cannot do this. */
 export async function syncFolder(path: string): Promise<void> {
   if (process.platform === "win32") return;
-  const folder = await open(path, "r");
-  await folder.sync().finally(() => folder.close());
+  const folder = await fs.promises.open(path, "r");
+  try {
+    await folder.sync();
+  } finally {
+    await folder.close();
+  }
 }
 
 /** Like `syncFolder`, but blocks until it is done. */
@@ -85,4 +92,20 @@ export function syncFolderNow(path: string): void {
   } finally {
     fs.closeSync(fd);
   }
+}
+
+/** Returns the text of a file, or null if the file cannot be read. */
+export function readFileText(path: string): string | null {
+  return orNull(() => fs.readFileSync(path, "utf8"));
+}
+
+export function fileKind(path: string): "file" | "folder" | null {
+  const stat = fs.statSync(path, { throwIfNoEntry: false });
+  if (stat === undefined) return null;
+  return stat.isDirectory() ? "folder" : "file";
+}
+
+/** The JSON in a file. Null if the file cannot be read, or does not fit the schema. */
+export function readJsonFile<T>(path: string, schema: { parse(value: unknown): T }): T | null {
+  return orNull(() => schema.parse(JSON.parse(fs.readFileSync(path, "utf8"))));
 }

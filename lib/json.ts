@@ -22,3 +22,7 @@ function hasProtoKey(root: unknown): boolean {
   }
   return false;
 }
+
+export function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}

@@ -32,3 +32,7 @@ export function tcpText({ kind, host, port }: TcpAddress): string {
 export function isPrivateHost(host: string): boolean {
   return /^f[cd][\da-f]{2}:/i.test(host) || PRIVATE_RANGES.some((range) => isInRange(host, range));
 }
+
+export function isPrivateAddress(address: string): boolean {
+  return isPrivateHost(parseTcp(address)?.host ?? "");
+}

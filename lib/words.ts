@@ -11,3 +11,7 @@ export function someInWords(names: readonly string[]): string {
   const more = names.length - MAX_NAMED;
   return listInWords(more > 0 ? [...names.slice(0, MAX_NAMED), `${more} more`] : names);
 }
+
+export function counted(count: number, thing: string): string {
+  return `${count} ${thing}${count === 1 ? "" : "s"}`;
+}

@@ -1,6 +1,7 @@
 import { assert } from "../lib/assert.ts";
 import type { ChangeReader } from "../lib/change-log.ts";
 import { type Fault, fault } from "../lib/errors.ts";
+import { isObject } from "../lib/json.ts";
 import type { Millis } from "../lib/millis.ts";
 import { RollingHash } from "../lib/rolling-hash.ts";
 import type { Allocation } from "./jobs/allocation.ts";
@@ -24,7 +25,6 @@ import { usesOverlay } from "./apply/job-overlay.ts";
 import type { JobSpec } from "./spec.ts";
 import { dispatch } from "./apply/dispatch.ts";
 import { commandOutlines, envelopeOutline } from "./schemas/command.ts";
-import { isObject } from "./schemas/outline.ts";
 import { allocateForLog } from "../lib/byte-pool.ts";
 import { utf8Bytes, utf8Text } from "../lib/utf8.ts";
 import type { NetworkRecord } from "./overlay/networks.ts";

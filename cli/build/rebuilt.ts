@@ -1,8 +1,9 @@
 import { createHash } from "node:crypto";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { z } from "zod";
 import type { Build } from "../../compose/build/build.ts";
+import { readJsonFile } from "../../io/files.ts";
 import { architectureOf } from "../../lib/architecture.ts";
 import { messageOf } from "../../lib/errors.ts";
 import { buildInputsSchema, imageDigestSchema } from "../../state/schemas/image.ts";
@@ -68,12 +69,8 @@ export async function findRebuilt(
 }
 
 function recordOf(build: Build): z.infer<typeof recordSchema> | null {
-  try {
-    return recordSchema.parse(JSON.parse(readFileSync(pathOf(build), "utf8")));
-  } catch {
-    // Most builds have no record.
-    return null;
-  }
+  // Most builds have no record.
+  return readJsonFile(pathOf(build), recordSchema);
 }
 
 function pathOf({ image, service }: Build): string {

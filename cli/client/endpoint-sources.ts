@@ -1,7 +1,7 @@
 import { existsSync, lstatSync, readFileSync, statSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { codeOf } from "../../lib/errors.ts";
+import { codeOf, orNull } from "../../lib/errors.ts";
 import { isRecord } from "../boundary.ts";
 import { type Choice, chooseCluster } from "./choice.ts";
 import { readContexts } from "./contexts.ts";
@@ -92,12 +92,8 @@ function dataFolders(): string[] {
 }
 
 function isSocket(path: string): boolean {
-  try {
-    return statSync(path).isSocket();
-  } catch {
-    // The socket does not exist, or this user may not read its folder.
-    return false;
-  }
+  // The socket may not exist, or this user may not read its folder.
+  return orNull(() => statSync(path).isSocket()) ?? false;
 }
 
 function nonEmpty(text: string | undefined): string | null {

@@ -1,4 +1,5 @@
 import { hostname, userInfo } from "node:os";
+import { orNull } from "../../lib/errors.ts";
 import { plain } from "../../lib/plain.ts";
 import type { Stamp } from "../../state/jobs/job-history.ts";
 import { MAX_SENDER_LENGTH } from "../../state/names.ts";
@@ -12,12 +13,8 @@ export function ownSender(environment: NodeJS.ProcessEnv = process.env): string 
 }
 
 function userName(): string {
-  try {
-    return userInfo().username;
-  } catch {
-    // In a container, the user may have no name.
-    return String(process.getuid?.() ?? "");
-  }
+  // In a container, the user may have no name.
+  return orNull(() => userInfo().username) ?? String(process.getuid?.() ?? "");
 }
 
 /** A stamp travels in headers, because older nodes refuse a body with an unknown field. */

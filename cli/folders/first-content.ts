@@ -1,5 +1,6 @@
 import { statSync } from "node:fs";
 import { posix } from "node:path";
+import { orNull } from "../../lib/errors.ts";
 import type { FolderEntry } from "../../runtime/folder-archive.ts";
 import { trackedFiles } from "../git.ts";
 import { type Listing, listEntries } from "./listing.ts";
@@ -37,12 +38,8 @@ export function firstContent(root: string, whole: readonly string[]): FirstConte
 }
 
 function isFolder(path: string): boolean {
-  try {
-    return statSync(path).isDirectory();
-  } catch {
-    // The listing says what is wrong.
-    return false;
-  }
+  // If this fails, the listing says what is wrong.
+  return orNull(() => statSync(path).isDirectory()) ?? false;
 }
 
 /** Every user of the node could run such a program with the rights of its owner. */

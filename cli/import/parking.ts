@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { orNull } from "../../lib/errors.ts";
 import type { Spec, Task } from "./shapes.ts";
 
 /*
@@ -55,11 +56,7 @@ export function homesOf(tasks: readonly Task[]): Memo["homes"] {
 export function memoOf(spec: Spec): Memo | null {
   const isMarked = constraintsOf(spec).some((each) => each === NOWHERE || each === ANYWHERE);
   if (!isMarked) return null;
-  try {
-    return memoSchema.parse(JSON.parse(spec.Labels?.[LABEL] ?? ""));
-  } catch {
-    return null;
-  }
+  return orNull(() => memoSchema.parse(JSON.parse(spec.Labels?.[LABEL] ?? "")));
 }
 
 /** The spec as it was before the import. */

@@ -2,7 +2,6 @@ import { createHash, randomUUID } from "node:crypto";
 import {
   linkSync,
   mkdirSync,
-  readFileSync,
   realpathSync,
   renameSync,
   rmSync,
@@ -11,6 +10,7 @@ import {
 } from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
+import { readFileText } from "../../io/files.ts";
 import { codeOf } from "../../lib/errors.ts";
 import type { Origin } from "../../state/jobs/job.ts";
 import { stateFolder } from "../state-folder.ts";
@@ -81,9 +81,5 @@ function ownId(): string {
 }
 
 function readId(path: string): string | null {
-  try {
-    return readFileSync(path, "utf8").trim();
-  } catch {
-    return null;
-  }
+  return readFileText(path)?.trim() ?? null;
 }

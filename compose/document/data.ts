@@ -1,3 +1,4 @@
+import { isObject } from "../../lib/json.ts";
 import { MAX_DEPTH, MAX_KEY_CHARACTERS } from "./limits.ts";
 import type { Position } from "./problem.ts";
 import type { MapEntry, ScalarTree, Tree } from "./tree.ts";
@@ -137,10 +138,6 @@ function readScalar(data: Readonly<Record<string, unknown>>, at: Position): Scal
     at,
   };
   return relative === undefined ? scalar : { ...scalar, relative };
-}
-
-export function isObject(data: unknown): data is Readonly<Record<string, unknown>> {
-  return typeof data === "object" && data !== null && !Array.isArray(data);
 }
 
 function isCount(value: unknown): value is number {

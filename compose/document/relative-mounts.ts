@@ -2,7 +2,7 @@ import { posix } from "node:path";
 import type { Seed } from "../../state/tasks/seeds.ts";
 import type { Problem } from "./problem.ts";
 import { mapTree, staysBecause, travelMark, writtenPaths } from "./travelling-files.ts";
-import { textAt, textTree, type Tree, valueAt, withEntries } from "./tree.ts";
+import { textAt, textTree, type Tree, valueAt, withEntries, withValue } from "./tree.ts";
 
 /* Finds the relative paths that are still mounts of a document, and gives them their place. */
 
@@ -119,15 +119,10 @@ function withOrchItems(service: Tree, key: string, added: readonly Tree[]): Tree
   const given = valueAt(service, "x-orch");
   const orch = given?.kind === "map" ? given : mapTree(at, {});
   const list: Tree = { kind: "list", items: [...itemsAt(orch, key), ...added], at };
-  return withEntry(service, "x-orch", withEntry(orch, key, list));
+  return withValue(service, "x-orch", withValue(orch, key, list));
 }
 
 function itemsAt(tree: Tree, key: string): readonly Tree[] {
   const list = valueAt(tree, key);
   return list?.kind === "list" ? list.items : [];
-}
-
-function withEntry(tree: Tree, key: string, value: Tree): Tree {
-  if (tree.kind !== "map") return tree;
-  return { ...tree, entries: new Map([...tree.entries, [key, { keyAt: value.at, value }]]) };
 }

@@ -1,5 +1,5 @@
+import { isObject } from "../../lib/json.ts";
 import { same } from "../../state/equal.ts";
-import { isObject } from "../document/data.ts";
 
 /** The lists of a service whose order does not matter. Clients sort them as they like. */
 const UNORDERED: ReadonlySet<string> = new Set(

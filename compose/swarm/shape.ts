@@ -1,6 +1,6 @@
 import { z } from "zod";
+import { isObject } from "../../lib/json.ts";
 import { sortedRecord } from "../job/reading.ts";
-import { isObject } from "../document/data.ts";
 
 /*
  * Docker's ServiceSpec. Parsing a value gives what Swarm would return for it: the fields in Swarm's

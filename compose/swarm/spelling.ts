@@ -1,8 +1,7 @@
-import { parseJson } from "../../lib/json.ts";
+import { isObject, parseJson } from "../../lib/json.ts";
 import { same } from "../../state/equal.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { swarmServiceName } from "../../state/swarm/names.ts";
-import { isObject } from "../document/data.ts";
 import { isAlike, own } from "./merge.ts";
 import { NO_REFERENCES } from "./references.ts";
 import { REFUSED } from "./refused.ts";

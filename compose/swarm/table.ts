@@ -1,4 +1,4 @@
-import { isObject } from "../document/data.ts";
+import { isObject } from "../../lib/json.ts";
 import { CONTAINER_ROWS } from "./container.ts";
 import type { Row, Rows } from "./row.ts";
 import { SERVICE_ROWS } from "./service.ts";

@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { keysOf } from "../../contract/common.ts";
 import {
   DEFAULT_TIMEOUT_MS,
   type EventPosition,
@@ -8,6 +7,7 @@ import {
   inputFault,
 } from "../../contract/input.ts";
 import { type RouteDefinition, shapeOf } from "../../contract/route.ts";
+import { keysOf } from "../../lib/collections.ts";
 import { type ErrorCode, fault, OrchError } from "../../lib/errors.ts";
 import { withOldFields } from "../../lib/old-names.ts";
 import type { Stamp } from "../../state/jobs/job-history.ts";

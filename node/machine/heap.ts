@@ -1,5 +1,6 @@
 import { performance } from "node:perf_hooks";
 import { setFlagsFromString } from "node:v8";
+import { orNull } from "../../lib/errors.ts";
 import { HeapPolicy } from "./heap-policy.ts";
 
 /*
@@ -27,11 +28,7 @@ export function tendHeap(lookMs: number = LOOK_MS): void {
 
 /** Null while this process may open no more files, because the size is read from one. */
 function residentBytes(): number | null {
-  try {
-    return process.memoryUsage.rss();
-  } catch {
-    return null;
-  }
+  return orNull(() => process.memoryUsage.rss());
 }
 
 /**

@@ -1,5 +1,5 @@
 import { isLoopbackHost } from "../../lib/loopback.ts";
-import { isPrivateHost, parseTcp, tcpText } from "../../lib/tcp-address.ts";
+import { isPrivateAddress, parseTcp, tcpText } from "../../lib/tcp-address.ts";
 
 /* At which addresses another member is dialled. No I/O. */
 
@@ -71,16 +71,6 @@ export function guessesFrom(
 
 /** The private ones among a member's `known` addresses, unless `used` is private already. */
 export function betterThan(used: string, known: readonly string[]): readonly string[] {
-  if (remoteAddress(used) === null || isPrivate(used)) return [];
-  return known.filter(isPrivate);
-}
-
-function isPrivate(address: string): boolean {
-  return isPrivateHost(parseTcp(address)?.host ?? "");
-}
-
-/** The same addresses, beginning with a later one. */
-export function rotated(addresses: readonly string[], by: number): readonly string[] {
-  const first = addresses.length === 0 ? 0 : by % addresses.length;
-  return [...addresses.slice(first), ...addresses.slice(0, first)];
+  if (remoteAddress(used) === null || isPrivateAddress(used)) return [];
+  return known.filter(isPrivateAddress);
 }

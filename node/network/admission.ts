@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { z } from "zod";
-import { fault, OrchError } from "../../lib/errors.ts";
+import { fault, OrchError, orNull } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
 import { nodeId, type NodeId } from "../../state/ids.ts";
 import type { NodeFacts } from "../../state/nodes/node-record.ts";
@@ -125,9 +125,5 @@ export function identityFrom(
 }
 
 function jsonOf(bytes: Uint8Array): unknown {
-  try {
-    return parseJson(utf8.decode(bytes));
-  } catch {
-    return null;
-  }
+  return orNull(() => parseJson(utf8.decode(bytes)));
 }

@@ -1,3 +1,4 @@
+import { orNull } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
 import type { Digest } from "../core/message.ts";
 import { digestSchema } from "./schemas.ts";
@@ -18,9 +19,5 @@ export function encodeDigest(digest: Digest): Uint8Array {
  * Decodes a digest and leaves out unknown fields. Returns null if it is not valid. Never throws.
  */
 export function decodeDigest(payload: Uint8Array): Digest | null {
-  try {
-    return digestSchema.safeParse(parseJson(utf8.decode(payload))).data ?? null;
-  } catch {
-    return null;
-  }
+  return orNull(() => digestSchema.parse(parseJson(utf8.decode(payload))));
 }

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { orNull } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
 import type { KnownMembers } from "../core/message.ts";
 import { memberSchema } from "./schemas.ts";
@@ -19,9 +20,5 @@ export function encodeKnownMembers(knownMembers: KnownMembers): Uint8Array {
 
 /** Decodes a member list. Returns null if it is not valid. Never throws. */
 export function decodeKnownMembers(payload: Uint8Array): KnownMembers | null {
-  try {
-    return Shape.safeParse(parseJson(utf8.decode(payload))).data ?? null;
-  } catch {
-    return null;
-  }
+  return orNull(() => Shape.parse(parseJson(utf8.decode(payload))));
 }

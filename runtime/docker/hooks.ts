@@ -1,5 +1,6 @@
 import { addAbortSignal } from "node:stream";
 import type Docker from "dockerode";
+import { orNull } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { hooksSchema } from "../../state/schemas/options.ts";
@@ -87,12 +88,8 @@ export class Hooks {
 
 function hooksIn(label: string | undefined): readonly Hook[] {
   if (label === undefined) return [];
-  try {
-    return hooksSchema.parse(parseJson(label));
-  } catch {
-    // One damaged label must not keep the node from listing its containers.
-    return [];
-  }
+  // One damaged label must not keep the node from listing its containers.
+  return orNull(() => hooksSchema.parse(parseJson(label))) ?? [];
 }
 
 /** Runs hooks until one fails, and returns the reason. Null if no hook is known to have failed. */

@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { Socket } from "node:net";
+import { readFileText } from "../../io/files.ts";
 
 /**
  * Connects with programs that listen only on 127.0.0.1 of their container, as debuggers do. A
@@ -42,9 +42,5 @@ export async function connectInner(
 
 /** Whether the pid belongs to the container. If the engine runs elsewhere, it does not. */
 export function hasProcess({ id, pid }: { readonly id: string; readonly pid: number }): boolean {
-  try {
-    return pid > 1 && readFileSync(`/proc/${pid}/cgroup`, "latin1").includes(id);
-  } catch {
-    return false;
-  }
+  return pid > 1 && (readFileText(`/proc/${pid}/cgroup`) ?? "").includes(id);
 }

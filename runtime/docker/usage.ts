@@ -1,6 +1,7 @@
 import type Docker from "dockerode";
 import { z } from "zod";
 import { mapParallel } from "../../io/parallel.ts";
+import { sum } from "../../lib/collections.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { TaskUsage } from "../engine.ts";
 import { CALL_MS, statusOf, withTimeout } from "./client.ts";
@@ -72,8 +73,4 @@ async function usageOf({ container, task }: TaskContainer): Promise<TaskUsage | 
     blockWriteBytes: moved("write"),
     processes: pids_stats.current ?? null,
   };
-}
-
-function sum(values: readonly number[]): number {
-  return values.reduce((total, value) => total + value, 0);
 }

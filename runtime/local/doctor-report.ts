@@ -1,6 +1,6 @@
 import { styleText } from "node:util";
 import { plain, plainJson } from "../../lib/plain.ts";
-import { someInWords } from "../../lib/words.ts";
+import { counted, someInWords } from "../../lib/words.ts";
 
 /* Shows the findings of `orch doctor`. Both the CLI and the node's program use it. */
 
@@ -66,8 +66,4 @@ export function findingLines(
     ...(fix === null ? [] : [`  Run:  ${fix}`]),
     ...(hint === "" ? [] : [`  Hint: ${hint}`]),
   ];
-}
-
-function counted(count: number, thing: string): string {
-  return `${count} ${thing}${count === 1 ? "" : "s"}`;
 }

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
-import { accessSync, existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
+import { accessSync, existsSync, mkdirSync, rmdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { readFileText } from "../../io/files.ts";
 import { messageOf } from "../../lib/errors.ts";
 import type { ContainerSpec } from "../engine.ts";
 
@@ -69,13 +70,7 @@ export function ranOutOfMemory(taskFolder: string): boolean {
     join(ROOT, "orch", name, "memory.events"),
     join(ROOT, "memory/orch", name, "memory.oom_control"),
   ];
-  return files.some((file) => {
-    try {
-      return /^oom_kill [1-9]/mu.test(readFileSync(file, "latin1"));
-    } catch {
-      return false;
-    }
-  });
+  return files.some((file) => /^oom_kill [1-9]/mu.test(readFileText(file) ?? ""));
 }
 
 /** Removes a task's control groups if they exist and contain no processes. */

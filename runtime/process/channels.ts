@@ -1,8 +1,8 @@
 import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
-import { statSync } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
 import type { Readable } from "node:stream";
+import { fileKind } from "../../io/files.ts";
 import type { ChannelInput, ChannelOutput } from "../../lib/channel.ts";
 import { fault, messageOf, OrchError } from "../../lib/errors.ts";
 import type { TaskId } from "../../state/ids.ts";
@@ -141,7 +141,7 @@ async function* merged(sources: readonly Output[]): Output {
 
 async function* copyFrom(task: OpenTask, path: string, signal: AbortSignal): Output {
   const full = fullPath(task, path);
-  const kind = kindOf(full);
+  const kind = fileKind(full);
   if (kind === null) throw noPath(full);
   // A path that ends with /. means the content of the folder, so the archive gets no folder name.
   const isContent = /(^|\/)\.\/*$/u.test(path);
@@ -164,9 +164,9 @@ async function* copyFrom(task: OpenTask, path: string, signal: AbortSignal): Out
 
 async function* copyTo(task: OpenTask, path: string, input: Input, signal: AbortSignal): Output {
   const full = fullPath(task, path);
-  const file = kindOf(full);
+  const file = fileKind(full);
   const folder = file === "folder" ? full : dirname(full);
-  if (kindOf(folder) !== "folder") throw noPath(folder);
+  if (fileKind(folder) !== "folder") throw noPath(folder);
   yield { kind: "started", hasTerminal: false, file };
   const tar = startTar(task, ["-x", "-p", "--no-same-owner", "-C", folder], signal);
   const ended = endOfTar(tar, full);
@@ -205,12 +205,6 @@ async function endOfTar(tar: ChildProcess, path: string): Promise<void> {
 
 function fullPath({ folder, spec }: OpenTask, path: string): string {
   return resolve(folder, spec.workingDir ?? "work", path);
-}
-
-function kindOf(path: string): "file" | "folder" | null {
-  const stat = statSync(path, { throwIfNoEntry: false });
-  if (stat === undefined) return null;
-  return stat.isDirectory() ? "folder" : "file";
 }
 
 function noPath(path: string): OrchError {

@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node
 import { open, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { z } from "zod";
-import { replaceFileNow } from "../../io/files.ts";
+import { readFileText, readJsonFile, replaceFileNow } from "../../io/files.ts";
 import { present } from "../../lib/assert.ts";
 import type { TaskId } from "../../state/ids.ts";
 import { taskId } from "../../state/ids.ts";
@@ -12,7 +12,7 @@ import { taskPortSchema } from "../../state/schemas/task.ts";
 import type { ServiceFile } from "../../state/spec.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { Health } from "../engine.ts";
-import { changedAtMs, readFileText } from "./run.ts";
+import { changedAtMs } from "./run.ts";
 import { accountOf, accountSchema, copiesFolder } from "./user.ts";
 
 /**
@@ -130,11 +130,7 @@ export function readTasks(tasksFolder: string): TaskId[] {
  * Returns the spec of a task, or null if its file is damaged, for example after a power failure.
  */
 export function readTask(folder: string): StoredTask | null {
-  try {
-    return storedTask.parse(JSON.parse(readFileText(join(folder, "spec.json")) ?? ""));
-  } catch {
-    return null;
-  }
+  return readJsonFile(join(folder, "spec.json"), storedTask);
 }
 
 /** Records that the task may start from now on. Unlike `run`, this survives a loss of power. */

@@ -1,5 +1,6 @@
 import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, isAbsolute, resolve } from "node:path";
+import { fileKind } from "../../io/files.ts";
 import { type Fault, fault, OrchError } from "../../lib/errors.ts";
 import type { ContainerSpec } from "../engine.ts";
 import type { StoredTask } from "./files.ts";
@@ -59,7 +60,7 @@ export function launchOf(
   folder: string,
 ): { argv: string[]; cwd: string; environment: Record<string, string> } {
   const { cwd, environment } = surroundingsOf(spec, folder);
-  if (!isFolder(cwd)) {
+  if (fileKind(cwd) !== "folder") {
     throw new OrchError(
       fault(
         "engine-refused",
@@ -143,8 +144,4 @@ function isProgram(path: string): boolean {
   } catch {
     return false;
   }
-}
-
-function isFolder(path: string): boolean {
-  return statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false;
 }

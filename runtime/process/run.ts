@@ -1,5 +1,6 @@
-import { readFileSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { join } from "node:path";
+import { readFileText } from "../../io/files.ts";
 import { type GroupLeader, parseStat } from "./shim.ts";
 
 /**
@@ -24,15 +25,6 @@ export function readRun(folder: string): RunRecord | null {
     startTicks: parseStat(stat)?.startTicks ?? null,
   };
   return { run: Number(run), leader, startedAtMs: changedAtMs(path) };
-}
-
-/** Returns the text of a file, or null if the file cannot be read. */
-export function readFileText(path: string): string | null {
-  try {
-    return readFileSync(path, "utf8");
-  } catch {
-    return null;
-  }
 }
 
 export function changedAtMs(path: string): number {

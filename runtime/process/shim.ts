@@ -3,8 +3,9 @@ import type { ChildProcess } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { once } from "node:events";
 import { Duplex, Readable } from "node:stream";
+import { readFileText } from "../../io/files.ts";
 import { sendSignal } from "../../io/signals.ts";
-import { fault, messageOf, OrchError } from "../../lib/errors.ts";
+import { fault, messageOf, OrchError, orNull } from "../../lib/errors.ts";
 import { MAX_DURATION_MS } from "../../state/schemas/service.ts";
 import type { OwnerId } from "../owner.ts";
 
@@ -209,18 +210,10 @@ interface ProcessStat {
 }
 
 function readStat(pid: number): ProcessStat | null {
-  try {
-    return parseStat(readFileSync(`/proc/${pid}/stat`, "latin1"));
-  } catch {
-    return null;
-  }
+  return orNull(() => parseStat(readFileSync(`/proc/${pid}/stat`, "latin1")));
 }
 
 /** An id that changes whenever the machine starts. Null if the system has none. */
 export function bootId(): string | null {
-  try {
-    return readFileSync("/proc/sys/kernel/random/boot_id", "latin1").trim();
-  } catch {
-    return null;
-  }
+  return readFileText("/proc/sys/kernel/random/boot_id")?.trim() ?? null;
 }

@@ -1,5 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { totalmem } from "node:os";
+import { sum } from "../../lib/collections.ts";
+import { orNull } from "../../lib/errors.ts";
 import type { TaskId } from "../../state/ids.ts";
 import type { TaskUsage } from "../engine.ts";
 
@@ -80,14 +82,6 @@ function readDisk(id: string): { readBytes: number; writeBytes: number } | null 
 }
 
 function read(path: string): string {
-  try {
-    return readFileSync(path, "latin1");
-  } catch {
-    // The process has ended, or belongs to another user.
-    return "";
-  }
-}
-
-function sum(values: readonly number[]): number {
-  return values.reduce((total, value) => total + value, 0);
+  // The process may have ended, or belong to another user.
+  return orNull(() => readFileSync(path, "latin1")) ?? "";
 }

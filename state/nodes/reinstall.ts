@@ -1,4 +1,4 @@
-import { isPrivateHost, parseTcp } from "../../lib/tcp-address.ts";
+import { isPrivateAddress, parseTcp } from "../../lib/tcp-address.ts";
 import { DEFAULT_DATACENTER, type NodeFacts, type NodeRecord } from "./node-record.ts";
 
 /* The rules for a machine that has lost its data folder and joins as a new node (decision 0066). */
@@ -39,9 +39,9 @@ function commonAddresses(
 ): readonly string[] {
   const common = own.filter((address) => node.addresses.includes(address));
   if (common.length === 0) return [];
-  if (common.every(isPrivate) && isInOtherNetwork(node, own, guessed)) return [];
+  if (common.every(isPrivateAddress) && isInOtherNetwork(node, own, guessed)) return [];
   // All machines behind one router have the same guess. Only private addresses tell them apart.
-  const isSameInside = own.filter(isPrivate).every((address) => common.includes(address));
+  const isSameInside = own.filter(isPrivateAddress).every((address) => common.includes(address));
   return isSameInside ? [...common, ...guessed.filter((address) => has(node, address))] : common;
 }
 
@@ -59,16 +59,14 @@ function isInOtherNetwork(
 
 /** Public IPv6 addresses are left out, because a reinstalled machine often makes up new ones. */
 function outerHosts(addresses: readonly string[], guessed: readonly string[] = []): string[] {
-  const outer = addresses.filter((address) => address.startsWith("/ip4/") && !isPrivate(address));
+  const outer = addresses.filter(
+    (address) => address.startsWith("/ip4/") && !isPrivateAddress(address),
+  );
   return [...outer, ...guessed].flatMap((address) => parseTcp(address)?.host ?? []);
 }
 
 function has({ addresses, guessed = [] }: NodeRecord, address: string): boolean {
   return addresses.includes(address) || guessed.includes(address);
-}
-
-function isPrivate(address: string): boolean {
-  return isPrivateHost(parseTcp(address)?.host ?? "");
 }
 
 /**

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { isObject } from "../../lib/json.ts";
 
 type Test = (value: unknown) => boolean;
 
@@ -33,8 +34,4 @@ function testOf(field: z.core.$ZodType): Test {
   const fits: Test = (value) => z.safeParse(field, value).success;
   const mayBeMissing = fits(undefined);
   return (value) => (value === undefined ? mayBeMissing : fits(value));
-}
-
-export function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

@@ -1,4 +1,5 @@
 import { assert } from "../../lib/assert.ts";
+import { isObject } from "../../lib/json.ts";
 import { RollingHash } from "../../lib/rolling-hash.ts";
 import { ClusterState } from "../cluster.ts";
 import { FEATURE_LEVEL } from "../feature-level.ts";
@@ -7,7 +8,6 @@ import type { FrozenSection } from "../collections/table.ts";
 import { type FrozenState, Tables } from "../tables/tables.ts";
 import { accept, check, SnapshotError } from "../collections/snapshot-error.ts";
 import { ServiceNumbers, SharedParts } from "../collections/shared-parts.ts";
-import { isObject } from "../schemas/outline.ts";
 
 /*
  * A snapshot is a sequence of chunks. Each chunk is a JSON object in UTF-8:

@@ -11,6 +11,7 @@ const USUAL = {
   "dpkg-deb": "dpkg",
   xz: "xz-utils",
   curl: "curl",
+  strace: "strace",
   openssl: "openssl",
   chromium: "chromium",
   zsh: "zsh",
@@ -27,7 +28,6 @@ const USUAL = {
 const FOR_NAMESPACES = {
   dockerd: "docker.io",
   busybox: "busybox-static",
-  strace: "strace",
   sysctl: "procps",
   iptables: "iptables",
   nft: "nftables",

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { type FileHandle } from "node:fs/promises";
 import { resolve } from "node:path";
 import { replaceFileWith } from "../../../io/files.ts";
-import { someInWords } from "../../../lib/words.ts";
+import { counted, someInWords } from "../../../lib/words.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { INGRESS_PREFIX, isIngressName } from "../../../state/names.ts";
 import { type Backup, readBackup } from "../../backup/file.ts";
@@ -29,7 +29,7 @@ export async function clusterBackup(
   if (file !== "-" && quiet) return print(file);
   if (json || quiet) return;
   note(
-    `${file === "-" ? "The backup" : file} has ${countOf(jobs, "job")}, ${countOf(configs, "config")} and ${countOf(secrets, "secret")} of cluster ${head.clusterId}, as of log index ${head.index}.`,
+    `${file === "-" ? "The backup" : file} has ${counted(jobs, "job")}, ${counted(configs, "config")} and ${counted(secrets, "secret")} of cluster ${head.clusterId}, as of log index ${head.index}.`,
   );
   if (key === null)
     note(
@@ -55,17 +55,13 @@ function ingressNotes({ state }: Backup, hasSecrets: boolean): readonly string[]
   const [own, domains] = [count("own"), count("domain")];
   const parts = [
     ...([...state.configs.keys()].some(isIngressName) ? ["the settings of the ingress"] : []),
-    ...(own > 0 ? [`${countOf(own, "certificate")} of your own`] : []),
-    ...(domains > 0 ? [`what orch has ordered for ${countOf(domains, "domain")}`] : []),
+    ...(own > 0 ? [`${counted(own, "certificate")} of your own`] : []),
+    ...(domains > 0 ? [`what orch has ordered for ${counted(domains, "domain")}`] : []),
   ];
   if (parts.length === 0) return [];
   const lacks =
     "It has no certificates. After a restore, you must add your own again with `orch cert add`.";
   return [`It also has ${someInWords(parts)}.`, ...(hasSecrets ? [] : [lacks])];
-}
-
-function countOf(count: number, what: string): string {
-  return `${count} ${what}${count === 1 ? "" : "s"}`;
 }
 
 /**

@@ -2,6 +2,7 @@ import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { lstatSync, mkdtempSync, renameSync, rmSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
+import { fileKind } from "../../../io/files.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { Channel } from "../../client/channel.ts";
 import type { Client } from "../../client/client.ts";
@@ -42,15 +43,15 @@ async function copyFrom(client: Client, { task, path }: TaskPath, to: string): P
   const channel = await Channel.open(client, id, "copy-from", { path });
   try {
     if (to === "-") return await writeOutput(channel, process.stdout);
-    if (kindOf(to) === "folder") return await unpackInto(channel, path, to);
+    if (fileKind(to) === "folder") return await unpackInto(channel, path, to);
     if (statSync(to, { throwIfNoEntry: false })?.isFile() === false)
       throw refusal(`Cannot copy over ${to}, because it is neither a file nor a folder`);
     const isFolder = channel.started.file === "folder";
-    if (isFolder && kindOf(to) === "file")
+    if (isFolder && fileKind(to) === "file")
       throw refusal(`Cannot copy the folder ${path} over the file ${to}`);
     if (!isFolder && to.endsWith("/")) throw refusal(`There is no folder ${to}`);
     const parent = dirname(resolve(to));
-    if (kindOf(parent) !== "folder") throw refusal(`There is no folder ${parent}`);
+    if (fileKind(parent) !== "folder") throw refusal(`There is no folder ${parent}`);
     // The copy must be renamed. Unpack it next to its destination first, so that it appears there
     // only when it is complete.
     const folder = mkdtempSync(join(parent, ".orch-cp-"));
@@ -120,7 +121,7 @@ async function writeOutput(channel: Channel, sink: NodeJS.WritableStream): Promi
 }
 
 async function copyTo(client: Client, from: string, { task, path }: TaskPath): Promise<void> {
-  const kind = from === "-" ? null : kindOf(from);
+  const kind = from === "-" ? null : fileKind(from);
   if (from !== "-" && kind === null) throw refusal(`There is no file or folder ${from}`);
   const { id } = await runningTask(client, await fullName(client, task, "changes"));
   const channel = await Channel.open(client, id, "copy-to", { path });
@@ -204,12 +205,6 @@ function endOf(tar: ChildProcess): Promise<void> {
   // The caller may still be busy with the archive when `tar` fails.
   result.catch(() => undefined);
   return result;
-}
-
-function kindOf(path: string): "file" | "folder" | null {
-  const stat = statSync(path, { throwIfNoEntry: false });
-  if (stat === undefined) return null;
-  return stat.isDirectory() ? "folder" : "file";
 }
 
 function refusal(message: string): OrchError {

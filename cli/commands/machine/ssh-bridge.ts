@@ -6,7 +6,7 @@ import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { HealthView } from "../../../contract/local.ts";
-import { codeOf } from "../../../lib/errors.ts";
+import { codeOf, orNull } from "../../../lib/errors.ts";
 import { parseAnswer } from "../../boundary.ts";
 import { defaultSockets } from "../../client/endpoint-sources.ts";
 import { reasonOf } from "../../client/faults.ts";
@@ -41,12 +41,8 @@ export async function runBridge(path: string | undefined): Promise<never> {
 }
 
 function socketAt(path: string): string {
-  try {
-    return statSync(path).isDirectory() ? join(path, "orch.sock") : path;
-  } catch {
-    // Connecting fails for the same reason.
-    return path;
-  }
+  // If this fails, connecting fails for the same reason.
+  return orNull(() => (statSync(path).isDirectory() ? join(path, "orch.sock") : path)) ?? path;
 }
 
 /** The first socket on which a node answers. Ends the process if there is none. */

@@ -1,3 +1,4 @@
+import { rotated } from "../../../lib/collections.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { SentSuspicion, NodeMessage } from "../message.ts";
@@ -454,10 +455,4 @@ function isSilent({ heardAtMs }: Subject, now: Millis): boolean {
  */
 function paceMs(ageMs: number): number {
   return Math.min(Math.max(SUSPICION_MS, Math.floor(ageMs / 4)), SUSPICION_MAX_MS);
-}
-
-/** Returns the list rotated by `by` places. */
-function rotated<T>(list: readonly T[], by: number): T[] {
-  const at = list.length === 0 ? 0 : by % list.length;
-  return [...list.slice(at), ...list.slice(0, at)];
 }

@@ -1,8 +1,8 @@
-import { constants, existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { constants, existsSync, readdirSync, statSync } from "node:fs";
 import { mkdir, open, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type BlobView, type Manifest, manifestSchema } from "../../../contract/artifacts.ts";
-import { replaceFile, syncFolder } from "../../../io/files.ts";
+import { readJsonFile, replaceFile, syncFolder } from "../../../io/files.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { contentOfBlob } from "../../../runtime/blobs.ts";
 import { noteGarbage, withGarbage } from "./garbage.ts";
@@ -223,11 +223,7 @@ export class ArtifactStore {
 
 /** A damaged manifest counts as missing, so the manager has the artifact copied again. */
 function readManifest(path: string): Manifest | null {
-  try {
-    return manifestSchema.parse(JSON.parse(readFileSync(path, "utf8")));
-  } catch {
-    return null;
-  }
+  return readJsonFile(path, manifestSchema);
 }
 
 function damaged(hash: string, cause: unknown): OrchError {

@@ -1,5 +1,5 @@
 import type { z } from "zod";
-import { OrchError } from "../../../lib/errors.ts";
+import { OrchError, orNull } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
 import { INGRESS_PREFIX } from "../../../state/names.ts";
@@ -112,9 +112,5 @@ export class IngressRecords {
 }
 
 function jsonOrNull(text: string): unknown {
-  try {
-    return parseJson(text);
-  } catch {
-    return null;
-  }
+  return orNull(() => parseJson(text));
 }

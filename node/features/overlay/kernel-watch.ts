@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { readFileText } from "../../../io/files.ts";
 import { PROGRAM_PATH } from "./command.ts";
 
 /**
@@ -64,9 +64,5 @@ export class KernelWatch {
 
 /** The kernel reports no changes of the old iptables. */
 function hasLegacyIptables(): boolean {
-  try {
-    return readFileSync("/proc/self/net/ip_tables_names", "latin1").includes("filter");
-  } catch {
-    return false;
-  }
+  return readFileText("/proc/self/net/ip_tables_names")?.includes("filter") ?? false;
 }

@@ -1,6 +1,5 @@
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { replaceFile } from "../../../io/files.ts";
+import { readJsonFile, replaceFile } from "../../../io/files.ts";
 import type { OverlayChange } from "../../../state/overlay/rows.ts";
 import { overlayChangeSchema } from "../../../state/schemas/overlay.ts";
 
@@ -10,11 +9,7 @@ const ROWS_FILE = "rows.json";
 
 /** Null if the file is missing or damaged. The manager then sends the rows. */
 export function loadRows(folder: string): OverlayChange | null {
-  try {
-    return overlayChangeSchema.parse(JSON.parse(readFileSync(join(folder, ROWS_FILE), "utf8")));
-  } catch {
-    return null;
-  }
+  return readJsonFile(join(folder, ROWS_FILE), overlayChangeSchema);
 }
 
 export function saveRows(folder: string, rows: OverlayChange): Promise<void> {

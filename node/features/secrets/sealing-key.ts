@@ -1,8 +1,7 @@
 import { randomBytes } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { replaceFile, syncFolder } from "../../../io/files.ts";
+import { readFileText, replaceFile, syncFolder } from "../../../io/files.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { KEY_BYTES } from "../../../runtime/local/sealing.ts";
 import { SEALING_KEY_FILE } from "../../storage/layout.ts";
@@ -48,12 +47,8 @@ export class SealingKey {
 }
 
 function read(path: string): Uint8Array | null {
-  let text: string;
-  try {
-    text = readFileSync(path, "utf8").trim();
-  } catch {
-    return null;
-  }
+  const text = readFileText(path)?.trim();
+  if (text === undefined) return null;
   const bytes = new Uint8Array(Buffer.from(text, "base64url"));
   if (bytes.length === KEY_BYTES) return bytes;
   const hint =

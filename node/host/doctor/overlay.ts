@@ -16,7 +16,7 @@ import {
   type Route,
 } from "../../features/overlay/range.ts";
 import { PACKAGES, routeInRange, tunnelPort } from "../../features/overlay/requirements.ts";
-import { isRoot } from "../systemd/systemd.ts";
+import { isRoot } from "../../machine/settings/flags.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
 import { installCommand } from "./distribution.ts";
 import { note, problem, shellWord, type Subject } from "./finding.ts";

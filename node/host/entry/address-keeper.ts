@@ -1,7 +1,6 @@
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { replaceFile } from "../../../io/files.ts";
+import { readJsonFile, replaceFile } from "../../../io/files.ts";
 import { messageOf } from "../../../lib/errors.ts";
 import { same } from "../../../state/equal.ts";
 import { addressesSchema, MAX_ADDRESSES } from "../../../state/schemas/node.ts";
@@ -89,9 +88,5 @@ export class AddressKeeper implements AddressMemory {
 
 /** A missing or damaged file counts as empty, because the network finds the addresses again. */
 export function savedAddresses(dataDir: string): FoundAddresses {
-  try {
-    return Saved.parse(JSON.parse(readFileSync(join(dataDir, ADDRESSES_FILE), "utf8")));
-  } catch {
-    return { learned: [], worked: [] };
-  }
+  return readJsonFile(join(dataDir, ADDRESSES_FILE), Saved) ?? { learned: [], worked: [] };
 }

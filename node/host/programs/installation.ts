@@ -5,8 +5,9 @@ import { plain } from "../../../lib/plain.ts";
 import { installScript } from "../../../runtime/install-script.ts";
 import { commandOf, type Family, familyOf, type Program, PROGRAMS } from "../../../lib/programs.ts";
 import { hasProgram } from "../../features/overlay/command.ts";
+import { isRoot } from "../../machine/settings/flags.ts";
 import { run } from "../systemd/programs.ts";
-import { hasSystemd, isRoot, textOf } from "../systemd/systemd.ts";
+import { hasSystemd, textOf } from "../systemd/systemd.ts";
 
 /*
  * Installs a program on this machine. The package manager runs in a unit of its own, and the node

@@ -1,5 +1,6 @@
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { readFileText } from "../../../io/files.ts";
 import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
 
 /**
@@ -35,12 +36,8 @@ export function recordingCopy(
 
 /** What was noted about the folder; null if nothing was. */
 export function copyNoteOf(dataDir: string): { reason: CopyReason; message: string } | null {
-  let line: string;
-  try {
-    line = readFileSync(join(dataDir, NOTE_FILE), "utf8").trim();
-  } catch {
-    return null;
-  }
+  const line = readFileText(join(dataDir, NOTE_FILE))?.trim();
+  if (line === undefined) return null;
   const [reason = "", ...message] = line.split(": ");
   return { reason: reason === "copy" ? "copy" : "old-copy", message: message.join(": ") };
 }

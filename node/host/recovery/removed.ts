@@ -1,5 +1,6 @@
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { readFileText } from "../../../io/files.ts";
 import { type Fault, fault, OrchError } from "../../../lib/errors.ts";
 import type { Identity } from "../../core/ports/disk.ts";
 import { hostPortOf } from "../../network/join-target.ts";
@@ -59,12 +60,8 @@ export function clearRemoved(dataDir: string): void {
  * has the command that brings the machine back.
  */
 export function refuseRemoved(dataDir: string, identity: Identity | null): void {
-  let line: string;
-  try {
-    line = readFileSync(join(dataDir, REMOVED_FILE), "utf8").trim();
-  } catch {
-    return;
-  }
+  const line = readFileText(join(dataDir, REMOVED_FILE))?.trim();
+  if (line === undefined) return;
   const member = identity?.peers.find(({ id }) => id !== identity.node)?.addresses[0];
   const address = member === undefined ? "ADDRESS" : hostPortOf(member);
   const again = `orch node rejoin ${address} --data-dir ${dataDir}`;

@@ -8,6 +8,7 @@ import { engineAddresses } from "../../../runtime/docker/address.ts";
 import { launcherFile } from "../../../runtime/installation.ts";
 import { CURRENT_LAUNCHER } from "../../../runtime/layout.ts";
 import { answers } from "../../api/socket.ts";
+import { isRoot } from "../../machine/settings/flags.ts";
 import type { Entrance } from "../entry/entrance.ts";
 import { notReady, untilReady } from "../../machine/readiness.ts";
 import { parseToken } from "../../network/libp2p/token.ts";
@@ -20,7 +21,6 @@ import {
   currentUnit,
   ENGINE_DROP_IN,
   hasSystemd,
-  isRoot,
   isSamePath,
   keepHandwritten,
   LOCAL_UNIT,

@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readlinkSync, rmSync } from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
+import { orNull } from "../../../lib/errors.ts";
 import { findProcesses, killProcess } from "../../../runtime/daemon/processes.ts";
 import type { EngineAddress } from "../../../runtime/docker/address.ts";
 import { Bridges } from "../../../runtime/docker/bridges.ts";
@@ -151,9 +152,5 @@ function isProgram(path: string, program: Program): boolean {
 }
 
 function leadsInto(link: string, folder: string): boolean {
-  try {
-    return dirname(readlinkSync(link)) === folder;
-  } catch {
-    return false;
-  }
+  return orNull(() => dirname(readlinkSync(link)) === folder) ?? false;
 }

@@ -2,6 +2,7 @@ import { existsSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { outputOf } from "../../../io/programs.ts";
 import { fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { isRoot } from "../../machine/settings/flags.ts";
 import { isOwnUnit, pathsOf, UNIT_NAME, UNIT_VARIABLE } from "./unit.ts";
 
 /** The unit that orch or a person wrote. It hides the unit of a package. */
@@ -13,10 +14,6 @@ export const ENGINE_DROP_IN: string = `${LOCAL_UNIT}.d/orch-engine.conf`;
 /** Whether systemd is the init system of this machine. `sd_booted` makes the same test. */
 export function hasSystemd(): boolean {
   return existsSync("/run/systemd/system");
-}
-
-export function isRoot(): boolean {
-  return process.getuid?.() === 0;
 }
 
 /** Whether `unitText`'s unit has started this process. */

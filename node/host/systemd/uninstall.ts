@@ -6,6 +6,7 @@ import { plain } from "../../../lib/plain.ts";
 import { type EngineAddress, engineAddresses } from "../../../runtime/docker/address.ts";
 import { askEngines } from "../../../runtime/docker/presence.ts";
 import { askNode } from "../../machine/readiness.ts";
+import { isRoot } from "../../machine/settings/flags.ts";
 import { wasRemoved } from "../recovery/removed.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
 import { stopProcess } from "../stop.ts";
@@ -23,7 +24,6 @@ import {
 import {
   currentUnit,
   ENGINE_DROP_IN,
-  isRoot,
   isSamePath,
   keepHandwritten,
   LOCAL_UNIT,

@@ -3,10 +3,9 @@ import { rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { z } from "zod";
 import { faultSchema } from "../../../contract/common.ts";
-import { replaceFile, syncFolder } from "../../../io/files.ts";
+import { readJsonFile, replaceFile, syncFolder } from "../../../io/files.ts";
 import { BUNDLE_FOLDER } from "../../../runtime/installation.ts";
 import { run, runScript } from "./programs.ts";
-import { textOf } from "./systemd.ts";
 
 /*
  * What an attempt to upgrade keeps on the machine. The node begins it, and the installer, which has
@@ -67,11 +66,7 @@ export type Attempt = Readonly<z.infer<typeof attemptSchema>>;
 
 /** The latest attempt on this machine; null if there was none. */
 export function readAttempt(): Attempt | null {
-  try {
-    return attemptSchema.parse(JSON.parse(textOf(RECORD) ?? ""));
-  } catch {
-    return null;
-  }
+  return readJsonFile(RECORD, attemptSchema);
 }
 
 export async function writeAttempt(attempt: Attempt): Promise<void> {

@@ -18,9 +18,10 @@ import { since } from "../../../state/schemas/levels.ts";
 import type { Inspector } from "../../api/backend.ts";
 import type { Artifacts } from "../../features/artifacts/artifacts.ts";
 import type { LocalNode } from "../../local-node.ts";
+import { isRoot } from "../../machine/settings/flags.ts";
 import type { Peers } from "../../network/peers/peers.ts";
 import type { Asker } from "../../network/peers/request.ts";
-import { currentUnit, hasSystemd, isRoot, isUnderOwnUnit } from "../systemd/systemd.ts";
+import { currentUnit, hasSystemd, isUnderOwnUnit } from "../systemd/systemd.ts";
 import { pathsOf } from "../systemd/unit.ts";
 import { readFormat } from "../../storage/format-file.ts";
 import {

@@ -1,5 +1,5 @@
 import { ERRORS, fault, type ErrorCode, type Fault } from "../../../lib/errors.ts";
-import { parseJson } from "../../../lib/json.ts";
+import { isObject, parseJson } from "../../../lib/json.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -27,7 +27,7 @@ export function decodeFault(bytes: Uint8Array): Fault {
     value["code"],
     value["message"],
     typeof value["hint"] === "string" ? value["hint"] : "",
-    isRecord(details) ? details : {},
+    isObject(details) ? details : {},
   );
 }
 
@@ -35,7 +35,7 @@ export function decodeFault(bytes: Uint8Array): Fault {
 export function decodeJson(bytes: Uint8Array): Readonly<Record<string, unknown>> | null {
   try {
     const value = parseJson(decoder.decode(bytes));
-    return isRecord(value) ? value : null;
+    return isObject(value) ? value : null;
   } catch {
     return null;
   }
@@ -43,10 +43,6 @@ export function decodeJson(bytes: Uint8Array): Readonly<Record<string, unknown>>
 
 export function encodeJson(value: Readonly<Record<string, unknown>>): Uint8Array {
   return encoder.encode(JSON.stringify(value));
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function isErrorCode(value: unknown): value is ErrorCode {

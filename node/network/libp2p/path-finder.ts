@@ -1,6 +1,7 @@
 import { performance } from "node:perf_hooks";
 import type { Connection, IdentifyResult } from "@libp2p/interface";
 import { backoffMs } from "../../../lib/backoff.ts";
+import { rotated } from "../../../lib/collections.ts";
 import { every } from "../../../runtime/pulse.ts";
 import { nodeId, type NodeId } from "../../../state/ids.ts";
 import {
@@ -8,7 +9,6 @@ import {
   betterThan,
   guessesFrom,
   remoteAddress,
-  rotated,
   type Worked,
 } from "../address-book.ts";
 import { AdvertisedAddresses } from "../advertised-addresses.ts";

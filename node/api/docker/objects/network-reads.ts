@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { orNull } from "../../../../lib/errors.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import { ingressPorts } from "../../../../state/overlay/membership.ts";
 import { swarmNodeId, swarmTaskId } from "../../../../state/swarm/ids.ts";
@@ -57,11 +58,7 @@ const FILTERS: Readonly<Record<string, Filter<NetworkEntry>>> = {
 };
 
 function matches(text: string, pattern: string): boolean {
-  try {
-    return new RegExp(pattern).test(text);
-  } catch {
-    return false;
-  }
+  return orNull(() => new RegExp(pattern).test(text)) ?? false;
 }
 
 function listed(state: ClusterState, search: Search): readonly NetworkEntry[] {

@@ -1,6 +1,6 @@
 import { createSocket } from "node:dgram";
-import { readFileSync } from "node:fs";
 import { connect, isIP, isIPv6, SocketAddress } from "node:net";
+import { readFileText } from "../../../../io/files.ts";
 import { codeOf, CODES, framed, framesOf, type Query } from "./dns-message.ts";
 
 const DNS_PORT = 53;
@@ -19,12 +19,8 @@ export interface MachineResolvers {
 
 /** Reads the machine's /etc/resolv.conf. Without a server in it, the machine itself is meant. */
 export function machineResolvers(): MachineResolvers {
-  let text = "";
-  try {
-    text = readFileSync("/etc/resolv.conf", "utf8");
-  } catch {
-    // A missing file means the same as an empty one.
-  }
+  // A missing file means the same as an empty one.
+  const text = readFileText("/etc/resolv.conf") ?? "";
   const servers = [...text.matchAll(/^\s*nameserver[ \t]+([^\s#;]+)/gm)]
     .map(([, server = ""]) => server)
     .filter((server) => isIP(server) !== 0);

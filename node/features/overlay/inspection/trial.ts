@@ -1,5 +1,5 @@
 import { messageOf } from "../../../../lib/errors.ts";
-import { listInWords } from "../../../../lib/words.ts";
+import { someInWords } from "../../../../lib/words.ts";
 import { nodeId, taskId } from "../../../../state/ids.ts";
 import { failed, passed, skipped } from "../../../core/views/check-step.ts";
 import type { CheckStepView, Trial } from "../../../../contract/overlay.ts";
@@ -8,7 +8,6 @@ import type { LocalOverlay } from "./local-overlay.ts";
 
 /** How many tasks of a service are tried. */
 const MAX_TRIED = 32;
-const MAX_NAMED = 5;
 
 export type TrialOverlay = Pick<
   LocalOverlay,
@@ -42,11 +41,6 @@ function nodeHint({ nodeName }: Trial): string {
   return `Try again in a few seconds. Then see \`orch node inspect ${nodeName}\` and the log of that node.`;
 }
 
-function few(names: readonly string[]): string {
-  const more = names.length - MAX_NAMED;
-  return listInWords(more > 0 ? [...names.slice(0, MAX_NAMED), `${more} more`] : names);
-}
-
 async function tunnelStep(overlay: TrialOverlay, trial: Trial): Promise<CheckStepView> {
   const names = new Map(
     trial.targets.slice(0, MAX_TRIED).map(({ node, nodeName }) => [nodeId(node), nodeName]),
@@ -56,14 +50,14 @@ async function tunnelStep(overlay: TrialOverlay, trial: Trial): Promise<CheckSte
   const answers = await Promise.all([...names.keys()].map((node) => overlay.probe(node)));
   const silent = [...names].filter((_, i) => answers[i] !== true);
   if (silent.length === 0)
-    return passed("tunnel", `${trial.nodeName} reaches ${few([...names.values()])}`);
+    return passed("tunnel", `${trial.nodeName} reaches ${someInWords([...names.values()])}`);
   const ports = [nodeId(trial.node), ...silent.map(([node]) => node)].flatMap(
     (node) => overlay.directory.peers.get(node)?.port ?? [],
   );
   return failed(
     "tunnel",
-    `${trial.nodeName} gets no answer from ${few(silent.map(([, name]) => name))}`,
-    `If the machines are up, allow UDP port ${few([...new Set(ports)].map(String))} between them in all firewalls.`,
+    `${trial.nodeName} gets no answer from ${someInWords(silent.map(([, name]) => name))}`,
+    `If the machines are up, allow UDP port ${someInWords([...new Set(ports)].map(String))} between them in all firewalls.`,
   );
 }
 
@@ -78,7 +72,7 @@ async function nameStep(overlay: TrialOverlay, trial: Trial): Promise<CheckStepV
       `An alias is valid only in its own network. ${nodeHint(trial)}`,
     );
   const expected = new Set([address, ...targets.map((target) => target.address)]);
-  const message = `"${name}" resolves to ${few(found)}`;
+  const message = `"${name}" resolves to ${someInWords(found)}`;
   if (found.some((each) => expected.has(each))) return passed("name", message);
   return failed(
     "name",
@@ -96,8 +90,12 @@ async function rulesStep(overlay: TrialOverlay, trial: Trial): Promise<CheckStep
   const sends = `the kernel of ${nodeName} sends ${address} to`;
   if (found.length === 0) return failed("rules", `${sends} no task`, nodeHint(trial));
   if (wrong.length > 0)
-    return failed("rules", `${sends} ${few(wrong)}, where no healthy task is`, nodeHint(trial));
-  return passed("rules", `${sends} ${few(found)}`);
+    return failed(
+      "rules",
+      `${sends} ${someInWords(wrong)}, where no healthy task is`,
+      nodeHint(trial),
+    );
+  return passed("rules", `${sends} ${someInWords(found)}`);
 }
 
 async function connectionStep(overlay: TrialOverlay, trial: Trial): Promise<CheckStepView> {
@@ -116,7 +114,8 @@ async function connectionStep(overlay: TrialOverlay, trial: Trial): Promise<Chec
     port,
   );
   const error = results.find((result) => result !== "ok");
-  const where = few(ends.filter((_, i) => results[i] === (error ?? "ok")).map(({ slot }) => slot));
+  const alike = ends.filter((_, i) => results[i] === (error ?? "ok"));
+  const where = someInWords(alike.map(({ slot }) => slot));
   if (error === undefined) return passed("connection", `TCP port ${port} answers at ${where}`);
   if (error === "ECONNREFUSED")
     return failed(
