@@ -130,3 +130,8 @@ export const SPARE_TASK: Difference = {
   how: "After a rollback, Swarm sometimes lists a stopped task of the version that works.",
   lines: /^- shop\/api:2 Shutdown$/,
 };
+
+export const VOLUME_USER: Difference = {
+  how: "The refusal to remove a volume names the job that mounts it, and not a container.",
+  lines: /^(- stderr: .*volume is in use|\+ stderr: .* is in use by user)/,
+};

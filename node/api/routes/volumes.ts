@@ -7,6 +7,7 @@ import { engineNameOf, type Findings, surveyOf } from "../../features/volumes/su
 import { type Cluster, handlersOf, json, reads, writes } from "../call.ts";
 import { idOf } from "./nodes.ts";
 import { obstacleOf } from "../../../contract/volume-obstacle.ts";
+import { deleteVolumes } from "../volume-deletion.ts";
 
 export const VOLUME_HANDLERS = handlersOf(VOLUME_ROUTES, {
   listVolumes: reads(() => ({ kind: "volumes", volume: null })),
@@ -31,14 +32,15 @@ export const VOLUME_HANDLERS = handlersOf(VOLUME_ROUTES, {
     }
     const volume = volumes.find((each) => each.name === name);
     if (volume === undefined) return json({ version: null, changed: false }, headers);
-    const obstacle = obstacleOf(volume);
-    if (obstacle !== null) throw new OrchError(obstacle);
-    await cluster.inspector.volumes.remove(node, name, cluster.left());
-    for (const record of findings.records) {
-      if (record.node !== node.id || engineNameOf(record) !== name) continue;
-      const data = { volume: record.name, slot: record.slot, node: nodeId(node.id) };
-      await cluster.write({ kind: "volume-gone", ...data }, crypto.randomUUID());
-    }
+    const external = volume.job === null ? obstacleOf(volume) : null;
+    if (external !== null) throw new OrchError(external);
+    await deleteVolumes(cluster, [volume], async () => {
+      await cluster.inspector.volumes.remove(node, name, cluster.left());
+      const gone = findings.records
+        .filter((record) => record.node === node.id && engineNameOf(record) === name)
+        .map((record) => ({ volume: record.name, slot: record.slot, node: nodeId(node.id) }));
+      return { gone };
+    });
     return json({ version: null, changed: true }, { ...headers, "idempotency-key": key });
   },
   adoptVolume: writes(async ({ cluster, params, body }) => ({

@@ -122,7 +122,7 @@ export async function checkNetworking(
 }
 
 /** Throws OrchError `conflict` if a program has a port of the job. Warns about silent nodes. */
-export async function checkPorts(spec: JobSpec, cluster: Cluster): Promise<readonly ProblemView[]> {
+async function checkPorts(spec: JobSpec, cluster: Cluster): Promise<readonly ProblemView[]> {
   const silent = await requireFreePorts(spec, () => true, cluster);
   if (silent.length === 0) return [];
   const names = silent.length > 5 ? `${silent.length} nodes` : listInWords(silent);

@@ -83,7 +83,7 @@ export const VOLUME: readonly Step[] = [
   works("docker volume ls -q --filter label=tier=db"),
   works("docker volume inspect kept"),
   fails("docker volume inspect nothing"),
-  fails("docker volume rm kept"),
+  fails("docker volume rm kept", known.VOLUME_USER),
   fails("docker volume update --availability pause kept"),
   setup("remove_services; eventually '' docker ps -aq"),
   works("docker volume rm kept made"),

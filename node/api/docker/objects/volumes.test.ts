@@ -10,6 +10,8 @@ import { dockerRequest as send } from "../../../../test/fixtures/docker-api.ts";
 
 test.each([
   ["DELETE /volumes/shop_data", { status: 204, body: null }, ["b"]],
+  // A node has crashed after its engine deleted the volume, and the client tries again.
+  ["DELETE /volumes/shop_data", { status: 404, body: { message: "no such volume" } }, ["b"]],
   ["DELETE /volumes/shop_data", { status: 500, body: { message: "busy" } }, ["a", "b"]],
   ["POST /volumes/prune", { status: 200, body: { VolumesDeleted: ["shop_data"] } }, ["b"]],
   ["POST /volumes/prune", { status: 200, body: { VolumesDeleted: null } }, ["a", "b"]],
@@ -118,4 +120,26 @@ test("replicas stay with a relative path when a client scales their service", as
   await send(cluster, `POST /services/j_web/update?version=${Version.Index}`, Spec);
   cluster.settle();
   expect(cluster.live("j").map(({ node }) => node)).toEqual([idOf("b"), idOf("b")]);
+});
+
+test.each([
+  ["DELETE /volumes/data", 409],
+  ['POST /volumes/prune?filters={"all":["true"]}', 409],
+  ["POST /v1.41/volumes/prune", 409],
+  ['POST /v1.41/volumes/prune?filters={"label!":["keep"]}', 200],
+  ["POST /volumes/prune", 200],
+])("with the data of a stopped job, %s gets %i", async (line, status) => {
+  const cluster = new TestCluster();
+  cluster.admit("a");
+  await run(cluster, "db", "data");
+  cluster.apply({ kind: "job-stop", job: "db", service: null });
+  cluster.settle();
+  const methods: string[] = [];
+  const answer = await send(cluster, line, null, {
+    engine: (method) => {
+      methods.push(method);
+      return { status: 200, body: { Volumes: [{ Name: "data" }] } };
+    },
+  });
+  expect([answer.status, methods.some((each) => each !== "GET")]).toEqual([status, status === 200]);
 });

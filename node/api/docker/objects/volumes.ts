@@ -19,7 +19,9 @@ import {
 } from "../endpoint.ts";
 import { unsupported } from "../../../../compose/swarm/errors.ts";
 import { struct } from "../../../../compose/swarm/shape.ts";
-import { PASS, REMOVED, write } from "./writes.ts";
+import { PASS, REMOVED } from "./writes.ts";
+import { deleteVolumes } from "../../volume-deletion.ts";
+import { filtersOf } from "../select.ts";
 
 /* As in Swarm, volumes belong to the engine of one node. */
 
@@ -35,6 +37,8 @@ const recordSchema = z.object({
   engineName: z.string(),
   /** Whether a service that was not removed mounts the volume. */
   hasService: z.boolean(),
+  /** The jobs of these services. An older manager leaves them out. */
+  usedBy: z.array(z.string()).optional(),
 });
 
 /** Stands for all names that are known only when their templates are filled in. */
@@ -64,36 +68,50 @@ const RECORDS: Question<z.infer<typeof recordSchema>> = {
       if (self === undefined || holder === undefined) return [];
       if (engineKey(holder) !== engineKey(self)) return [];
       const engineName = filledVolumeName({ name, slot }, holder);
-      const hasService = state.jobs.hasAny(mountedBy, name);
-      return { volume: name, slot, node, engineName, hasService };
+      const usedBy = state.jobs.where(mountedBy, name).map((job) => job.name);
+      return { volume: name, slot, node, engineName, hasService: usedBy.length > 0, usedBy };
     });
   },
 };
 
-/**
- * Lets the engine remove volumes, and forgets that they were on this node. Otherwise their next
- * tasks would wait for the data. Nothing is removed while the cluster does not answer.
- */
+/** Lets the engine remove these volumes. Nothing is removed while the cluster does not answer. */
 async function remove(
   call: DockerCall,
-  removedBy: (answer: EngineAnswer) => readonly string[],
+  names: readonly string[],
+  goneAfter: (answer: EngineAnswer) => readonly string[],
 ): Promise<Reply> {
-  const self = call.backend.local().id;
+  const { id: self, name: nodeName } = call.backend.local();
   const untilMs = performance.now() + RELEASE_MS;
-  let records = await call.ask(RECORDS, self);
-  let answer = await call.engine();
-  // Scripts remove a volume when its stack is no longer listed, but its containers stop later.
-  while (answer?.status === 409 && performance.now() < untilMs) {
+  for (;;) {
+    const records = await call.ask(RECORDS, self);
+    const meant = records.filter(({ engineName }) => names.includes(engineName));
+    const uses = meant.map(({ engineName: name, usedBy = [] }) => ({ name, nodeName, usedBy }));
+    const { answer } = await deleteVolumes(call.cluster, uses, async () => {
+      const said = await call.engine();
+      const gone = said === null ? [] : goneAfter(said);
+      return { answer: said, gone: records.filter(({ engineName }) => gone.includes(engineName)) };
+    });
+    if (answer === null) return PASS;
+    // Scripts remove a volume when its stack is no longer listed, but its containers stop later.
+    const isEarly = answer.status === 409 && meant.some(({ hasService }) => !hasService);
+    if (!isEarly || performance.now() > untilMs)
+      return answer.status === 204 ? REMOVED : ok(answer.body, answer.status);
     await delay(RETRY_MS);
-    records = await call.ask(RECORDS, self);
-    if (!records.some((each) => each.engineName === call.request.id && !each.hasService)) break;
-    answer = await call.engine();
   }
-  if (answer === null) return PASS;
-  const names = new Set(removedBy(answer));
-  for (const { volume, slot, node, engineName } of records)
-    if (names.has(engineName)) await write(call, { kind: "volume-gone", volume, slot, node });
-  return answer.status === 204 ? REMOVED : ok(answer.body, answer.status);
+}
+
+/** Returns the named volumes that a prune would delete. Since API 1.42 that needs `all`. */
+async function prunable(call: DockerCall): Promise<readonly string[]> {
+  const filters = filtersOf(call.request);
+  const hasAll = filters.get("all")?.some((value) => /^[1t]/i.test(value)) === true;
+  if (call.request.minor >= 42 && !hasAll) return [];
+  const unused = async (label: readonly string[] | undefined): Promise<readonly string[]> => {
+    const query = encodeURIComponent(JSON.stringify({ dangling: ["true"], label }));
+    const listed = listSchema.safeParse((await call.engine(`/volumes?filters=${query}`))?.body);
+    return listed.data?.Volumes.map(({ Name }) => Name) ?? [];
+  };
+  const spared = filters.has("label!") ? await unused(filters.get("label!")) : [];
+  return (await unused(filters.get("label"))).filter((name) => !spared.includes(name));
 }
 
 async function list(call: DockerCall): Promise<Reply> {
@@ -111,6 +129,7 @@ function noClusterVolumes(): OrchError {
 }
 
 const clusterVolumeSchema = struct({ ClusterVolumeSpec: z.object({}) });
+const listSchema = z.object({ Volumes: z.array(z.object({ Name: z.string() })) });
 const prunedSchema = z.object({ VolumesDeleted: z.array(z.string()) });
 
 export const VOLUME_ENDPOINTS: readonly Endpoint[] = [
@@ -134,13 +153,20 @@ export const VOLUME_ENDPOINTS: readonly Endpoint[] = [
     method: "DELETE",
     path: "/volumes/{id}",
     questions: [RECORDS],
-    run: (call) => remove(call, ({ status }) => (status === 204 ? [call.request.id] : [])),
+    run: (call) =>
+      remove(call, [call.request.id], ({ status }) =>
+        status === 204 || status === 404 ? [call.request.id] : [],
+      ),
   },
   {
     method: "POST",
     path: "/volumes/prune",
     questions: [RECORDS],
-    run: (call) =>
-      remove(call, ({ body }) => prunedSchema.safeParse(body).data?.VolumesDeleted ?? []),
+    run: async (call) =>
+      remove(
+        call,
+        await prunable(call),
+        ({ body }) => prunedSchema.safeParse(body).data?.VolumesDeleted ?? [],
+      ),
   },
 ];

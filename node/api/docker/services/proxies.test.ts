@@ -59,3 +59,10 @@ test("a new proxy that looks for a Swarm on the engine's socket gets a warning",
   const answer = await dockerRequest(new RollingCluster({}), "POST /services/create", body);
   expect(answer.body.Warnings).toEqual([expect.stringContaining("orch.docker-api: swarm")]);
 });
+
+test("a service gets the warnings of `orch run`, such as that about Traefik's labels", async () => {
+  const Labels = { "traefik.enable": "true", "traefik.http.routers.web.rule": "Host(`a.test`)" };
+  const body = { Name: "web", Labels, TaskTemplate: { ContainerSpec: { Image: "web" } } };
+  const answer = await dockerRequest(new RollingCluster({}), "POST /services/create", body);
+  expect(answer.body.Warnings).toEqual([expect.stringContaining("Traefik will use port 80")]);
+});

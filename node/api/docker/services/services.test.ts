@@ -263,7 +263,18 @@ test.each([
   "the loser of a race for a name or a port hears Swarm's words (%#)",
   async (name, first, second, status, text) => {
     const cluster = running();
-    const answers = await Promise.all([create(cluster, "x", first), create(cluster, name, second)]);
+    const winner = create(cluster, "x", first);
+    // The loser has passed its checks, and waits for a registry.
+    const resolve = (): Promise<{ images: []; failures: [] }> =>
+      winner.then(() => ({ images: [], failures: [] }));
+    const registries = {
+      resolve,
+      resolveInSeries: resolve,
+      advise: async () => [],
+      checkLogin: async () => null,
+    };
+    const loser = create(cluster, name, second, { backend: { registries } });
+    const answers = await Promise.all([winner, loser]);
     expect(answers).toMatchObject([
       { status: 201 },
       { status, body: { message: expect.stringContaining(text) } },

@@ -9,10 +9,7 @@ import type { ServiceSpec } from "../../../../state/spec.ts";
 import { swarmServiceId } from "../../../../state/swarm/ids.ts";
 import { swarmServiceName } from "../../../../state/swarm/names.ts";
 import type { UserCommand } from "../../../core/request.ts";
-import type { Resolution } from "../../../features/images/resolver.ts";
 import type { ClusterReply } from "../../call.ts";
-import { checkPorts } from "../../submit/network-checks.ts";
-import { proxyWarnings } from "../../submit/proxy-warnings.ts";
 import { serviceEntries, type ServiceEntry, servicesIn } from "../catalog.ts";
 import {
   type DockerCall,
@@ -22,7 +19,6 @@ import {
   type Question,
   type Reply,
 } from "../endpoint.ts";
-import { searchPaths } from "../../submit/path-search.ts";
 import { dockerError, outOfSequence, rpcError } from "../../../../compose/swarm/errors.ts";
 import { nameTerm } from "../search.ts";
 import { versionOf } from "../select.ts";
@@ -32,6 +28,8 @@ import { readSpec } from "../../../../compose/swarm/read.ts";
 import { lookupWithLogin, sealLogin } from "./registry-auth.ts";
 import { apparentSpec, isStopped, type Scene, sceneOf } from "./scene.ts";
 import { endpointPorts } from "./service-shape.ts";
+import { admitJob } from "../../submit/admission.ts";
+import { enginesWarning } from "../../submit/engines-warning.ts";
 
 /** A request as the state understands it. */
 interface Draft {
@@ -135,8 +133,7 @@ export const SERVICE_WRITES: readonly Endpoint[] = [
 async function create(call: DockerCall): Promise<Reply> {
   const body = withName(call.body, `unnamed_${crypto.randomUUID().slice(0, 8)}`);
   const draft = await call.askOne(CREATION, body);
-  const { command, warnings } = await prepare(call, draft);
-  const createdVersion = await write(call, command, CREATION, body);
+  const { version: createdVersion, warnings } = await submit(call, draft, CREATION, body);
   const id = swarmServiceId({ job: draft.job, name: draft.service.name, createdVersion });
   return ok({ ID: id, Warnings: warnings.length > 0 ? warnings : undefined }, 201);
 }
@@ -145,14 +142,7 @@ async function update(call: DockerCall): Promise<Reply> {
   const minor = knownMinor(call.request.minor, call.headers["user-agent"]);
   const input = { body: call.body, minor };
   const draft = await call.askOne(UPDATE, input);
-  const { job, service, ifIndex } = draft;
-  const { command, warnings } = isRollback(call.request)
-    ? {
-        command: { kind: "service-rollback", job, service: service.name, ifIndex } as const,
-        warnings: await portWarnings(call, draft),
-      }
-    : await prepare(call, draft);
-  await write(call, command, UPDATE, input);
+  const { warnings } = await submit(call, draft, UPDATE, input);
   return ok({ Warnings: warnings.length > 0 ? warnings : null });
 }
 
@@ -161,54 +151,39 @@ async function remove(call: DockerCall): Promise<Reply> {
   return { kind: "empty", status: 200 };
 }
 
-async function prepare(
+/** Admits the service as a job of its own would be, and writes it. */
+async function submit(
   call: DockerCall,
-  draft: Draft,
-): Promise<{ readonly command: UserCommand; readonly warnings: readonly string[] }> {
+  { job, service, ifIndex, ifNetworks, hasNewTasks, staysStopped, warnings }: Draft,
+  question: Question<Draft>,
+  input: unknown,
+): Promise<{ readonly version: number; readonly warnings: readonly string[] }> {
   const { cluster } = call;
-  const { job, service, ifIndex, hasNewTasks, staysStopped } = draft;
-  const warnings = [...draft.warnings, ...(await portWarnings(call, draft))];
-  const login = await sealLogin(call, service.image);
+  const goesBack = question === UPDATE && isRollback(call.request);
+  const login = goesBack ? null : await sealLogin(call, service.image);
   const spec = { name: job, services: [service] };
-  // To scale a service must not restart it, even if its tag has moved.
-  const {
-    images,
-    failures,
-    remarks = [],
-  }: Resolution = hasNewTasks
-    ? await cluster.registries.resolveInSeries(spec, cluster.left(), lookupWithLogin(call))
-    : { images: [], failures: [] };
-  for (const { image, reason, hint } of failures)
-    warnings.push(`The digest of ${image} was not found: ${reason}. ${hint}`.trim());
-  const proxies = await proxyWarnings(spec, cluster);
   const alone = { spec, ifVersion: null, origin: null, isNameGuessed: false };
-  const search = await searchPaths({ kind: "job-put", ...alone }, cluster);
-  for (const { message, hint } of [...remarks, ...proxies, ...search.warnings])
-    warnings.push(`${message}. ${hint}`);
-  return {
-    command: {
-      kind: "service-put",
-      job,
-      service,
-      ifIndex,
-      ifNetworks: draft.ifNetworks,
-      images,
-      ...(login && { login }),
-      ...search.found,
-      ...(staysStopped && { staysStopped }),
-    },
-    warnings,
+  const admitted = await admitJob({ kind: "job-put", ...alone }, cluster, {
+    staysStopped,
+    // To scale a service must not restart it, even if its tag has moved.
+    resolveImages: async () =>
+      hasNewTasks && !goesBack
+        ? cluster.registries.resolveInSeries(spec, cluster.left(), lookupWithLogin(call))
+        : { images: [], failures: [] },
+  });
+  const { images = [], paths } = admitted.command;
+  const more = {
+    ...(login && { login }),
+    ...(paths && { paths }),
+    ...(staysStopped && { staysStopped }),
   };
-}
-
-async function portWarnings(
-  { cluster }: DockerCall,
-  { job, service, staysStopped }: Draft,
-): Promise<readonly string[]> {
-  const problems = staysStopped
-    ? []
-    : await checkPorts({ name: job, services: [service] }, cluster);
-  return problems.map(({ message, hint }) => `${message}. ${hint}`);
+  const command: UserCommand = goesBack
+    ? { kind: "service-rollback", job, service: service.name, ifIndex }
+    : { kind: "service-put", job, service, ifIndex, ifNetworks, images, ...more };
+  const version = await write(call, command, question, input);
+  const problems = [...admitted.warnings, ...(await enginesWarning(spec, cluster))];
+  const texts = problems.map(({ message, hint }) => `${message}. ${hint}`);
+  return { version, warnings: [...warnings, ...texts] };
 }
 
 /** Returns the version of the job after the command. */
