@@ -141,7 +141,7 @@ function externalMissing(name: string, { slot, task }: ContainerSpec): Fault {
 /** The fault if the service would start without its data. */
 function dataMissing(name: string, { slot, task }: ContainerSpec): Fault {
   const message = `The volume ${name} of ${slot} is not on this node's engine, although the service has had data in it`;
-  const hint = `If the data is lost or no longer needed, run \`orch volume forget ${name}\` to start with an empty volume.`;
+  const hint = `If the data is lost or no longer needed, run \`orch volume forget ${name} --slot N\` to start with an empty volume. \`orch volume ls\` shows the slot.`;
   return fault("engine-refused", message, hint, { task, volume: name });
 }
 

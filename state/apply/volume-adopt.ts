@@ -4,7 +4,7 @@ import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { volumeKey } from "../tasks/volume.ts";
 import { noSuchNode } from "./nodes.ts";
-import { newRecord, userOf } from "./volumes.ts";
+import { newRecord, stopHint, userOf } from "./volumes.ts";
 
 /**
  * Records that a slot's data is on a node. The slot's tasks then run only there, and do not start
@@ -23,12 +23,12 @@ export function applyVolumeAdopt(
   const task = old === undefined || old.node === id ? undefined : userOf(tables, old);
   if (task !== undefined) {
     const message = `Task ${task.id} of ${task.job}.${task.service} is using the volume "${volume}" on another node`;
-    const hint = `Stop it first: \`orch stop ${task.job}.${task.service}\`.`;
+    const hint = stopHint(task);
     return refused(fault("conflict", message, hint, { volume, task: task.id }));
   }
   if (old?.isUsed === true && old.job !== job) {
     const message = `The job ${old.job} has other data in a volume "${volume}" on ${old.nodeName}`;
-    const hint = `If it no longer needs that data, run \`orch volume forget ${volume}\`.`;
+    const hint = `If it no longer needs that data, run \`orch volume forget ${volume} --slot ${slot}\`.`;
     return refused(fault("conflict", message, hint, { volume }));
   }
   const record = { ...newRecord({ name: volume, slot, job }, node, change), isUsed: true };

@@ -14,6 +14,7 @@ import {
   dataNames,
   dataSlot,
   holdsVolume,
+  lacksVolume,
   recordOf,
   usesData,
   type VolumeRecord,
@@ -166,7 +167,7 @@ export function applyVolumeForget(
     const task = userOf(tables, record);
     if (task === undefined) continue;
     const message = `Task ${task.id} of ${task.job}.${task.service} is using the volume "${volume}"`;
-    const hint = `Stop it first: \`orch stop ${task.job}.${task.service}\`.`;
+    const hint = slotHint(tables, named, records.length > 1) ?? stopHint(task);
     return refused(fault("conflict", message, hint, { volume, task: task.id }));
   }
   for (const record of records) {
@@ -175,6 +176,28 @@ export function applyVolumeForget(
     ignoreVolume(tables, record.node, record.name, change);
   }
   return CHANGED;
+}
+
+/** Points to the replica whose data is lost, because the others need not stop. */
+function slotHint(
+  tables: Tables,
+  records: readonly VolumeRecord[],
+  isVague: boolean,
+): string | null {
+  const lost = records.find((record) => {
+    if (userOf(tables, record) !== undefined) return false;
+    const node = tables.nodes.rows.get(record.node);
+    return node?.liveness !== "ready" || node.leaving || lacksVolume(node, record.name);
+  });
+  if (lost !== undefined)
+    return `To give up only the data on ${lost.nodeName}, run \`orch volume forget ${lost.name} --slot ${lost.slot}\`.`;
+  return isVague ? "Choose one replica with `--slot N`. `orch volume ls` shows them." : null;
+}
+
+/** Says how to get a task off its data. */
+export function stopHint({ job, service, desired }: Task): string {
+  if (desired === "stopped") return "It is stopping. Try again when it has ended.";
+  return `If the whole service may be down meanwhile, run \`orch stop ${job}.${service}\`, try again, and then run \`orch start ${job}.${service}\`.`;
 }
 
 /** A later volume of this name attracts tasks again, because a user may have restored the data. */

@@ -35,9 +35,8 @@ export async function volumeForget(
   });
   if (json) return printJson(written);
   if (quiet) return print(name);
-  note(
-    `The volume ${name} was forgotten. Its service can start on any node now, without this data.`,
-  );
+  const user = slot === null ? "Its service" : `Replica ${slot}`;
+  note(`The volume ${name} was forgotten. ${user} can start on any node now, without this data.`);
 }
 
 function readSlot(text: string): number {

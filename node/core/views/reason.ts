@@ -1,20 +1,24 @@
 import { unreachable } from "../../../lib/assert.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import { listInWords } from "../../../lib/words.ts";
-import type { Exclusion, TaskMessage, Reason } from "../../../state/tasks/reason.ts";
+import type { Exclusion, Reason } from "../../../state/tasks/reason.ts";
 import { type ClusterDate, dateOf, dateOrNull } from "./date.ts";
 import type { ReasonView } from "../../../contract/reason.ts";
+
+/** `forget` has the arguments of the command that gives up the data of the task's own slot. */
+type Advised = Reason & { readonly forget?: readonly string[] };
+export type AdvisedMessage = string | Advised;
 
 /**
  * Turns the scheduler's reasons into text. No other file does this, so a translation has to replace
  * only this one.
  */
-export function messageText(message: TaskMessage, source: ClusterDate): string {
+export function messageText(message: AdvisedMessage, source: ClusterDate): string {
   return typeof message === "string" ? message : sentence(message, source);
 }
 
 /** The reason as the API shows it. Null if the message is plain text. */
-export function reasonView(message: TaskMessage, source: ClusterDate): ReasonView | null {
+export function reasonView(message: AdvisedMessage, source: ClusterDate): ReasonView | null {
   if (typeof message === "string") return null;
   if (message.code === "mass-failure-hold") {
     const { untilMs, ...reason } = message;
@@ -24,10 +28,11 @@ export function reasonView(message: TaskMessage, source: ClusterDate): ReasonVie
     const { untilMs, ...reason } = message;
     return { ...reason, until: dateOrNull(untilMs, source) };
   }
-  return message;
+  const { forget: _advice, ...reason } = message;
+  return reason;
 }
 
-function sentence(reason: Reason, source: ClusterDate): string {
+function sentence(reason: Advised, source: ClusterDate): string {
   switch (reason.code) {
     case "no-node-fits":
       return reason.nodeName !== undefined
@@ -42,7 +47,7 @@ function sentence(reason: Reason, source: ClusterDate): string {
     case "data-ambiguous":
       return `a volume ${reason.volume} exists on ${listInWords(reason.nodeNames)}; choose the node with the right data with a constraint (\`node.hostname == NAME\`), or remove the other volumes`;
     case "data-missing":
-      return `its volume ${reason.volume} is no longer on ${reason.nodeName}; restore it there, or run \`orch volume forget ${reason.volume}\` to start with an empty one`;
+      return `its volume ${reason.volume} is no longer on ${reason.nodeName}; restore it there, or run ${forgetCommand(reason)} to start with an empty one`;
     case "data-apart":
       return `its volume ${reason.volume} is on ${reason.nodeName}, but its volume ${reason.otherVolume} is on ${reason.otherNodeName}; \`orch volume forget\` gives up one of them`;
     case "waits-for":
@@ -126,19 +131,24 @@ function replacementDelay(
     : `held back until ${clockTime(untilMs, source)}, because ${task} may run until then on ${name} (partition: at-most-one)`;
 }
 
-function dataElsewhere({
-  volume,
-  nodeName,
-  exclusion,
-}: Extract<Reason, { readonly code: "data-elsewhere" }>): string {
+/** Whether a node that is excluded for this cause may never return. Null: it was removed. */
+export function mayBeLost(exclusion: Exclusion | null): boolean {
+  return exclusion === null || exclusion.filter === "down" || exclusion.filter === "leaving";
+}
+
+function forgetCommand({ volume, forget }: Extract<Advised, { readonly volume: string }>): string {
+  return `\`orch ${forget?.join(" ") ?? `volume forget ${volume}`}\``;
+}
+
+function dataElsewhere(reason: Extract<Advised, { readonly code: "data-elsewhere" }>): string {
+  const { volume, nodeName, exclusion } = reason;
   const place = `its volume ${volume} is on ${nodeName}`;
-  const giveUp = `if the data is lost, run \`orch volume forget ${volume}\``;
+  const giveUp = `if the data is lost, run ${forgetCommand(reason)}`;
   // A reinstalled machine has the name of the node that it replaced.
   if (exclusion === null)
-    return `its volume ${volume} is on the former node ${nodeName}, which is no longer a member; after \`orch volume forget ${volume}\`, the task starts on a member that has a volume of this name, or else with an empty one`;
+    return `its volume ${volume} is on the former node ${nodeName}, which is no longer a member; after ${forgetCommand(reason)}, the task starts on a member that has a volume of this name, or else with an empty one`;
   const cause = causeOf(exclusion);
-  const isGone = exclusion.filter === "down" || exclusion.filter === "leaving";
-  return isGone ? `${place}, which ${cause}; ${giveUp}` : `${place}, which ${cause}`;
+  return mayBeLost(exclusion) ? `${place}, which ${cause}; ${giveUp}` : `${place}, which ${cause}`;
 }
 
 function noNodeFits(nodes: number, excluded: readonly Exclusion[]): string {

@@ -5,12 +5,14 @@ import { claimOf } from "../../../state/jobs/priority.ts";
 import { isUp, type Task } from "../../../state/tasks/task.ts";
 import { endedText, hasEndedService } from "./ended.ts";
 import { outcomeText } from "./one-start.ts";
+import { forgetArguments } from "./forget.ts";
+import type { AdvisedMessage } from "./reason.ts";
 
 /**
  * Returns why a task is in its state. The task's record has a message only if its worker or the
  * scheduler wrote one. Otherwise the reason is derived from the state of other tasks.
  */
-export function taskMessage(state: ClusterState, task: Task): TaskMessage {
+export function taskMessage(state: ClusterState, task: Task): AdvisedMessage {
   const outcome = outcomeText(state, task);
   if (outcome !== null) return outcome;
   if (task.isOverdue === true && task.state !== "complete") return { code: "overdue" };
@@ -25,6 +27,8 @@ export function taskMessage(state: ClusterState, task: Task): TaskMessage {
   const isTold = typeof task.message === "string" && task.message !== "";
   const wait = isTold ? null : waitOf(state, task);
   if (wait !== null) return wait;
+  const forget = forgetArguments(state, task);
+  if (forget !== null && typeof task.message !== "string") return { ...task.message, forget };
   if (task.message === "" && task.trial !== undefined && isUp(task)) return "on trial";
   if (task.message !== "" || task.state !== "preparing") return task.message;
   const { image } = task.spec;
