@@ -30,6 +30,16 @@ test("what other nodes send is parsed with lib/json.ts, which refuses the key __
   expect(careless).toEqual([]);
 });
 
+test("rules about tasks read the codes of reports, and not their wording", () => {
+  const folders = ["state/", "scheduler/", "runtime/worker/", "node/api/docker/", "cli/commands/"];
+  const rules = PRODUCT.filter(
+    (file) => isIn(file, folders) && file !== "state/tasks/report-code.ts",
+  );
+  const reads =
+    /\bmessage\??\.(startsWith|endsWith|includes|match)\(|\.(test|exec)\([\w.?]*\bmessage\b/g;
+  expect(offences(rules, (file) => read(file).match(reads) ?? [])).toEqual([]);
+});
+
 test("every file has a name in kebab-case", () => {
   const named = SOURCES.filter((file) => !/^[a-z0-9-]+(\.[a-z]+)*\.tsx?$/.test(basename(file)));
   expect(named).toEqual([]);

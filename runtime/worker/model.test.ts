@@ -91,7 +91,7 @@ class World {
   list: ContainerStatus[] | null = null;
   flying: EngineStep[] = [];
   memory: WorkerCheckpoint | null = null;
-  worker = new Worker({ memory: null, leaseUntilMs: 0 });
+  worker = newWorker(null);
   wakeAtMs: Millis | null = null;
   readonly reported = new Map<TaskId, TaskReport>();
   /** For each task, how many starts the engine has carried out or refused. */
@@ -107,8 +107,6 @@ class World {
 
   take(output: WorkerOutput): void {
     if (output.checkpoint !== null) this.memory = output.checkpoint;
-    // Each process begins with a whole checkpoint, and goes on with changes.
-    this.worker.featureLevel = 3;
     this.wakeAtMs = output.wakeAtMs;
     for (const report of output.reports) {
       const before = this.reported.get(report.task);
@@ -276,7 +274,7 @@ class World {
     this.flying = [];
     this.informed = false;
     this.now += 50;
-    this.worker = new Worker({ memory: this.memory, leaseUntilMs: 0 });
+    this.worker = newWorker(this.memory);
     this.reconnect();
   }
 
@@ -449,3 +447,8 @@ test("after any sequence of faults, states only move forward and everything that
     { numRuns: 400 },
   );
 });
+
+/** Each process begins with a whole checkpoint, and goes on with changes. */
+function newWorker(memory: WorkerCheckpoint | null): Worker {
+  return Object.assign(new Worker({ memory, leaseUntilMs: 0 }), { featureLevel: 3 });
+}
