@@ -71,8 +71,9 @@ export async function withTarget(
   flags: GlobalFlags = flagsOf(command),
 ): Promise<void> {
   const { fullName } = await import("./full-name.ts");
+  const { envFile } = command.opts<{ readonly envFile?: readonly string[] }>();
   const run = async (context: CommandContext): Promise<void> =>
-    body(context, await fullName(context.client, target, use));
+    body(context, await fullName(context.client, target, use, envFile));
   await withContext(command, run, flags);
 }
 

@@ -20,13 +20,17 @@ export async function fullName(
   client: Pick<Client, "find">,
   text: string | undefined,
   use: Use,
+  envFiles: readonly string[] = [],
 ): Promise<string> {
   const [, short] = SHORT.exec(text ?? "") ?? [];
-  if (text !== undefined && (!short || !mayBeProject() || (await isTaken(client, short))))
+  if (
+    text !== undefined &&
+    (!short || !(envFiles.length > 0 || mayBeProject()) || (await isTaken(client, short)))
+  )
     return text;
   // The reader of Compose files is large, so it is loaded only now.
   const { readProject, requireOwnJob } = await import("./project.ts");
-  const project: Project | string = await readProject().catch((error: unknown) => {
+  const project: Project | string = await readProject(envFiles).catch((error: unknown) => {
     if (text === undefined || !(error instanceof OrchError)) throw error;
     return text;
   });

@@ -16,8 +16,8 @@ export interface Project {
 }
 
 /** Throws OrchError `usage` if there is no Compose file, and `invalid` if it has a problem. */
-export async function readProject(): Promise<Project> {
-  const choice = { files: [], name: null, profiles: [], envFiles: [] };
+export async function readProject(envFiles: readonly string[] = []): Promise<Project> {
+  const choice = { files: [], name: null, profiles: [], envFiles };
   const { name, document, defaultName, origin } = await readComposeFiles(choice).catch(
     (error: unknown) => {
       if (!(error instanceof OrchError) || error.fault.code !== "usage") throw error;

@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { need } from "../../test/needs/need.ts";
 import { changeContexts, contextsFile, readContexts } from "./contexts.ts";
+import { dropMachine } from "./drop-machine.ts";
 
 // `sudo -E`, and every sudo on macOS, runs orch as root with the user's home folder.
 
@@ -39,4 +40,20 @@ test("the home folder of another user has no contexts", () => {
   writeFileSync(contextsFile(), "{}");
   process.seteuid?.(USER - 1);
   expect(readContexts()).toEqual({ current: null, contexts: [] });
+});
+
+test.each([
+  [["ssh://root@b", "ssh://a"], ["ssh://a"]],
+  [["ssh://10.0.0.2:22", "ssh://10.0.0.22"], ["ssh://10.0.0.22"]],
+  [
+    ["ssh://192.0.2.1", "ssh://alias"],
+    ["ssh://192.0.2.1", "ssh://alias"],
+  ],
+  [["ssh://b"], ["ssh://b"]],
+])("when b leaves, a context with %j keeps %j", (hosts, kept) => {
+  changeContexts(() => ({ current: null, contexts: [{ name: "shop", hosts }] }));
+  const router = "/ip4/192.0.2.1/tcp/7400";
+  const leaving = { name: "b", addresses: ["/ip4/10.0.0.2/tcp/7400", router] };
+  dropMachine("shop", leaving, [{ name: "a", addresses: [router] }]);
+  expect(readContexts().contexts).toEqual([{ name: "shop", hosts: kept }]);
 });

@@ -6,7 +6,7 @@ import type { Shell } from "../completion/scripts.ts";
 import type { DevFlags } from "../commands/machine/dev.ts";
 import type { EventFlags } from "../commands/cluster/events.ts";
 import type { LogFlags } from "../commands/jobs/logs.ts";
-import { flagsOf, withContext, withTarget } from "../context.ts";
+import { collect, flagsOf, withContext, withTarget } from "../context.ts";
 import { usageError } from "../errors.ts";
 import { separateExec } from "./exec-words.ts";
 import { addJobHistory, addJobVerbs, addTask } from "./history.ts";
@@ -227,6 +227,11 @@ function addLogs(program: Command): void {
       "print only lines since this time: an ISO time, or 10m for 10 minutes ago",
     )
     .option("-t, --timestamps", "show the time of each line")
+    .option(
+      "--env-file <file>",
+      "read variables from this file instead of .env (repeatable)",
+      collect,
+    )
     .action(async (target: string | undefined, flags: LogFlags, command: Command) => {
       const { logs } = await import("../commands/jobs/logs.ts");
       await withTarget(command, target, "reads", (context, full) => logs(context, full, flags));

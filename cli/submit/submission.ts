@@ -48,6 +48,8 @@ export interface ComposeSubmission {
    * node then refuses a file that does not name the job.
    */
   readonly defaultName: string;
+  /** The name that results from `name`, the Compose files and `defaultName`. */
+  readonly jobName?: string;
   /** Where the job comes from. A default name only updates a job from the same place. */
   readonly origin: Origin | null;
   /** What looked wrong in the files. */
@@ -79,7 +81,13 @@ export interface ReadJob extends Omit<ComposeSubmission, "content" | "images"> {
 /** Like `readJob`, but returns the job in the form that is sent to a node. */
 export async function readSubmission(choice: ComposeChoice): Promise<ComposeSubmission> {
   const { document, ...job } = await readJob(choice);
-  return { ...job, images: imagesOf(document), content: { document: documentData(document) } };
+  const jobName = job.name ?? jobNameFrom(textAt(document, "name") || job.defaultName);
+  return {
+    ...job,
+    jobName,
+    images: imagesOf(document),
+    content: { document: documentData(document) },
+  };
 }
 
 function servicesOf(document: Tree): readonly (readonly [string, Tree])[] {

@@ -123,6 +123,7 @@ test("a leaving node says at the end of its event stream that it has left", asyn
   const api = await serve({
     "GET /healthz": sendJson({ id: "n1-id" }),
     "GET /v1/volumes": sendJson([]),
+    "GET /v1/nodes": sendJson(["n1-id", "n2-id", "n3-id"].map((id) => nodeView({ id }))),
     "GET /v1/nodes/n1-id": sendJson(nodeView({ id: "n1-id", name: "n1" })),
     "POST /v1/nodes/n1-id/leave": sendJson({ version: null, changed: true }),
     "GET /v1/events": (_seen, response) => {
@@ -132,6 +133,7 @@ test("a leaving node says at the end of its event stream that it has left", asyn
   const done = await orch(["node", "leave"], { ORCH_HOST: api.host });
   expect(done).toMatchObject({ code: 0, stdout: "" });
   expect(done.stderr).toContain("Node n1 has left the cluster.\n");
+  expect(done.stderr).toContain("only one of them votes");
 });
 
 /** Answers with the first value once, and then with the second one. */

@@ -219,6 +219,7 @@ test("a repetition leaves members as they are, and starts a stopped one", SLOW, 
 
 test("a machine that has left joins again", SLOW, async () => {
   await laptop.sh("orch node leave s2");
+  expect(await laptop.sh("orch context ls")).not.toContain("s2");
   await expect.poll(() => two.sh(STATE), { timeout: 30_000 }).toContain("MainPID=0");
   const { machines } = JSON.parse(await laptop.sh(`${ADD} --json deploy@s2`));
   expect(machines).toEqual([{ machine: "deploy@s2", outcome: "joined" }]);

@@ -13,6 +13,7 @@ import { noteLeftBehind } from "../../output/left-behind.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { Progress } from "../../output/progress.ts";
 import { taskCount } from "../../wait/moves.ts";
+import { dropMachine } from "../../client/drop-machine.ts";
 
 /**
  * The default timeout. Containers may need minutes to stop, and the other steps need only seconds.
@@ -48,6 +49,8 @@ export async function nodeLeave(
   const wanted = name ?? (await client.get<HealthView>("/healthz")).id;
   const node = await client.get<NodeView>(pathOf("nodes", wanted));
   const data = await dataOf(client, node);
+  const members = (await client.find<readonly NodeView[]>("/v1/nodes")) ?? [];
+  const staying = members.filter(({ id, status }) => id !== node.id && status !== "left");
   const before = await find<DrainView>(client, node, "/drain");
   const written = await client.write<WriteView>("POST", pathOf("nodes", node.id, "/leave"), {});
   if (before !== null) noteLeftBehind(before);
@@ -55,7 +58,14 @@ export async function nodeLeave(
     for (const { slot, step, message, hasFailed } of before?.tasks ?? [])
       if (step === "stays" && hasFailed !== true) note(`${slot} stops: ${message}`);
     noteData(data, node);
+    if (staying.length === 2)
+      note(
+        "Two nodes remain, and only one of them votes. While that one is down, nothing can change. `orch node add` adds a third.",
+      );
   }
+  const contextName = client.endpoint.ssh?.context?.name;
+  const dropped = contextName === undefined ? null : dropMachine(contextName, node, staying);
+  if (dropped !== null && !json && !quiet) note(dropped);
   if (!wait) {
     if (json) return printJson(written);
     if (quiet) return print(node.id);
@@ -100,7 +110,7 @@ async function dataOf(client: Client, { id }: NodeView): Promise<readonly string
 function noteData(names: readonly string[], { name }: NodeView): void {
   if (names.length === 0) return;
   note(
-    `The data of ${listInWords(names)} stays on the machine of ${name}, and the services that use it wait for that machine. To start them elsewhere without the data, run \`orch volume forget NAME\`.`,
+    `The data of ${listInWords(names)} stays on the machine of ${name}, and the services that use it wait for that machine. To start them elsewhere without the data, run \`orch volume forget NAME --slot N\`, as \`orch ps\` shows it.`,
   );
 }
 

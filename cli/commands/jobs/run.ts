@@ -16,6 +16,7 @@ import { bySlot } from "../../output/views.ts";
 import { type JobSnapshot, waitForJob } from "../../wait/job.ts";
 import { PortWatch } from "../../wait/port-watch.ts";
 import { usageError } from "../../errors.ts";
+import { recordEnvFiles } from "../../submit/env-files.ts";
 
 export interface RunFlags {
   readonly name?: string;
@@ -124,7 +125,7 @@ export async function chosenSubmission(
   words: readonly string[],
   flags: RunFlags,
 ): Promise<ComposeSubmission> {
-  const submission = await submissionOf(words, flags);
+  const submission = await recordEnvFiles(client, await submissionOf(words, flags), flags);
   if (flags.only === undefined) return submission;
   const { featureLevel } = (await client.get<ClusterView>("/v1/cluster")).log;
   if (featureLevel >= 3) return { ...submission, only: flags.only };
