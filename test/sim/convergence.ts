@@ -3,6 +3,7 @@ import { present } from "../../lib/assert.ts";
 import { membersOf } from "../../node/core/membership/connection-plan.ts";
 import type { Member } from "../../node/core/message.ts";
 import type { Replica } from "../../node/core/replica.ts";
+import type { ClusterState } from "../../state/cluster.ts";
 import { type NodeId, slotName } from "../../state/ids.ts";
 import { openRuns } from "../../state/services/timetable.ts";
 import { lacksGpu } from "./devices.ts";
