@@ -28,6 +28,7 @@ export const findingSchema = z.object({
     .nullable()
     .describe("A shell command for root on that node's machine; null if none can mend it"),
   hint: text,
+  protocol: z.literal("tcp").optional().describe("Set if other nodes cannot connect to the node"),
 });
 export interface Finding extends DataOf<typeof findingSchema> {}
 export type CheckName = Finding["check"];

@@ -83,7 +83,9 @@ export const domainSchema = shape("Domain", {
   healthyTasks: count.describe("How many tasks get its requests"),
   state: z
     .enum(["serving", "waiting", "failing", "stopped", "off"])
-    .describe("`waiting`: its first certificate is being ordered. `off`: ingress is not enabled"),
+    .describe(
+      "`serving`: a task has answered a request. `waiting`: it may still come by itself. `failing`: it is known to be broken. `stopped`: its service is to run no task. `off`: ingress is not enabled",
+    ),
   certificate: certificateSchema.nullable(),
   problem: problem.describe("Why it is not served, or why its certificate is not renewed"),
   nextAttemptAt: time.nullable().describe("When the manager orders again after a failure"),

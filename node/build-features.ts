@@ -10,6 +10,7 @@ import { Keeper } from "./features/artifacts/keeper.ts";
 import { artifactOrders } from "./features/artifacts/orders.ts";
 import { Uploads } from "./features/artifacts/uploads.ts";
 import type { Network } from "./core/ports/network.ts";
+import { closedIngressPorts } from "./host/doctor/firewall.ts";
 import { NodeDoctor } from "./host/doctor/node-doctor.ts";
 import type { NodeLoop, Supplies } from "./event-loop.ts";
 import { imageResolver } from "./features/images/resolver.ts";
@@ -61,7 +62,11 @@ export function buildFeatures(parts: FeatureParts): Features {
   const meter = new TaskMeter(peers, engines);
   const artifacts = new Artifacts({ ...parts, local: loop });
   const listenersOf = taskPorts(peers, engines);
-  const ingress = new Ingress({ ...parts, listenersOf });
+  const ingress = new Ingress({
+    ...parts,
+    closedPorts: (ports) => closedIngressPorts(settings, ports),
+    listenersOf,
+  });
   const doctor = new NodeDoctor(peers, loop, overlay, settings, ingress);
   return {
     ...imageFeatures(parts, artifacts),

@@ -170,9 +170,7 @@ export class Addition {
       .catch(() => null);
     dialog.finish("cluster");
     // The tunnels, which use UDP, may still be starting.
-    const closed = (view?.findings ?? []).filter(
-      ({ check, message }) => check === "ports" && message.includes("TCP"),
-    );
+    const closed = (view?.findings ?? []).filter(({ protocol }) => protocol === "tcp");
     for (const line of closed.flatMap((each) => findingLines(each, ` on ${each.node}`)))
       dialog.note(line);
     if (closed.length > 0) dialog.note("The nodes run anyway. `orch doctor` checks again.");

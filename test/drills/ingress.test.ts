@@ -1,6 +1,7 @@
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
-import type { IngressView } from "../../contract/ingress.ts";
+import type { DoctorView } from "../../contract/doctor.ts";
+import type { DomainView, IngressView } from "../../contract/ingress.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { LocalView } from "../../contract/local.ts";
 import { present } from "../../lib/assert.ts";
@@ -86,6 +87,15 @@ function haproxies(machine: Machine): Promise<string> {
 
 async function proxyStates(): Promise<readonly string[]> {
   return (await one.get<IngressView>("/v1/ingress")).proxies.map(({ state }) => state);
+}
+
+async function routeOf(domain: string): Promise<DomainView | undefined> {
+  return (await one.get<DomainView[]>("/v1/domains")).find((each) => each.domain === domain);
+}
+
+async function verdictOf(domain = SHOP): Promise<string> {
+  const route = await routeOf(domain);
+  return `${route?.state} ${route?.problem?.code ?? ""}`.trim();
 }
 
 function say(line: string): void {
@@ -266,6 +276,68 @@ test("`--label` stops the other proxies, and frees their ports", async () => {
   await serve([one]);
   await one.sh("orch ingress enable --all-nodes");
   expect(await proxyStates()).toEqual(["serving", "serving", "serving"]);
+});
+
+test("a route serves only after an answer, and a task gets one probe", async () => {
+  const scripts = {
+    good: "http.createServer((_, to) => { console.log('asked'); to.writeHead(500).end(); }).listen(80)",
+    grpc: "http2.createServer().listen(80)",
+    wrong: "http.createServer().listen(3000)",
+  };
+  const services = Object.entries(scripts).map(([name, script]) => [
+    name,
+    app(script, 0, 80, { "x-orch": { domain: `${name}.example.com` }, stop_signal: "SIGKILL" }),
+  ]);
+  await one.put("kinds", { services: Object.fromEntries(services) });
+  const seen = new Set<string>();
+  const verdicts = (): Promise<string[]> =>
+    Promise.all(
+      Object.keys(scripts).map(async (name) => {
+        const verdict = await verdictOf(`${name}.example.com`);
+        if (!verdict.startsWith("waiting ")) seen.add(`${name} ${verdict}`);
+        return verdict;
+      }),
+    );
+  await expect
+    .poll(verdicts, LONG)
+    .toEqual(["serving", "failing route-not-http", "failing route-port-closed"]);
+  expect([...seen]).toHaveLength(3);
+  expect((await one.sh("orch logs kinds")).match(/asked/g)).toHaveLength(1);
+});
+
+test("a firewall that closes the only proxy fails its routes, until the doctor's advice is followed", async () => {
+  await one.sh("orch node label m1 edge=true; orch ingress enable --label edge=true");
+  await one.sh("iptables -A INPUT -i eth0 -p tcp -m multiport --dports 80,443 -j DROP");
+  const closedMs = Date.now();
+  await expect.poll(() => verdictOf(), LONG).toBe("failing port-blocked");
+  say(`The closed ports showed after ${Date.now() - closedMs} ms`);
+  await expect(curl(one)).rejects.toThrow("curl");
+  const { findings } = await one.get<DoctorView>("/v1/doctor");
+  const closed = findings.filter(({ message }) => message.includes("TCP ports 80 and 443"));
+  expect(closed).toMatchObject([{ node: "m1", severity: "problem" }]);
+  await one.sh(closed[0]?.fix ?? "false");
+  await expect.poll(() => verdictOf(), LONG).toBe("serving");
+  await serve([one]);
+});
+
+test("the doctor's advice opens the published port of a process", async () => {
+  const web = { command: "busybox httpd -f -p 8099", ports: ["8099:8099"], deploy: on(one) };
+  await one.run("plain", { services: { web } });
+  await one.sh("iptables -A INPUT -i eth0 -p tcp --dport 8099 -j DROP");
+  const { findings } = await one.get<DoctorView>("/v1/doctor");
+  await one.sh(findings.find(({ message }) => message.includes("port 8099"))?.fix ?? "false");
+  expect(await client.sh(`curl -s -m 3 ${one.host}:8099/none`)).toContain("404");
+});
+
+test.for([
+  ["failing proxy-missing", "orch node label m1 edge=false"],
+  ["off ingress-off", "orch ingress disable --yes"],
+] as const)("the remedy ends the state %s", async ([verdict, cause]) => {
+  await one.sh(cause);
+  await expect.poll(() => verdictOf(), LONG).toBe(verdict);
+  await one.sh(`orch ${(await routeOf(SHOP))?.problem?.remedy?.join(" ")}`);
+  await expect.poll(() => verdictOf(), LONG).toBe("serving");
+  await serve(machines.all);
 });
 
 test("a drained node tells load balancers to keep away, and still serves", async () => {

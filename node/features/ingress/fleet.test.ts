@@ -1,7 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
-import { serviceSpec } from "../../../test/fixtures/cluster.ts";
+import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { overlayShop } from "../../../test/fixtures/overlay-shop.ts";
 import { Fleet } from "./fleet.ts";
 import { Offers } from "./plan.ts";
@@ -23,7 +23,11 @@ const SETTINGS: IngressSettings = {
 function fleetOf(answers: Record<string, ProxyReport | null>, first = SETTINGS) {
   const cluster = overlayShop();
   cluster.put("site", serviceSpec("web", { routes: [{ domain: "a.test", path: "/", port: 80 }] }));
-  const world = { settings: first as IngressSettings | null, asked: [] as string[] };
+  const world = {
+    settings: first as IngressSettings | null,
+    asked: [] as string[],
+    reports: [] as Map<string, ProxyReport>[],
+  };
   const records = { settings: () => world.settings, all: () => new Map(), get: () => null };
   const fleet = new Fleet({
     state: () => cluster.state,
@@ -31,7 +35,7 @@ function fleetOf(answers: Record<string, ProxyReport | null>, first = SETTINGS) 
     offers: new Offers(() => cluster.state, records),
     onConfirmed: () => {},
     ask: {
-      all: () => Promise.resolve(new Map()),
+      all: () => Promise.resolve(world.reports.shift() ?? new Map()),
       one: ({ name }) => {
         world.asked.push(name);
         const answer = answers[name];
@@ -97,4 +101,13 @@ test("a cluster that has never had an ingress asks no node", async () => {
   world.settings = null;
   expect((await fleet.survey()).proxies.map(({ state }) => state)).toEqual(["off", "off"]);
   expect(world.asked).toEqual([]);
+});
+
+test("a new manager reports no proxy as starting or silent because of one lost answer", async () => {
+  const answers: Record<string, ProxyReport | null> = { a: null, b: RUNS };
+  const { fleet, world, tell } = fleetOf(answers);
+  await tell();
+  answers["a"] = RUNS;
+  world.reports = [new Map(), new Map(["a", "b"].map((name) => [idOf(name), RUNS]))];
+  expect((await fleet.survey()).proxies.map(({ state }) => state)).toEqual(["serving", "serving"]);
 });

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import type { ProxyView } from "../../../contract/ingress.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
@@ -13,6 +14,9 @@ import { type FleetFacts, proxyView } from "./views.ts";
 
 const RENEW_MS = 30_000;
 const REPORT_MS = 2_000;
+/** A node may miss its plan for this long, as when it has yet to learn who the manager is. */
+const PATIENCE_MS = 3_000;
+const POLL_MS = 100;
 /** How often a proxy that fails or is silent is asked, because no order begins without a proxy. */
 const RECHECK_MS = 5_000;
 /** A report counts as current for this long for each proxy, so a large cluster is asked rarely. */
@@ -44,6 +48,8 @@ interface Member {
   report?: ProxyReport | null;
   isAsked: boolean;
   askedAtMs?: number;
+  /** Since when it has failed to confirm a plan. */
+  missedAtMs?: number | undefined;
 }
 
 /**
@@ -53,6 +59,7 @@ interface Member {
 export class Fleet {
   readonly #parts: Parts;
   readonly #members: Map<NodeId, Member> = new Map();
+  readonly #madeAtMs: number = performance.now();
   #survey: { readonly done: Promise<void>; untilMs: number } | null = null;
 
   constructor(parts: Parts) {
@@ -81,10 +88,16 @@ export class Fleet {
   async survey(): Promise<FleetFacts> {
     if (this.#parts.records.settings() === null) return this.#facts();
     this.tell();
+    // A new manager would otherwise report proxies that serve as starting.
+    const isUnheard = (): boolean => this.#members.values().some(({ report }) => !report);
+    while (performance.now() - this.#madeAtMs < REPORT_MS && isUnheard()) {
+      await delay(POLL_MS);
+      this.tell();
+    }
     if (this.#survey === null || performance.now() >= this.#survey.untilMs)
       this.#survey = { done: this.#askAll(), untilMs: Infinity };
     await this.#survey.done;
-    return this.#facts();
+    return this.#facts(PATIENCE_MS);
   }
 
   /** Whether every proxy that serves can answer the authority's challenge for a domain. */
@@ -98,13 +111,14 @@ export class Fleet {
     return offers.every(knows) && !isStarting ? null : "not all proxies know the domain yet";
   }
 
-  #facts(): FleetFacts {
+  #facts(patienceMs: number = 0): FleetFacts {
     const state = this.#parts.state();
     const isUnused = this.#parts.records.settings() === null;
     const proxies: ProxyView[] = [];
     const [offers, refused] = [new Set<Offer>(), new Map<string, string>()];
     for (const node of state.nodes.values()) {
-      const { confirmed, report } = this.#members.get(node.id) ?? {};
+      const { confirmed, report: last, missedAtMs = -Infinity } = this.#members.get(node.id) ?? {};
+      const report = performance.now() - missedAtMs < patienceMs ? undefined : last;
       const wish = this.#wishFor(node);
       const isSettled = isUnused || (confirmed !== undefined && same(confirmed?.rest, wish?.rest));
       proxies.push(proxyView(state, node, { isWanted: wish !== null, isSettled, report }));
@@ -127,7 +141,8 @@ export class Fleet {
   }
 
   async #renew(node: NodeRecord, member: Member, wish: Wish): Promise<void> {
-    Object.assign(member, { isAsked: true, askedAtMs: performance.now() });
+    const askedAtMs = performance.now();
+    Object.assign(member, { isAsked: true, askedAtMs });
     const asked = { kind: "proxy", hasNews: true } as const;
     const signal = AbortSignal.timeout(RENEW_MS);
     const report = await this.#parts.ask.one(node, asked, signal).catch(() => null);
@@ -136,6 +151,7 @@ export class Fleet {
       isAsked: false,
       report,
       confirmed: report === null ? undefined : wish,
+      missedAtMs: report === null ? (member.missedAtMs ?? askedAtMs) : undefined,
     });
     if (report !== null) this.#parts.onConfirmed();
   }
@@ -145,7 +161,12 @@ export class Fleet {
     const asked = [...this.#members].filter(([, { confirmed }]) => confirmed);
     const named = asked.flatMap(([id]) => nodes.get(id) ?? []);
     const before = new Map(asked.map(([id, { report }]) => [id, report]));
-    const reports = await this.#parts.ask.all(named, { kind: "proxy", hasNews: false }, REPORT_MS);
+    const ask = (some: readonly NodeRecord[]): Promise<ReadonlyMap<string, ProxyReport>> =>
+      this.#parts.ask.all(some, { kind: "proxy", hasNews: false }, REPORT_MS);
+    const first = await ask(named);
+    // One late answer of a busy machine is no failure.
+    const doubted = named.filter(({ id }) => before.get(id)?.version && !first.get(id)?.version);
+    const reports = new Map([...first, ...(await ask(doubted))]);
     for (const [id, member] of asked) {
       // The report that came with a confirmation in the meantime may be the newer one.
       if (member.report !== before.get(id)) continue;

@@ -24,12 +24,14 @@ import type { TaskPorts } from "../streams/task-ports.ts";
 import { pause } from "../../../io/waits.ts";
 import { certificateChooser, certificatesOf } from "./certificates/choice.ts";
 import { Issuer } from "./certificates/issuer.ts";
+import { type ClosedPorts, FirewallCheck } from "./firewall-check.ts";
 import { Fleet, PROXY } from "./fleet.ts";
 import { proxyFolder } from "./haproxy/process.ts";
-import { Listeners } from "./listeners.ts";
 import { Offers } from "./plan.ts";
 import { PlanFetcher } from "./plan-fetcher.ts";
 import { catchUp, PlanSource } from "./plan-source.ts";
+import { probeAsker } from "./probes/ask.ts";
+import { RouteProbes } from "./probes/route-probes.ts";
 import { Proxy, type ProxyReport } from "./proxy.ts";
 import { IngressRecords } from "./records.ts";
 import { type Survey, Surveyor } from "./surveyor.ts";
@@ -61,9 +63,10 @@ interface Parts {
   readonly settings: Pick<NodeSettings, "dataDir" | "publish" | "ephemeral">;
   readonly loop: LocalNode;
   readonly peers: Peers;
-  readonly overlay: Pick<Overlay, "directory" | "silent" | "follow">;
+  readonly overlay: Pick<Overlay, "directory" | "silent" | "follow" | "facts">;
   readonly vault: Pick<Vault, "open" | "seal">;
   readonly listenersOf: TaskPorts;
+  readonly closedPorts: ClosedPorts;
   readonly log: (line: string) => void;
   /** Called on the manager after each survey in the background. */
   readonly onSurvey?: (survey: Survey) => void;
@@ -80,7 +83,7 @@ export class Ingress {
   readonly #proxy: Proxy;
   readonly #fetcher: PlanFetcher;
   readonly #issuer: Issuer;
-  readonly #listeners: Listeners;
+  readonly #probes: RouteProbes;
   readonly #askProxy: Asker<z.infer<typeof PROXY.schema>, ProxyReport>;
   readonly #askManager: Asker<Asked, { body: unknown }>;
   readonly #looks: Repeated = new Repeated(() => this.#look());
@@ -94,7 +97,7 @@ export class Ingress {
     const folder = proxyFolder(settings.dataDir);
     this.#parts = parts;
     this.#records = records;
-    this.#listeners = new Listeners(parts.listenersOf);
+    this.#probes = new RouteProbes(probeAsker(parts));
     this.#offers = new Offers(() => local.node.replica.state, records);
     const source = new PlanSource(peers, local, records, this.#offers);
     this.#proxy = new Proxy({ folder, publish: settings.publish, overlay, log });
@@ -107,9 +110,11 @@ export class Ingress {
       onSurvey: (survey) => parts.onSurvey?.(survey),
       onError: (error) => this.#logOnce(error),
     });
-    this.#askProxy = peers.question(PROXY, ({ hasNews }) =>
-      hasNews ? this.#fetcher.renew() : this.#proxy.status(),
-    );
+    const firewall = new FirewallCheck(parts.closedPorts);
+    this.#askProxy = peers.question(PROXY, async ({ hasNews }) => {
+      const report = await (hasNews ? this.#fetcher.renew() : this.#proxy.status());
+      return firewall.amend(report, this.proxySettings, hasNews);
+    });
     this.#askManager = peers.question(INGRESS, async (asked) => ({
       body: await this.#answer(asked),
     }));
@@ -129,6 +134,10 @@ export class Ingress {
       this.#issuer.stop();
       await this.#proxy.close(settings.ephemeral || loop.hasLeft);
     };
+  }
+
+  get proxySettings(): Proxy["settings"] {
+    return this.#proxy.settings;
   }
 
   status(timeoutMs: number): Promise<IngressView> {
@@ -211,7 +220,7 @@ export class Ingress {
 
   async #survey(): Promise<Survey> {
     const [{ replica }, records] = [this.#parts.loop.node, this.#records];
-    if (records.settings()?.isEnabled === true) await this.#listeners.refresh(replica.state);
+    if (records.settings()?.isEnabled === true) await this.#probes.refresh(replica.state);
     const fleet = await this.#fleet.survey();
     const nowMs = Date.now();
     const choose = certificateChooser(records, nowMs);
@@ -221,7 +230,7 @@ export class Ingress {
       fleet,
       nowMs,
       certificateOf: (name) => choose(name)?.view ?? null,
-      portsOf: (service) => this.#listeners.of(service),
+      resultOf: (probes) => this.#probes.resultOf(probes),
       standing: (name) => this.#issuer.standing(name),
     });
     return { index: replica.raft.appliedIndex, proxies: fleet.proxies, routes };
@@ -253,7 +262,7 @@ export class Ingress {
     const { isManager, replica } = this.#parts.loop.node;
     const isRouted = ({ job }: StateEvent): boolean =>
       replica.state.jobs.get(job ?? "")?.spec.services.some(({ routes }) => routes) === true;
-    if (isManager && events.some(isRouted)) this.#surveyor.wake();
+    if (isManager && (isAboutDomains || events.some(isRouted))) this.#surveyor.wake();
   }
 
   /** The core is in the middle of a step when it reports events. */

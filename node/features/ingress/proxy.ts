@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { z } from "zod";
-import type { IngressProblem } from "../../../contract/ingress.ts";
+import { INGRESS_CODES, type IngressProblem } from "../../../contract/ingress.ts";
 import { faultOf, messageOf } from "../../../lib/errors.ts";
 import { plain } from "../../../lib/plain.ts";
 import { makeOwnFolder } from "../../../runtime/file-store.ts";
@@ -41,13 +41,17 @@ const HEALTHY_S = 60;
 /** New addresses of tasks wait for at most this many certificates. */
 const CERTIFICATES_PER_ROUND = 25;
 
-const problemSchema = z.object({ message: z.string(), hint: z.string() });
+const problemSchema = z.object({
+  code: z.enum(INGRESS_CODES).optional(),
+  message: z.string(),
+  hint: z.string(),
+});
 
 export const proxyReportSchema = z.object({
   /** Of the HAProxy that runs. Null if none does. */
   version: z.string().nullable(),
   problem: problemSchema.nullable(),
-  /** Why the proxy takes fewer connections than usual. */
+  /** Why the proxy serves fewer clients than usual. */
   shortage: problemSchema.optional(),
   /** The digests of the certificates that HAProxy refuses, each with its reason. */
   refused: z.array(z.tuple([z.string(), z.string()])),
@@ -88,6 +92,11 @@ export class Proxy {
   constructor(parts: ProxyParts) {
     this.#parts = parts;
     this.#admin = new Admin(parts.folder);
+  }
+
+  /** Null if this node is not to run a proxy. */
+  get settings(): Plan["settings"] | null {
+    return this.#supply?.plan?.settings ?? null;
   }
 
   /** Waits for the rows so far, but not for a backlog of certificates. */

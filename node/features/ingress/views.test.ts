@@ -4,6 +4,7 @@ import { present } from "../../../lib/assert.ts";
 import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { overlayShop } from "../../../test/fixtures/overlay-shop.ts";
 import { shortageOf } from "./haproxy/process.ts";
+import type { ProbeOutcome } from "./probes/request.ts";
 import { type DomainFacts, domainViews, proxyView } from "./views.ts";
 
 const DAY_MS = 86_400_000;
@@ -35,16 +36,22 @@ function lasting(days: number, renewsAt: string | null): Pick<DomainFacts, "cert
   };
 }
 
+function probed(outcome: ProbeOutcome, isFailing = false, ports: number[] = []) {
+  return { resultOf: () => ({ outcome, isFailing, ports }) };
+}
+
 function viewOf(changes: Partial<DomainFacts>, replicas = 2) {
   const cluster = overlayShop();
   const routes = [{ domain: "shop.test", path: "/api", port: 80 }];
   cluster.put("site", serviceSpec("web", { routes, replicas }));
   cluster.settle();
+  for (const task of cluster.live("site"))
+    cluster.report(task, "running", { attempts: 2 });
   const [view] = domainViews({
     state: cluster.state,
     settings: SETTINGS,
     nowMs: 0,
-    portsOf: () => [80],
+    ...probed("answered"),
     standing: () => ({ problem: null, nextAttemptAtMs: null }),
     ...fleet({}),
     ...lasting(90, null),
@@ -56,7 +63,7 @@ function viewOf(changes: Partial<DomainFacts>, replicas = 2) {
 test("a route that works has its address and its tasks", () => {
   const url = "https://shop.test:8443/api";
   expect(viewOf({})).toMatchObject({ url, state: "serving", problem: null, healthyTasks: 2 });
-  expect(viewOf({}, 0)).toMatchObject({ state: "failing", healthyTasks: 0 });
+  expect(viewOf({}, 0)).toMatchObject({ state: "stopped", healthyTasks: 0 });
 });
 
 const NONE = { certificateOf: () => null };
@@ -66,21 +73,32 @@ test.for<[string, Partial<DomainFacts>]>([
   ["off: The ingress is not enabled", { settings: null }],
   ["failing: No node has the labels", fleet({ proxies: [proxy("off")] })],
   ["failing: No proxy serves. On a: It is", fleet({ proxies: [proxy("failing", PROBLEM)] })],
-  ["waiting: undefined", fleet({ proxies: [proxy("starting")] })],
-  ["waiting: undefined", NONE],
-  ["waiting: undefined", fleet({ offers: [OFFER, { ...OFFER, domains: new Map() }] })],
+  ["waiting: The proxies are starting", fleet({ proxies: [proxy("starting")] })],
+  ["waiting: Its certificate is being ordered", NONE],
+  ["waiting: Not all proxies", fleet({ offers: [OFFER, { ...OFFER, domains: new Map() }] })],
   ["failing: It is broken", { ...NONE, ...FAILED }],
   ["failing: No certificate", { ...NONE, settings: { ...SETTINGS, authority: { kind: "none" } } }],
   ["failing: HAProxy refuses", fleet({ refused: new Map([["abc", "a: bad key"]]) })],
   ["failing: The certificate expired on 1970-01-01. It is", { ...lasting(0, null), ...FAILED }],
-  ["failing: The service does not listen on port 80. It listens on 81", { portsOf: () => [81] }],
-  ["serving: undefined", { portsOf: () => null }],
+  [
+    "failing: The service does not listen on port 80. It listens on 81",
+    probed("refused", true, [81]),
+  ],
+  ["waiting: The service has not answered", probed("silent")],
+  ["waiting: The service does not listen on port 80 yet", probed("refused")],
+  ["failing: The service does not speak plain HTTP/1.1", { ...NONE, ...probed("tls", true) }],
+  ["waiting: Its certificate is being ordered", lasting(0, null)],
   ["serving: It is broken", FAILED],
   ["serving: The certificate expires on 1970-01-14", lasting(13, null)],
   ["serving: undefined", lasting(13, "1970-01-09T00:00:00.000Z")],
 ])("%s", ([expected, changes]) => {
   const { state, problem } = viewOf(changes);
   expect(`${state}: ${problem?.message}`).toContain(expected);
+});
+
+test("the unit's limit of files is not blamed if the whole machine has a low one", () => {
+  expect(shortageOf({ maxConnections: 3_333 }, 20_000)?.hint).toContain("only 20000 files");
+  expect(shortageOf({ maxConnections: 3_333 }, 524_288)?.hint).toContain("LimitNOFILE=120000");
 });
 
 const RUNS = { version: "3.0", problem: null, refused: [] };

@@ -5,21 +5,30 @@ import type {
   IngressProblem,
   ProxyView,
 } from "../../../contract/ingress.ts";
-import { someInWords } from "../../../lib/words.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { type IngressSettings, routeKey, routeUrl } from "../../../state/ingress/routes.ts";
 import type { Job } from "../../../state/jobs/job.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
-import { needsAddress, whyNoOverlay } from "../../../state/overlay/membership.ts";
+import { whyNoOverlay } from "../../../state/overlay/membership.ts";
+import { hasChangingSlots } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
-import { routedTasks } from "./listeners.ts";
 import { type Offer, whyUnhealthy } from "./plan.ts";
+import type { Probe, ProbeResult } from "./probes/prober.ts";
+import { probesOf } from "./probes/route-probes.ts";
 import type { ProxyReport } from "./proxy.ts";
+import { emptyVerdict, probedVerdict, type Verdict } from "./task-verdict.ts";
 
 /* Explains the proxies and the routes. It does no I/O. */
 
 /** How long before its end a certificate that orch does not renew is a problem. */
 const EXPIRY_WARNING_MS = 14 * 86_400_000;
+
+const NO_PROXY: IngressProblem = {
+  code: "proxy-missing",
+  message: "No node has the labels that the ingress asks for",
+  hint: "Label a node as `orch ingress status` shows, or run `orch ingress enable --all-nodes`.",
+  remedy: ["ingress", "enable", "--all-nodes"],
+};
 
 export interface FleetFacts {
   readonly proxies: readonly ProxyView[];
@@ -54,7 +63,8 @@ export function proxyView(state: ClusterState, node: NodeRecord, facts: ProxyFac
     return view("unknown", { code: "proxy-unknown", message: "The node does not answer", hint });
   }
   if (!isSettled || report === undefined) return view("starting");
-  if (report.problem !== null) return view("failing", { ...report.problem, code: "proxy-failing" });
+  if (report.problem !== null)
+    return view("failing", { ...report.problem, code: report.problem.code ?? "proxy-failing" });
   if (report.version === null) return view("starting");
   const unhealthy = whyUnhealthy(state, node);
   if (unhealthy === "overlay") {
@@ -66,7 +76,10 @@ export function proxyView(state: ClusterState, node: NodeRecord, facts: ProxyFac
     });
   }
   if (unhealthy === null)
-    return view("serving", report.shortage && { ...report.shortage, code: "proxy-limited" });
+    return view(
+      "serving",
+      report.shortage && { ...report.shortage, code: report.shortage.code ?? "proxy-limited" },
+    );
   const message = "The node is drained, so its health address sends load balancers away";
   return view("serving", {
     code: "proxy-drained",
@@ -81,37 +94,39 @@ export interface DomainFacts {
   readonly fleet: FleetFacts;
   readonly nowMs: number;
   readonly certificateOf: (domain: string) => CertificateView | null;
-  readonly portsOf: (service: ServiceSpec) => readonly number[] | null;
+  readonly resultOf: (probes: readonly Probe[]) => ProbeResult;
   readonly standing: (domain: string) => {
     readonly problem: IngressProblem | null;
     readonly nextAttemptAtMs: number | null;
   };
 }
 
-type Verdict = Pick<DomainView, "state" | "problem">;
-
 /** Sorted by domain and path. */
 export function domainViews(facts: DomainFacts): readonly DomainView[] {
   const views: DomainView[] = [];
   for (const job of facts.state.jobs.values()) {
     for (const service of job.spec.services) {
-      if (service.routes === undefined) continue;
-      const healthyTasks = routedTasks(facts.state, job, service).length;
-      for (const route of service.routes) {
+      for (const route of service.routes ?? []) {
+        const probes = probesOf(facts.state, job, service, route);
         const { nextAttemptAtMs } = facts.standing(route.domain);
         const certificate = facts.certificateOf(route.domain);
         const outer =
           serviceVerdict(facts, job, service) ?? domainVerdict(facts, route.domain, certificate);
         const inner =
-          healthyTasks === 0
-            ? taskProblem(job, service)
-            : portProblem(route.port, facts.portsOf(service));
+          probes.length === 0
+            ? emptyVerdict(facts.state, job, service, facts.nowMs)
+            : probedVerdict(
+                route.port,
+                facts.resultOf(probes),
+                facts.state.tasksOfJob(job.name),
+                facts.nowMs,
+              );
         views.push({
           ...route,
           url: routeUrl(route, facts.settings?.httpsPort),
           job: job.name,
           service: service.name,
-          healthyTasks,
+          healthyTasks: probes.length,
           ...combined(outer, inner),
           certificate,
           nextAttemptAt: nextAttemptAtMs === null ? null : new Date(nextAttemptAtMs).toISOString(),
@@ -126,34 +141,30 @@ function failing(code: IngressCode, message: string, hint: string): Verdict {
   return { state: "failing", problem: { code, message, hint } };
 }
 
+function waiting(code: IngressCode, message: string): Verdict {
+  return { state: "waiting", problem: { code, message, hint: "orch continues by itself." } };
+}
+
 /** Null if nothing keeps requests from the service. */
 function serviceVerdict(facts: DomainFacts, job: Job, service: ServiceSpec): Verdict | null {
   const { settings, fleet } = facts;
-  if (job.stopped.includes(service.name)) return { state: "stopped", problem: null };
+  const isIdle = service.replicas === 0 && !hasChangingSlots(service);
+  if (isIdle || job.stopped.includes(service.name)) return { state: "stopped", problem: null };
   if (settings?.isEnabled !== true) {
     const problem = { message: "The ingress is not enabled", hint: "Run `orch ingress enable`." };
-    return {
-      state: "off",
-      problem: { ...problem, code: "ingress-off", remedy: ["ingress", "enable"] },
-    };
+    // The first time, the user must choose an authority.
+    const remedy = settings && { remedy: ["ingress", "enable"] };
+    return { state: "off", problem: { code: "ingress-off", ...problem, ...remedy } };
   }
   if (fleet.proxies.some(({ state }) => state === "serving")) return null;
   if (fleet.proxies.some(({ state }) => state === "starting"))
-    return { state: "waiting", problem: null };
+    return waiting("proxy-starting", "The proxies are starting");
   const [first] = fleet.proxies.flatMap(({ name, problem }) =>
     problem ? { name, ...problem } : [],
   );
-  return first === undefined
-    ? failing(
-        "proxy-missing",
-        "No node has the labels that the ingress asks for",
-        "See `orch ingress status`.",
-      )
-    : failing(
-        first.code ?? "proxy-failing",
-        `No proxy serves. On ${first.name}: ${first.message}`,
-        first.hint,
-      );
+  if (first === undefined) return { state: "failing", problem: NO_PROXY };
+  const { code = "proxy-failing", name, message, hint } = first;
+  return failing(code, `No proxy serves. On ${name}: ${message}`, hint);
 }
 
 function domainVerdict(
@@ -165,8 +176,12 @@ function domainVerdict(
   const add = "Add one with `orch cert add`.";
   if (certificate === null && settings?.authority.kind === "none")
     return failing("certificate-missing", "No certificate covers this domain", add);
-  if (certificate === null) return { state: problem === null ? "waiting" : "failing", problem };
-  const leftMs = Date.parse(certificate.expiresAt) - nowMs;
+  const leftMs = certificate === null ? 0 : Date.parse(certificate.expiresAt) - nowMs;
+  if (leftMs <= 0 && settings?.authority.kind !== "none") {
+    if (problem === null) return waiting("certificate-pending", "Its certificate is being ordered");
+    if (problem.code === "certificate-pending") return { state: "waiting", problem };
+  }
+  if (certificate === null) return { state: "failing", problem };
   const day = certificate.expiresAt.slice(0, 10);
   if (leftMs <= 0) {
     const cause = problem === null ? "" : `. ${problem.message}`;
@@ -180,7 +195,7 @@ function domainVerdict(
   if (refusal !== undefined)
     return failing("certificate-failed", `HAProxy refuses the certificate on ${refusal}`, add);
   if (fleet.offers.some(({ domains }) => (domains.get(domain) ?? null) === null))
-    return { state: "waiting", problem: null };
+    return waiting("proxy-starting", "Not all proxies have its certificate yet");
   if (problem !== null || certificate.renewsAt !== null || leftMs > EXPIRY_WARNING_MS)
     return { state: "serving", problem };
   const message = `The certificate expires on ${day}, and orch does not renew it`;
@@ -191,33 +206,9 @@ function domainVerdict(
 }
 
 /** A problem of the tasks must not hide that the certificate is not renewed. */
-function combined(outer: Verdict, inner: IngressProblem | null): Verdict {
-  if (outer.state !== "serving" || inner === null) return outer;
+function combined(outer: Verdict, { state, problem }: Verdict): Verdict {
+  if (outer.state === "waiting" && state === "failing") return { state, problem };
+  if (outer.state !== "serving" || problem === null) return outer;
   const also = outer.problem === null ? "" : `. ${outer.problem.message}`;
-  return { state: "failing", problem: { ...inner, message: inner.message + also } };
-}
-
-function portProblem(port: number, open: readonly number[] | null): IngressProblem | null {
-  if (open === null || open.includes(port)) return null;
-  const instead = open.length === 0 ? "" : `. It listens on ${someInWords(open.map(String))}`;
-  const hint = "Set `port` in `x-orch.domain`, and let the program listen on 0.0.0.0.";
-  return {
-    code: "route-port-closed",
-    message: `The service does not listen on port ${port}${instead}`,
-    hint,
-  };
-}
-
-function taskProblem({ name }: Job, service: ServiceSpec): IngressProblem {
-  if (needsAddress(service))
-    return {
-      code: "route-no-task",
-      message: "The service has no healthy task",
-      hint: `See \`orch job status ${name}\`.`,
-    };
-  return {
-    code: "route-no-overlay",
-    message: "The proxy cannot reach the service, because its job is not in the overlay",
-    hint: "`orch doctor` says why the nodes have no overlay. Then run the job again.",
-  };
+  return { state, problem: { ...problem, message: problem.message + also } };
 }

@@ -38,7 +38,14 @@ export async function examine(settings: NodeSettings, timeoutMs: number): Promis
   const detach = (await isService(dataDir).catch(() => false)) ? "" : " --detach";
   const [node, found] = unchecked(settings, detach);
   const { checkMachine } = await import("./machine.ts");
-  const subject = { settings, node, site: savedSite(dataDir), overlay: null, isAlone: false };
+  const subject = {
+    settings,
+    node,
+    site: savedSite(dataDir),
+    overlay: null,
+    isAlone: false,
+    served: [],
+  };
   const { findings } = await checkMachine(subject, "full");
   return doctorView(
     "machine",

@@ -1,6 +1,7 @@
 import type { CheckName, DoctorView, Finding, FindingView } from "../../../contract/doctor.ts";
 import type { OverlayStatus } from "../../features/overlay/overlay.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
+import type { OpenPort } from "./ports.ts";
 
 /** The machine that is checked, and what is known about its node. */
 export interface Subject {
@@ -12,6 +13,8 @@ export interface Subject {
   readonly overlay: OverlayStatus | null;
   /** Whether the node is the only one of its cluster, and so needs no open port. */
   readonly isAlone: boolean;
+  /** The ports of its proxy and its tasks. */
+  readonly served: readonly OpenPort[];
 }
 
 export function problem(check: CheckName, message: string, fix: string | null, hint = ""): Finding {

@@ -1,8 +1,11 @@
 import { networkInterfaces } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
+import { present } from "../../../lib/assert.ts";
 import { listInWords } from "../../../lib/words.ts";
 import type { Finding } from "../../../contract/doctor.ts";
+import type { IngressSettings } from "../../../state/ingress/routes.ts";
+import { isRoot } from "../../machine/settings/flags.ts";
 import { ownAddresses } from "../../machine/machine.ts";
 import { run } from "../../features/overlay/command.ts";
 import { firewalldRules, withoutZone } from "../../features/overlay/firewall/firewalld.ts";
@@ -12,6 +15,7 @@ import { hostsOf } from "../../features/overlay/tunnel/paths.ts";
 import { note, problem, shellWord, type Subject } from "./finding.ts";
 import { wantsOverlay } from "./overlay.ts";
 import { type Drop, findDrop, iptablesTable, nftTable, type Packet } from "./packet-filter.ts";
+import { ingressPorts, type OpenPort, openPorts } from "./ports.ts";
 
 /** A firewall of this machine that keeps other nodes from the node's port. */
 export interface Barrier {
@@ -33,6 +37,15 @@ export interface Listing {
 const ZONE_MS = 5_000;
 const KEEP_NFT = "To keep this after a reboot, add it to the file from which the table is loaded.";
 
+const CALLERS = {
+  peers: "other nodes",
+  discovery: "nodes that look for this one in the local network",
+  ingress: "the clients of the ingress",
+  tasks: "the clients of this node's tasks",
+} as const;
+
+type Closed = Barrier & OpenPort;
+
 const chainSchema = z.object({
   family: z.string(),
   table: z.string(),
@@ -46,23 +59,52 @@ export async function checkFirewall(
   subject: Subject,
 ): Promise<{ findings: Finding[]; barriers: Barrier[] }> {
   const { settings, site } = subject;
-  const port = tunnelPort(settings.listen);
-  if (port === 0) return { findings: [], barriers: [] };
+  const listings = await readListings();
+  const closed = closedIn(listings, openPorts(subject), settings);
+  const findings = sureGroups(closed).map((group) => closedFinding(group, subject.isAlone));
+  const barriers = closed.filter(({ use }) => use === "peers");
+  const inside =
+    wantsOverlay(settings) && tunnelPort(settings.listen) !== 0
+      ? listings.flatMap((listing) => dropsOverlay(listing, site?.tag ?? "00000000") ?? [])
+      : [];
+  return { findings: [...findings, ...inside], barriers };
+}
+
+/** The same check for the ports of a proxy alone. */
+export async function closedIngressPorts(
+  settings: Subject["settings"],
+  ingress: IngressSettings,
+): Promise<(Finding & { readonly ports: readonly number[] })[]> {
+  const closed = closedIn(isRoot() ? await readListings() : [], ingressPorts(ingress), settings);
+  return sureGroups(closed).map((group) => ({
+    ...closedFinding(group, false),
+    ports: group.map(({ port }) => port),
+  }));
+}
+
+function closedIn(
+  listings: readonly Listing[],
+  ports: readonly OpenPort[],
+  settings: Subject["settings"],
+): Closed[] {
+  const listen = [`/ip4/${settings.publish === "::" ? "0.0.0.0" : settings.publish}/tcp/80`];
+  const [ofNodes, ofClients] = [devicesOf(settings), devicesOf({ listen, advertise: [] })];
+  return ports.flatMap((port) =>
+    listings.flatMap((listing) => {
+      const isForNodes = port.use === "peers" || port.use === "discovery";
+      const barrier = barrierIn(listing, port, isForNodes ? ofNodes : ofClients);
+      return barrier === null ? [] : { ...barrier, ...port };
+    }),
+  );
+}
+
+function devicesOf(settings: Parameters<typeof ownAddresses>[0]): string[] {
   const hosts = hostsOf(ownAddresses(settings, []));
-  const devices = Object.entries(networkInterfaces()).flatMap(([device, addresses = []]) =>
+  return Object.entries(networkInterfaces()).flatMap(([device, addresses = []]) =>
     addresses.some(({ address, family }) => family === "IPv4" && hosts.includes(address))
       ? device
       : [],
   );
-  const listings = await readListings();
-  const protocols = wantsOverlay(settings) ? (["tcp", "udp"] as const) : (["tcp"] as const);
-  const barriers = protocols.flatMap((protocol) =>
-    listings.flatMap((listing) => barrierIn(listing, { protocol, port }, devices) ?? []),
-  );
-  const inside = wantsOverlay(settings)
-    ? listings.flatMap((listing) => dropsOverlay(listing, site?.tag ?? "00000000") ?? [])
-    : [];
-  return { findings: [...closedPorts(subject, barriers), ...inside], barriers };
 }
 
 async function readListings(): Promise<Listing[]> {
@@ -130,15 +172,24 @@ function opening(
   };
 }
 
-/** One finding for each firewall that surely drops the node's port. */
-function closedPorts({ settings, isAlone }: Subject, barriers: readonly Barrier[]): Finding[] {
-  const sure = barriers.filter(({ isSure }) => isSure);
-  return [...Map.groupBy(sure, ({ firewall }) => firewall)].map(([firewall, own]) => {
-    const protocols = listInWords(own.map(({ protocol }) => protocol.toUpperCase()));
-    const message = `The firewall, ${firewall}, closes ${protocols} port ${tunnelPort(settings.listen)} to other nodes`;
-    const fix = own.map((barrier) => barrier.fix).join(" && ");
-    return (isAlone ? note : problem)("firewall", message, fix, own[0]?.hint);
-  });
+/** The ports that are surely closed, by firewall and use. */
+function sureGroups(closed: readonly Closed[]): Closed[][] {
+  const sure = closed.filter(({ isSure }) => isSure);
+  return [...Map.groupBy(sure, ({ firewall, use }) => `${firewall} ${use}`).values()];
+}
+
+function closedFinding(group: readonly Closed[], isAlone: boolean): Finding {
+  const { firewall, use, hint } = present(group[0], "a group has a member");
+  const protocols = listInWords([...new Set(group.map(({ protocol }) => protocol.toUpperCase()))]);
+  const ports = [...new Set(group.map(({ port }) => String(port)))];
+  const message = `The firewall, ${firewall}, closes ${protocols} port${ports.length > 1 ? "s" : ""} ${listInWords(ports)} to ${CALLERS[use]}`;
+  const isNeeded = use === "ingress" || (use === "peers" && !isAlone);
+  return (isNeeded ? problem : note)(
+    "firewall",
+    message,
+    group.map(({ fix }) => fix).join(" && "),
+    hint,
+  );
 }
 
 /** A node makes iptables and firewalld let its interfaces pass, but edits no table of a person. */

@@ -152,7 +152,7 @@ async function checkOwnPorts({ settings, node }: Subject): Promise<Finding[]> {
 async function taken(port: string, message: string, hint: string): Promise<Finding> {
   const nothingHeld = { site: null, heldPorts: new Set<string>() };
   const [listener] = await findListeners(nothingHeld, [port]).catch(() => []);
-  const pid = /\(pid (\d+)\)$/.exec(listener?.program ?? "")?.[1];
+  const pid = listener?.pid;
   if (pid === undefined) return problem("ports", message, null, hint);
   // Process 1 holds the ports of systemd's socket units.
   const fix = pid === "1" ? "systemctl list-sockets" : `kill ${pid}`;

@@ -5,6 +5,7 @@ import { since } from "../../../state/schemas/levels.ts";
 import { nodeSchema } from "../../../contract/nodes.ts";
 import type { DoctorView } from "../../../contract/doctor.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
+import type { Ingress } from "../../features/ingress/ingress.ts";
 import { type Surveyed, surveyIngress } from "../../features/ingress/survey.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Overlay } from "../../features/overlay/overlay.ts";
@@ -18,6 +19,7 @@ import { doctorView, problem, type Subject } from "./finding.ts";
 import { judgeIngress } from "./ingress.ts";
 import { CHECK_MS, checkMachine } from "./machine.ts";
 import { tryTcp } from "./paths.ts";
+import { ingressPorts, publishedPorts } from "./ports.ts";
 import { judgeCluster } from "./verdict.ts";
 import { type AskForCheckup, visitAll } from "./visits.ts";
 
@@ -32,6 +34,7 @@ export const CHECKUP = {
   callers: "members",
 } as const;
 
+type LocalIngress = Surveyed & Pick<Ingress, "proxySettings">;
 type Local = Pick<LocalNode, "node" | "request">;
 
 /** The part of `orch doctor` that runs inside a node. */
@@ -39,7 +42,7 @@ export class NodeDoctor {
   readonly #settings: NodeSettings;
   readonly #local: Local;
   readonly #overlay: Overlay;
-  readonly #ingress: Surveyed;
+  readonly #ingress: LocalIngress;
   readonly #ask: AskForCheckup;
 
   constructor(
@@ -47,7 +50,7 @@ export class NodeDoctor {
     local: Local,
     overlay: Overlay,
     settings: NodeSettings,
-    ingress: Surveyed,
+    ingress: LocalIngress,
   ) {
     this.#settings = settings;
     this.#local = local;
@@ -151,6 +154,10 @@ export class NodeDoctor {
       site: range === null ? null : { range, tag: tagOf(nodeId(node.local().id)) },
       overlay: (await within(overlay.status(), STATUS_MS)) ?? unknown,
       isAlone: node.memberList.members.length <= 1,
+      served: [
+        ...ingressPorts(this.#ingress.proxySettings),
+        ...node.worker.unfinished.flatMap(publishedPorts),
+      ],
     };
   }
 

@@ -112,19 +112,20 @@ function judgePort(visit: Visit, inbound: readonly Tried[]): Finding[] {
   const message = `${who} cannot connect to TCP ${first.address} (${first.failure})`;
   const [barrier] = barriers;
   if (!visit.node.holdsLog && failed.every(({ mayBeBehindNat }) => mayBeBehindNat))
-    return [note("ports", message, barrier?.fix ?? null, "This is normal for a node behind NAT.")];
-  if (barrier !== undefined)
-    return [
-      problem(
-        "ports",
-        `${message}, probably because of ${barrier.firewall}`,
-        barrier.fix,
-        barrier.hint,
-      ),
-    ];
+    return aboutTcp(
+      note("ports", message, barrier?.fix ?? null, "This is normal for a node behind NAT."),
+    );
+  if (barrier !== undefined) {
+    const { firewall, fix, hint } = barrier;
+    return aboutTcp(problem("ports", `${message}, probably because of ${firewall}`, fix, hint));
+  }
   const hint =
     "Allow the port in the firewall of your provider or router, and in the callers' rules for outgoing packets. If the address is wrong, use --advertise.";
-  return [problem("ports", message, null, hint)];
+  return aboutTcp(problem("ports", message, null, hint));
+}
+
+function aboutTcp(finding: Finding): Finding[] {
+  return [{ ...finding, protocol: "tcp" }];
 }
 
 /**

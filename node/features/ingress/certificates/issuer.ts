@@ -8,7 +8,7 @@ import { ACCOUNT, ACCOUNT_ID, AUTHORITY, DOMAIN, EMPTY_RECORD, ROOT_ID } from ".
 import { factsOf } from "./pem.ts";
 import * as plan from "./plan.ts";
 import type { Action, Notes, Situation } from "./plan.ts";
-import { FINE, type Standing, standingOf } from "./standing.ts";
+import { codeOf, FINE, type Standing, standingOf } from "./standing.ts";
 import { Steps } from "./steps.ts";
 
 /** How many steps run at once. Probes count apart, because those of bad names are slow. */
@@ -124,8 +124,9 @@ export class Issuer {
     // A list of all domains shares one survey.
     if (this.#survey === null) queueMicrotask(() => (this.#survey = null));
     this.#survey ??= this.#look();
-    const { problem, nextAttemptAtMs } = standingOf(this.#survey.situationOf(domain));
-    return { problem: problem && { code: "certificate-failed", ...problem }, nextAttemptAtMs };
+    const situation = this.#survey.situationOf(domain);
+    const { problem, nextAttemptAtMs } = standingOf(situation);
+    return { problem: problem && { ...problem, code: codeOf(situation) }, nextAttemptAtMs };
   }
 
   get #isActive(): boolean {

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { type Attempts, type DomainRecord, EMPTY_RECORD } from "./kinds.ts";
 import * as plan from "./plan.ts";
 import type { Finding, Notes, Situation } from "./plan.ts";
-import { standingOf } from "./standing.ts";
+import { codeOf, standingOf } from "./standing.ts";
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 const START = 20_000 * DAY;
@@ -42,6 +42,23 @@ function attempted(change: (attempts: Attempts) => Attempts): DomainRecord {
 
 const stepAt = (...given: Parameters<typeof situation>): plan.Step =>
   plan.nextStep(situation(...given));
+
+test("a first error is no failure, and neither is a name that the manager cannot reach", () => {
+  const codes = (next: (notes: Notes, nowMs: number) => Notes): string => {
+    let notes: Notes = {};
+    const all = [0, 3_000, 6_000].map((nowMs) =>
+      codeOf(situation(nowMs, { notes: (notes = next(notes, nowMs)) })),
+    );
+    return all.join(" ").replaceAll("certificate-", "");
+  };
+  const finding = (found: Finding): string =>
+    codes(({ probed }, nowMs) => ({ probed: plan.afterProbe(probed, found, nowMs) }));
+  expect(codes((notes, nowMs) => plan.afterPause(notes, PROBLEM, nowMs))).toBe(
+    "pending pending failed",
+  );
+  expect(finding(MISSING)).toBe("pending failed failed");
+  expect(finding({ ...ELSEWHERE, isUnreached: true })).toBe("pending pending pending");
+});
 
 interface Phase {
   readonly forMs: number;

@@ -43,6 +43,8 @@ export interface Finding {
   /** Null if the proxies answer at all addresses of the name. */
   readonly problem: IngressProblem | null;
   readonly nameExists: boolean;
+  /** Set if nobody has answered. A manager behind NAT may not reach its own public address. */
+  readonly isUnreached?: boolean;
 }
 
 /** The last probe, which counts until `untilMs`. Probes have found the same since `sinceMs`. */

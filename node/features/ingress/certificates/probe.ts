@@ -50,6 +50,7 @@ export function explain(target: Omit<Target, "thumbprint">, visits: readonly Vis
   const found = (message: string, hint: string): Finding => ({
     problem: { message, hint },
     nameExists: visits.length > 0,
+    isUnreached: visits.length > 0 && visits.every(({ outcome }) => outcome !== "other"),
   });
   if (visits.length === 0)
     return found(

@@ -1,4 +1,4 @@
-import type { IngressProblem } from "../../../../contract/ingress.ts";
+import type { IngressCode, IngressProblem } from "../../../../contract/ingress.ts";
 import { allowedAtMs, attemptsAt, dueAtMs, LOOKS, nextStep, type Situation } from "./plan.ts";
 
 export interface Standing {
@@ -16,6 +16,18 @@ const SLOW: IngressProblem = {
 };
 
 const WATCHED = "orch keeps checking the name, and orders as soon as it is right.";
+
+/** An error that has cost no validation counts as a failure after so many more tries. */
+const RETRIES = 2;
+
+/** Tells a problem that may still pass by itself from a failure. */
+export function codeOf({ authority, record, notes: { pause, probed } }: Situation): IngressCode {
+  const { order, failure } = attemptsAt(record, authority?.id ?? "");
+  const isUnsure =
+    order === null && probed?.problem && (probed.isUnreached || probed.atMs === probed.sinceMs);
+  const mayPass = pause?.problem ? pause.count < RETRIES : isUnsure;
+  return mayPass && failure === null ? "certificate-pending" : "certificate-failed";
+}
 
 /** Explains what a domain's certificate waits for. */
 export function standingOf(situation: Situation): Standing {

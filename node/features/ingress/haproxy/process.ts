@@ -45,8 +45,7 @@ export function proxyFolder(dataDir: string): string {
 export function setupOf(settings: IngressSettings, publish: string): ProxySetup {
   const { httpPort, httpsPort, loadBalancers } = settings;
   const all = ["0.0.0.0", ...(existsSync("/proc/net/if_inet6") ? ["::"] : [])];
-  const limits = readFileSync("/proc/self/limits", "utf8");
-  const files = Number(/^Max open files\s+\S+\s+(\d+)/m.exec(limits)?.[1] ?? Infinity);
+  const files = fileLimit("self");
   return {
     httpPort,
     httpsPort,
@@ -57,17 +56,31 @@ export function setupOf(settings: IngressSettings, publish: string): ProxySetup 
   };
 }
 
+/** The hard limit of a process. /proc may hide those of other users. */
+function fileLimit(pid: string): number {
+  try {
+    const limits = readFileSync(`/proc/${pid}/limits`, "utf8");
+    return Number(/^Max open files\s+\S+\s+(\d+)/m.exec(limits)?.[1] ?? Infinity);
+  } catch {
+    return Infinity;
+  }
+}
+
 /** Says if the node's limit of open files leaves its proxy fewer connections than usual. */
-export function shortageOf({
-  maxConnections,
-}: Pick<ProxySetup, "maxConnections">): IngressProblem | undefined {
+export function shortageOf(
+  { maxConnections }: Pick<ProxySetup, "maxConnections">,
+  machineFiles: number = fileLimit("1"),
+): IngressProblem | undefined {
   const { connections } = PROXY_LIMITS;
   if (maxConnections >= connections) return undefined;
   const [own, usual] = [maxConnections, connections].map((each) => each.toLocaleString("en"));
   const files = connections * FILES_PER_CONNECTION;
   return {
     message: `The proxy takes only ${own} connections instead of ${usual}, because the node may open too few files`,
-    hint: `Start the node again with \`ulimit -n ${files}\`, or with \`LimitNOFILE=${files}\` in its systemd unit.`,
+    hint:
+      machineFiles < files
+        ? `The machine's first process may open only ${machineFiles} files too. Raise that limit to ${files} where the machine or its container is started.`
+        : `Start the node again with \`ulimit -n ${files}\`, or with \`LimitNOFILE=${files}\` in its systemd unit.`,
   };
 }
 

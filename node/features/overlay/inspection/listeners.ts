@@ -5,6 +5,7 @@ export interface Listener {
   /** Such as `80/tcp`. */
   readonly port: string;
   readonly program: string;
+  readonly pid?: string | undefined;
 }
 
 const WILDCARDS: ReadonlySet<string> = new Set(["*", "0.0.0.0", "::"]);
@@ -13,7 +14,7 @@ const WILDCARDS: ReadonlySet<string> = new Set(["*", "0.0.0.0", "::"]);
 export async function findListeners(
   overlay: Pick<LocalOverlay, "site" | "heldPorts">,
   ports: readonly string[],
-): Promise<readonly Listener[]> {
+): Promise<Listener[]> {
   // The agent may take or release a port while the list is made.
   const wanted = new Set(ports.filter((port) => !overlay.heldPorts.has(port)));
   const all = parseListeners(await run("ss", ["-Hlntup"]), overlay.site?.publish ?? null);
@@ -34,6 +35,7 @@ export function parseListeners(output: string, publish: string | null): readonly
     const name = Number(pid) === process.pid ? "orch itself" : other;
     return {
       port: `${port}/${protocol}`,
+      pid,
       program: name === undefined ? "the kernel or an unknown program" : `${name} (pid ${pid})`,
     };
   });

@@ -1,0 +1,42 @@
+import type { Assignment } from "../../../runtime/worker/checkpoint.ts";
+import type { IngressSettings } from "../../../state/ingress/routes.ts";
+import { tunnelPort } from "../../features/overlay/requirements.ts";
+import { MDNS_PORT } from "../../network/libp2p/mdns.ts";
+import type { Subject } from "./finding.ts";
+import { wantsOverlay } from "./overlay.ts";
+import type { Packet } from "./packet-filter.ts";
+
+/** A port that other machines must reach through this machine's firewall. */
+export interface OpenPort extends Pick<Packet, "protocol" | "port"> {
+  readonly use: "peers" | "discovery" | "ingress" | "tasks";
+}
+
+/**
+ * Every port that orch opens to other machines. The API, with its metrics and the page, listens
+ * only on loopback. `dropsOverlay` checks the ports inside the overlay.
+ */
+export function openPorts({ settings, node, isAlone, served }: Subject): readonly OpenPort[] {
+  const ports = new Set(settings.listen.map((address) => tunnelPort([address])));
+  const all = [...ports].map((port): OpenPort => ({ use: "peers", protocol: "tcp", port }));
+  if (wantsOverlay(settings))
+    all.push({ use: "peers", protocol: "udp", port: tunnelPort(settings.listen) });
+  if (settings.discovery && node === "runs" && !isAlone)
+    all.push({ use: "discovery", protocol: "udp", port: MDNS_PORT });
+  return [...all, ...served].filter(({ port }) => port !== 0);
+}
+
+/** The health address is on these too. A load balancer on loopback needs no open port. */
+export function ingressPorts(settings: IngressSettings | null): readonly OpenPort[] {
+  if (settings === null || settings.loadBalancers.some((each) => /^(?:127\.|::1\b)/.test(each)))
+    return [];
+  const { httpPort, httpsPort } = settings;
+  return [httpPort, httpsPort].map((port) => ({ use: "ingress", protocol: "tcp", port }));
+}
+
+/** Packets for a container with its own network are forwarded, and so pass the rules for input. */
+export function publishedPorts({ container }: Assignment): readonly OpenPort[] {
+  if (container.image !== null && container.options.networkMode !== "host") return [];
+  return container.ports.flatMap(({ host, protocol, address }) =>
+    address === undefined ? { use: "tasks", protocol, port: host } : [],
+  );
+}
