@@ -61,3 +61,13 @@ export function withValue(variable: string): string {
   if (variable.includes("=")) return variable;
   return `${variable}=${process.env[variable] ?? ""}`;
 }
+
+/** Returns the newest task of each slot. */
+export function newestOfSlots(tasks: readonly TaskView[]): TaskView[] {
+  const newest = new Map<string, TaskView>();
+  for (const task of tasks) {
+    const known = newest.get(task.slot);
+    if (known === undefined || known.createdAt <= task.createdAt) newest.set(task.slot, task);
+  }
+  return [...newest.values()];
+}

@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { rememberCluster } from "./output/command-line.ts";
 import { parseFlagDurationMs } from "./duration.ts";
 import type { Client } from "./client/client.ts";
 import type { Use } from "./full-name.ts";
@@ -39,6 +40,7 @@ export async function withContext(
   const timeoutMs = flags.timeout === undefined ? null : parseTimeoutMs(flags.timeout);
   const json = flags.json ?? false;
   const quiet = flags.quiet ?? false;
+  rememberCluster(flags);
   const client = clientFor(flags, timeoutMs ?? DEFAULT_TIMEOUT_MS);
   try {
     await body({ client, json, quiet, timeoutMs });

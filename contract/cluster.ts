@@ -1,9 +1,10 @@
 import { z } from "zod";
+import { conditionSchema } from "./conditions.ts";
 import type { DataOf } from "../state/schemas/data.ts";
 import { upgradeSchema } from "../state/schemas/upgrade.ts";
 import { count, named, shape, time, writeSchema } from "./common.ts";
 import { backupKeySchema, EMPTY_BODY, NAME_SCHEMA, QUERY, WRITE_QUERY } from "./input.ts";
-import { one, read, route, write } from "./route.ts";
+import { listOf, one, read, route, write } from "./route.ts";
 
 export const eventSchema = shape("Event", {
   index: count.describe("The log entry that caused the event"),
@@ -112,6 +113,12 @@ export const backupLineSchema: z.ZodType = named(
 );
 
 export const CLUSTER_ROUTES = {
+  listConditions: read({
+    path: "/v1/conditions",
+    summary: "Lists what is wrong or under way in the cluster, with problems first",
+    answer: listOf(conditionSchema),
+    faults: ["no-manager", "too-old"],
+  }),
   getCluster: read({
     path: "/v1/cluster",
     summary: "Returns the state of the cluster as a whole",

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { conditionSchema, deploymentSchema } from "./conditions.ts";
 import { runSchema, scheduleSchema } from "../state/schemas/batch.ts";
 import { contentSchema } from "../state/schemas/command.ts";
 import type { DataOf } from "../state/schemas/data.ts";
@@ -25,6 +26,7 @@ export const rolloutViewSchema = z
       .string()
       .nullable()
       .describe("The latest failure, or the one that caused an automatic rollback"),
+    failedTask: z.string().optional().describe("The id of the task at which it has failed"),
   })
   .describe("The last update or rollback; absent if the service had none or is stopped");
 export interface RolloutView extends DataOf<typeof rolloutViewSchema> {}
@@ -82,6 +84,8 @@ export const serviceSchema = shape("Service", {
   ended: count
     .exactOptional()
     .describe("How many of these are no batch work, and no other service waits for them"),
+  runsOnce: z.literal(true).exactOptional().describe("Set if it has ended, and never restarts"),
+  lacksNodes: z.literal(true).exactOptional().describe("Set if it is global, and matches no node"),
   rollout: rolloutViewSchema.exactOptional(),
   outdated: count.describe("How many tasks run an earlier version and will be replaced"),
   desired: count.describe("How many tasks should run now; 0 if the service is stopped"),
@@ -105,6 +109,8 @@ export const jobSchema = shape("Job", {
     .object({ job: z.string(), service: z.string() })
     .exactOptional()
     .describe("Set if the job is a one-off command; names the service that it runs like"),
+  deployment: deploymentSchema.exactOptional().describe("The last one since feature level 3"),
+  conditions: z.array(conditionSchema).exactOptional().describe("Older managers send none"),
   createdAt: time,
   updatedAt: time,
 });

@@ -84,6 +84,7 @@ export interface Finding {
   readonly tone: Tone;
   readonly title: string;
   readonly reason: string;
+  readonly since: string | null;
   readonly about: { readonly kind: "job" | "node"; readonly name: string } | null;
   readonly commands: readonly { readonly purpose: string; readonly command: string }[];
 }
@@ -123,6 +124,7 @@ export type View =
   | { readonly kind: "fault"; readonly fault: Fault }
   | {
       readonly kind: "overview";
+      readonly headline: Badge;
       readonly findings: readonly Finding[];
       readonly nodes: readonly NodeCard[];
       /** The tasks that have no node. */

@@ -23,6 +23,16 @@ export function isoTime(timeMs: Millis): string {
   return `${date}T${clock.map((part) => pad(part, 2)).join(":")}.${pad(ms % 1000, 3)}Z`;
 }
 
+/** Reads what `isoTime` has written. */
+export function parseIsoTime(text: string): Millis {
+  const at = (from: number, length = 2): number => Number(text.slice(from, from + length));
+  const [year, fromMarch] = [at(0, 4) - Number(at(5) <= 2), (at(5) + 9) % 12];
+  const leaps = Math.floor(year / 4) - Math.floor(year / 100) + Math.floor(year / 400);
+  const days = 365 * year + leaps + Math.floor((153 * fromMarch + 2) / 5) + at(8) - 1;
+  const seconds = (at(11) * 60 + at(14)) * 60 + at(17);
+  return (days - EPOCH_SHIFT_DAYS) * DAY_MS + seconds * 1000 + at(20, 3);
+}
+
 /** Converts a number of days since 1970 to a date in the Gregorian calendar. */
 function civil(daysSince1970: number): { year: number; month: number; day: number } {
   const days = daysSince1970 + EPOCH_SHIFT_DAYS;

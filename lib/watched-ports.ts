@@ -1,3 +1,6 @@
+/** Nothing waits for a port of a task that has run for this long. Perhaps only a leader listens. */
+export const PORT_WAIT_MS = 120_000;
+
 /** The part of a task's view that the API and the CLI both judge by. */
 interface Task {
   readonly state: string;

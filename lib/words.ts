@@ -12,6 +12,18 @@ export function someInWords(names: readonly string[]): string {
   return listInWords(more > 0 ? [...names.slice(0, MAX_NAMED), `${more} more`] : names);
 }
 
-export function counted(count: number, thing: string): string {
-  return `${count} ${thing}${count === 1 ? "" : "s"}`;
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+/** Other first words may be names, which keep their spelling. */
+const PLAIN_WORD = /^(?:the|no|slot|task|run|may|version|waits|updating|rolling|rolled)(?= )/;
+
+/** The cluster's messages are often parts of a sentence. Empty parts are left out. */
+export function sentences(...parts: readonly (string | null)[]): string {
+  return parts
+    .flatMap((part) => part || [])
+    .map((part) => part.replace(PLAIN_WORD, (word) => word.charAt(0).toUpperCase() + word.slice(1)))
+    .map((part) => (part.endsWith(".") ? part : `${part}.`))
+    .join(" ");
 }

@@ -38,7 +38,7 @@ import { Upgrader } from "./host/upgrade/upgrader.ts";
 
 export interface FeatureParts {
   readonly settings: NodeSettings;
-  readonly loop: LocalNode & Pick<NodeLoop, "counts" | "diskWrites">;
+  readonly loop: LocalNode & Pick<NodeLoop, "counts" | "deliver" | "diskWrites">;
   readonly network: Pick<Network, "isConnected" | "counters">;
   readonly peers: Peers;
   readonly engines: Pick<Engines, "logs" | "open" | "measure"> &
@@ -66,6 +66,7 @@ export function buildFeatures(parts: FeatureParts): Features {
     ...parts,
     closedPorts: (ports) => closedIngressPorts(settings, ports),
     listenersOf,
+    onSurvey: (report) => loop.deliver({ kind: "ingress-surveyed", report }),
   });
   const doctor = new NodeDoctor(peers, loop, overlay, settings, ingress);
   return {

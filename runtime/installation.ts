@@ -17,6 +17,7 @@ export type Program = keyof typeof PROGRAMS;
 const SOURCE_FOLDERS = [
   "cli",
   "compose",
+  "conditions",
   "consensus",
   "contract",
   "io",

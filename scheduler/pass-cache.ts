@@ -161,7 +161,7 @@ function othersOf({ holdReleasedIndex, dateOffsetMs }: ClusterState): string {
   return `${holdReleasedIndex} ${dateOffsetMs}`;
 }
 
-function globalOfJob({ spec }: Job): readonly string[] {
+export function globalOfJob({ spec }: Job): readonly string[] {
   return spec.services.some(isGlobal) ? ["global"] : [];
 }
 

@@ -1,3 +1,4 @@
+import { beginDeployment } from "./apply/deployments.ts";
 import { assert } from "../lib/assert.ts";
 import type { ChangeReader } from "../lib/change-log.ts";
 import { type Fault, fault } from "../lib/errors.ts";
@@ -13,7 +14,7 @@ import type { Config } from "./services/config.ts";
 import { type Index, type NodeId, nodeId, type TaskId } from "./ids.ts";
 import type { Rows } from "./collections/indexed-map.ts";
 import type { Job } from "./jobs/job.ts";
-import type { JobVersion } from "./jobs/job-history.ts";
+import type { Deployment, JobVersion } from "./jobs/job-history.ts";
 import type { ServiceRecord } from "./jobs/service-record.ts";
 import type { NodeRecord } from "./nodes/node-record.ts";
 import { CHANGED, type Outcome, type StateEvent } from "./outcome.ts";
@@ -146,6 +147,11 @@ export class ClusterState {
   /** The versions that the history has of a job. The last one is the present version. */
   versionsOf(job: string): readonly JobVersion[] {
     return this.#tables.history.of(job);
+  }
+
+  /** Undefined if nobody has asked for the job to run since feature level 3. */
+  deploymentOf(job: string): Deployment | undefined {
+    return this.#tables.history.rows.get(job)?.deployment;
   }
 
   /** Returns an equal state on which commands can be tried. It is valid until this one changes. */
@@ -319,6 +325,7 @@ export class ClusterState {
       forgottenOn: [],
     };
     const outcome = dispatch(this.#tables, envelope.command, change);
+    if (outcome.kind === "done") beginDeployment(this.#tables, envelope.command, change);
     if (this.#tables.takeMayHaveUnused()) dropUnused(this.#tables, change);
     if (envelope.key !== null) this.#remember(envelope.key, envelope.command, outcome, index);
     return { outcome, events: change.events, forgottenOn: change.forgottenOn };

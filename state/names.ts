@@ -76,6 +76,8 @@ export function isDomain(text: string): boolean {
 
 /** The configs and secrets of the ingress have names such as `ingress:own:*.example.com`. */
 export const INGRESS_PREFIX = "ingress:";
+/** The config that exists once the ingress has been enabled. */
+export const INGRESS_SETTINGS: string = `${INGRESS_PREFIX}settings`;
 
 export function isIngressName(name: string): boolean {
   return /^ingress:[a-z]{1,16}(?::[a-z0-9.*-]{1,253})?$/.test(name);

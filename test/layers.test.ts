@@ -20,11 +20,21 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   state: ["lib/"],
   scheduler: BASE,
   contract: BASE,
+  conditions: [...BASE, "contract/"],
   compose: BASE,
   runtime: [...BASE, "io/"],
-  node: [...BASE, "io/", "consensus/", "scheduler/", "contract/", "compose/", "runtime/"],
+  node: [
+    ...BASE,
+    "io/",
+    "consensus/",
+    "scheduler/",
+    "conditions/",
+    "contract/",
+    "compose/",
+    "runtime/",
+  ],
   // The CLI reaches a node over HTTP, and starts the node's own program to run or repair one.
-  cli: [...BASE, "io/", "contract/", "compose/", "runtime/"],
+  cli: [...BASE, "io/", "conditions/", "contract/", "compose/", "runtime/"],
   web: ["contract/"],
 };
 
@@ -35,6 +45,7 @@ const CORE = [
   "consensus/",
   "state/",
   "scheduler/",
+  "conditions/",
   "node/core/",
   "runtime/worker/",
   "runtime/memory/engine.ts",

@@ -5,7 +5,7 @@ import {
   UNPACK_SCRIPT,
 } from "../../runtime/layout.ts";
 import { PATIENTLY } from "../../runtime/install-script.ts";
-import { shellWord } from "../ssh/target.ts";
+import { shellWord } from "../../lib/shell.ts";
 
 /* What `orch node add` runs on a machine, as root. Each script can be repeated. */
 

@@ -30,15 +30,19 @@ export async function managerOrLocal<View>(
   }
 }
 
+export function noManagerText({ name, managerAgeMs }: LocalView): string {
+  const heard =
+    managerAgeMs === null
+      ? "It has not heard from a manager since it started"
+      : `It last heard from a manager ${formatAge(managerAgeMs)} ago`;
+  return `No manager answers. This is only what node ${name} knows. ${heard}.`;
+}
+
 async function readLocal<View>(client: Client, path: string, reason: OrchError): Promise<View> {
   try {
-    const { name, managerAgeMs } = await client.get<LocalView>("/debug/raft", LOCAL_MS);
+    const local = await client.get<LocalView>("/debug/raft", LOCAL_MS);
     const view = await client.get<View>(`${path}?consistency=stale`, LOCAL_MS);
-    const heard =
-      managerAgeMs === null
-        ? "It has not heard from a manager since it started"
-        : `It last heard from a manager ${formatAge(managerAgeMs)} ago`;
-    note(`No manager answers. This is only what node ${name} knows. ${heard}.`);
+    note(noManagerText(local));
     return view;
   } catch (error) {
     const knowsNothing = error instanceof OrchError && error.fault.code !== "not-found";

@@ -1,12 +1,17 @@
 import { setTimeout as delay } from "node:timers/promises";
+import { Clock } from "../../conditions/condition.ts";
+import { hopelessAt } from "../../conditions/deployment.ts";
+import { unsettled } from "../../conditions/jobs.ts";
+import { taskText, verdictOf } from "../../conditions/tasks.ts";
+import { olderFacts } from "../older-nodes/facts.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
-import type { JobView } from "../../contract/jobs.ts";
+import type { JobView, ServiceView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { LiveOverlayView, NetworkCheckView } from "../../contract/overlay.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { isTakenOn } from "../../state/overlay/handover.ts";
 import { portName } from "../../state/overlay/rows.ts";
-import { isOver, stateWord } from "../boundary.ts";
+import { isOver } from "../boundary.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import type { Move } from "./stages.ts";
 
@@ -19,7 +24,6 @@ const LOOK_MS = 250;
 const STEADY_MS = 3_000;
 /** How long a published port may stay closed. It may be that nothing ever listens on it. */
 const LISTEN_MS = 60_000;
-const MAX_FAILURES = 4;
 
 /** Waits until all looks are content in one round. Throws OrchError after `limitMs`. */
 export async function waitFor(limitMs: number, looks: readonly Look[]): Promise<void> {
@@ -43,40 +47,41 @@ async function tasksOf(client: Client, { job, service }: Move): Promise<readonly
   return tasks?.filter((task) => task.service === service.name) ?? [];
 }
 
-function serves({ state, desired, pause, healthy: isWell }: TaskView): boolean {
-  return state === "running" && desired === "running" && pause === null && isWell !== false;
+interface Standing {
+  readonly view: ServiceView | undefined;
+  readonly tasks: readonly TaskView[];
+  readonly good: readonly TaskView[];
+  readonly trouble: string;
 }
 
-function trouble({ name }: Move, tasks: readonly TaskView[]): string {
-  const bad = tasks.filter((each) => !serves(each));
-  const task = bad.findLast(({ message }) => message !== "") ?? bad.at(-1);
-  return `${name} is not healthy in orch${task === undefined ? "" : `: ${task.message || stateWord(task)}`}`;
-}
-
-/** Returns a reader of a service's tasks. It throws OrchError if they fail again and again. */
-function watch(client: Client, move: Move): () => Promise<readonly TaskView[]> {
-  let before: number | null = null;
+/** Returns a reader of a service. It throws OrchError if waiting for its tasks does not help. */
+function watch(client: Client, move: Move): () => Promise<Standing> {
+  const startedMs = client.dateMs;
   return async () => {
-    const tasks = await tasksOf(client, move);
-    const attempts = tasks.reduce((sum, task) => sum + Math.max(1, task.attempts), 0);
-    before ??= Math.max(attempts, move.needed);
-    if (
-      tasks.filter(serves).length < move.needed &&
-      attempts - before >= MAX_FAILURES * move.needed
-    )
-      throw failure(trouble(move, tasks));
-    return tasks;
+    const job = await client.get<JobView>(pathOf("jobs", move.job));
+    const [tasks, clock] = [await tasksOf(client, move), new Clock(client.dateMs)];
+    const good = tasks.filter((task) => verdictOf(task, clock) === "ready");
+    const [worst] = unsettled(olderFacts(job, tasks).tasks, clock);
+    const trouble = `${move.name} is not healthy in orch${worst ? `: ${taskText(worst, worst.verdict)}` : ""}`;
+    const endMs = worst ? hopelessAt(worst, false, { startedMs, calmMs: startedMs }) : Infinity;
+    if (good.length < move.needed && clock.isPast(endMs)) throw failure(trouble);
+    return {
+      view: job.services.find(({ name }) => name === move.service.name),
+      tasks,
+      good,
+      trouble,
+    };
   };
 }
 
 export function started(client: Client, move: Move): Look {
   const read = watch(client, move);
   return async () => {
-    const tasks = await read();
+    const { tasks, trouble } = await read();
     const count = tasks.filter(
       ({ desired, startedAt }) => desired === "running" && startedAt !== null,
     ).length;
-    return count >= move.needed ? null : trouble(move, tasks);
+    return count >= move.needed ? null : trouble;
   };
 }
 
@@ -85,14 +90,11 @@ export function healthy(client: Client, move: Move, limitMs: number): Look {
   let steady = { runs: "", sinceMs: 0, listens: false };
   return async () => {
     if (move.needed === 0) return null;
-    const { services } = await client.get<JobView>(pathOf("jobs", move.job));
-    const view = services.find(({ name }) => name === move.service.name);
-    const tasks = await read();
-    const good = tasks.filter(serves);
+    const { view, good, trouble } = await read();
     if (view?.rollout?.kind === "rollback" && good.length === 0)
       throw failure(`${move.name} was rolled back: ${view.rollout.failure}`);
     if (good.length < move.needed || view?.outdated !== 0 || view.rollout?.state === "running")
-      return trouble(move, tasks);
+      return trouble;
     if (good.every((task) => task.healthy === true)) return null;
     const runs = good.map(({ id, attempts }) => `${id} ${attempts}`).join();
     if (runs !== steady.runs) steady = { runs, sinceMs: performance.now(), listens: false };

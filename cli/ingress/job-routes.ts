@@ -1,3 +1,4 @@
+import { wantedRoutes } from "../../conditions/jobs.ts";
 import type { JobDiffView } from "../../contract/history.ts";
 import type { DomainView } from "../../contract/ingress.ts";
 import type { JobView } from "../../contract/jobs.ts";
@@ -7,7 +8,7 @@ import type { CommandContext } from "../context.ts";
 import { note, print } from "../output/output.ts";
 import { poll } from "../wait/poll.ts";
 import { noteProxies } from "./proxy-note.ts";
-import { awaitedRoutes, isUnserved } from "./route-wait.ts";
+import { awaitedRoutes, isUnserved } from "../older-nodes/route-wait.ts";
 import { routeProblems } from "./views.ts";
 
 const PATH = "/v1/domains";
@@ -26,26 +27,28 @@ export async function showRoutes(context: Context, job: string): Promise<void> {
 }
 
 /**
- * Waits until the routes of a running job are served, and prints them. Throws OrchError
- * `cannot-place` if one is not. The routes of a service without replicas need not be served.
+ * Prints the routes of a job whose tasks run. Throws OrchError `cannot-place` if its deployment has
+ * failed at one. Older nodes do not wait for routes, so this does it for them.
  */
 export async function requireRoutes(context: CommandContext, job: JobView): Promise<void> {
   const { client, json, quiet, timeoutMs } = context;
-  const idle = new Set(job.services.flatMap(({ name, desired }) => (desired === 0 ? name : [])));
   const unserved = (all: readonly DomainView[]): readonly DomainView[] =>
-    routesOf(job.name, all).filter((route) => isUnserved(route) && !idle.has(route.service));
+    wantedRoutes({ job, tasks: [], routes: routesOf(job.name, all) }).filter(isUnserved);
   const awaited = awaitedRoutes();
   const all = await poll<readonly DomainView[]>(context, PATH, timeoutMs ?? DEFAULT_WAIT_MS, (it) =>
-    awaited(unserved(it), performance.now()),
+    job.deployment ? [] : awaited(unserved(it), performance.now()),
   ).catch((error: unknown) => {
     const cause = faultOf(error);
     const message = `Job ${job.name} runs, but the state of its domains is not known: ${cause.message}`;
     throw new OrchError({ ...cause, message }, error);
   });
-  const [routes, failed] = [routesOf(job.name, all), unserved(all)];
+  const [routes, failed] = [
+    routesOf(job.name, all),
+    job.deployment?.outcome === "succeeded" ? [] : unserved(all),
+  ];
   const others = routes.filter((route) => !failed.includes(route));
   if (!json && !quiet) await printRoutes(context, routes, others);
-  if (failed.length > 0) throw await notServed(client, job, failed);
+  if (failed.length > 0 || job.deployment?.failure) throw await notServed(client, job, failed);
 }
 
 function routesOf(job: string, all: readonly DomainView[]): readonly DomainView[] {
@@ -67,14 +70,15 @@ async function printRoutes(
 
 async function notServed(
   client: Context["client"],
-  { name, version }: JobView,
+  { name, version, deployment }: JobView,
   routes: readonly DomainView[],
 ): Promise<OrchError> {
   const diff = await client.get<JobDiffView>(pathOf("jobs", name, "/diff")).catch(() => null);
-  const what = routes.length === 1 ? "an address is" : `${routes.length} addresses are`;
+  const what = routes.length <= 1 ? "an address is" : `${routes.length} addresses are`;
   const lines = [
     `Job ${name} runs, but ${what} not served`,
     ...routeProblems(routes, client.dateMs).map((line) => `  ${line}`),
+    ...(routes.length === 0 ? [`  ${deployment?.failure?.cause}`] : []),
   ];
   const hint =
     typeof diff?.from === "number"

@@ -1,12 +1,11 @@
 import type { JobView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
-import { isOver } from "../boundary.ts";
+import { newestOfSlots, isOver } from "../boundary.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { usageError } from "../errors.ts";
 import { tasksOfBatchRuns } from "../output/batch.ts";
 import { bySlot } from "../output/views.ts";
 import { looksLikeTaskId, requireService, type Target } from "../target.ts";
-import { newestOfSlots } from "../wait/job-progress.ts";
 
 /**
  * The most tasks whose output can be merged. Each task needs a stream from the node that answers,

@@ -8,12 +8,16 @@ interface Counts {
   readonly ended?: number;
 }
 
-/** Formats how many tasks run. Finished work is left out, but a service that has ended is not. */
-export function runningText(services: readonly Counts[]): string {
+/** Counts the tasks that run. Finished work is left out, but a service that has ended is not. */
+export function taskCounts(services: readonly Counts[]): { running: number; wanted: number } {
   const sum = (key: keyof Counts): number => services.reduce((n, each) => n + (each[key] ?? 0), 0);
-  const ended = sum("ended");
-  const counts = `${sum("healthy")}/${sum("desired") - sum("complete") + ended}`;
-  return ended === 0 ? counts : `${counts} (${ended} ended)`;
+  return { running: sum("healthy"), wanted: sum("desired") - sum("complete") + sum("ended") };
+}
+
+export function runningText(services: readonly Counts[]): string {
+  const { running, wanted } = taskCounts(services);
+  const ended = services.reduce((sum, each) => sum + (each.ended ?? 0), 0);
+  return `${running}/${wanted}${ended === 0 ? "" : ` (${ended} ended)`}`;
 }
 
 /** Names the services of a job that have ended, with the command that runs each of them again. */

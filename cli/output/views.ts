@@ -1,3 +1,5 @@
+import { isTrouble, type Verdict, verdictOf } from "../../conditions/tasks.ts";
+import { Clock, isProblem } from "../../conditions/condition.ts";
 import type { ConfigView } from "../../contract/configs.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { NodeView, ResourcesView } from "../../contract/nodes.ts";
@@ -100,13 +102,13 @@ export function printJobs(jobs: readonly JobView[], nowMs: number): void {
       formatAge(nowMs - Date.parse(job.updatedAt)),
       job.services.map((service) => service.name).join(", "),
     ]),
-    (row) => jobStyle(jobs[row]?.status),
+    (row) => jobStyle(jobs[row]?.conditions),
   );
 }
 
-export function jobStyle(status: JobView["status"] | undefined): "red" | "yellow" | null {
-  if (status === "failed") return "red";
-  return status === "degraded" || status === "pending" ? "yellow" : null;
+export function jobStyle(conditions: JobView["conditions"]): "red" | "yellow" | null {
+  const worst = conditions?.find(isProblem);
+  return worst === undefined ? null : worst.severity === "critical" ? "red" : "yellow";
 }
 
 export function printServices(job: JobView): void {
@@ -119,12 +121,12 @@ export function printServices(job: JobView): void {
       service.image ?? "-",
       service.message,
     ]),
-    (row) => {
-      const service = job.services[row];
-      if (service === undefined) return null;
-      const { healthy, complete, ended = 0, desired } = service;
-      return healthy + complete - ended < desired ? "yellow" : null;
-    },
+    (row) =>
+      jobStyle(
+        job.conditions?.filter(
+          ({ subject }) => subject.name === `${job.name}.${job.services[row]?.name}`,
+        ),
+      ),
   );
 }
 
@@ -179,7 +181,7 @@ export function taskTable(tasks: readonly TaskView[], nowMs: number): Table {
       ),
       task.message,
     ]),
-    styles: tasks.map((task) => (task.healthy === false ? "yellow" : taskStyle(stateWord(task)))),
+    styles: tasks.map((task) => taskStyle(verdictOf(task, new Clock(nowMs)))),
   };
 }
 
@@ -195,11 +197,9 @@ export function stateText(task: TaskView): string {
   return notes.length === 0 ? state : `${state} (${notes.join(", ")})`;
 }
 
-function taskStyle(state: string): "red" | "yellow" | "dim" | null {
-  if (state === "failed" || state === "rejected" || state === "lost" || state === "orphaned")
-    return "red";
-  if (state === "complete" || state === "stopped") return "dim";
-  return state === "running" ? null : "yellow";
+function taskStyle(verdict: Verdict): "red" | "yellow" | "dim" | null {
+  if (isTrouble(verdict)) return "red";
+  return verdict === "ready" ? null : verdict === "done" ? "dim" : "yellow";
 }
 
 /** Compares tasks by job, service and slot number, so that slot 2 comes before slot 10. */

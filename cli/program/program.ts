@@ -22,7 +22,7 @@ import { addNetwork } from "./network.ts";
 import { addNode } from "./node.ts";
 import { addImage } from "./image.ts";
 import { addCert, addDomain, addIngress } from "./ingress.ts";
-import { addUi } from "./ui.ts";
+import { addStatus, addUi } from "./ui.ts";
 import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
 import { addDown, addTrigger, oneOffHint } from "./daily.ts";
@@ -120,6 +120,7 @@ export function buildProgram(): Command {
   addSecret(program);
   addRegistry(program);
   program.commandsGroup("Cluster:");
+  addStatus(program);
   addNode(program);
   addCluster(program);
   addImport(program);

@@ -17,3 +17,16 @@ export function addUi(program: Command): void {
       await withContext(command, (context) => ui(context, command.optsWithGlobals<UiFlags>()));
     });
 }
+
+export function addStatus(program: Command): void {
+  program
+    .command("status")
+    .summary("say what is wrong, why, and what to do")
+    .description(
+      "Shows the conditions of the cluster, its nodes and its jobs. Exits with 1 while there is a problem. Without a manager, it shows what the answering node knows.",
+    )
+    .action(async (_flags: unknown, command: Command) => {
+      const { status } = await import("../commands/cluster/status.ts");
+      await withContext(command, status);
+    });
+}

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { parseSshTarget, shellWord, sshArguments, sshFault, sshUrl } from "./target.ts";
+import { shellWord } from "../../lib/shell.ts";
+import { parseSshTarget, sshArguments, sshFault, sshUrl } from "./target.ts";
 
 test.each([
   "ssh://node",

@@ -1,3 +1,4 @@
+import { shellWord } from "../../lib/shell.ts";
 import { fault, type Fault, type OrchError } from "../../lib/errors.ts";
 import { usageError } from "../errors.ts";
 
@@ -46,12 +47,6 @@ export function sshUrl({ user, host, port, path }: SshTarget): string {
 /** The command with which the user logs in by hand, for hints. */
 export function loginCommand({ user, host, port }: SshTarget): string {
   return `ssh ${port === null ? "" : `-p ${port} `}${user === null ? "" : `${user}@`}${host}`;
-}
-
-/** Quotes a text as one word for a shell. */
-export function shellWord(text: string): string {
-  // Within single quotes, fish gives `\` a meaning, and csh gives one to `!`.
-  return `'${text.replaceAll(/['\\!]/g, String.raw`'\$&'`)}'`;
 }
 
 const KEEP_ALIVE_S = 3;

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { jobView, nodeView, taskView } from "../../test/fixtures/views.ts";
+import { nodeView, taskView } from "../../test/fixtures/views.ts";
 import type { Client } from "../client/client.ts";
-import { reachableUrls, runsText, versionNotes } from "./run-notes.ts";
+import { reachableUrls, versionNotes } from "./run-notes.ts";
 
 function answering(body: unknown): Pick<Client, "get"> {
   return { get: () => Promise.resolve(JSON.parse(JSON.stringify(body))) };
@@ -51,16 +51,4 @@ test.each([
 test("a read that fails does not fail the command", async () => {
   const client = { get: () => Promise.reject(new Error("no manager")) };
   expect(await versionNotes(client, WRITTEN)).toEqual([]);
-});
-
-test.each([
-  ["running", "", "runs"],
-  ["degraded", "slot 1 has ended", "runs only in part"],
-  [
-    "degraded",
-    "slot 1 was restarted after a failure: exit 1",
-    "runs, but web has failed repeatedly",
-  ],
-] as const)("a job that is %s with the message %j %s", (status, message, text) => {
-  expect(runsText(jobView({ status }, { message }))).toBe(text);
 });

@@ -1,10 +1,9 @@
 import { isLoopbackHost } from "../../lib/loopback.ts";
 import { isPrivateHost, parseTcp } from "../../lib/tcp-address.ts";
 import type { JobDiffView } from "../../contract/history.ts";
-import type { JobPutView, JobView } from "../../contract/jobs.ts";
+import type { JobPutView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
-import { RESTARTED } from "../../state/tasks/task.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { taskUrls, urlLines } from "../output/port-views.ts";
 
@@ -29,13 +28,6 @@ export async function versionNotes(
     if (from === null || to === null) return [];
     return `This run changes the replicas of ${name}.${service} from ${from} to ${to}. A run replaces what \`orch scale\` has set.`;
   });
-}
-
-/** Says how well a job runs, when the wait for it is over. */
-export function runsText({ status, services }: JobView): string {
-  if (status !== "degraded") return "runs";
-  const unsteady = services.find(({ message }) => message.includes(RESTARTED));
-  return unsteady ? `runs, but ${unsteady.name} has failed repeatedly` : "runs only in part";
 }
 
 /** Like `urlLines`, with a second line for a port whose node also has a public address. */

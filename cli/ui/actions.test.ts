@@ -5,7 +5,7 @@ import { faultOf } from "../../lib/errors.ts";
 import { jobView } from "../../test/fixtures/views.ts";
 import { parseAnswer } from "../boundary.ts";
 import { propose } from "./actions.ts";
-import { orchWith } from "./words.ts";
+import { orchWith } from "../output/command-line.ts";
 
 const SCALE: Action = { kind: "scale", job: "hello", service: "web", replicas: 3 };
 const RESTART: Action = { kind: "restart", job: "hello", service: null };

@@ -4,12 +4,12 @@ import type { DrainTaskView, DrainView } from "../../contract/maintenance.ts";
 import type { Action, Preview } from "../../contract/page.ts";
 import { present } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { listInWords, someInWords } from "../../lib/words.ts";
+import { counted, sentences, listInWords, someInWords } from "../../lib/words.ts";
 import { MAX_REPLICAS } from "../../state/schemas/service.ts";
 import { type Client, pathOf } from "../client/client.ts";
 import { requireService } from "../target.ts";
 import { withoutEnvironments } from "./hidden.ts";
-import { counted, type Orch, sentences } from "./words.ts";
+import type { Orch } from "../output/command-line.ts";
 
 /** What an action would do, and the request that does exactly that. */
 export interface Proposal {

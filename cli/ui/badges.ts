@@ -1,43 +1,47 @@
+import { isAway } from "../../conditions/machines.ts";
+import { Clock, jobOf } from "../../conditions/condition.ts";
+import { isTrouble, verdictOf } from "../../conditions/tasks.ts";
+import type { Condition } from "../../contract/conditions.ts";
+import { commandsOf, type Orch } from "../output/command-line.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
-import type { Badge, Tone } from "../../contract/page.ts";
+import type { Badge, Finding, Tone } from "../../contract/page.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { isOver, stateWord } from "../boundary.ts";
 
-/* The word and the tone with which the page shows a task, a node or a job. */
+/* The word and the tone with which the page shows a condition, a task, a node or a job. */
 
 const ORDER: readonly Tone[] = ["bad", "warn", "busy", "good", "idle"];
 
-/** What a worker reports until the first health check has passed. */
-export const NOT_YET = "its health check has not passed yet";
+const TONES = { critical: "bad", warning: "warn", progress: "busy", info: "idle" } as const;
 
 export function worstFirst(a: Tone, b: Tone): number {
   return ORDER.indexOf(a) - ORDER.indexOf(b);
 }
 
-export function isTrouble(tone: Tone): boolean {
-  return tone === "bad" || tone === "warn";
+export function findingOf(condition: Condition, orch: Orch): Finding {
+  const { subject, severity, summary: title, cause: reason, since } = condition;
+  const [job, commands] = [jobOf(condition), commandsOf(condition, orch)];
+  const about = { kind: job === null ? "node" : "job", name: job ?? subject.name } as const;
+  return {
+    tone: TONES[severity],
+    title,
+    reason,
+    since,
+    about: about.name ? about : null,
+    commands,
+  };
 }
 
 /** `isUnseen`: its node does not answer, so nobody knows whether the task still runs. */
-export function taskBadge(task: TaskView, isUnseen: boolean): Badge {
-  const text = stateWord(task);
-  if (isOver(task)) return { text, tone: ["complete", "stopped"].includes(text) ? "idle" : "bad" };
-  if (isUnseen || text === "unknown") return { text: "unknown", tone: "warn" };
-  if (task.desired === "stopped") return { text: "stopping", tone: "busy" };
-  if (text === "running" && task.message === NOT_YET && task.attempts <= 1)
-    return { text: "not healthy yet", tone: "busy" };
-  if (text === "running")
-    return task.healthy === false ? { text: "unhealthy", tone: "warn" } : { text, tone: "good" };
-  const { reason } = task;
-  const isStuck =
-    reason?.code === "waits-for" ? reason.trouble !== "" : text === "pending" && reason !== null;
-  return { text, tone: isStuck || text === "restarting" ? "warn" : "busy" };
-}
-
-/** Without a manager, a node's status is only its last known one. Its observers know more. */
-export function isAway({ status, suspectedBy }: NodeView): boolean {
-  return status === "down" || status === "suspect" || suspectedBy.length > 0;
+export function taskBadge(task: TaskView, isUnseen: boolean, nowMs: number): Badge {
+  const [word, verdict] = [stateWord(task), verdictOf(task, new Clock(nowMs))];
+  if (isOver(task)) return { text: word, tone: verdict === "done" ? "idle" : "bad" };
+  if (isUnseen) return { text: "unknown", tone: "warn" };
+  const isSick = word === "running" && task.healthy === false;
+  const text =
+    verdict === "stopping" || verdict === "unhealthy" ? verdict : isSick ? "not healthy yet" : word;
+  return { text, tone: isTrouble(verdict) ? "warn" : verdict === "ready" ? "good" : "busy" };
 }
 
 export function nodeBadge(node: NodeView): Badge {
@@ -49,19 +53,12 @@ export function nodeBadge(node: NodeView): Badge {
   return { text: node.status, tone: node.status === "ready" ? "good" : "busy" };
 }
 
-const JOB_TONES: Readonly<Record<JobView["status"], Tone>> = {
-  pending: "busy",
-  running: "good",
-  degraded: "warn",
-  complete: "idle",
-  failed: "bad",
-  stopped: "idle",
-  removing: "busy",
-};
-
-export function jobBadge({ status, services }: JobView): Badge {
-  const states = new Set(services.map(({ rollout }) => rollout?.state));
-  if (states.has("paused")) return { text: "update paused", tone: "bad" };
-  if (states.has("running") && status === "running") return { text: "updating", tone: "busy" };
-  return { text: status, tone: JOB_TONES[status] };
+/** `conditions` are those of the job, the worst first. */
+export function jobBadge({ status }: JobView, conditions: readonly Condition[] = []): Badge {
+  const has = (wanted: Condition["code"]): boolean =>
+    conditions.some(({ code }) => code === wanted);
+  const worst = conditions.find(({ severity }) => severity !== "info");
+  const tone = worst ? TONES[worst.severity] : status === "running" ? "good" : "idle";
+  if (has("update-paused")) return { text: "update paused", tone };
+  return { text: has("updating") && status === "running" ? "updating" : status, tone };
 }

@@ -1,9 +1,10 @@
-import type { DomainView, IngressProblem, ProxyView } from "../../contract/ingress.ts";
+import { sentences } from "../../lib/words.ts";
+import type { DomainView, ProxyView } from "../../contract/ingress.ts";
 import type { Badge, RouteRow, Tone, View } from "../../contract/page.ts";
 import { worstFirst } from "./badges.ts";
 import { lacksIngress } from "./ingress-watch.ts";
 import type { IngressSeen } from "./snapshot.ts";
-import { type Orch, sentences } from "./words.ts";
+import type { Orch } from "../output/command-line.ts";
 
 /* Turns what is known about the ingress into the rows of the page. No I/O. */
 
@@ -17,8 +18,6 @@ const TONES: Readonly<Record<DomainView["state"] | ProxyView["state"], Tone>> = 
   off: "idle",
 };
 
-export const ENABLE: readonly string[] = ["ingress", "enable"];
-
 export function domainsView({ status, domains, fault }: IngressSeen, orch: Orch): View {
   const proxies = status?.proxies
     .map((proxy) => ({ ...proxy, badge: { text: proxy.state, tone: TONES[proxy.state] } }))
@@ -27,7 +26,7 @@ export function domainsView({ status, domains, fault }: IngressSeen, orch: Orch)
     kind: "domains",
     routes: domains && routeRows(domains),
     proxies: proxies ?? null,
-    enable: status?.settings?.isEnabled === true ? null : orch(...ENABLE),
+    enable: status?.settings?.isEnabled === true ? null : orch("ingress", "enable"),
     fault: lacksIngress(fault)
       ? "Domains need a newer release on all nodes, and a finalized upgrade."
       : fault && sentences("This view may be out of date", fault.message, fault.hint),
@@ -51,11 +50,7 @@ export function routeRows(domains: readonly DomainView[]): readonly RouteRow[] {
     .toSorted((a, b) => worstFirst(a.badge.tone, b.badge.tone));
 }
 
-export function routeBadge({ state, problem }: DomainView): Badge {
+function routeBadge({ state, problem }: DomainView): Badge {
   if (state === "off") return { text: "ingress off", tone: "warn" };
   return { text: state, tone: state === "serving" && problem !== null ? "warn" : TONES[state] };
-}
-
-export function problemText(problem: Pick<IngressProblem, "message" | "hint"> | null): string {
-  return problem === null ? "" : sentences(problem.message, problem.hint);
 }

@@ -1,6 +1,7 @@
 import { once } from "node:events";
 
 import { stripVTControlCharacters } from "node:util";
+import { isAway } from "../../conditions/machines.ts";
 import type { LogBatch } from "../../contract/page.ts";
 import { faultOf } from "../../lib/errors.ts";
 import { someInWords } from "../../lib/words.ts";
@@ -9,10 +10,9 @@ import { type Begun, followLogs } from "../logs/follow.ts";
 import type { TaskLine } from "../logs/lines.ts";
 import { tasksOf } from "../logs/tasks.ts";
 import { findTarget } from "../target.ts";
-import { isAway } from "./badges.ts";
 import type { Snapshot } from "./snapshot.ts";
 import type { Watcher } from "./watcher.ts";
-import { sentences } from "./words.ts";
+import { sentences } from "../../lib/words.ts";
 
 const BATCH_MS = 200;
 /** More lines in one batch are left out. Waiting for the page would make the output fall behind. */

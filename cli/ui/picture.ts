@@ -1,8 +1,10 @@
+import { taskCounts } from "../output/ended.ts";
+import { isAway } from "../../conditions/machines.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { NodeCard, TaskRow, View } from "../../contract/page.ts";
 import type { TaskView } from "../../contract/tasks.ts";
 import { isOver } from "../boundary.ts";
-import { isAway, nodeBadge, taskBadge, worstFirst } from "./badges.ts";
+import { nodeBadge, taskBadge, worstFirst } from "./badges.ts";
 import type { Snapshot } from "./snapshot.ts";
 import { usageOf } from "./usage.ts";
 
@@ -14,16 +16,11 @@ const MAX_NAMED_TASKS = 30;
 
 type Picture = Pick<Extract<View, { kind: "overview" }>, "nodes" | "waiting" | "counts">;
 
-export function pictureOf({ cluster, nodes, jobs, tasks }: Snapshot): Picture {
+export function pictureOf({ cluster, nodes, jobs, tasks }: Snapshot, nowMs: number): Picture {
   const unended = [...tasks.values()].flat().filter((task) => !isOver(task));
-  const byNode = Map.groupBy(rowsOf(unended, nodes), ({ nodeName }) => nodeName);
+  const byNode = Map.groupBy(rowsOf(unended, nodes, nowMs), ({ nodeName }) => nodeName);
   const hasNames = nodes.length <= MAX_DETAILED_NODES;
-  const services = jobs.flatMap((job) => job.services);
-  const running = services.reduce((sum, { healthy }) => sum + healthy, 0);
-  const wanted = services.reduce(
-    (sum, { desired, complete, ended = 0 }) => sum + desired - complete + ended,
-    0,
-  );
+  const counts = taskCounts(jobs.flatMap((job) => job.services));
   return {
     nodes: nodes.map((node) => ({
       name: node.name,
@@ -34,12 +31,16 @@ export function pictureOf({ cluster, nodes, jobs, tasks }: Snapshot): Picture {
       ...tasksOf(byNode.get(node.name) ?? [], hasNames),
     })),
     waiting: tasksOf(byNode.get(null) ?? [], true),
-    counts: cluster === null ? null : { jobs: jobs.length, running, wanted },
+    counts: cluster === null ? null : { jobs: jobs.length, ...counts },
   };
 }
 
 /** Tasks in trouble come first. */
-export function rowsOf(tasks: readonly TaskView[], nodes: readonly NodeView[]): readonly TaskRow[] {
+export function rowsOf(
+  tasks: readonly TaskView[],
+  nodes: readonly NodeView[],
+  nowMs: number,
+): readonly TaskRow[] {
   const away = new Set<string | null>(nodes.filter(isAway).map(({ id }) => id));
   return tasks
     .map((task) => ({
@@ -48,7 +49,7 @@ export function rowsOf(tasks: readonly TaskView[], nodes: readonly NodeView[]): 
       nodeName: task.nodeName,
       version: task.version,
       message: task.message,
-      badge: taskBadge(task, away.has(task.node)),
+      badge: taskBadge(task, away.has(task.node), nowMs),
       since: task.finishedAt ?? task.startedAt ?? task.createdAt,
     }))
     .toSorted((a, b) => worstFirst(a.badge.tone, b.badge.tone));

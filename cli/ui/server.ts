@@ -9,7 +9,7 @@ import { Gate } from "./gate.ts";
 import { Session, type Shared } from "./session.ts";
 import { Views } from "./views.ts";
 import { Watcher } from "./watcher.ts";
-import { orchWith } from "./words.ts";
+import { orchWith } from "../output/command-line.ts";
 
 const HOST = "127.0.0.1";
 const MAX_REQUEST_BYTES = 16 << 10;

@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 import type { WebSocket } from "ws";
+import { isProblem } from "../../conditions/condition.ts";
 import {
   type Action,
   type Answer,
@@ -12,11 +13,10 @@ import {
 import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { Client } from "../client/client.ts";
 import { propose, type Proposal } from "./actions.ts";
-import { isTrouble } from "./badges.ts";
 import { LogFeed } from "./log-feed.ts";
 import type { Views } from "./views.ts";
 import type { Watcher } from "./watcher.ts";
-import type { Orch } from "./words.ts";
+import type { Orch } from "../output/command-line.ts";
 
 const STATUS_MS = 1_000;
 /** A page that has this much unread gets nothing more until it has caught up. */
@@ -144,11 +144,11 @@ export class Session {
   }
 
   #sendStatus(): void {
-    const { client, watcher, views, isReadOnly } = this.#shared;
+    const { client, watcher, isReadOnly } = this.#shared;
     const { link } = watcher.link.kind === "live" ? this.#basis : watcher;
     const { confirmedMs } = this.#basis;
     const ageMs = confirmedMs === null ? null : Math.abs(Date.now() - confirmedMs);
-    const problems = views.findings.filter(({ tone }) => isTrouble(tone)).length;
+    const problems = watcher.snapshot.conditions.filter(isProblem).length;
     const { endpoint, dateMs } = client;
     this.#send({
       kind: "status",

@@ -23,6 +23,7 @@ function clusterOf(jobs: readonly JobView[], isHuge = false) {
   };
   return {
     asked,
+    dateMs: 0,
     get: async <Body>(path: string) => parseAnswer<Body>(JSON.stringify(answer(path))),
   };
 }

@@ -1,4 +1,5 @@
 import { spawn } from "node:child_process";
+import { ownCommand } from "../output/command-line.ts";
 import type { HealthView } from "../../contract/local.ts";
 import type { CommandContext, GlobalFlags } from "../context.ts";
 import { usageError } from "../errors.ts";
@@ -9,7 +10,6 @@ export interface UiFlags extends GlobalFlags {
   readonly port?: string;
   readonly open: boolean;
   readonly readOnly?: true;
-  readonly tokenFile?: string;
 }
 
 /** `orch ui`. Returns after Ctrl-C. */
@@ -18,13 +18,8 @@ export async function ui(context: CommandContext, flags: UiFlags): Promise<void>
   const port = portOf(flags.port);
   // ssh may ask for a password, and a wrong address should fail here.
   await client.get<HealthView>("/healthz");
-  const cluster = Object.entries({
-    "--host": flags.host,
-    "--context": flags.context,
-    "--token-file": flags.tokenFile,
-  }).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
   const isReadOnly = flags.readOnly ?? false;
-  const page = await servePage(client, { port, isReadOnly, command: ["orch", ...cluster] });
+  const page = await servePage(client, { port, isReadOnly, command: ownCommand() });
   try {
     await page.load();
     await announce(page, context, flags);

@@ -1,7 +1,7 @@
+import { isAway } from "../../conditions/machines.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { Sample } from "../../contract/page.ts";
 import type { TaskStatsView, TaskUsageView } from "../../contract/tasks.ts";
-import { isAway } from "./badges.ts";
 
 export const STEP_MS = 2_000;
 const KEPT_MS = 10 * 60_000;

@@ -1,3 +1,6 @@
+import { jobOf } from "../../conditions/condition.ts";
+import { headline } from "../overview.ts";
+import { isAway } from "../../conditions/machines.ts";
 import type { ImageView } from "../../contract/artifacts.ts";
 import type { EventView } from "../../contract/cluster.ts";
 import type { JobDiffView, VersionView } from "../../contract/history.ts";
@@ -8,17 +11,14 @@ import type { TaskStatsView, TaskView, WhyView } from "../../contract/tasks.ts";
 import type { VolumeView } from "../../contract/volumes.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { isOver } from "../boundary.ts";
 import { type Client, pathOf } from "../client/client.ts";
-import { isAway, jobBadge, nodeBadge, taskBadge } from "./badges.ts";
+import { findingOf, jobBadge, nodeBadge, taskBadge } from "./badges.ts";
 import { domainsView, routeRows } from "./domains.ts";
-import { findingsOf } from "./findings.ts";
 import { withoutEnvironments } from "./hidden.ts";
 import { pictureOf, rowsOf } from "./picture.ts";
-import type { Snapshot } from "./snapshot.ts";
 import { CLUSTER, STEP_MS, SURVEY_MS, UsageHistory, usageOf } from "./usage.ts";
 import type { Watcher } from "./watcher.ts";
-import type { Orch } from "./words.ts";
+import type { Orch } from "../output/command-line.ts";
 
 const READ_MS = 4_000;
 /** For a list of images, the manager asks the holders. */
@@ -35,7 +35,6 @@ export class Views {
   readonly #usage = new UsageHistory();
   /** The paths that are being measured, or have just been. */
   readonly #measuring = new Set<string>();
-  readonly #findings = new WeakMap<Snapshot, readonly Finding[]>();
   #images: { readonly atMs: number; readonly list: Promise<readonly ImageView[] | null> } | null =
     null;
 
@@ -45,12 +44,8 @@ export class Views {
     this.#orch = orch;
   }
 
-  get findings(): readonly Finding[] {
-    const { snapshot } = this.#watcher;
-    const findings =
-      this.#findings.get(snapshot) ?? findingsOf(snapshot, this.#client.dateMs, this.#orch);
-    this.#findings.set(snapshot, findings);
-    return findings;
+  get #findings(): readonly Finding[] {
+    return this.#watcher.snapshot.conditions.map((each) => findingOf(each, this.#orch));
   }
 
   /** Throws OrchError `not-found`. */
@@ -63,13 +58,17 @@ export class Views {
     switch (kind) {
       case "overview": {
         const recent = { usage: this.#samples(CLUSTER), events: this.#recent(() => true) };
-        return { kind, findings: this.findings, ...pictureOf(snapshot), ...recent };
+        const found = { headline: headline(snapshot.conditions), findings: this.#findings };
+        return { kind, ...found, ...pictureOf(snapshot, this.#client.dateMs), ...recent };
       }
-      case "jobs":
-        return {
-          kind,
-          jobs: snapshot.cluster && snapshot.jobs.map((job) => ({ ...job, badge: jobBadge(job) })),
-        };
+      case "jobs": {
+        const byJob = Map.groupBy(snapshot.conditions, jobOf);
+        const jobs = snapshot.jobs.map((job) => ({
+          ...job,
+          badge: jobBadge(job, byJob.get(job.name)),
+        }));
+        return { kind, jobs: snapshot.cluster && jobs };
+      }
       case "nodes":
         return { kind, nodes: snapshot.nodes.map(shownNode) };
       case "events": {
@@ -114,8 +113,13 @@ export class Views {
 
   async #job({ name, reveals }: Extract<Subject, { kind: "job" }>): Promise<View> {
     const job = this.#jobNamed(name);
-    const { nodes, tasks, culprits, ingress } = this.#watcher.snapshot;
-    const own = [...(culprits.get(name) ?? []).filter(isOver), ...(tasks.get(name) ?? [])];
+    const { nodes, tasks, conditions, ingress } = this.#watcher.snapshot;
+    // The task at which an update has failed has often ended, and left the list.
+    const failed = conditions.find(
+      (each) => jobOf(each) === name && each.code.startsWith("update-"),
+    );
+    const culprit = failed?.task ? await this.#read<TaskView>(pathOf("tasks", failed.task)) : null;
+    const own = [...(culprit ? [culprit] : []), ...(tasks.get(name) ?? [])];
     const isMeasured = own.length <= MAX_MEASURED_TASKS;
     if (isMeasured) this.#measure(`/v1/stats?job=${name}`, STEP_MS);
     const whole = reveals ? await this.#read<JobSpecView>(pathOf("jobs", name, "/spec")) : null;
@@ -125,7 +129,11 @@ export class Views {
       job,
       findings: this.#findingsAbout("job", name),
       routes: routeRows(ingress.domains?.filter((route) => route.job === name) ?? []),
-      tasks: rowsOf([...new Map(own.map((task) => [task.id, task])).values()], nodes),
+      tasks: rowsOf(
+        [...new Map(own.map((task) => [task.id, task])).values()],
+        nodes,
+        this.#client.dateMs,
+      ),
       usage: isMeasured ? this.#samples(`job ${name}`) : null,
       events: this.#recent((event) => event.job === name),
       environments: environments === undefined ? null : Object.fromEntries(environments),
@@ -161,9 +169,11 @@ export class Views {
     );
     return {
       kind: "task",
-      task: { ...task, badge: taskBadge(task, isLost) },
+      task: { ...task, badge: taskBadge(task, isLost, this.#client.dateMs) },
       why,
-      others: rowsOf(others, nodes).toSorted((a, b) => b.since.localeCompare(a.since)),
+      others: rowsOf(others, nodes, this.#client.dateMs).toSorted((a, b) =>
+        b.since.localeCompare(a.since),
+      ),
       usage: this.#samples(`task ${task.id}`),
       events: this.#recent((event) => event.task === task.id),
     };
@@ -178,7 +188,7 @@ export class Views {
       kind: "node",
       node: shownNode(node),
       findings: this.#findingsAbout("node", node.name),
-      tasks: rowsOf(own, nodes),
+      tasks: rowsOf(own, nodes, this.#client.dateMs),
       usage: this.#samples(`node ${node.name}`),
       events: this.#recent((event) => event.node === node.id),
     };
@@ -187,7 +197,8 @@ export class Views {
   #jobNamed(name: string): Badged<JobView> {
     const job = this.#watcher.snapshot.jobs.find((each) => each.name === name);
     if (job === undefined) throw this.#missing(`job ${name}`);
-    return { ...job, badge: jobBadge(job) };
+    const own = this.#watcher.snapshot.conditions.filter((each) => jobOf(each) === name);
+    return { ...job, badge: jobBadge(job, own) };
   }
 
   #missing(what: string): OrchError {
@@ -199,7 +210,7 @@ export class Views {
   }
 
   #findingsAbout(kind: "job" | "node", name: string): readonly Finding[] {
-    return this.findings.filter(({ about }) => about?.kind === kind && about.name === name);
+    return this.#findings.filter(({ about }) => about?.kind === kind && about.name === name);
   }
 
   #recent(concerns: (event: EventView) => boolean, count = RECENT_EVENTS): readonly EventRow[] {

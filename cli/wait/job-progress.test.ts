@@ -2,7 +2,24 @@ import { expect, test } from "vitest";
 import { jobView, taskView } from "../../test/fixtures/views.ts";
 import { every } from "../../test/fixtures/calendar.ts";
 import { tasksOfBatchRuns } from "../output/batch.ts";
-import { assess, changeLines, newestOfSlots, onlySlot } from "./job-progress.ts";
+import { Clock } from "../../conditions/condition.ts";
+import { judge } from "../../conditions/deployment.ts";
+import { newestOfSlots } from "../boundary.ts";
+import { olderFacts } from "../older-nodes/facts.ts";
+import { changeLines } from "./job-progress.ts";
+import { onlySlot } from "./job.ts";
+
+/** What a command concludes from the lists of an older node, a minute after its start. */
+function assess(...lists: Parameters<typeof olderFacts>) {
+  const asked = { firstVersion: 1, startedAt: "2026-01-31T12:00:00.000Z" };
+  const found = judge(olderFacts(...lists), asked, new Clock(Date.parse(asked.startedAt) + 60_000));
+  if (typeof found === "string") return { kind: found === "succeeded" ? "running" : "waiting" };
+  return {
+    kind: "failed",
+    code: found.code,
+    failedTasks: lists[1].filter(({ id }) => id === found.task),
+  };
+}
 
 test("a job runs when all its tasks run", () => {
   expect(assess(jobView(), [taskView()])).toEqual({ kind: "running" });
@@ -61,14 +78,19 @@ test("a job has failed if a task waits for a service that will never be ready", 
 test("a batch service is waited for through its retries, and a schedule is not waited for", () => {
   const tasks = [taskView({ attempts: 5 })];
   expect(assess(jobView({}, { type: "batch" }), tasks).kind).toBe("waiting");
-  expect(assess(jobView({}, { type: "batch", failed: 1 }), tasks).kind).toBe("failed");
+  expect(
+    assess(jobView({}, { type: "batch", running: 0, failed: 1 }), [taskView({ state: "failed" })])
+      .kind,
+  ).toBe("failed");
   const schedule = { ...every(5), nextAt: null, skipped: 0, runs: [] };
   expect(assess(jobView({}, { type: "batch", failed: 1, schedule }), tasks).kind).toBe("running");
 });
 
-test("starts after reboots do not count as failures", () => {
+test("reboots, and failures that a task has got over, do not fail a job", () => {
   expect(assess(jobView(), [taskView({ attempts: 3 })]).kind).toBe("running");
-  expect(assess(jobView(), [taskView({ attempts: 3, exitCode: 1 })]).kind).toBe("failed");
+  expect(assess(jobView(), [taskView({ attempts: 3, exitCode: 1 })]).kind).toBe("running");
+  const crashed = taskView({ attempts: 3, exitCode: 1, pause: "restart" });
+  expect(assess(jobView(), [crashed]).code).toBe("keeps-failing");
 });
 
 test("a job has failed if a task restarts too often or a slot fails three times", () => {
@@ -79,7 +101,12 @@ test("a job has failed if a task restarts too often or a slot fails three times"
   });
 
   const failures = ["a", "b", "c"].map((id, index) =>
-    taskView({ id: `${id}-1`, state: "rejected", createdAt: `2026-01-31T12:00:0${index}.000Z` }),
+    taskView({
+      id: `${id}-1`,
+      state: "rejected",
+      finishedAt: "2026-01-31T12:00:09.000Z",
+      createdAt: `2026-01-31T12:00:0${index}.000Z`,
+    }),
   );
   const job = jobView({ status: "pending" }, { running: 0 });
   expect(assess(job, failures)).toMatchObject({ kind: "failed", failedTasks: [{ id: "c-1" }] });
@@ -90,7 +117,7 @@ test("a job has failed if a task restarts too often or a slot fails three times"
 
 test("a stopped or failed job has failed, and its failed tasks are listed", () => {
   const failed = taskView({ state: "failed", exitCode: 3, finishedAt: "2026-01-31T12:00:02.000Z" });
-  expect(assess(jobView({ status: "failed" }), [failed])).toMatchObject({
+  expect(assess(jobView({ status: "failed" }, { running: 0 }), [failed])).toMatchObject({
     kind: "failed",
     failedTasks: [failed],
   });
@@ -127,7 +154,7 @@ test("the progress tells the old and the new task of a slot apart", () => {
 test("the wait for a job ends when an outcome is unknown", () => {
   const job = jobView({ status: "degraded" }, { type: "batch", running: 0, unknown: 1 });
   const task = taskView({ state: "unknown" });
-  expect(assess(job, [task])).toMatchObject({ failedTasks: [task], mayStillRun: true });
+  expect(assess(job, [task])).toMatchObject({ failedTasks: [task], code: "task-unknown" });
 });
 
 test("a batch run has all tasks of the newest version that have started", () => {

@@ -1,15 +1,16 @@
-import { fault, OrchError } from "../../lib/errors.ts";
+import { Clock } from "../../conditions/condition.ts";
+import { type Failure, judge, type Judgement, SETTLE_MS } from "../../conditions/deployment.ts";
+import { jobConditions } from "../../conditions/jobs.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { TaskView } from "../../contract/tasks.ts";
-import { isOver, stateWord } from "../boundary.ts";
-import { ChangeWatch } from "./change-watch.ts";
+import { isoTime } from "../../lib/time.ts";
 import { type Client, pathOf } from "../client/client.ts";
-import { assess, type Assessment, changeLines, onlySlot, unproven } from "./job-progress.ts";
-import { Progress } from "../output/progress.ts";
+import { olderFacts } from "../older-nodes/facts.ts";
+import { ChangeWatch } from "./change-watch.ts";
+import { failedError, lastLines, lateError, type Seen } from "./job-errors.ts";
+import { JobProgress } from "./job-progress.ts";
 import { PortWatch } from "./port-watch.ts";
 import { requireNotReplaced } from "./replaced.ts";
-import { serviceLines } from "./service-lines.ts";
-import { rolloutError, rolloutProgress, timeoutHint } from "../output/rollout.ts";
 
 export interface JobSnapshot {
   readonly job: JobView;
@@ -40,77 +41,127 @@ export interface WaitOptions {
  * new task arrive within milliseconds, so one read is enough for all of them.
  */
 const GATHER_MS = 100;
-/**
- * The job counts as running only when nothing has changed for this long, because many faulty tasks
- * end soon after their start.
- */
-const SETTLE_MS = 1_000;
+
+interface Standing extends Seen {
+  readonly judgement: Judgement;
+  /** False if the cluster has not recorded the judgement, so that it may change. */
+  readonly isRecorded: boolean;
+  /** After this time the judgement may change without an event. */
+  readonly validMs: number;
+}
 
 /**
- * Waits until all tasks of a submitted job are running and nothing has changed for a moment. Reads
- * the job at the start, after each event about it, every few seconds, and when the time is up.
- * Throws OrchError `cannot-place` if the job cannot run, or is not running in time,
- * `rollout-failed` if its update is paused or was rolled back, and `conflict` if a later version
- * has replaced the change.
+ * Waits for the outcome of a job's deployment, and for the end of a rollback. Reads the job at the
+ * start, after each event about it, every few seconds, and when the time is up. Throws OrchError
+ * `cannot-place` if the job cannot run, or is not running in time, `rollout-failed` if its update
+ * is paused or was rolled back, and `conflict` if a later version has replaced the change. If only
+ * a route has failed, it returns, and `requireRoutes` throws.
  */
 export async function waitForJob(client: Client, options: WaitOptions): Promise<JobSnapshot> {
   const { name, timeoutMs, signal, ports = new PortWatch() } = options;
-  let { version } = options;
-  let deadlineMs = performance.now() + timeoutMs;
-  let updated = 0;
-  let compared = version;
-  let doubts: readonly string[] = [];
-  const firstStarts = new Map<string, string>();
-  const report = startReport(name, options.progress);
+  let [version, compared] = [options.version, options.version];
+  let [deadlineMs, updated] = [performance.now() + timeoutMs, 0];
+  let failed: readonly [Failure, readonly string[]] | null = null;
   let scheduled: readonly (string | null)[] = [];
+  const startedAt = isoTime(Math.floor(client.dateMs));
+  const progress = new JobProgress({ json: false, quiet: !options.progress });
   const changes = new ChangeWatch(client, {
     concerns: (event) => event.job === name && !scheduled.includes(event.service),
     gatherMs: GATHER_MS,
     signal,
   });
   try {
-    for (let isTimeUp = false; ;) {
+    // When the time is up, one more read provides the reasons for the error message.
+    for (let isTimeUp = false; ; isTimeUp = performance.now() >= deadlineMs) {
       const whole = await readJob(client, name);
       const [job, tasks] = options.earlier ? onlySlot(...whole, options.earlier) : whole;
       scheduled = job.services.flatMap((each) => (each.schedule ? each.name : []));
-      const assessment = assess(job, tasks);
-      report.look(job, tasks, assessment, doubts);
-      const error = rolloutError(job, (version ??= job.version));
-      if (error !== null) throw error;
+      const running = tasks.filter((task) => task.state === "running");
+      const serving = running.filter((task) => !scheduled.includes(task.service));
+      const asked = { firstVersion: (version ??= job.version), startedAt };
+      let standing = standingOf(job, tasks, asked, ports, client.dateMs);
+      const { judgement, isRecorded, validMs } = standing;
+      progress.show(standing);
+      const isFailed = typeof judgement === "object" && judgement.code !== "not-served";
+      const isGoingBack = job.services.some(
+        ({ rollout }) => rollout?.kind === "rollback" && rollout.state === "running",
+      );
+      if (isFailed && failed === null) {
+        if (isGoingBack) progress.note(`The deployment has failed: ${judgement.cause}`);
+        failed = [judgement, await lastLines(client, judgement.task)];
+      }
+      if (failed !== null && (isTimeUp || !isGoingBack)) throw failedError(standing, ...failed);
       if (options.changed === true && job.version !== compared)
         await requireNotReplaced(client, job, version);
-      compared = job.version;
-      for (const { id, attempts, startedAt } of tasks)
-        if (attempts === 1 && startedAt !== null) firstStarts.set(id, startedAt);
-      const before = updated;
-      updated = job.services.reduce((sum, { rollout }) => sum + (rollout?.updated ?? 0), 0);
-      if (options.isPatient === true && updated !== before)
+      const done = job.services.reduce((sum, { rollout }) => sum + (rollout?.updated ?? 0), 0);
+      if (options.isPatient === true && done !== updated)
         deadlineMs = performance.now() + timeoutMs;
-      if (assessment.kind === "failed") throw failure(name, assessment);
-      const isRunning = assessment.kind === "running";
-      if (isTimeUp && !isRunning) throw tooLate(job, timeoutMs, tasks);
-      const leftMs = Math.max(0, deadlineMs - performance.now());
-      const hasChanged = await changes.next(isRunning ? SETTLE_MS : leftMs);
-      if (!isRunning) doubts = [];
-      else if (!hasChanged) {
-        const running = tasks.filter((task) => task.state === "running");
-        const serving = running.filter((task) => !scheduled.includes(task.service));
-        doubts = unproven(job, serving, firstStarts, client.dateMs);
+      [compared, updated] = [job.version, done];
+      if (failed !== null || judgement === "in-progress") {
+        if (!isRecorded && ports.hasLooked) await ports.look(client, serving, job.services);
+        await changes.next(Math.max(0, Math.min(deadlineMs - performance.now(), validMs)));
+      } else if (isRecorded || !(await changes.next(SETTLE_MS))) {
         await ports.look(client, serving, job.services);
-        doubts = [...doubts, ...ports.awaited(serving, client.dateMs)];
-        if (doubts.length === 0) {
-          report.end(ports.notes(serving));
+        standing = standingOf(job, tasks, asked, ports, client.dateMs);
+        if (standing.judgement !== "in-progress") {
+          progress.close();
+          for (const line of ports.notes(serving)) progress.note(line);
           return { job, tasks: running };
         }
       }
-      if (isTimeUp) throw tooLate(job, timeoutMs, tasks, doubts);
-      // When the time is up, one more read provides the reasons for the error message.
-      isTimeUp = performance.now() >= deadlineMs;
+      if (isTimeUp) throw lateError(standing, timeoutMs);
     }
   } finally {
     changes.stop();
-    report.end();
+    progress.close();
   }
+}
+
+/** Takes the outcome from the cluster. Only where that has none, the core's rules run here. */
+function standingOf(
+  job: JobView,
+  tasks: readonly TaskView[],
+  asked: Parameters<typeof judge>[1],
+  ports: PortWatch,
+  nowMs: number,
+): Standing {
+  const { deployment, conditions = [] } = job;
+  if (deployment !== undefined && deployment.firstVersion <= asked.firstVersion) {
+    const judgement = deployment.failure ?? (deployment.finishedAt ? "succeeded" : "in-progress");
+    return { job, tasks, conditions, judgement, isRecorded: true, validMs: Infinity };
+  }
+  const probed = tasks.map((task) => ({ ...task, closedPort: ports.closedPort(task) }));
+  const [facts, clock] = [olderFacts(job, probed), new Clock(nowMs)];
+  const found = { judgement: judge(facts, asked, clock), conditions: jobConditions(facts, clock) };
+  const validMs = ports.hasLooked ? SETTLE_MS : clock.wakeAtMs - nowMs;
+  return { job, tasks, ...found, isRecorded: false, validMs };
+}
+
+/**
+ * Returns the job as if it had only the slot of the `earlier` tasks, and only its later tasks. The
+ * restart of one slot is no deployment.
+ */
+export function onlySlot(
+  { deployment: _deployment, ...job }: JobView,
+  all: readonly TaskView[],
+  earlier: readonly TaskView[],
+): [JobView, readonly TaskView[]] {
+  const tasks = all.filter(
+    ({ id, slot }) => slot === earlier[0]?.slot && earlier.every((each) => each.id !== id),
+  );
+  const count = (wanted: TaskView["state"]): number =>
+    tasks.filter(({ state, healthy }) => state === wanted && healthy !== false).length;
+  const counts = {
+    healthy: count("running"),
+    complete: count("complete"),
+    failed: count("failed"),
+  };
+  const services = job.services
+    .filter(({ name }) => name === earlier[0]?.service)
+    .map(({ rollout: _rollout, ...service }) =>
+      Object.assign(service, counts, { desired: 1, outdated: 0 }),
+    );
+  return [{ ...job, status: "running", services }, tasks];
 }
 
 /** Reads the job and all its tasks, including those that have ended. */
@@ -120,112 +171,4 @@ export function readJob(client: Client, name: string): Promise<[JobView, readonl
     client.get<JobView>(pathOf("jobs", name)),
     client.get<readonly TaskView[]>(`/v1/tasks?${query}`),
   ]);
-}
-
-interface Report {
-  look(
-    job: JobView,
-    tasks: readonly TaskView[],
-    assessment: Assessment,
-    doubts: readonly string[],
-  ): void;
-  end(notes?: readonly string[]): void;
-}
-
-/**
- * Shows the progress. On a terminal each service has a line that changes; otherwise there is a new
- * line for each change of a task.
- */
-function startReport(name: string, wanted: boolean): Report {
-  const progress = new Progress({ json: false, quiet: !wanted });
-  const seen = new Map<string, string>();
-  let first = true;
-  let told: readonly string[] = [];
-  return {
-    look(job, tasks, { kind }, doubts) {
-      if (progress.isLive) {
-        const last = { key: `job ${name}`, text: doubts[0] ?? "checking that it stays up" };
-        return progress.setAll([
-          ...serviceLines(job, tasks),
-          ...(kind === "running" ? [last] : []),
-        ]);
-      }
-      // Tasks that ended before this command began are not part of its progress.
-      if (first) changeLines(tasks.filter(isOver), seen);
-      first = false;
-      const waits = [...rolloutProgress(job), ...doubts];
-      for (const line of changeLines(tasks, seen)) progress.note(line);
-      for (const line of waits) if (!told.includes(line)) progress.note(line);
-      told = waits;
-    },
-    end(notes = []) {
-      progress.close();
-      for (const line of notes) progress.note(line);
-    },
-  };
-}
-
-function failure(
-  name: string,
-  { failedTasks, reason, mayStillRun }: Assessment & { kind: "failed" },
-): OrchError {
-  const headline = `Job ${name} ${mayStillRun ? "is not known to be complete" : "does not run"}`;
-  const hint = mayStillRun
-    ? `\`orch ps ${name}\` shows the result when the node is back. If it is gone for good, run \`orch node rm\`, and the task counts as failed.`
-    : `\`orch logs ${name}\` shows its output, and \`orch events --job ${name}\` shows what happened. To stop the job, run \`orch stop ${name}\`.`;
-  return new OrchError(
-    fault(
-      "cannot-place",
-      [`${headline}: ${reason}`, ...failedTasks.slice(0, 10).map(taskLine)].join("\n"),
-      hint,
-      {
-        job: name,
-        tasks: failedTasks.map(({ id, slot, state, message, exitCode }) => ({
-          id,
-          slot,
-          state,
-          message,
-          exitCode,
-        })),
-      },
-    ),
-  );
-}
-
-function tooLate(
-  job: JobView,
-  timeoutMs: number,
-  tasks: readonly TaskView[],
-  doubts: readonly string[] = [],
-): OrchError {
-  const { name } = job;
-  const rollouts = rolloutProgress(job).map((line) => `  ${line}`);
-  const waiting = tasks.filter((task) => task.finishedAt === null && task.state !== "running");
-  const ready = doubts.length > 0 ? "ready" : "ready or complete";
-  const usual = waiting.length === 0 ? ready : "running";
-  const goal = rollouts.length > 0 ? "updated" : usual;
-  const seconds = Math.round(timeoutMs / 1_000);
-  return new OrchError(
-    fault(
-      "cannot-place",
-      [
-        `Job ${name} is not ${goal} after ${seconds} s`,
-        ...rollouts,
-        ...doubts.slice(0, 10).map((line) => `  ${line}`),
-        ...waiting.slice(0, 10).map(taskLine),
-      ].join("\n"),
-      timeoutHint(job),
-      {
-        job: name,
-        tasks: waiting.map(({ id, slot, state, message }) => ({ id, slot, state, message })),
-      },
-    ),
-  );
-}
-
-function taskLine(task: TaskView): string {
-  const where = task.nodeName === null ? "" : ` on ${task.nodeName}`;
-  const exit = task.exitCode === null ? "" : ` (exit ${task.exitCode})`;
-  const starts = task.attempts > 1 ? `, started ${task.attempts} times` : "";
-  return `  ${task.slot} ${stateWord(task)}${where}${exit}${starts}${task.message === "" ? "" : `: ${task.message}`}`;
 }

@@ -1,3 +1,4 @@
+import { closedPort } from "../../conditions/tasks.ts";
 import { portsToWatch } from "../../lib/watched-ports.ts";
 import { someInWords } from "../../lib/words.ts";
 import type { ServiceView } from "../../contract/jobs.ts";
@@ -6,8 +7,6 @@ import type { TaskView } from "../../contract/tasks.ts";
 import { type Client, pathOf } from "../client/client.ts";
 
 const ASK_MS = 4_000;
-/** No command waits for a task that has run for this long. Perhaps only a leader listens. */
-const PATIENCE_MS = 120_000;
 
 /** Remembers on which ports the tasks of a job were seen to listen. */
 export class PortWatch {
@@ -42,44 +41,36 @@ export class PortWatch {
     }
   }
 
-  /** Returns a line for each young task that lacks a port which its service has opened. */
-  awaited(tasks: readonly TaskView[], nowMs: number): readonly string[] {
-    const isYoung = ({ startedAt }: TaskView): boolean =>
-      nowMs - Date.parse(startedAt ?? "") < PATIENCE_MS;
-    return this.#closed(tasks.filter(isYoung));
+  get hasLooked(): boolean {
+    return this.#known.size > 0;
   }
 
-  #closed(tasks: readonly TaskView[]): readonly string[] {
-    return tasks.flatMap((task) => {
-      const known = this.#known.get(task.id);
-      const ports = this.#expected(task).filter((port) => known?.includes(port) === false);
-      return ports.length === 0 ? [] : `${task.slot} does not listen on ${inWords(ports)} yet`;
-    });
+  closedPort(task: TaskView): number | undefined {
+    const [listens = null, opened] = [this.#known.get(task.id), this.#opened.get(task.service)];
+    return opened && closedPort(task, this.#routes.get(task.service), listens, opened);
   }
 
   /** Returns lines about closed ports, also of services that listen on no published port. */
   notes(tasks: readonly TaskView[]): readonly string[] {
     const lines = tasks.flatMap((task) => {
+      const closed = this.closedPort(task);
+      if (closed !== undefined) return `${task.slot} does not listen on port ${closed} yet.`;
       const others = [...(this.#opened.get(task.service) ?? [])];
       // Files often publish ports that they do not use, but the port of a route is always needed.
       const isNeeded = (port: number): boolean =>
         this.#routes.get(task.service)?.some((route) => route.port === port) === true
           ? this.#notesRoutes
-          : this.#expected(task).length === 0;
+          : !this.#portsOf(task).some((each) => others.includes(each));
       const ports = this.#portsOf(task).filter((port) => !others.includes(port) && isNeeded(port));
       if (ports.length === 0 || !this.#known.has(task.id)) return [];
       const instead = others.length === 0 ? "" : ` It listens on ${inWords(others)}.`;
       return `Nothing listens on ${inWords(ports)} of ${task.job}.${task.service} yet.${instead}`;
     });
-    return [...new Set(lines), ...this.#closed(tasks).map((line) => `${line}.`)];
+    return [...new Set(lines)];
   }
 
   #portsOf(task: TaskView): readonly number[] {
     return portsToWatch(task, this.#routes.get(task.service));
-  }
-
-  #expected(task: TaskView): readonly number[] {
-    return this.#portsOf(task).filter((port) => this.#opened.get(task.service)?.has(port) === true);
   }
 }
 

@@ -1,3 +1,4 @@
+import { rolledBackSince } from "../../conditions/jobs.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { JobDiffView, ServiceDiffView } from "../../contract/history.ts";
 import type { JobView } from "../../contract/jobs.ts";
@@ -9,15 +10,12 @@ import { type Client, pathOf } from "../client/client.ts";
  */
 export async function requireNotReplaced(
   client: Pick<Client, "get">,
-  { name, version: present, services }: JobView,
+  job: JobView,
   version: number,
 ): Promise<void> {
   // An automatic rollback has its own error.
-  const isRolledBack = services.some(
-    ({ rollout }) =>
-      rollout?.kind === "rollback" && rollout.failure !== null && rollout.version > version,
-  );
-  if (isRolledBack) return;
+  if (rolledBackSince(job, version).length > 0) return;
+  const { name, version: present } = job;
   const diff = async (query: string): Promise<readonly ServiceDiffView[]> =>
     (await client.get<JobDiffView>(pathOf("jobs", name, `/diff?${query}`)).catch(() => null))
       ?.services ?? [];

@@ -1,3 +1,4 @@
+import type { DomainView, ProxyView } from "../../contract/ingress.ts";
 import type { Fault } from "../../lib/errors.ts";
 import type {
   ContainerStatus,
@@ -25,6 +26,13 @@ export type ChangingFacts = Partial<
   >
 >;
 
+/** What the manager's ingress has found. The routes reflect the log up to `index`. */
+export interface IngressReport {
+  readonly index: number;
+  readonly proxies: readonly ProxyView[];
+  readonly routes: readonly DomainView[];
+}
+
 /** Everything that can happen to a node. */
 export type NodeInput =
   /** TICK_MS have passed, or more if the process stalled. After a stall there is only one tick. */
@@ -32,6 +40,7 @@ export type NodeInput =
   | { readonly kind: "message"; readonly from: NodeId; readonly message: NodeMessage }
   /** A disk write is durable. Writes complete in order. */
   | { readonly kind: "persisted"; readonly write: number }
+  | { readonly kind: "ingress-surveyed"; readonly report: IngressReport }
   | { readonly kind: "peer-up"; readonly peer: NodeId }
   /** The connection to a peer broke. That does not prove that the peer is down. */
   | { readonly kind: "peer-lost"; readonly peer: NodeId }

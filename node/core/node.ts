@@ -293,6 +293,8 @@ export class Node {
         if (this.#session.manager === null && this.authority.allows(input.by, input))
           this.#stopAsRemoved(false);
         return;
+      case "ingress-surveyed":
+        return this.#role.surveyed(input.report);
       case "overlay-applied":
         return this.#session.overlayApplied(input.revision);
       case "resume":

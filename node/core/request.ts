@@ -97,6 +97,7 @@ export type Query =
   /** Asks for the secrets, or for one of them. No answer has their content. */
   | { readonly kind: "secrets" }
   | { readonly kind: "secret"; readonly secret: string }
+  | { readonly kind: "conditions" }
   | { readonly kind: "cluster" }
   | { readonly kind: "token" };
 

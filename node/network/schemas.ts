@@ -87,6 +87,7 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   since(3, z.object({ kind: z.literal("present-builds"), spec: jobSpecSchema })),
   since(2, z.object({ kind: z.literal("present-spec"), job: text })),
   since(2, z.object({ kind: z.literal("volume-users") })),
+  since(3, z.object({ kind: z.literal("conditions") })),
   since(2, z.object({ kind: z.literal("path-search"), spec: jobSpecSchema })),
   z.object({ kind: z.literal("task"), task: text }),
   z.object({

@@ -101,7 +101,9 @@ function probeOf(task: Task, state: Known): Pick<Assignment, "probe"> {
   const hasSuccessor =
     task.currentIndex !== undefined &&
     state.tasksOfSlot(task.job, task.service, task.slot).some(isSuccessor);
-  return task.hasTurn === true || hasSuccessor ? { probe: "once" } : {};
+  if (task.hasTurn === true || hasSuccessor) return { probe: "once" };
+  // A deployment waits until a new replica has opened the published ports of the others.
+  return state.featureLevel >= 3 && task.ports.length > 0 ? { probe: "young" } : {};
 }
 
 /** A process cannot use the name server, so it finds `db` through DB_HOST and DB_PORT. */

@@ -1,3 +1,4 @@
+import { PORT_WAIT_MS } from "../../lib/watched-ports.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { MAX_LISTENS } from "../../state/schemas/task.ts";
 import type { EngineStep, StepOutcome } from "../engine.ts";
@@ -5,7 +6,8 @@ import { goalOf, updateReport, type WorkerTask } from "./task.ts";
 
 /*
  * A probe asks the engine on which ports a task listens. It changes nothing, so it runs beside the
- * task's steps. Only the tasks of a rollout or a move are probed (decision 0051).
+ * task's steps. The tasks of a rollout or a move are probed (decision 0051), and young tasks until
+ * their published ports are open.
  */
 
 const PROBE_EVERY_MS = 1_000;
@@ -14,11 +16,21 @@ const PROBE_EVERY_MS = 1_000;
 export function probeAtMs(task: WorkerTask): Millis | null {
   if (task.isProbed || task.assignment?.probe === undefined || task.step !== null) return null;
   // An old task is probed despite its health check, because the next version may have none.
-  const isChecked = task.report.healthy !== null && task.assignment.probe === "often";
+  const isChecked = task.report.healthy !== null && task.assignment.probe !== "once";
   if (task.container !== "running" || isChecked) return null;
   const goal = goalOf(task);
+  if (task.assignment.probe === "young" && (goal !== "run" || !lacksPort(task))) return null;
   if (goal === "run") return task.nextProbeMs;
   return goal === "stop" && task.nextProbeMs === 0 ? 0 : null;
+}
+
+function lacksPort({ assignment, report, nextProbeMs }: WorkerTask): boolean {
+  const { listens = [], startedAtMs } = report;
+  if (listens === null || (nextProbeMs ?? 0) > (startedAtMs ?? 0) + PORT_WAIT_MS) return false;
+  const ports = assignment?.container.ports ?? [];
+  return ports.some(
+    ({ container, protocol }) => protocol === "tcp" && !listens.includes(container),
+  );
 }
 
 /** Whether the task's stop must wait. A task that is stopping has closed its ports. */
@@ -28,7 +40,7 @@ export function holdsStop(task: WorkerTask): boolean {
 
 export function beginProbe(task: WorkerTask, now: Millis): EngineStep {
   task.isProbed = true;
-  task.nextProbeMs = task.assignment?.probe === "often" ? now + PROBE_EVERY_MS : null;
+  task.nextProbeMs = task.assignment?.probe === "once" ? null : now + PROBE_EVERY_MS;
   return { kind: "probe", task: task.id };
 }
 

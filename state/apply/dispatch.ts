@@ -1,3 +1,4 @@
+import { endDeployment } from "./deployments.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { withBuildRecords } from "./build-records.ts";
 import {
@@ -134,6 +135,8 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
       return applyNetworkCreate(tables, command, change);
     case "network-remove":
       return applyNetworkRemove(tables, command, change);
+    case "deployment-end":
+      return endDeployment(tables, command, change);
     case "plan":
       return { kind: "done", changed: applyPlan(tables, command, change), version: null };
     case "task-reports":

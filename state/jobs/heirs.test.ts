@@ -1,9 +1,6 @@
 import { expect, it } from "vitest";
-import { assess } from "../../cli/wait/job-progress.ts";
-import { present } from "../../lib/assert.ts";
+import { judgementOf } from "../../test/fixtures/verdicts.ts";
 import { endpointRow } from "../../node/core/overlay/state-rows.ts";
-import { jobView } from "../../node/core/views/job.ts";
-import { taskView } from "../../node/core/views/task.ts";
 import { serviceSpec } from "../../test/fixtures/cluster.ts";
 import { VOLUME } from "../../test/fixtures/maintenance.ts";
 import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
@@ -34,13 +31,10 @@ it("a renamed service answers its port until the new one has passed its trial", 
   const cluster = renamed("v1");
   const seen = Array.from({ length: 7 }, () => {
     cluster.run(1);
-    const { state } = cluster;
-    const job = jobView(state, present(state.jobs.get("j"), "the job exists"));
-    const tasks = state.tasksOfJob("j").map((task) => taskView(state, task));
-    return `${answering(cluster)} ${assess(job, tasks).kind}`;
+    return `${answering(cluster)} ${JSON.stringify(judgementOf(cluster, 2))}`;
   });
-  expect(seen.slice(0, 5)).toEqual(Array.from({ length: 5 }, () => "web waiting"));
-  expect(seen.slice(5)).toEqual(["site running", "site running"]);
+  expect(seen.slice(0, 5)).toEqual(Array.from({ length: 5 }, () => 'web "in-progress"'));
+  expect(seen.slice(5)).toEqual(['site "succeeded"', 'site "succeeded"']);
   expect(cluster.live("j")).toMatchObject([{ service: "site" }]);
 });
 

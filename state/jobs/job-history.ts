@@ -24,18 +24,21 @@ export interface JobVersion extends Omit<DataOf<typeof versionRowSchema>, "servi
 export type Commit = DataOf<typeof commitSchema>;
 export type Stamp = NonNullable<DataOf<typeof stampSchema>>;
 
+export type Deployment = NonNullable<DataOf<typeof historyRowSchema>["deployment"]>;
+
 interface Row {
   readonly job: string;
   readonly versions: readonly JobVersion[];
+  readonly deployment?: Deployment | undefined;
 }
 
 export const HISTORIES: TableDescriptor<string, Row> = {
   name: "histories",
   keyOf: ({ job }) => job,
   format: {
-    write: ({ job, versions }, numbers) => ({
-      job,
-      versions: versions.map((each) => ({
+    write: (row, numbers) => ({
+      ...row,
+      versions: row.versions.map((each) => ({
         ...each,
         services: each.services.map((service) => numbers.of(service)),
       })),
@@ -46,11 +49,12 @@ export const HISTORIES: TableDescriptor<string, Row> = {
         ...each,
         services: each.services.map((number) => shared.service(number)),
       }));
-      return { job: shared.text(value.job), versions };
+      return { ...value, job: shared.text(value.job), versions };
     },
   },
   // The services were hashed with their job.
-  hashedText: ({ job, versions }) => `${job} ${versions.map(hashedVersion).join()}`,
+  hashedText: ({ job, versions, deployment }) =>
+    `${job} ${versions.map(hashedVersion).join()}${JSON.stringify(deployment) ?? ""}`,
 };
 
 function hashedVersion({
@@ -145,6 +149,10 @@ export class JobHistory {
     return dropped;
   }
 
+  putDeployment(job: string, deployment: Deployment): void {
+    this.#table.put({ job, versions: this.of(job), deployment });
+  }
+
   /** Marks the versions from `first` to `last` as failed. */
   fail(job: string, first: number, last: number): void {
     const fails = ({ version, hasFailed }: JobVersion): boolean =>
@@ -187,7 +195,7 @@ export class JobHistory {
 
   #put(job: string, versions: readonly JobVersion[]): void {
     this.#bytes = this.#total() - bytesOf(this.of(job)) + bytesOf(versions);
-    this.#table.put({ job, versions });
+    this.#table.put({ ...this.#table.rows.get(job), job, versions });
   }
 
   #total(): number {

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { deploymentFailureSchema } from "./deployment.ts";
 import { configLabelsSchema } from "./cluster.ts";
 import { newNetworkSchema } from "./network.ts";
 import { decisionOrTieSchema } from "./decision.ts";
@@ -406,6 +407,17 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
     /** If the node is `down`: a text for users that says what was observed. */
     reason: text,
   }),
+  /** The outcome of the deployment that began at `index`. No failure means a success. */
+  since(
+    3,
+    z.object({
+      kind: z.literal("deployment-end"),
+      job: text,
+      index: countSchema,
+      jobIndex: countSchema,
+      failure: deploymentFailureSchema.nullable(),
+    }),
+  ),
   /** The actions that the scheduler planned in one pass. */
   z.object({ kind: z.literal("plan"), actions: z.array(planActionSchema) }),
   /** What a worker reports about its tasks. */

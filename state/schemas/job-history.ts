@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { deploymentSchema } from "./deployment.ts";
 import { countSchema } from "./ids.ts";
 import { since } from "./levels.ts";
 import { undoneSchema } from "./rollout.ts";
@@ -22,4 +23,8 @@ export const versionRowSchema = z.object({
   isMixed: since(3, z.literal(true).optional()),
 });
 
-export const historyRowSchema = z.object({ job: nameSchema, versions: z.array(versionRowSchema) });
+export const historyRowSchema = z.object({
+  job: nameSchema,
+  versions: z.array(versionRowSchema),
+  deployment: since(3, deploymentSchema.optional()),
+});

@@ -276,5 +276,11 @@ export const assignmentSchema = z.object({
   /** Set if the container must never start a second time: batch work without retries. */
   startsOnce: since(2, z.literal(true).optional()),
   /** Set if the worker must report the ports on which the task listens. */
-  probe: since(2, z.enum(["once", "often"]).optional()),
+  probe: since(
+    2,
+    z
+      .enum(["once", "often"])
+      .or(since(3, z.literal("young")))
+      .optional(),
+  ),
 });

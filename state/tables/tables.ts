@@ -6,7 +6,7 @@ import { configBytes, type ConfigKind } from "../config-content.ts";
 import { failedVersions } from "./failed-versions.ts";
 import { type Index, type NodeId, slotName } from "../ids.ts";
 import { type Job, JOBS } from "../jobs/job.ts";
-import { HISTORIES, JobHistory, type Stamp } from "../jobs/job-history.ts";
+import { type Deployment, HISTORIES, JobHistory, type Stamp } from "../jobs/job-history.ts";
 import { SERVICE_RECORDS } from "../jobs/service-record.ts";
 import { type NodeRecord, NODES, RETIRED_RAFT_IDS } from "../nodes/node-record.ts";
 import { CACHED_OUTCOMES, type CachedOutcome, type StateEvent } from "../outcome.ts";
@@ -253,9 +253,16 @@ export class Tables {
     change.events.push({ ...blank(change, "job"), job: job.name, to: "removed", message });
   }
 
+  putDeployment(job: string, deployment: Deployment, change: Change, message: string | null): void {
+    this.history.putDeployment(job, deployment);
+    this.jobChanges.add(job);
+    if (message !== null) change.events.push({ ...blank(change, "job"), job, message });
+  }
+
   putTimetable(timetable: Timetable, change: Change, message: string): void {
     const { job, service } = timetable;
     this.timetables.put(timetable);
+    this.jobChanges.add(job);
     change.events.push({ ...blank(change, "job"), job, service, message });
   }
 

@@ -41,6 +41,7 @@ export const EVERYTHING: readonly string[] = [
   "deleteCertificate",
   "renewCertificate",
   "getCluster",
+  "listConditions",
   "checkMachines",
   "watchEvents",
   "getMetrics",

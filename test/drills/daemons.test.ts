@@ -31,7 +31,7 @@ async function start(machine: Machine, folder: string, words = "start"): Promise
 async function build(name: string): Promise<string> {
   const folder = join(two.folder, name);
   await two.sh(`mkdir ${folder}; cd ${CHECKOUT}
-    cp -r bin cli compose consensus contract io lib node runtime scheduler state web package*.json ${folder}
+    cp -r bin cli compose conditions consensus contract io lib node runtime scheduler state web package*.json ${folder}
     ln -s ${CHECKOUT}/node_modules ${folder}/
     echo // ${name} >>${folder}/runtime/installation.ts`);
   return folder;

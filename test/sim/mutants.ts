@@ -28,6 +28,7 @@ const MUTANTS: readonly Mutant[] = [
 const FOLDERS = [
   "io",
   "lib",
+  "conditions",
   "consensus",
   "state",
   "scheduler",

@@ -1,21 +1,15 @@
 import { drainVerdict } from "../../cli/wait/drain-verdict.ts";
-import { assess } from "../../cli/wait/job-progress.ts";
-import { jobView } from "../../node/core/views/job.ts";
 import { drainView } from "../../node/core/views/maintenance.ts";
-import { taskView } from "../../node/core/views/task.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { Command } from "../../state/command.ts";
-import type { Job } from "../../state/jobs/job.ts";
 import { openRollout } from "../../state/jobs/rollout.ts";
 import type { Task } from "../../state/tasks/task.ts";
 import { Violation } from "./violation.ts";
 
-/** The verdict on all jobs is costly, so only some entries get it. */
-const JOBS_EVERY = 25;
 const PLAN_AGE_MS = 5_000;
 
 /**
- * Checks, while the log is replayed, that the commands which wait would report success only if the
+ * Checks, while the log is replayed, that a drain would report success only if the
  * services run. It also checks that a task is stopped only for a replacement that was checked.
  */
 export class SuccessCheck {
@@ -55,8 +49,6 @@ export class SuccessCheck {
         this.#moved.add(task);
     }
     for (const task of this.#moved) this.#checkDrain(state, task, index);
-    if (index % JOBS_EVERY === 0)
-      for (const job of state.jobs.values()) checkJob(state, job, index);
   }
 
   #checkDrain(state: ClusterState, task: Task, index: number): void {
@@ -76,20 +68,6 @@ export class SuccessCheck {
     if (drainVerdict(drainView(state, node)).kind !== "done") return;
     const text = `the drain of ${node.id} succeeds at ${index}, but nothing replaces ${task.id}`;
     throw new Violation("success means that it works", text);
-  }
-}
-
-function checkJob(state: ClusterState, job: Job, index: number): void {
-  const tasks = state.tasksOfJob(job.name).map((task) => taskView(state, task));
-  if (assess(jobView(state, job), tasks).kind !== "running") return;
-  for (const { name, type, replicas } of job.spec.services) {
-    if (type !== "service" || job.stopped.includes(name)) continue;
-    for (let slot = 1; slot <= replicas; slot++) {
-      const task = state.tasksOfSlot(job.name, name, slot).at(-1);
-      if (task !== undefined && (runs(task) || task.state === "complete")) continue;
-      const text = `${job.name} counts as running at ${index}, but ${name}.${slot} does not run`;
-      throw new Violation("success means that it works", text);
-    }
   }
 }
 

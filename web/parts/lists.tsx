@@ -15,12 +15,17 @@ export function Findings({ findings }: { readonly findings: readonly Finding[] }
   return (
     <>
       <ul class="findings" aria-label="Findings">
-        {findings.slice(0, limit).map(({ tone, title, reason, about, commands }) => (
+        {findings.slice(0, limit).map(({ tone, title, reason, since, about, commands }) => (
           <li key={`${about?.name} ${title}`} class={tone}>
             <div>
               <strong>
                 {about === null ? title : <a href={href(`${about.kind}s`, about.name)}>{title}</a>}
-              </strong>
+              </strong>{" "}
+              {since !== null && (
+                <span class="dim">
+                  began <Ago time={since} />
+                </span>
+              )}
               <p>
                 <Prose text={reason} />
               </p>

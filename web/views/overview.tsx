@@ -1,5 +1,4 @@
 import type { VNode } from "preact";
-import type { Tone } from "../../contract/page.ts";
 import { number } from "../format.ts";
 import { isCurrent, useLive } from "../live.ts";
 import { EventTable, Findings } from "../parts/lists.tsx";
@@ -8,9 +7,11 @@ import { Usage } from "../parts/plot.tsx";
 import { Command, Section } from "../parts/text.tsx";
 import type { ViewOf } from "./view.ts";
 
+const UNKNOWN = { tone: "warn", text: "The present state is unknown" };
+
 export function Overview(view: ViewOf<"overview">): VNode {
   const { findings, nodes, counts } = view;
-  const [tone, verdict] = verdictOf(view, useLive(isCurrent));
+  const { tone, text: verdict } = useLive(isCurrent) ? view.headline : UNKNOWN;
   const ready = nodes.filter(({ badge }) => badge.text === "ready").length;
   return (
     <>
@@ -49,15 +50,4 @@ export function Overview(view: ViewOf<"overview">): VNode {
       </Section>
     </>
   );
-}
-
-function verdictOf({ findings }: ViewOf<"overview">, isLive: boolean): readonly [Tone, string] {
-  const problems = findings.filter(({ tone }) => tone === "bad" || tone === "warn");
-  if (!isLive) return ["warn", "The present state is unknown"];
-  if (problems.length > 0)
-    return [
-      problems.some(({ tone }) => tone === "bad") ? "bad" : "warn",
-      `${number(problems.length)} ${problems.length === 1 ? "problem" : "problems"}`,
-    ];
-  return findings[0]?.tone === "busy" ? ["busy", "Changes are under way"] : ["good", "All is well"];
 }

@@ -1,3 +1,4 @@
+import { requireRoutes } from "../../ingress/job-routes.ts";
 import type { WriteView } from "../../../contract/common.ts";
 import type { VersionView } from "../../../contract/history.ts";
 import type { JobView } from "../../../contract/jobs.ts";
@@ -155,4 +156,6 @@ async function change(
     note("Job ", paint("green", name), ` is ${job.status} (${counts.join(", ")}).`);
     noteEnded(job);
   }
+  if (wait && !isStopped && job.deployment?.failure)
+    await requireRoutes({ client, json, quiet, timeoutMs }, job);
 }

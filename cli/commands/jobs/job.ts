@@ -1,3 +1,6 @@
+import { isProblem } from "../../../conditions/condition.ts";
+import { olderJobConditions } from "../../older-nodes/facts.ts";
+import { showConditions } from "../../output/conditions.ts";
 import type { JobSpecView, JobView, ServiceView } from "../../../contract/jobs.ts";
 import type { TaskView } from "../../../contract/tasks.ts";
 import { listInWords } from "../../../lib/words.ts";
@@ -6,16 +9,20 @@ import type { CommandContext } from "../../context.ts";
 import { formatAge } from "../../duration.ts";
 import { showRoutes } from "../../ingress/job-routes.ts";
 import { printSchedules } from "../../output/batch.ts";
-import { paint, print, printJson } from "../../output/output.ts";
+import { note, paint, print, printJson } from "../../output/output.ts";
 import { bySlot, jobStyle, printJobs, printServices, printTasks } from "../../output/views.ts";
-import { printRollouts } from "../../output/rollout.ts";
 
 /** `orch job ls` */
 export async function jobLs({ client, json, quiet }: CommandContext): Promise<void> {
   const jobs = await client.get<readonly JobView[]>("/v1/jobs");
   if (json) return printJson(jobs);
-  if (!quiet) return printJobs(jobs, client.dateMs);
-  for (const job of jobs) print(job.name);
+  if (quiet) return jobs.forEach((job) => print(job.name));
+  printJobs(jobs, client.dateMs);
+  showConditions(
+    jobs.flatMap((job) => job.conditions ?? []).filter(isProblem),
+    client.dateMs,
+    note,
+  );
 }
 
 /** `orch job status JOB`. With --json, prints only the job, without its tasks. */
@@ -30,16 +37,20 @@ export async function jobStatus(
     `/v1/tasks?${new URLSearchParams({ job: name })}`,
   );
   const nowMs = client.dateMs;
-  const style = jobStyle(job.status);
+  const style = jobStyle(job.conditions);
   const status = style === null ? job.status : paint(style, job.status);
   print(
     `${job.name}: `,
     status,
     `, version ${job.version}, updated ${formatAge(nowMs - Date.parse(job.updatedAt))} ago`,
   );
+  const { deployment } = job;
+  const cause = deployment?.failure ? `: ${deployment.failure.cause}` : "";
+  if (deployment)
+    print(`Deployment of version ${deployment.version}: ${deployment.outcome}${cause}`);
   print("");
   printServices(job);
-  printRollouts(job);
+  showConditions(job.conditions ?? (await olderJobConditions(client, job)), nowMs, print);
   printSchedules(job, nowMs);
   if (job.services.some(({ routes, desired }) => routes !== undefined && desired > 0)) {
     print("");

@@ -9,7 +9,7 @@ import { noteEnded } from "../../output/ended.ts";
 import { imageSubmission } from "../../submit/image-job.ts";
 import { note, paint, print, printJson } from "../../output/output.ts";
 import { noteIdle } from "../../output/batch.ts";
-import { reachableUrls, runsText, versionNotes } from "../../submit/run-notes.ts";
+import { reachableUrls, versionNotes } from "../../submit/run-notes.ts";
 import { type ComposeSubmission, readSubmission, submit } from "../../submit/submission.ts";
 import { requireName } from "../../target.ts";
 import { bySlot } from "../../output/views.ts";
@@ -84,7 +84,7 @@ export async function run(
   if (json) printJson(job);
   else if (quiet) print(name);
   else await report(context.client, written.changed, { job, tasks }, startedMs);
-  if (written.hasRoutes) await requireRoutes(context, job);
+  if (written.hasRoutes || job.deployment?.failure) await requireRoutes(context, job);
 }
 
 async function report(
@@ -98,7 +98,7 @@ async function report(
   const outcome =
     job.status === "complete"
       ? `is complete (version ${job.version}`
-      : `${runsText(job)} (version ${job.version}, ${count}`;
+      : `runs${job.status === "degraded" ? " only in part" : ""} (version ${job.version}, ${count}`;
   note("Job ", paint("green", job.name), ` ${outcome}, ${seconds} s).`);
   noteIdle(job);
   // A new job that is over as a whole was a one-off command.

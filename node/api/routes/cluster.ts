@@ -17,6 +17,7 @@ const fromSchema = z.object({ from: z.string() });
 const BEGIN_GRACE_MS = 1_000;
 
 export const CLUSTER_HANDLERS = handlersOf(CLUSTER_ROUTES, {
+  listConditions: reads(() => ({ kind: "conditions" })),
   getCluster: reads(() => ({ kind: "cluster" })),
   getClusterMetrics: async ({ cluster }, { backend }) =>
     metricsAnswer(await backend.clusterMetrics(Math.min(cluster.left(), SCRAPE_MS))),

@@ -1,3 +1,5 @@
+import { Verdicts } from "./verdicts.ts";
+import { ConditionCache } from "../views/condition-cache.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import { awaitsReplacement } from "../../../scheduler/maintenance/departures.ts";
 import type { NodeId } from "../../../state/ids.ts";
@@ -36,13 +38,15 @@ export class Manager {
    * 6. `proposals`: tells the other parts the outcomes of their commands.
    * 7. `transfers`: answers requests that waited for a new leader.
    * 8. `reads`: answers requests that waited for a log entry to be applied.
-   * 9. `voters`: may end this node's leadership, so it comes last.
+   * 9. `verdicts`: follows the conditions, and ends deployments.
+   * 10. `voters`: may end this node's leadership, so it comes last.
    */
   readonly #parts: readonly ManagerPart[];
   readonly #requests: UserRequests;
   readonly #dispatcher: Dispatcher;
   readonly #scheduling: Scheduling;
   readonly #reads: Reads;
+  readonly conditions: ConditionCache;
 
   constructor(context: ManagerContext, now: Millis) {
     const { replica, settings, detector, clock, note } = context;
@@ -59,7 +63,8 @@ export class Manager {
       isSeenRunning: ({ id, node, pause }) =>
         node !== null && (pause === "restart" ? sessions.has(node) : sessions.isRunning(node, id)),
     });
-    const shared = { proposals, reads, sessions, upgrades };
+    this.conditions = new ConditionCache(replica.state, true);
+    const shared = { proposals, reads, sessions, upgrades, conditions: this.conditions };
     this.#requests = new UserRequests(context, { ...shared, transfers, liveness }, now);
     this.#dispatcher = new Dispatcher(context, { ...shared, liveness }, now);
     this.#parts = [
@@ -71,6 +76,7 @@ export class Manager {
       proposals,
       transfers,
       reads,
+      new Verdicts(context, { ...shared, queryContext: this.#requests.queryContext }),
       new VoterManager(
         {
           ...context,

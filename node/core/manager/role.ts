@@ -1,3 +1,4 @@
+import type { IngressReport } from "../effect.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { MemberList } from "../membership/member-list.ts";
@@ -33,6 +34,10 @@ export class ManagerRole {
 
   tick(now: Millis): void {
     this.#manager?.tick(now);
+  }
+
+  surveyed(report: IngressReport): void {
+    this.#manager?.conditions.surveyed(report);
   }
 
   peerLost(peer: NodeId, now: Millis): void {

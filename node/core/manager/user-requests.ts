@@ -1,3 +1,4 @@
+import type { ConditionCache } from "../views/condition-cache.ts";
 import { isLogHolder } from "../../../consensus/membership.ts";
 import { present } from "../../../lib/assert.ts";
 import { type Fault, fault } from "../../../lib/errors.ts";
@@ -28,6 +29,7 @@ import type { SessionTable } from "./worker-sessions.ts";
 
 export interface UserRequestsParts {
   readonly proposals: Proposals;
+  readonly conditions: ConditionCache;
   readonly reads: Reads;
   readonly transfers: LeadershipTransfers;
   readonly liveness: NodeLiveness;
@@ -41,13 +43,13 @@ export class UserRequests implements ManagerPart {
   readonly #parts: UserRequestsParts;
   /** The removals that were proposed but are not applied yet. */
   readonly #removals: Set<Command> = new Set();
-  readonly #queryContext: QueryContext;
+  readonly queryContext: QueryContext;
   #lastTickMs: Millis;
 
   constructor(context: ManagerContext, parts: UserRequestsParts, now: Millis) {
     this.#context = context;
     this.#parts = parts;
-    this.#queryContext = queryContextOf(context, parts, () => this.#lastTickMs);
+    this.queryContext = queryContextOf(context, parts, () => this.#lastTickMs);
     this.#lastTickMs = now;
   }
 
@@ -195,7 +197,7 @@ export class UserRequests implements ManagerPart {
       const { clusterId, joinSecret } = replica.state;
       return { kind: "ok", index, manager: self, body: { clusterId, joinSecret } };
     }
-    const result = answerQuery(replica.state, query, this.#queryContext);
+    const result = answerQuery(replica.state, query, this.queryContext, this.#parts.conditions);
     if (result.kind === "refused") return result;
     return { kind: "ok", index, manager: self, body: result.body };
   }

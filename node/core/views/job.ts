@@ -1,3 +1,5 @@
+import { reportCode } from "../../../state/tasks/report-code.ts";
+import { LOOPING_ATTEMPTS, STEADY_MS } from "../../../conditions/tasks.ts";
 import type { JobSpecView, JobView, ServiceView } from "../../../contract/jobs.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import { listInWords } from "../../../lib/words.ts";
@@ -12,7 +14,7 @@ import { configKey } from "../../../state/services/config.ts";
 import { isBatch } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { isUnknown } from "../../../state/tasks/engine.ts";
-import { isTerminal, RESTARTED, type Task } from "../../../state/tasks/task.ts";
+import { isTerminal, type Task } from "../../../state/tasks/task.ts";
 import { dateOf } from "./date.ts";
 import { endedText, hasEndedService } from "./ended.ts";
 import { lossRules } from "./maintenance.ts";
@@ -106,6 +108,7 @@ export function jobView(state: ClusterState, job: Job, timeMs: Millis = state.ti
         : statusOf(total, hasGap),
     services,
     ...(oneOff && { oneOff }),
+    ...deploymentField(state, job),
     createdAt: dateOf(job.createdAtMs, state),
     updatedAt: dateOf(job.updatedAtMs, state),
   };
@@ -113,9 +116,17 @@ export function jobView(state: ClusterState, job: Job, timeMs: Millis = state.ti
 
 const NO_SLOTS: Slots = new Map();
 
-/** A task that has failed more than once counts as well again when it has run for this long. */
-const STEADY_MS = 30_000;
-const LOOPING_ATTEMPTS = 3;
+function deploymentField(state: ClusterState, job: Job): Pick<JobView, "deployment"> {
+  const deployment = state.deploymentOf(job.name);
+  if (deployment === undefined) return {};
+  const { version, firstVersion, startedAtMs, end } = deployment;
+  const outcome = end === null ? "in-progress" : end.failure === null ? "succeeded" : "failed";
+  const times = {
+    startedAt: dateOf(startedAtMs, state),
+    finishedAt: end && dateOf(end.atMs, state),
+  };
+  return { deployment: { version, firstVersion, outcome, ...times, failure: end && end.failure } };
+}
 
 function keepsFailing({ attempts, startedAtMs }: Task, timeMs: Millis): boolean {
   return attempts >= LOOPING_ATTEMPTS && timeMs - (startedAtMs ?? 0) < STEADY_MS;
@@ -175,8 +186,7 @@ function tallyOf(
     const isSeen = task?.state === "running" && task.pause === null && !isLost;
     if (isSeen && task.version < version) tally.outdated += 1;
     if (isSeen) tally.running += 1;
-    if (isSeen && typeof task.message === "string" && task.message.startsWith(RESTARTED))
-      tally.restarted.push(task);
+    if (isSeen && reportCode(task) === "restarted") tally.restarted.push(task);
     if (task !== undefined && hasEndedService(state, task)) tally.ended.push(task);
     if (isSeen && task.healthy !== false) tally.healthy += 1;
     else if (task?.state === "complete" && service.restart.condition !== "any") tally.complete += 1;
@@ -249,6 +259,7 @@ function serviceView(
     healthy: tally.healthy,
     complete: tally.complete,
     ...(tally.ended.length > 0 && { ended: tally.ended.length }),
+    ...(tally.ended.length > 0 && service.restart.condition === "none" && { runsOnce: true }),
     ...(isBatch(service) ? { failed: tally.failed } : {}),
     ...(tally.unknown > 0 && { unknown: tally.unknown }),
     outdated: tally.outdated,

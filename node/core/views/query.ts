@@ -1,3 +1,6 @@
+import type { JobView } from "../../../contract/jobs.ts";
+import type { Job } from "../../../state/jobs/job.ts";
+import { ConditionCache } from "./condition-cache.ts";
 import { unreachable } from "../../../lib/assert.ts";
 import { presentBuilds } from "../../../state/apply/build-records.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
@@ -34,6 +37,7 @@ export function answerQuery(
   state: ClusterState,
   query: Exclude<Query, { kind: "token" }>,
   context: QueryContext,
+  conditions: ConditionCache = new ConditionCache(state, false),
 ): QueryResult {
   switch (query.kind) {
     case "nodes":
@@ -48,13 +52,11 @@ export function answerQuery(
       if (query.job !== null && !state.jobs.has(query.job)) return noSuchJob(state, query.job);
       return ok(rebalanceView(state, query.job, context.timeMs));
     case "jobs":
-      return ok(inOrder(state.jobs.values()).map((job) => jobView(state, job, context.timeMs)));
     case "job":
-    case "job-spec": {
-      const view = query.kind === "job" ? jobView : jobSpecView;
-      const job = state.jobs.get(query.job);
-      return job === undefined ? noSuchJob(state, query.job) : ok(view(state, job, context.timeMs));
-    }
+    case "job-spec":
+      return showJobs(state, query, context, conditions);
+    case "conditions":
+      return ok(conditions.all(context));
     case "present-spec":
       return ok({ spec: state.jobs.get(query.job)?.spec });
     case "job-history":
@@ -99,6 +101,22 @@ export function answerQuery(
     default:
       return unreachable(query);
   }
+}
+
+function showJobs(
+  state: ClusterState,
+  query: Extract<Query, { kind: "jobs" | "job" | "job-spec" }>,
+  { timeMs }: ViewContext,
+  conditions: ConditionCache,
+): QueryResult {
+  conditions.outdated(timeMs);
+  const view = (job: Job): JobView => ({
+    ...(query.kind === "job-spec" ? jobSpecView : jobView)(state, job, timeMs),
+    conditions: conditions.ofJob(job.name, timeMs),
+  });
+  if (query.kind === "jobs") return ok(inOrder(state.jobs.values()).map(view));
+  const job = state.jobs.get(query.job);
+  return job === undefined ? noSuchJob(state, query.job) : ok(view(job));
 }
 
 /** Answers the questions about a job or service that has not been submitted yet. */

@@ -63,6 +63,7 @@ export function rolloutField(
       updated,
       message: messages[rollout.state](),
       failure: failure === null ? null : failureText(state, failure),
+      ...(failure?.task && state.tasks.has(failure.task) && { failedTask: failure.task }),
     },
   };
 }

@@ -23,7 +23,9 @@ export function withKind(
   const own = isGlobal(service) ? { ...view, replicas: view.desired } : view;
   const isIdle = view.desired === 0 && view.message === "";
   if (schedule === null)
-    return isIdle && isGlobal(service) ? { ...own, message: "no ready node matches it" } : own;
+    return isIdle && isGlobal(service)
+      ? { ...own, lacksNodes: true, message: "no ready node matches it" }
+      : own;
   const last = schedule.runs.find((run) => run.state !== "running");
   const end = last?.isUnknown === true ? "has an unknown outcome" : "has failed";
   const failure = last?.state === "failed" ? `run ${last.number} ${end}; ` : "";

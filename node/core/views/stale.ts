@@ -1,3 +1,5 @@
+import { machineConditions } from "../../../conditions/machines.ts";
+import { ok } from "./answer.ts";
 import { fault } from "../../../lib/errors.ts";
 import type { NodeId } from "../../../state/ids.ts";
 import type { Suspicion } from "../failure-detector/suspicions.ts";
@@ -97,8 +99,14 @@ function neverReached({ memberList, detector, manager, now }: StaleSources): Rea
 
 /** Answers a query on a node that has no copy of the state. Such a node knows only the nodes. */
 function withoutCopy(query: Query, sources: StaleSources & LocalKnowledge): Response {
-  if (query.kind !== "nodes" && query.kind !== "node") return NO_COPY;
-  const result = query.kind === "nodes" ? knownNodes(sources) : knownNodeOf(query.node, sources);
+  const isKnown = query.kind === "nodes" || query.kind === "conditions";
+  if (!isKnown && query.kind !== "node") return NO_COPY;
+  const nodes = knownNodes(sources);
+  const list =
+    query.kind === "conditions"
+      ? machineConditions({ quorum: sources.manager !== null }, nodes)
+      : nodes;
+  const result = query.kind === "node" ? knownNodeOf(query.node, sources) : ok(list);
   if (result.kind === "refused") return result;
   return {
     kind: "ok",

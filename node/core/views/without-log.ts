@@ -4,7 +4,7 @@ import type { FailureDetector } from "../failure-detector/detector.ts";
 import type { Digests } from "../membership/gossip.ts";
 import type { MemberList } from "../membership/member-list.ts";
 import type { Member } from "../message.ts";
-import { type QueryResult, unknownNode } from "./answer.ts";
+import { inOrder, type QueryResult, unknownNode } from "./answer.ts";
 import { suspicionView, roundedRtt, usageView } from "./node.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
 
@@ -24,10 +24,10 @@ export interface LocalKnowledge {
 }
 
 /** The members as this node knows them, sorted by name. */
-export function knownNodes(knowledge: LocalKnowledge): QueryResult {
+export function knownNodes(knowledge: LocalKnowledge): readonly NodeView[] {
   const { members } = knowledge.memberList;
   const views = members.map((member) => knownNode(member, knowledge));
-  return { kind: "ok", body: views.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
+  return inOrder(views);
 }
 
 /** One member, by id or name. */

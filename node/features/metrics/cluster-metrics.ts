@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { conditionSchema } from "../../../contract/conditions.ts";
 import { nodeSchema } from "../../../contract/nodes.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { since } from "../../../state/schemas/levels.ts";
@@ -11,6 +12,9 @@ import { clusterMetricsText } from "./text.ts";
 /** This is longer than an election, and shorter than the 10 s for which Prometheus waits. */
 export const SCRAPE_MS = 5_000;
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
+
+/** A newer manager may know more codes. */
+const conditionsSchema = z.array(conditionSchema.extend({ code: z.string() }));
 
 /** Asks the manager for one row for each service. Any other node answers null. */
 export const CENSUS = {
@@ -51,13 +55,17 @@ export function clusterMetrics(
     }
     const nodes = z.array(nodeSchema).parse(response.body);
     const manager = nodes.find((node) => node.manager);
-    const [services, survey] = await Promise.all([
+    const [found, services, survey] = await Promise.all([
+      local.node.featureLevel < 3
+        ? null
+        : local.request({ ...read, query: { kind: "conditions" } }, timeoutMs),
       manager ? ask.one(manager, { kind: "census" }, signal) : null,
       // If the ingress hangs, there must be time left to send the rest.
       surveyIngress(ingress, Math.max(1, Math.floor(0.8 * (endMs - performance.now())))),
     ]);
     if (services === null)
       throw new OrchError(fault("no-manager", "The manager has just changed", "Try again."));
-    return clusterMetricsText(services, nodes, survey);
+    if (found?.kind === "refused") throw new OrchError(found.fault);
+    return clusterMetricsText(services, nodes, survey, conditionsSchema.parse(found?.body ?? []));
   };
 }

@@ -73,14 +73,11 @@ function figuresOf(
     const spec = job.spec.services[at];
     if (spec === undefined) return [];
     const tasks = tasksByService.get(spec.name) ?? [];
-    // As in the status of a job, a service that has exited with 0 is missing, unless it is meant to
-    // run only once.
-    const missed = spec.restart.condition === "none" ? 0 : (view.ended ?? 0);
     return {
       job: job.name,
       service: spec.name,
       kind: kindOf(spec),
-      wanted: view.desired - view.complete + missed,
+      wanted: view.desired - view.complete + (view.runsOnce ? 0 : (view.ended ?? 0)),
       running: view.running,
       healthy: view.healthy,
       pending: tasks.filter((task) => task.state === "pending").length,

@@ -1,3 +1,4 @@
+import type { Condition } from "../../../contract/conditions.ts";
 import type { CertificateView, DomainView, ProxyView } from "../../../contract/ingress.ts";
 import { nodeSchema, type NodeView } from "../../../contract/nodes.ts";
 import type { IngressSurvey } from "../ingress/survey.ts";
@@ -20,6 +21,14 @@ interface StateMetric<Thing> {
 }
 
 type Metrics<Thing> = readonly (Metric<Thing> | StateMetric<Thing>)[];
+
+type Labelled = Pick<Condition, "subject" | "severity"> & { readonly code: string };
+
+const CONDITION_METRIC: Metric<Labelled> = {
+  name: "orch_condition",
+  help: "1 for each condition that orch status shows. Critical ones and warnings are problems.",
+  of: () => 1,
+};
 
 const SERVICE_METRICS: Metrics<ServiceFigures> = [
   {
@@ -191,6 +200,7 @@ export function clusterMetricsText(
   services: readonly ServiceFigures[],
   nodes: readonly NodeView[],
   survey: IngressSurvey,
+  conditions: readonly Labelled[] = [],
 ): string {
   const down = new Set(nodes.filter(isGone).map(({ name }) => name));
   return [
@@ -202,6 +212,12 @@ export function clusterMetricsText(
     })),
     ...lines(nodeMetrics(down), nodes, ({ id, name }) => ({ node: id, node_name: name })),
     ...ingressLines(survey, nodes),
+    ...lines([CONDITION_METRIC], conditions, ({ subject, code, severity }) => ({
+      kind: subject.kind,
+      subject: subject.name,
+      code,
+      severity,
+    })),
     "",
   ].join("\n");
 }

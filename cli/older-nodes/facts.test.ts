@@ -3,19 +3,16 @@ import type { DomainView } from "../../contract/ingress.ts";
 import type { RunView, ServiceView } from "../../contract/jobs.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
-import {
-  clusterView,
-  domainView,
-  ingressView,
-  jobView,
-  nodeView,
-  taskView,
-} from "../../test/fixtures/views.ts";
-import { NOT_YET } from "./badges.ts";
-import { findingsOf } from "./findings.ts";
-import { EMPTY } from "./snapshot.ts";
-import { orchWith } from "./words.ts";
+import { clusterView, domainView, jobView, nodeView, taskView } from "../../test/fixtures/views.ts";
+import { Clock, worstFirst } from "../../conditions/condition.ts";
+import { jobConditions } from "../../conditions/jobs.ts";
+import { machineConditions } from "../../conditions/machines.ts";
+import { orchWith } from "../output/command-line.ts";
+import { findingOf } from "../ui/badges.ts";
+import { olderFacts } from "./facts.ts";
 
+const NOT_YET = "its health check has not passed yet";
+const FAILURE = "version 1 failed, because the new task of web.1 has ended";
 const NOW_MS = Date.parse("2026-01-31T13:00:00.000Z");
 const NO_NODE = { code: "no-node-fits", nodes: 1, excluded: [] } as const;
 
@@ -31,17 +28,15 @@ interface Scene {
 function findings({ nodes = [{}], web = {}, job = {}, task = {}, quorum = true }: Scene): string[] {
   const all = nodes.map((over, n) => nodeView({ id: `id${n}`, name: `n${n}`, ...over }));
   const cluster = { ...clusterView(), quorum, voters: all.map(({ id }) => id) };
-  const snapshot = {
-    ...EMPTY,
-    cluster,
-    nodes: all,
-    jobs: [jobView(job, web)],
-    tasks: new Map([["hello", [taskView(task)]]]),
-    culprits: new Map([["hello", [taskView({ id: "bad-0", state: "failed" })]]]),
-  };
-  return findingsOf(snapshot, NOW_MS, orchWith(["orch"])).map(({ tone, title, commands }) =>
-    [`${tone}: ${title}`, ...commands.map(({ command }) => command)].join(" | "),
-  );
+  const facts = olderFacts(jobView(job, web), [taskView(task)]);
+  return worstFirst([
+    ...machineConditions(cluster, all),
+    ...jobConditions(facts, new Clock(NOW_MS)),
+  ])
+    .map((each) => findingOf(each, orchWith(["orch"])))
+    .map(({ tone, title, commands }) =>
+      [`${tone}: ${title}`, ...commands.map(({ command }) => command)].join(" | "),
+    );
 }
 
 const rollout = (over: Partial<NonNullable<ServiceView["rollout"]>>): Partial<ServiceView> => ({
@@ -70,6 +65,7 @@ const cron = (
     schedule: { ...timing, nextAt, skipped: 0, runs },
   };
 };
+const TASK_LOGS = "orch logs --tail 50 c-1";
 const LOGS = "orch logs --tail 50 hello.web";
 
 test.each<[string, Scene]>([
@@ -112,7 +108,10 @@ test.each<[Scene, string]>([
     { web: { running: 0 }, task: { state: "pending", reason: NO_NODE } },
     "bad: hello.web is down | orch why hello.web.1",
   ],
-  [{ web: { running: 0 }, task: { pause: "restart" } }, `bad: hello.web is down | ${LOGS}`],
+  [
+    { web: { running: 0 }, task: { pause: "restart", attempts: 3 } },
+    `bad: hello.web is down | ${TASK_LOGS}`,
+  ],
   [
     { web: { running: 0 }, task: { state: "rejected", startedAt: null } },
     "bad: hello.web is down | orch ps --all hello.web",
@@ -123,19 +122,19 @@ test.each<[Scene, string]>([
       web: { running: 0, complete: 1, ended: 1 },
       task: { state: "complete" },
     },
-    `bad: hello.web is down | ${LOGS}`,
+    `bad: hello.web is down | ${LOGS} | orch restart hello.web`,
   ],
   [
     { web: { running: 0, complete: 1, ended: 1 }, task: { state: "complete" } },
-    `idle: hello.web has ended | ${LOGS}`,
+    `idle: hello.web has ended | ${LOGS} | orch restart hello.web`,
   ],
   [
     { web: { healthy: 0 }, task: { healthy: false, message: NOT_YET } },
-    "busy: hello.web is not healthy yet",
+    "busy: hello.web is starting",
   ],
   [
     { web: { healthy: 0 }, task: { healthy: false, message: NOT_YET, attempts: 2 } },
-    `bad: hello.web is down | ${LOGS}`,
+    `bad: hello.web is down | ${TASK_LOGS}`,
   ],
   [
     { web: { type: "system", running: 0, desired: 0, message: "no ready node matches it" } },
@@ -145,26 +144,33 @@ test.each<[Scene, string]>([
     { web: cron("failed", at, { isUnknown: true }) },
     `warn: The last run of hello.web has an unknown outcome | ${LOGS}`,
   ],
-  [{ web: { desired: 2 }, task: { healthy: false } }, `warn: hello.web has 1 of 2 tasks | ${LOGS}`],
+  [
+    { web: { desired: 2 }, task: { healthy: false } },
+    `warn: hello.web has 1 of 2 tasks | ${TASK_LOGS}`,
+  ],
   [
     {
       job: { status: "degraded" },
       web: { message: "m" },
-      task: { attempts: 5, startedAt: "2026-01-31T12:59:55.000Z" },
+      task: {
+        attempts: 5,
+        message: "restarted after a failure: x",
+        startedAt: "2026-01-31T12:59:55.000Z",
+      },
     },
-    `warn: hello.web keeps failing | ${LOGS}`,
+    `bad: hello.web is down | ${TASK_LOGS}`,
   ],
   [
     { web: cron("failed") },
     `warn: The last run of hello.web has failed | ${LOGS} | orch job trigger hello.web`,
   ],
   [
-    { web: rollout({ state: "paused" }) },
-    `bad: The update of hello.web has failed | orch logs --tail 50 bad-0 | orch rollback hello`,
+    { web: rollout({ state: "paused", failure: FAILURE }) },
+    `bad: The update of hello.web has failed, and is paused | ${TASK_LOGS} | orch rollback hello`,
   ],
   [
-    { web: rollout({ kind: "rollback", state: "done", failure: "f" }) },
-    "warn: The update of hello.web has failed, and was rolled back | orch logs --tail 50 bad-0 | orch job history hello",
+    { web: rollout({ kind: "rollback", state: "done", failure: FAILURE }) },
+    `warn: The update of job hello has failed, and was rolled back | ${TASK_LOGS}`,
   ],
   [
     { nodes: [{ engineLostAt: "2026-01-31T12:00:00.000Z" }] },
@@ -210,20 +216,18 @@ test.each<[string, Partial<DomainView>[], string[]]>([
   [
     "two paths with one certificate",
     [{ problem }, { problem, path: "/api" }],
-    ["warn: The certificate of shop.example.com is not being renewed"],
+    ["warn: 2 routes of hello are at risk"],
   ],
   [
     "1,000 failing routes",
     Array.from({ length: 1_000 }, (_, n) => ({ domain: `d${n}.test`, state: "failing", problem })),
     ["bad: 1000 routes of hello are not served"],
   ],
-  [
-    "domains without an ingress",
-    [{ state: "off" }, { state: "off", job: "other" }],
-    ["warn: The ingress is not enabled"],
-  ],
+  ["domains without an ingress", [{ state: "off" }], ["warn: shop.example.com is not served"]],
 ])("the findings of %s", (_, routes, expected) => {
-  const ingress = { status: ingressView({}), domains: routes.map(domainView), fault: null };
-  const found = findingsOf({ ...EMPTY, ingress }, NOW_MS, orchWith(["orch"]));
+  const facts = { job: jobView(), tasks: [], routes: routes.map(domainView) };
+  const found = jobConditions(facts, new Clock(NOW_MS)).map((each) =>
+    findingOf(each, orchWith([])),
+  );
   expect(found.map(({ tone, title }) => `${tone}: ${title}`)).toEqual(expected);
 });

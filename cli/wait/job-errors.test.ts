@@ -4,9 +4,16 @@ import { jobView } from "../../node/core/views/job.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import { OVERLAY_ON } from "../../test/fixtures/overlay-facts.ts";
 import { RollingCluster } from "../../test/fixtures/rolling-cluster.ts";
-import { assess } from "../wait/job-progress.ts";
-import { serviceLines } from "../wait/service-lines.ts";
-import { rolloutError, timeoutHint } from "./rollout.ts";
+import { ConditionCache } from "../../node/core/views/condition-cache.ts";
+import { judgementOf } from "../../test/fixtures/verdicts.ts";
+import { failedError, lateError } from "./job-errors.ts";
+import { serviceLines } from "./service-lines.ts";
+
+function seen(cluster: RollingCluster) {
+  const cache = new ConditionCache(cluster.state, false);
+  cache.outdated(cluster.now);
+  return { job: viewOf(cluster), tasks: [], conditions: cache.ofJob("j", cluster.now) };
+}
 
 function viewOf({ state }: RollingCluster): JobView {
   return jobView(state, present(state.jobs.get("j"), "the job exists"));
@@ -20,26 +27,25 @@ test.each([
   cluster.update("dies");
   cluster.run(1);
   const text = "updating, 0 of 3 done: the new task of slot 1 is on trial";
-  expect(assess(viewOf(cluster), [])).toEqual({ kind: "waiting" });
+  expect(judgementOf(cluster, 2)).toBe("in-progress");
   expect(serviceLines(viewOf(cluster), [])).toEqual([{ key: "web", text }]);
-  expect(rolloutError(viewOf(cluster), 2)).toBeNull();
   cluster.run(5);
-  const message = rolloutError(viewOf(cluster), 2)?.message;
+  const failure = judgementOf(cluster, 2);
+  const message = typeof failure === "object" && failedError(seen(cluster), failure, []).message;
   expect(message).toContain(end);
   expect(message).toContain(
-    "version 2 failed, because the new task of web.1 has ended (exit code 1)",
+    "Version 2 failed, because the new task of web.1 has ended (exit code 1)",
   );
-  expect(rolloutError(viewOf(cluster), 3), "a later command has not failed").toBeNull();
-  expect(assess(viewOf(cluster), [])).toEqual({ kind: "running" });
+  expect(judgementOf(cluster, 3), "a later command has not failed").toBe("succeeded");
 });
 
 test("a timeout during a rollout does not suggest stopping the job", () => {
   const cluster = new RollingCluster({});
-  expect(timeoutHint(viewOf(cluster))).toContain("orch stop");
+  expect(lateError(seen(cluster), 0).fault.hint).toContain("orch stop");
   cluster.update("dies");
   cluster.run(1);
-  expect(timeoutHint(viewOf(cluster))).toContain("the rollout goes on");
-  expect(timeoutHint(viewOf(cluster))).not.toContain("orch stop");
+  expect(lateError(seen(cluster), 0).fault.hint).toContain("the rollout goes on");
+  expect(lateError(seen(cluster), 0).fault.hint).not.toContain("orch stop");
 });
 
 test("an update that waits for a slot without a node says what helps", () => {

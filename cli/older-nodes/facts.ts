@@ -1,0 +1,99 @@
+import { Clock, worstFirst } from "../../conditions/condition.ts";
+import { proxyConditions } from "../../conditions/ingress.ts";
+import { jobConditions, type JobFacts } from "../../conditions/jobs.ts";
+import { machineConditions } from "../../conditions/machines.ts";
+import type { ClusterView } from "../../contract/cluster.ts";
+import type { Condition } from "../../contract/conditions.ts";
+import type { DomainView, IngressView } from "../../contract/ingress.ts";
+import type { JobView, ServiceView } from "../../contract/jobs.ts";
+import type { NodeView } from "../../contract/nodes.ts";
+import type { TaskView } from "../../contract/tasks.ts";
+import { faultOf } from "../../lib/errors.ts";
+import { isOver, newestOfSlots } from "../boundary.ts";
+import type { Client } from "../client/client.ts";
+import { isBatchTask } from "../output/batch.ts";
+
+/*
+ * Below feature level 3 a cluster serves neither conditions nor outcomes. This folder collects the
+ * facts from its lists, so that the core's rules can run here. Only it may read their sentences.
+ */
+
+/** `all` includes the tasks that have ended. */
+export function olderFacts(job: JobView, all: readonly TaskView[]): JobFacts {
+  const newest = new Set(newestOfSlots(all));
+  const rejected = Map.groupBy(
+    all.filter(({ state, version }) => state === "rejected" && version === job.version),
+    ({ slot }) => slot,
+  );
+  const explains = (task: TaskView): boolean => {
+    const service = job.services.find(({ name }) => name === task.service);
+    if (service === undefined || service.healthy + service.complete >= service.desired)
+      return false;
+    const isFinal = task.state === "rejected" || task.state === "failed";
+    return (
+      newest.has(task) && ((isFinal && task.version === job.version) || Boolean(service.failed))
+    );
+  };
+  const tasks = all.flatMap((task) => {
+    if (isOver(task) && !explains(task)) return [];
+    const rejections = rejected.get(task.slot)?.filter((each) => each !== task).length ?? 0;
+    return { ...task, mustComplete: isBatchTask(job, task), isReplaced: false, rejections };
+  });
+  const services = job.services.map((service): ServiceView => {
+    const { rollout, message } = service;
+    const [, version, slot] =
+      /^version (\d+) failed, because the new task of (\S+)/.exec(rollout?.failure ?? "") ?? [];
+    const failedTask = all.findLast(
+      (each) => each.slot === `${job.name}.${slot}` && each.version === Number(version),
+    )?.id;
+    return {
+      ...service,
+      ...(rollout && { rollout: { failedTask, ...rollout } }),
+      ...(job.status === "running" && { runsOnce: true }),
+      ...(message.startsWith("no ready node") && { lacksNodes: true }),
+    };
+  });
+  return { job: { ...job, services }, tasks, routes: [] };
+}
+
+export type Reader = Pick<Client, "get" | "dateMs">;
+
+/** Turns the refusal of a node that lacks a route into null. */
+export function ifOlder(error: unknown): null {
+  if (["not-found", "too-old"].includes(faultOf(error).code)) return null;
+  throw error;
+}
+
+export async function olderJobConditions(
+  client: Reader,
+  job: JobView,
+  domains: readonly DomainView[] = [],
+  query = "",
+): Promise<readonly Condition[]> {
+  const isCalm = job.status === "running" && !job.services.some((each) => each.rollout?.failure);
+  const path = `/v1/tasks?job=${job.name}&all=true&${query}`;
+  const tasks = isCalm ? [] : await client.get<readonly TaskView[]>(path).catch(ifOlder);
+  const routes = domains.filter((route) => route.job === job.name);
+  return jobConditions({ ...olderFacts(job, tasks ?? []), routes }, new Clock(client.dateMs));
+}
+
+/** `query` is empty, or asks for stale data. */
+export async function olderConditions(
+  client: Reader,
+  cluster: ClusterView | null,
+  lists: { readonly nodes: readonly NodeView[]; readonly jobs: readonly JobView[] },
+  query: string,
+): Promise<readonly Condition[]> {
+  const ask = async <View>(path: string): Promise<View | null> =>
+    query === "" ? client.get<View>(path).catch(ifOlder) : null;
+  const [ingress, domains] = await Promise.all([
+    ask<IngressView>("/v1/ingress"),
+    ask<readonly DomainView[]>("/v1/domains"),
+  ]);
+  const found = [...machineConditions(cluster ?? { quorum: false }, lists.nodes)];
+  for (const job of lists.jobs)
+    found.push(
+      ...(job.conditions ?? (await olderJobConditions(client, job, domains ?? [], query))),
+    );
+  return worstFirst([...found, ...proxyConditions(ingress?.proxies ?? [])]);
+}

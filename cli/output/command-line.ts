@@ -1,0 +1,42 @@
+import type { Finding } from "../../contract/page.ts";
+import type { Condition } from "../../contract/conditions.ts";
+import { shellWord } from "../../lib/shell.ts";
+
+/** Writes a command of orch, which reaches the same cluster as this process. */
+export type Orch = (...words: readonly string[]) => string;
+
+/** `start` is the program with its flags. A word stays one word in a shell. */
+export function orchWith(start: readonly string[]): Orch {
+  return (...words) =>
+    [...start, ...words]
+      .map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : shellWord(word)))
+      .join(" ");
+}
+
+let clusterFlags: readonly string[] = [];
+
+/** Printed commands repeat these flags. Otherwise a remedy could reach another cluster. */
+export function rememberCluster(
+  flags: Partial<Record<"host" | "context" | "tokenFile", string>>,
+): void {
+  const named = {
+    "--host": flags.host,
+    "--context": flags.context,
+    "--token-file": flags.tokenFile,
+  };
+  clusterFlags = Object.entries(named).flatMap(([flag, value]) => (value ? [flag, value] : []));
+}
+
+/** The program with the flags that choose this command's cluster. */
+export function ownCommand(): readonly string[] {
+  return ["orch", ...clusterFlags];
+}
+
+export function commandsOf(
+  { diagnosis, remedy }: Condition,
+  orch: Orch = orchWith(ownCommand()),
+): Finding["commands"] {
+  return [diagnosis, remedy].flatMap((each) =>
+    each ? { purpose: each.purpose, command: orch(...each.arguments) } : [],
+  );
+}

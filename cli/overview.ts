@@ -1,0 +1,52 @@
+import { isProblem } from "../conditions/condition.ts";
+import type { ClusterView } from "../contract/cluster.ts";
+import type { Condition } from "../contract/conditions.ts";
+import type { JobView } from "../contract/jobs.ts";
+import type { NodeView } from "../contract/nodes.ts";
+import type { Badge } from "../contract/page.ts";
+import { counted } from "../lib/words.ts";
+import { MANAGER_MS } from "./client/client.ts";
+import { ifOlder, olderConditions, type Reader } from "./older-nodes/facts.ts";
+
+/** What `orch status` and the first screen of the page show. */
+export interface Overview {
+  /** Null if the answering node knows only the nodes. There are no jobs then. */
+  readonly cluster: ClusterView | null;
+  readonly nodes: readonly NodeView[];
+  readonly jobs: readonly JobView[];
+  readonly conditions: readonly Condition[];
+}
+
+/** A long list may take this long on a slow link. */
+export const LIST_MS = 15_000;
+export const STALE = "consistency=stale";
+
+/** Asks the manager, or a node's own copy of the log, or only its gossip. Throws OrchError. */
+export async function readOverview(
+  client: Reader,
+  source: "manager" | "log" | "gossip",
+  waitMs: number = MANAGER_MS,
+): Promise<Overview> {
+  const query = source === "manager" ? "" : STALE;
+  const get = <View>(path: string, limitMs = LIST_MS): Promise<View> =>
+    client.get<View>(query === "" ? path : `${path}?${query}`, limitMs);
+  const cluster = source === "gossip" ? null : await get<ClusterView>("/v1/cluster", waitMs);
+  const [nodes, jobs, served] = await Promise.all([
+    get<readonly NodeView[]>("/v1/nodes"),
+    cluster === null ? [] : get<readonly JobView[]>("/v1/jobs"),
+    get<readonly Condition[]>("/v1/conditions").catch(ifOlder),
+  ]);
+  const conditions = served ?? (await olderConditions(client, cluster, { nodes, jobs }, query));
+  return { cluster, nodes, jobs, conditions };
+}
+
+export function headline(conditions: readonly Condition[]): Badge {
+  const has = (wanted: Condition["severity"]): boolean =>
+    conditions.some(({ severity }) => severity === wanted);
+  const { length } = conditions.filter(isProblem);
+  if (length > 0)
+    return { text: counted(length, "problem"), tone: has("critical") ? "bad" : "warn" };
+  return has("progress")
+    ? { text: "Changes are under way", tone: "busy" }
+    : { text: "All is well", tone: "good" };
+}

@@ -1,0 +1,105 @@
+import { isProblem } from "../../conditions/condition.ts";
+import type { Failure } from "../../conditions/deployment.ts";
+import type { Condition } from "../../contract/conditions.ts";
+import type { JobView } from "../../contract/jobs.ts";
+import type { LogLineView, TaskView } from "../../contract/tasks.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import { newestOfSlots, parseAnswer } from "../boundary.ts";
+import { type Client, pathOf } from "../client/client.ts";
+import { commandsOf } from "../output/command-line.ts";
+
+/* Words the errors of a wait for a job. */
+
+export interface Seen {
+  readonly job: JobView;
+  /** Also those that have ended. */
+  readonly tasks: readonly TaskView[];
+  readonly conditions: readonly Condition[];
+}
+
+const MAX_LINES = 10;
+const MAX_LINE_CHARACTERS = 300;
+const OUTPUT_MS = 3_000;
+
+/** The end of a task's output, as far as its node sends it soon. */
+export async function lastLines(client: Client, task: string | null): Promise<readonly string[]> {
+  const lines: string[] = [];
+  if (task === null) return lines;
+  try {
+    const path = pathOf("tasks", task, `/logs?tail=${MAX_LINES}`);
+    for await (const text of await client.lines(path, {}, AbortSignal.timeout(OUTPUT_MS)))
+      if (text !== "")
+        lines.push(parseAnswer<LogLineView>(text).text.slice(0, MAX_LINE_CHARACTERS));
+  } catch {
+    // The failure matters more than its output.
+  }
+  return lines;
+}
+
+export function failedError(seen: Seen, failure: Failure, output: readonly string[]): OrchError {
+  const { name, services } = seen.job;
+  const { code, cause, task } = failure;
+  const isUpdate = code === "update-paused" || code === "update-rolled-back";
+  const own = seen.conditions.find((each) =>
+    isUpdate ? each.code === code : task !== null && each.task === task,
+  );
+  const others = seen.conditions.filter(
+    (each) => each !== own && isProblem(each) && (task === null || each.task !== task),
+  );
+  const how = code === "task-unknown" ? "is not known to work" : "does not run";
+  const lines = [
+    isUpdate ? (own?.summary ?? `The update of job ${name} has failed`) : `Job ${name} ${how}`,
+    `  ${own?.cause ?? cause}`,
+    ...(output.length === 0 ? [] : [`  The last lines of task ${task}:`]),
+    ...output.map((line) => `    ${line}`),
+    ...linesOf(others),
+  ];
+  const commands = own
+    ? commandsOf(own).map((each) => `${each.purpose}: \`${each.command}\`.`)
+    : [];
+  const next = isUpdate
+    ? "`orch run` tries again, with the same or a corrected file."
+    : `\`orch job status ${name}\` shows its state. To stop the job, run \`orch stop ${name}\`.`;
+  const rollouts = services.flatMap((each) =>
+    each.rollout?.failure ? { name: each.name, ...each.rollout } : [],
+  );
+  const details = { job: name, failure, output, ...(isUpdate ? { rollouts } : tasksOf(seen)) };
+  const hint = [...commands, next].join(" ");
+  return new OrchError(
+    fault(isUpdate ? "rollout-failed" : "cannot-place", lines.join("\n"), hint, details),
+  );
+}
+
+export function lateError(seen: Seen, timeoutMs: number): OrchError {
+  const { name } = seen.job;
+  const isUpdate = seen.conditions.some(({ code }) => code === "updating");
+  const isLate = seen.tasks.some((task) => task.finishedAt === null && task.state !== "running");
+  const goal = isUpdate ? "updated" : isLate ? "running" : "ready";
+  const first = `Job ${name} is not ${goal} after ${Math.round(timeoutMs / 1_000)} s`;
+  // During a rollout the job still serves its users, so nobody should stop it.
+  const hint = isUpdate
+    ? `Only the wait has ended, and the rollout goes on. \`orch job status ${name}\` shows its state.`
+    : `The cluster keeps trying to start it. \`orch job status ${name}\` shows its state. To stop the job, run \`orch stop ${name}\`.`;
+  const message = [first, ...linesOf(seen.conditions)].join("\n");
+  return new OrchError(fault("cannot-place", message, hint, { job: name, ...tasksOf(seen) }));
+}
+
+function linesOf(conditions: readonly Condition[]): readonly string[] {
+  return conditions.slice(0, MAX_LINES).map(({ summary, cause }) => `  ${summary}: ${cause}`);
+}
+
+function tasksOf({ tasks }: Seen): { readonly tasks: readonly object[] } {
+  const late = newestOfSlots(tasks).filter(
+    ({ state, healthy }) =>
+      healthy === false || !["running", "complete", "stopped"].includes(state),
+  );
+  return {
+    tasks: late.map(({ id, slot, state, message, exitCode }) => ({
+      id,
+      slot,
+      state,
+      message,
+      exitCode,
+    })),
+  };
+}

@@ -1,0 +1,122 @@
+import type { DeploymentView } from "../contract/conditions.ts";
+import type { JobView } from "../contract/jobs.ts";
+import type { Millis } from "../lib/millis.ts";
+import { parseIsoTime } from "../lib/time.ts";
+import { isBatch } from "../state/services/slots.ts";
+import type { Clock } from "./condition.ts";
+import { problemText } from "./ingress.ts";
+import {
+  isQueued,
+  type JobFacts,
+  type Judged,
+  rolledBackSince,
+  unsettled,
+  wantedRoutes,
+} from "./jobs.ts";
+import { LOOPING_ATTEMPTS, startOf, taskText } from "./tasks.ts";
+
+export type Failure = NonNullable<DeploymentView["failure"]>;
+export type Judgement = "in-progress" | "succeeded" | Failure;
+
+/** A success must last this long, because many faulty tasks end soon after their start. */
+export const SETTLE_MS = 1_000;
+/** How long a deployment waits for room, for a node or an engine to return, and for health. */
+const PATIENCE_MS = { room: 15_000, machine: 60_000, health: 600_000 } as const;
+
+/**
+ * Says how a deployment stands now. It has succeeded if every service runs or has completed, and
+ * every route is served. It has failed if an update has, or if waiting does not help.
+ */
+export function judge(
+  facts: JobFacts,
+  { firstVersion, startedAt }: Pick<DeploymentView, "firstVersion" | "startedAt">,
+  clock: Clock,
+): Judgement {
+  const { job } = facts;
+  const failure = jobFailure(job, firstVersion);
+  if (failure !== null) return failure;
+  const services = new Map(job.services.map((service) => [service.name, service]));
+  // Nobody waits for a schedule, or for a step that has failed an earlier deployment.
+  const counts = (name: string): boolean =>
+    services.get(name)?.schedule === undefined &&
+    (facts.failedSteps?.get(name) ?? Infinity) >= firstVersion;
+  const own = facts.tasks.filter(({ service }) => counts(service));
+  const tasks = unsettled(own, clock);
+  const isRolling = job.services.some(({ rollout }) => rollout?.state === "running");
+  // A task may need a service that is still starting, or the room of one that is stopping.
+  const moving = new Set(
+    tasks.flatMap(({ verdict, service }) =>
+      verdict === "starting" || verdict === "stopping" ? service : [],
+    ),
+  );
+  const calmMs = own.reduce(
+    (last, task) => (task.attempts === 1 && task.startedAt ? Math.max(last, startOf(task)) : last),
+    parseIsoTime(startedAt),
+  );
+  for (const task of tasks) {
+    const service = services.get(task.service);
+    // A rollout judges its own tasks.
+    if (service === undefined || service.rollout?.state === "running") continue;
+    const isCalm = moving.size === Number(moving.has(task.service));
+    const times = { startedMs: parseIsoTime(startedAt), calmMs: isCalm ? calmMs : Infinity };
+    // The rollouts that wait for a failed step go back first, so that the outcome says so.
+    const graceMs = isRolling && task.finishedAt ? parseIsoTime(task.finishedAt) + SETTLE_MS : 0;
+    if (!clock.isPast(graceMs)) return "in-progress";
+    if (clock.isPast(hopelessAt(task, isBatch(service), times)))
+      return { code: task.verdict, cause: taskText(task, task.verdict), task: task.id };
+  }
+  const isComplete = job.services.every(
+    ({ name, healthy, complete, desired, outdated, rollout }) =>
+      !counts(name) ||
+      (healthy + complete >= desired && (outdated === 0 || rollout?.state === "paused")),
+  );
+  // The task of a renamed service stays until one with the new name has passed its trial.
+  const hasStrays = own.some(({ service, finishedAt }) => !services.has(service) && !finishedAt);
+  if (isRolling || !isComplete || hasStrays || tasks.length > 0) return "in-progress";
+  const routes = wantedRoutes(facts);
+  const broken = routes.find(({ state }) => state === "failing");
+  if (broken !== undefined)
+    return { code: "not-served", cause: `${broken.url}: ${problemText(broken)}`, task: null };
+  return routes.some(({ state }) => state === "waiting") ? "in-progress" : "succeeded";
+}
+
+function jobFailure(job: JobView, version: number): Failure | null {
+  if (job.status === "stopped" || job.status === "removing")
+    return { code: "stopped", cause: "it was stopped", task: null };
+  const paused = job.services.find(
+    ({ rollout }) => rollout?.state === "paused" && rollout.version >= version,
+  );
+  const rollout = (paused ?? rolledBackSince(job, version)[0])?.rollout;
+  if (rollout === undefined) return null;
+  const code = paused === undefined ? "update-rolled-back" : "update-paused";
+  return { code, cause: rollout.failure ?? rollout.message, task: rollout.failedTask ?? null };
+}
+
+/**
+ * Returns when nobody should wait for a task any longer. Failures from before `startedMs` do not
+ * count, because their cause may be gone. `calmMs`: since when the other services have stood still.
+ */
+export function hopelessAt(
+  task: Judged,
+  isWork: boolean,
+  { startedMs, calmMs }: { readonly startedMs: Millis; readonly calmMs: Millis },
+): Millis {
+  const { verdict, pause, attempts, reason, rejections = 0, finishedAt, startedAt } = task;
+  const sinceMs = Math.max(calmMs, startOf(task));
+  const nowIf = (isHopeless: boolean): Millis => (isHopeless ? 0 : Infinity);
+  if (verdict === "task-failed" || verdict === "dependency-failed") return 0;
+  if (verdict === "task-unknown") return isWork ? 0 : sinceMs + PATIENCE_MS.machine;
+  if (verdict === "unhealthy") return sinceMs + PATIENCE_MS.health;
+  // Batch work has its own limit of retries.
+  if (verdict === "keeps-failing")
+    return nowIf(startedAt === null || (!isWork && pause !== null && startOf(task) >= calmMs));
+  if (verdict === "cannot-start") {
+    const tries = finishedAt && parseIsoTime(finishedAt) >= startedMs ? rejections + 1 : attempts;
+    return nowIf(tries >= LOOPING_ATTEMPTS);
+  }
+  if (verdict === "data-unavailable") return sinceMs + PATIENCE_MS.machine;
+  // The other reasons to wait for a node have a time limit.
+  if (reason?.code !== "no-node-fits" || (isWork && isQueued(task))) return Infinity;
+  const mayReturn = reason.excluded.some(({ filter }) => filter === "down" || filter === "driver");
+  return sinceMs + PATIENCE_MS[mayReturn ? "machine" : "room"];
+}

@@ -1,0 +1,208 @@
+import type { Advice, Condition } from "../contract/conditions.ts";
+import type { DomainView } from "../contract/ingress.ts";
+import type { JobView, ServiceView } from "../contract/jobs.ts";
+import { parseIsoTime } from "../lib/time.ts";
+import { listInWords, sentences } from "../lib/words.ts";
+import { isBatch } from "../state/services/slots.ts";
+import { about, advice, type Clock, DOCTOR, type Draft, worstFirst } from "./condition.ts";
+import { routeConditions } from "./ingress.ts";
+import { isTrouble, type TaskFacts, taskText, TROUBLES, type Verdict, verdictOf } from "./tasks.ts";
+
+/** All that the conditions of a job and the outcome of its deployment follow from. */
+export interface JobFacts {
+  readonly job: JobView;
+  /** Tasks that plainly work may be left out. */
+  readonly tasks: readonly TaskFacts[];
+  readonly routes: readonly DomainView[];
+  /** What an automatic rollback has done with the services of the failed version. */
+  readonly rollback?: Readonly<Record<"wentBack" | "staysNew", readonly string[]>> | null;
+  /** The steps that have failed for good or wait for such a one, each with its version. */
+  readonly failedSteps?: ReadonlyMap<string, number>;
+}
+
+export interface Judged extends TaskFacts {
+  readonly verdict: Verdict;
+}
+
+/** An update that went back by itself is a problem for this long, or until the next deployment. */
+const ROLLED_BACK_MS = 24 * 3_600_000;
+
+/** Returns the tasks that are neither ready nor done, with the deepest trouble first. */
+export function unsettled(tasks: readonly TaskFacts[], clock: Clock): readonly Judged[] {
+  const rank = ({ verdict }: Judged): number =>
+    isTrouble(verdict) ? TROUBLES.indexOf(verdict) : TROUBLES.length;
+  return tasks
+    .map((task) => ({ ...task, verdict: verdictOf(task, clock) }))
+    .filter(({ verdict }) => verdict !== "ready" && verdict !== "done")
+    .toSorted((a, b) => rank(a) - rank(b));
+}
+
+export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition[] {
+  const { job } = facts;
+  if (job.oneOff !== undefined) return [];
+  const tasks = Map.groupBy(unsettled(facts.tasks, clock), ({ service }) => service);
+  const ofServices = job.services.flatMap((service) => {
+    const [name, own] = [`${job.name}.${service.name}`, tasks.get(service.name) ?? []];
+    const drafts = service.schedule ? ofRuns(name, service, own) : ofTasks(facts, service, own);
+    return about("service", name, [...drafts, ...ofRollout(job, service)]);
+  });
+  const ofJob = [...ofRollback(facts, clock), ...routeConditions(job.name, wantedRoutes(facts))];
+  return worstFirst([...ofServices, ...about("job", job.name, ofJob)]);
+}
+
+/** The routes of a service without replicas need not be served. */
+export function wantedRoutes({ job, routes }: JobFacts): readonly DomainView[] {
+  const idle = new Set(job.services.flatMap(({ name, desired }) => (desired === 0 ? name : [])));
+  return routes.filter(({ service }) => !idle.has(service));
+}
+
+function logsOf(target: string): Advice {
+  return advice("Read its output", "logs", "--tail", "50", target);
+}
+
+function* ofTasks(
+  { job, failedSteps }: JobFacts,
+  service: ServiceView,
+  tasks: readonly Judged[],
+): Iterable<Draft> {
+  const name = `${job.name}.${service.name}`;
+  const { desired, healthy, complete, ended = 0, rollout, message: cause } = service;
+  const [worst] = tasks;
+  // A task that keeps failing runs most of the time.
+  const unsteady = tasks.filter((each) => each.verdict === "keeps-failing" && each.pause === null);
+  const working = Math.max(0, healthy + complete - ended - unsteady.length);
+  const severity = working === 0 ? "critical" : "warning";
+  const count = working === 0 ? "is down" : `has ${working} of ${desired} tasks`;
+  const isWork = isBatch(service) || worst?.mustComplete === true;
+  const summary = `${name} ${isWork ? "cannot finish its work" : count}`;
+  if (
+    worst !== undefined &&
+    failedSteps?.has(service.name) === true &&
+    worst.verdict !== "starting"
+  ) {
+    // Services that are down because of it have their own conditions.
+    const remedy = advice("Try again, in the folder of the job", "run");
+    yield { code: "step-failed", severity: "warning", summary, ...explain(worst), remedy };
+  } else if (
+    worst !== undefined &&
+    isTrouble(worst.verdict) &&
+    working < desired &&
+    !isQueued(worst)
+  )
+    yield { code: worst.verdict, severity, summary, ...explain(worst) };
+  else if (ended > 0) {
+    const remedy = ended < desired ? null : advice("Run it again", "restart", name);
+    const shared = { code: "service-ended", cause, remedy, diagnosis: logsOf(name) } as const;
+    yield service.runsOnce === true || job.status === "complete"
+      ? { ...shared, severity: "info", summary: `${name} has ended` }
+      : { ...shared, severity, summary };
+  } else if (service.lacksNodes === true) {
+    const [diagnosis, none] = [advice("See the nodes", "node", "ls"), `${name} runs on no node`];
+    yield { code: "no-node", severity: "warning", summary: none, cause, diagnosis };
+  } else if (rollout?.state !== "running") {
+    const late = tasks.find(({ verdict }) => verdict !== "stopping");
+    if (late === undefined && working >= desired) return;
+    yield {
+      code: "starting",
+      severity: "progress",
+      summary: `${name} is ${isWork ? "not complete yet" : "starting"}`,
+      cause: late === undefined ? cause : taskText(late, late.verdict),
+    };
+  }
+}
+
+/** Whether the task is work that waits for room, which other work may free. */
+export function isQueued({ mustComplete, reason }: TaskFacts): boolean {
+  if (mustComplete !== true || reason?.code !== "no-node-fits") return false;
+  const taken = ["resource", "free-device", "host-port", "port-range", "claimed", "max-replicas"];
+  return reason.excluded.some(({ filter }) => taken.includes(filter));
+}
+
+function explain(task: Judged): Omit<Draft, "code" | "severity" | "summary"> {
+  const { id, job, service, slot, state, verdict, forget, startedAt } = task;
+  const attempts = advice("See its attempts", "ps", "--all", `${job}.${service}`);
+  const placed = state === "unknown" ? DOCTOR : startedAt === null ? attempts : logsOf(id);
+  const again = verdict === "task-failed" ? advice("Start it again", "restart", slot) : null;
+  return {
+    cause: taskText(task, verdict),
+    task: id,
+    since: task.finishedAt ?? (state === "pending" ? task.createdAt : null),
+    remedy: forget ? advice("If the data is gone for good, start without it", ...forget) : again,
+    diagnosis: state === "pending" ? advice("See why no node takes it", "why", slot) : placed,
+  };
+}
+
+function* ofRuns(name: string, service: ServiceView, tasks: readonly Judged[]): Iterable<Draft> {
+  const { schedule, message } = service;
+  const stuck = tasks.find(({ startedAt }) => startedAt === null);
+  if (stuck !== undefined && isTrouble(stuck.verdict) && stuck.verdict !== "task-failed") {
+    const summary = `The run of ${name} cannot begin`;
+    yield { code: stuck.verdict, severity: "warning", summary, ...explain(stuck) };
+  }
+  const last = schedule?.runs.find(({ state }) => state !== "running");
+  if (last?.state !== "failed" || schedule?.nextAt === null) return;
+  yield {
+    code: "run-failed",
+    severity: "warning",
+    summary: `The last run of ${name} has ${last.isUnknown ? "an unknown outcome" : "failed"}`,
+    cause: message,
+    since: last.finishedAt,
+    remedy: last.isUnknown ? null : advice("Run it again", "job", "trigger", name),
+    diagnosis: logsOf(name),
+  };
+}
+
+/** The logs of the service would be those of its old tasks. */
+function culprit(job: JobView, { name, rollout }: ServiceView): Pick<Draft, "task" | "diagnosis"> {
+  const task = rollout?.failedTask ?? null;
+  const attempts = advice("See its attempts", "ps", "--all", `${job.name}.${name}`);
+  return { task, diagnosis: task === null ? attempts : logsOf(task) };
+}
+
+function* ofRollout(job: JobView, service: ServiceView): Iterable<Draft> {
+  if (service.rollout === undefined) return;
+  const { kind, state, message, failure, version } = service.rollout;
+  const [name, cause] = [`${job.name}.${service.name}`, sentences(failure, message)];
+  if (state === "paused") {
+    const summary = `The ${kind} of ${name} has failed, and is paused`;
+    const remedy = kind === "update" ? advice("Go back", "rollback", job.name) : null;
+    const texts = { summary, cause, remedy, ...culprit(job, service) };
+    yield { code: "update-paused", severity: "critical", ...texts };
+  } else if (state === "running") {
+    const summary = `${name} gets version ${version}`;
+    yield failure === null || kind === "rollback"
+      ? { code: "updating", severity: "progress", summary, cause: message }
+      : { code: "updating", severity: "warning", summary, cause, ...culprit(job, service) };
+  }
+}
+
+/** The services that orch has rolled back by itself since the job had this version. */
+export function rolledBackSince({ services }: JobView, version: number): readonly ServiceView[] {
+  return services.filter(
+    ({ rollout }) =>
+      rollout?.kind === "rollback" && rollout.failure !== null && rollout.version > version,
+  );
+}
+
+function* ofRollback({ job, rollback }: JobFacts, clock: Clock): Iterable<Draft> {
+  const back = rolledBackSince(job, job.deployment?.firstVersion ?? job.version - 1);
+  const [first] = back;
+  if (first === undefined || clock.isPast(parseIsoTime(job.updatedAt) + ROLLED_BACK_MS)) return;
+  const states = new Set(back.map(({ rollout }) => rollout?.state));
+  const tense = states.has("paused") ? "could not be" : states.has("running") ? "is being" : "was";
+  const { wentBack = back.map(({ name }) => name), staysNew = [] } = rollback ?? {};
+  const accept = ["rollback", job.name, "--to", String(job.version)];
+  yield {
+    code: "update-rolled-back",
+    severity: "warning",
+    summary: `The update of job ${job.name} has failed, and ${tense} rolled back`,
+    cause: sentences(
+      first.rollout?.failure ?? null,
+      `The rollback covers ${listInWords(wentBack)}`,
+      staysNew.length === 0 ? null : `The new version stays in ${listInWords(staysNew)}`,
+    ),
+    since: job.updatedAt,
+    remedy: job.deployment ? advice("Deploy a fix, or accept what runs now", ...accept) : null,
+    ...culprit(job, first),
+  };
+}

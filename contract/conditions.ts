@@ -1,0 +1,76 @@
+import { z } from "zod";
+import type { DataOf } from "../state/schemas/data.ts";
+import { count, shape, time } from "./common.ts";
+import { INGRESS_CODES } from "./ingress.ts";
+
+/** docs/guides/status.md explains each code. */
+export const CONDITION_CODES = [
+  "no-quorum",
+  "quorum-at-risk",
+  "mass-failure-hold",
+  "upgrade-unfinished",
+  "overlay-broken",
+  "node-down",
+  "node-silent",
+  "node-closed",
+  "engine-lost",
+  "disk-pressure",
+  "task-failed",
+  "keeps-failing",
+  "cannot-start",
+  "data-unavailable",
+  "no-node",
+  "task-unknown",
+  "unhealthy",
+  "dependency-failed",
+  "service-ended",
+  "step-failed",
+  "run-failed",
+  "starting",
+  "updating",
+  "update-paused",
+  "update-rolled-back",
+  "ingress-unknown",
+  ...INGRESS_CODES,
+] as const;
+export type ConditionCode = (typeof CONDITION_CODES)[number];
+
+const advice = z.object({
+  purpose: z.string(),
+  arguments: z.array(z.string()).describe("The arguments of `orch`"),
+});
+export interface Advice extends DataOf<typeof advice> {}
+
+export const conditionSchema = shape("Condition", {
+  subject: z.object({
+    kind: z.enum(["cluster", "node", "job", "service"]),
+    name: z.string().describe("<job>.<service> for a service; empty for the cluster"),
+  }),
+  code: z.enum(CONDITION_CODES).describe("A subject has each code once. Releases add codes"),
+  severity: z
+    .enum(["critical", "warning", "progress", "info"])
+    .describe("Only the first two are problems. `progress` passes by itself"),
+  since: time.nullable().describe("Null if only a manager would know"),
+  summary: z.string(),
+  cause: z.string(),
+  task: z.string().nullable().describe("The task that shows the cause"),
+  remedy: advice.nullable().describe("A command that ends the condition"),
+  diagnosis: advice.nullable().describe("A command that says more, and changes nothing"),
+});
+export interface Condition extends DataOf<typeof conditionSchema> {}
+
+export const deploymentSchema = shape("Deployment", {
+  version: count.describe("The version of the job that was asked for"),
+  firstVersion: count.describe("Lower if it has taken over deployments that were in progress"),
+  outcome: z.enum(["in-progress", "succeeded", "failed"]).describe("Only `in-progress` changes"),
+  startedAt: time,
+  finishedAt: time.nullable(),
+  failure: z
+    .object({
+      code: z.string().describe("The code of a condition, `not-served` or `stopped`"),
+      cause: z.string(),
+      task: conditionSchema.shape.task,
+    })
+    .nullable(),
+});
+export interface DeploymentView extends DataOf<typeof deploymentSchema> {}

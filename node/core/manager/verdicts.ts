@@ -1,0 +1,92 @@
+import { type Failure, SETTLE_MS } from "../../../conditions/deployment.ts";
+import type { Millis } from "../../../lib/millis.ts";
+import type { Job } from "../../../state/jobs/job.ts";
+import { INGRESS_SETTINGS } from "../../../state/names.ts";
+import { isUp } from "../../../state/tasks/task.ts";
+import type { QueryContext } from "../views/answer.ts";
+import type { ConditionCache } from "../views/condition-cache.ts";
+import type { ManagerContext, ManagerPart } from "./part.ts";
+import type { Proposals } from "./proposals.ts";
+import type { SessionTable } from "./worker-sessions.ts";
+
+/** A tick judges jobs with about this many tasks, and the ticks after a larger one rest. */
+const TASKS_PER_TICK = 200;
+/** Nodes are judged this often only to date their conditions. A query always judges them. */
+const MACHINES_MS = { least: 5_000, perNode: 10 } as const;
+
+interface Parts {
+  readonly conditions: ConditionCache;
+  readonly proposals: Proposals;
+  readonly sessions: SessionTable;
+  readonly queryContext: QueryContext;
+}
+
+/** Keeps the conditions up to date, and records the outcome of each deployment. */
+export class Verdicts implements ManagerPart {
+  readonly #context: ManagerContext;
+  readonly #parts: Parts;
+  /** When each deployment that looks like a success may end, by its log index. */
+  #settlesAtMs: ReadonlyMap<number, Millis> = new Map();
+  readonly #proposed: Set<string> = new Set();
+  #budget = 0;
+  #machinesAtMs: Millis = 0;
+
+  constructor(context: ManagerContext, parts: Parts) {
+    this.#context = context;
+    this.#parts = parts;
+  }
+
+  tick(now: Millis): void {
+    const [{ conditions, queryContext }, { state }] = [this.#parts, this.#context.replica];
+    const timeMs = this.#context.clock.at(now);
+    const outdated = conditions.outdated(timeMs);
+    this.#budget = Math.min(0, this.#budget) + TASKS_PER_TICK;
+    for (const job of outdated) {
+      if (this.#budget <= 0) break;
+      conditions.ofJob(job, timeMs);
+      this.#budget -= 1 + state.tasksOfJob(job).length;
+    }
+    if (now >= this.#machinesAtMs) {
+      conditions.ofMachines(queryContext);
+      this.#machinesAtMs = now + MACHINES_MS.least + MACHINES_MS.perNode * state.nodes.size;
+    }
+    const settling = new Map<number, Millis>();
+    for (const [name, judgement] of conditions.judgements) {
+      if (judgement === "in-progress") continue;
+      const [job, index] = [state.jobs.get(name), state.deploymentOf(name)?.index ?? 0];
+      const failure = judgement === "succeeded" ? null : judgement;
+      if (failure === null) settling.set(index, this.#settlesAtMs.get(index) ?? now + SETTLE_MS);
+      if (job === undefined || outdated.has(name) || now < (settling.get(index) ?? 0)) continue;
+      if ((failure !== null && failure.code !== "not-served") || this.#isConfirmed(job, index))
+        this.#end(job, index, failure, now);
+    }
+    this.#settlesAtMs = settling;
+  }
+
+  /** Whether the nodes of the job's tasks vouch for them, and the ingress has seen them. */
+  #isConfirmed(job: Job, index: number): boolean {
+    const [{ conditions, sessions }, { state }] = [this.#parts, this.#context.replica];
+    const hasIngress = state.configs.has(INGRESS_SETTINGS);
+    return state.tasksOfJob(job.name).every((task) => {
+      const { id, node, spec, modifiedIndex } = task;
+      if (node === null || !isUp(task) || spec.schedule !== undefined) return true;
+      const isSurveyed = conditions.ingressIndex >= Math.max(index, modifiedIndex);
+      const isHeard = sessions.evidence(node).session?.brokenAtMs === null;
+      const isRouted =
+        hasIngress && job.spec.services.some(({ name, routes }) => routes && name === spec.name);
+      return isHeard && sessions.isRunning(node, id) && (isSurveyed || !isRouted);
+    });
+  }
+
+  #end(
+    { name: job, modifiedIndex: jobIndex }: Job,
+    index: number,
+    failure: Failure | null,
+    now: Millis,
+  ): void {
+    if (this.#proposed.has(job)) return;
+    const command = { kind: "deployment-end", job, index, jobIndex, failure } as const;
+    const { kind } = this.#parts.proposals.propose(command, now, () => this.#proposed.delete(job));
+    if (kind === "proposed") this.#proposed.add(job);
+  }
+}

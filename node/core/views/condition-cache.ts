@@ -1,0 +1,124 @@
+import { Clock, worstFirst } from "../../../conditions/condition.ts";
+import { judge, type Judgement } from "../../../conditions/deployment.ts";
+import { proxyConditions } from "../../../conditions/ingress.ts";
+import { jobConditions } from "../../../conditions/jobs.ts";
+import { machineConditions } from "../../../conditions/machines.ts";
+import type { Condition } from "../../../contract/conditions.ts";
+import type { DomainView } from "../../../contract/ingress.ts";
+import type { Millis } from "../../../lib/millis.ts";
+import { globalOfJob } from "../../../scheduler/pass-cache.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import { same } from "../../../state/equal.ts";
+import type { NodeId } from "../../../state/ids.ts";
+import type { NodeRecord } from "../../../state/nodes/node-record.ts";
+import type { IngressReport } from "../effect.ts";
+import { inOrder, type QueryContext } from "./answer.ts";
+import { clusterView } from "./cluster.ts";
+import { dateOf } from "./date.ts";
+import { jobFacts } from "./job-facts.ts";
+import { nodeView } from "./node.ts";
+
+/**
+ * Keeps the conditions of a state. It judges a job again only if the job, its tasks, their nodes or
+ * its routes have changed, or if a rule has named a time. Except for `since`, the cache never
+ * changes a result.
+ */
+export class ConditionCache {
+  /** How each deployment in progress stood when its job was last judged. */
+  readonly judgements: Map<string, Judgement> = new Map();
+  /** The log index that the routes reflect. */
+  ingressIndex = 0;
+  readonly #state: ClusterState;
+  readonly #isWatching: boolean;
+  /** Only the jobs that have a condition. */
+  readonly #ofJobs: Map<string, readonly Condition[]> = new Map();
+  #ofMachines: readonly Condition[] = [];
+  readonly #changed: Set<string> = new Set();
+  readonly #wakeAtMs: Map<string, Millis> = new Map();
+  #seen = { jobChanges: -Infinity, nodeChanges: -1 };
+  #nodes: ReadonlyMap<NodeId, NodeRecord> = new Map();
+  #proxies: IngressReport["proxies"] = [];
+  #routes: ReadonlyMap<string, readonly DomainView[]> = new Map();
+
+  /** `isWatching`: it is refreshed all the time, so a condition begins when it is first seen. */
+  constructor(state: ClusterState, isWatching: boolean) {
+    this.#state = state;
+    this.#isWatching = isWatching;
+  }
+
+  surveyed({ index, proxies, routes }: IngressReport): void {
+    const byJob = Map.groupBy(routes, ({ job }) => job);
+    for (const job of [...this.#routes.keys(), ...byJob.keys()])
+      if (!same(this.#routes.get(job), byJob.get(job))) this.#changed.add(job);
+    [this.ingressIndex, this.#proxies, this.#routes] = [index, proxies, byJob];
+  }
+
+  /** Returns the jobs that must be judged again, those that have waited longest first. */
+  outdated(timeMs: Millis): ReadonlySet<string> {
+    const { jobChanges, nodeChanges, jobs, nodes } = this.#state;
+    const known = (): readonly string[] => [...this.#ofJobs.keys(), ...this.judgements.keys()];
+    for (const job of jobChanges.since(this.#seen.jobChanges) ?? [...jobs.keys(), ...known()])
+      this.#changed.add(job);
+    if (nodeChanges !== this.#seen.nodeChanges) {
+      for (const [id, node] of this.#nodes)
+        if (nodes.get(id) !== node)
+          for (const { job } of this.#state.tasksOfNode(id)) this.#changed.add(job);
+      for (const { name } of jobs.where(globalOfJob, "global")) this.#changed.add(name);
+      this.#nodes = new Map(nodes);
+    }
+    this.#seen = { jobChanges: jobChanges.count, nodeChanges };
+    for (const [job, atMs] of this.#wakeAtMs) if (atMs <= timeMs) this.#changed.add(job);
+    return this.#changed;
+  }
+
+  /** It is up to date as of the last call of `outdated`. */
+  ofJob(name: string, timeMs: Millis): readonly Condition[] {
+    const [state, before] = [this.#state, this.#ofJobs.get(name) ?? []];
+    if (!this.#changed.delete(name)) return before;
+    for (const map of [this.#ofJobs, this.#wakeAtMs, this.judgements]) map.delete(name);
+    const job = state.jobs.get(name);
+    if (job === undefined) return [];
+    const clock = new Clock(timeMs + state.dateOffsetMs);
+    const facts = { ...jobFacts(state, job, timeMs), routes: this.#routes.get(name) ?? [] };
+    const conditions = this.#dated(jobConditions(facts, clock), before, timeMs);
+    if (conditions.length > 0) this.#ofJobs.set(name, conditions);
+    if (facts.job.deployment?.outcome === "in-progress")
+      this.judgements.set(name, judge(facts, facts.job.deployment, clock));
+    if (clock.wakeAtMs !== Infinity) this.#wakeAtMs.set(name, clock.wakeAtMs - state.dateOffsetMs);
+    return conditions;
+  }
+
+  /** Suspicions change without the state, so this goes through all nodes. */
+  ofMachines(context: QueryContext): readonly Condition[] {
+    const state = this.#state;
+    const nodes = inOrder(state.nodes.values()).map((node) =>
+      Object.assign(nodeView(state, node, context), { downAt: dateOf(node.livenessAtMs, state) }),
+    );
+    const found = machineConditions(clusterView(state, context), nodes);
+    const all = [...found, ...proxyConditions(this.#proxies)];
+    return (this.#ofMachines = this.#dated(all, this.#ofMachines, context.timeMs));
+  }
+
+  all(context: QueryContext): readonly Condition[] {
+    for (const job of this.outdated(context.timeMs)) this.ofJob(job, context.timeMs);
+    const ofJobs = [...this.#ofJobs.keys()]
+      .toSorted()
+      .flatMap((job) => this.#ofJobs.get(job) ?? []);
+    return worstFirst([...this.ofMachines(context), ...ofJobs]);
+  }
+
+  #dated(
+    now: readonly Condition[],
+    before: readonly Condition[],
+    timeMs: Millis,
+  ): readonly Condition[] {
+    if (!this.#isWatching) return now;
+    const known = new Map(before.map((each) => [keyOf(each), each.since]));
+    const date = dateOf(timeMs, this.#state);
+    return now.map((each) => ({ ...each, since: known.get(keyOf(each)) ?? each.since ?? date }));
+  }
+}
+
+function keyOf({ subject, code }: Condition): string {
+  return `${subject.kind} ${subject.name} ${code}`;
+}

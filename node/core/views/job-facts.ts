@@ -1,0 +1,77 @@
+import { forgetArguments } from "./forget.ts";
+import { automaticRollback } from "../../../state/jobs/job-history.ts";
+import { isBehindFailedStep } from "../../../state/jobs/steps.ts";
+import type { JobFacts } from "../../../conditions/jobs.ts";
+import { closedPort, type TaskFacts } from "../../../conditions/tasks.ts";
+import type { Millis } from "../../../lib/millis.ts";
+import { replaceAt } from "../../../scheduler/reconcile.ts";
+import { wantedSlots } from "../../../scheduler/slots.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import { hasFailedStep, serviceVersion, type Job, retryVersion } from "../../../state/jobs/job.ts";
+import { isOutdated, openRollout } from "../../../state/jobs/rollout.ts";
+import { isBatch } from "../../../state/services/slots.ts";
+import type { ServiceSpec } from "../../../state/spec.ts";
+import { isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
+import { jobView } from "./job.ts";
+import { shownState } from "./one-start.ts";
+import { workOf } from "./schedule.ts";
+import { taskView } from "./task.ts";
+
+/** Collects what the state knows for the conditions of a job. `timeMs`: by the cluster clock. */
+export function jobFacts(state: ClusterState, job: Job, timeMs: Millis): Omit<JobFacts, "routes"> {
+  const services = new Map(job.spec.services.map((service) => [service.name, service]));
+  const awaited = job.spec.services.flatMap(({ dependsOn }) => dependsOn);
+  const steps = new Set(
+    awaited.flatMap((each) => (each.condition === "completed" ? each.service : [])),
+  );
+  const tasks: TaskFacts[] = [];
+  for (const [name, slots] of state.slotsOfJob(job.name)) {
+    const service = job.stopped.includes(name) ? undefined : services.get(name);
+    const wanted = service && wantedSlots(state, job, service);
+    const mustComplete = service !== undefined && (isBatch(service) || steps.has(name));
+    const all = [...slots.values()].flat();
+    const opened = new Set(
+      all.flatMap((task) => (isOutdated(job, task) ? [] : (task.listens ?? []))),
+    );
+    const add = (task: Task, more: Partial<TaskFacts>): unknown =>
+      tasks.push({ ...taskView(state, task), mustComplete, rejections: task.rejections, ...more });
+    // Views are costly, so the youngest of the tasks that plainly work stands for all of them.
+    let plain: Task | undefined;
+    for (const task of all) {
+      if (isTerminal(task.state)) {
+        if (service && wanted?.has(task.slot) && slots.get(task.slot)?.at(-1) === task)
+          add(task, { isReplaced: isReplaced(state, job, service, task) });
+        continue;
+      }
+      const port = closedPort(task, [], task.listens === undefined ? [] : task.listens, opened);
+      const isPlain = isUp(task) && task.attempts <= 1 && task.pause === null && port === undefined;
+      if (!isPlain || shownState(state, task) !== "running")
+        add(task, { closedPort: port, forget: forgetArguments(state, task) });
+      else if ((task.startedAtMs ?? 0) >= (plain?.startedAtMs ?? 0)) plain = task;
+    }
+    if (plain !== undefined) add(plain, {});
+  }
+  const failed = job.spec.services.filter(
+    (each) =>
+      steps.has(each.name) && (hasFailedStep(job, each.name) || isBehindFailedStep(job, each)),
+  );
+  return {
+    job: jobView(state, job, timeMs),
+    tasks,
+    rollback: automaticRollback(state.versionsOf(job.name)),
+    failedSteps: new Map(failed.map(({ name }) => [name, serviceVersion(job, name)])),
+  };
+}
+
+/** Whether the scheduler starts afresh after this ended task. A retry after a rejection is not. */
+function isReplaced(state: ClusterState, job: Job, service: ServiceSpec, task: Task): boolean {
+  if (task.mustRestart === true) return true;
+  if (task.state === "rejected") return isOutdated(job, task) && !openRollout(job, service.name);
+  if (isBatch(service)) return workOf(state, job, service, [task]).result === null;
+  if (task.hasTurn === true) return true;
+  if (!isOutdated(job, task))
+    return replaceAt(task, service, retryVersion(job, service.name)) !== null;
+  return (
+    openRollout(job, service.name)?.state !== "paused" || replaceAt(task, task.spec, 0) !== null
+  );
+}
