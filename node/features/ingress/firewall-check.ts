@@ -4,7 +4,7 @@ import type { IngressSettings } from "../../../state/ingress/routes.ts";
 import type { ProxyReport } from "./proxy.ts";
 
 /** A check rests `factor` times its own duration, so large rule sets are read rarely. */
-const REST = { leastMs: 1_500, mostMs: 30_000, factor: 30 } as const;
+const REST = { leastMs: 1_500, mostMs: 30_000, factor: 10 } as const;
 const WAIT_MS = { usual: 500, news: 8_000 } as const;
 
 /** The ports of the ingress that a firewall of this machine closes to every sender. */

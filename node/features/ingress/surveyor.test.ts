@@ -1,34 +1,32 @@
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { domainView } from "../../../test/fixtures/views.ts";
-import { Surveyor } from "./surveyor.ts";
+import { paceAfter, Surveyor } from "./surveyor.ts";
 
 test.for([
-  [0, "serving", 0],
-  [1, "serving", 10],
-  [1, "waiting", 20],
-  [1_000, "serving", 2],
-] as const)(
-  "%i %s routes get %i surveys in 20 s, and one for news",
-  async ([length, state, idle]) => {
-    vi.useFakeTimers();
-    onTestFinished(() => void vi.useRealTimers());
-    const routes = Array.from({ length }, () => domainView({ state }));
-    const world = { term: null as number | null, seen: [] as unknown[] };
-    const surveyor = new Surveyor({
-      term: () => world.term,
-      survey: () => Promise.resolve({ index: 1, proxies: [], routes }),
-      onSurvey: (survey) => world.seen.push(survey),
-      onError: () => {},
-    });
-    const countIn = async (spanMs: number): Promise<number> => {
-      await vi.advanceTimersByTimeAsync(spanMs);
-      return world.seen.splice(0).length;
-    };
-    surveyor.wake();
-    expect(await countIn(5_000)).toBe(0);
-    world.term = 2;
-    expect([await countIn(500), await countIn(20_000)]).toEqual([1, idle]);
-    for (let i = 0; i < 50; i++) surveyor.wake();
-    expect(await countIn(500)).toBe(1);
-  },
-);
+  [0, "serving", Infinity],
+  [1, "serving", 2_000],
+  [1, "waiting", 1_000],
+  [1_000, "serving", 10_000],
+] as const)("%i %s routes are surveyed again after %d ms", ([length, state, waitMs]) => {
+  const routes = Array.from({ length }, () => domainView({ state }));
+  const { intervalMs, scale } = paceAfter({ index: 1, proxies: [], routes });
+  expect(intervalMs * scale).toBe(waitMs);
+});
+
+test("each term gets a survey, and so does a burst of changes", async () => {
+  const world = { term: 1, index: 1, seen: [] as number[] };
+  const surveyor = new Surveyor({
+    term: () => world.term,
+    survey: () => Promise.resolve({ index: world.index, proxies: [], routes: [] }),
+    onSurvey: ({ index }) => world.seen.push(index),
+    onError: () => {},
+  });
+  onTestFinished(() => surveyor.stop());
+  const seen = () => expect.poll(() => world.seen, { timeout: 5_000 });
+  surveyor.wake();
+  await seen().toEqual([1]);
+  for (; world.index < 50; world.index++) surveyor.wake();
+  await seen().toEqual([1, 50]);
+  Object.assign(world, { term: 3, index: 60 });
+  await seen().toEqual([1, 50, 60]);
+});

@@ -69,10 +69,16 @@ export class Surveyor {
   async #survey(): Promise<number> {
     const survey = await this.#parts.survey();
     if (this.#parts.term() === this.#term) this.#parts.onSurvey(survey);
-    const [{ routes }, proxies] = [survey, survey.proxies.filter(({ state }) => state !== "off")];
-    const states = new Set([...proxies, ...routes].map(({ state }) => state));
-    this.#scale = Math.max(1, proxies.length / SMALL.proxies, routes.length / SMALL.routes);
-    if (states.size === 0) return Infinity;
-    return states.has("waiting") || states.has("starting") ? INTERVAL_MS.waiting : INTERVAL_MS.idle;
+    const { intervalMs, scale } = paceAfter(survey);
+    this.#scale = scale;
+    return intervalMs;
   }
+}
+
+export function paceAfter(survey: Survey): { intervalMs: number; scale: number } {
+  const [{ routes }, proxies] = [survey, survey.proxies.filter(({ state }) => state !== "off")];
+  const states = new Set([...proxies, ...routes].map(({ state }) => state));
+  const scale = Math.max(1, proxies.length / SMALL.proxies, routes.length / SMALL.routes);
+  const kind = states.has("waiting") || states.has("starting") ? "waiting" : "idle";
+  return { intervalMs: states.size === 0 ? Infinity : INTERVAL_MS[kind], scale };
 }

@@ -17,7 +17,7 @@ const HEALTH_MS = 180_000;
 
 export type Verdict = Pick<DomainView, "state" | "problem">;
 
-/** A program may wait for a database or a sidecar, so its grace counts from the job's last start. */
+/** A program may wait for another task, so its grace counts from the job's last start. */
 export function probedVerdict(
   port: number,
   result: ProbeResult,

@@ -1,7 +1,13 @@
 import type { CheckName, DoctorView, Finding, FindingView } from "../../../contract/doctor.ts";
 import type { OverlayStatus } from "../../features/overlay/overlay.ts";
 import type { NodeSettings } from "../../machine/settings/settings.ts";
-import type { OpenPort } from "./ports.ts";
+
+/** A port that other machines must reach through this machine's firewall. */
+export interface OpenPort {
+  readonly protocol: "tcp" | "udp";
+  readonly port: number;
+  readonly use: "peers" | "discovery" | "ingress" | "tasks";
+}
 
 /** The machine that is checked, and what is known about its node. */
 export interface Subject {

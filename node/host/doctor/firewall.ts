@@ -12,10 +12,10 @@ import { firewalldRules, withoutZone } from "../../features/overlay/firewall/fir
 import { tunnelPort } from "../../features/overlay/requirements.ts";
 import { kernelNames, NAME_SERVER_PORT, PROBE_PORT } from "../../features/overlay/site.ts";
 import { hostsOf } from "../../features/overlay/tunnel/paths.ts";
-import { note, problem, shellWord, type Subject } from "./finding.ts";
+import { note, type OpenPort, problem, shellWord, type Subject } from "./finding.ts";
 import { wantsOverlay } from "./overlay.ts";
 import { type Drop, findDrop, iptablesTable, nftTable, type Packet } from "./packet-filter.ts";
-import { ingressPorts, type OpenPort, openPorts } from "./ports.ts";
+import { ingressPorts, openPorts } from "./ports.ts";
 
 /** A firewall of this machine that keeps other nodes from the node's port. */
 export interface Barrier {

@@ -2,14 +2,8 @@ import type { Assignment } from "../../../runtime/worker/checkpoint.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
 import { tunnelPort } from "../../features/overlay/requirements.ts";
 import { MDNS_PORT } from "../../network/libp2p/mdns.ts";
-import type { Subject } from "./finding.ts";
+import type { OpenPort, Subject } from "./finding.ts";
 import { wantsOverlay } from "./overlay.ts";
-import type { Packet } from "./packet-filter.ts";
-
-/** A port that other machines must reach through this machine's firewall. */
-export interface OpenPort extends Pick<Packet, "protocol" | "port"> {
-  readonly use: "peers" | "discovery" | "ingress" | "tasks";
-}
 
 /**
  * Every port that orch opens to other machines. The API, with its metrics and the page, listens

@@ -43,21 +43,23 @@ function attempted(change: (attempts: Attempts) => Attempts): DomainRecord {
 const stepAt = (...given: Parameters<typeof situation>): plan.Step =>
   plan.nextStep(situation(...given));
 
+const codes = (next: (notes: Notes, nowMs: number) => Notes): string => {
+  let notes: Notes = {};
+  const all = [0, 3_000, 6_000].map((nowMs) =>
+    codeOf(situation(nowMs, { notes: (notes = next(notes, nowMs)) })),
+  );
+  return all.join(" ").replaceAll("certificate-", "");
+};
+
+const codesOf = (found: Finding): string =>
+  codes(({ probed }, nowMs) => ({ probed: plan.afterProbe(probed, found, nowMs) }));
+
 test("a first error is no failure, and neither is a name that the manager cannot reach", () => {
-  const codes = (next: (notes: Notes, nowMs: number) => Notes): string => {
-    let notes: Notes = {};
-    const all = [0, 3_000, 6_000].map((nowMs) =>
-      codeOf(situation(nowMs, { notes: (notes = next(notes, nowMs)) })),
-    );
-    return all.join(" ").replaceAll("certificate-", "");
-  };
-  const finding = (found: Finding): string =>
-    codes(({ probed }, nowMs) => ({ probed: plan.afterProbe(probed, found, nowMs) }));
   expect(codes((notes, nowMs) => plan.afterPause(notes, PROBLEM, nowMs))).toBe(
     "pending pending failed",
   );
-  expect(finding(MISSING)).toBe("pending failed failed");
-  expect(finding({ ...ELSEWHERE, isUnreached: true })).toBe("pending pending pending");
+  expect(codesOf(MISSING)).toBe("pending failed failed");
+  expect(codesOf({ ...ELSEWHERE, isUnreached: true })).toBe("pending pending pending");
 });
 
 interface Phase {

@@ -26,6 +26,7 @@ export function probeAsker(parts: Parts): (probe: Probe) => Promise<ProbeResult>
   };
   const prober = new Prober({
     portsOf,
+    nowMs: () => performance.now(),
     exists: ({ task }) => overlay.directory.endpoints.has(task),
     request: async (probe, limitMs) => {
       const [row, isOn] = [

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import { present } from "../../../../lib/assert.ts";
 import { serviceSpec } from "../../../../test/fixtures/cluster.ts";
 import { overlayShop } from "../../../../test/fixtures/overlay-shop.ts";
@@ -8,22 +8,24 @@ import { probesOf, RouteProbes } from "./route-probes.ts";
 
 const ROUTE = { domain: "a.test", path: "/", port: 80 };
 
-beforeEach(() => void vi.useFakeTimers());
-afterEach(() => void vi.useRealTimers());
-
 function site(outcome: ProbeOutcome, ports: readonly number[] = []) {
   const [cluster, web] = [overlayShop(), serviceSpec("web", { routes: [ROUTE] })];
   cluster.put("site", web);
   cluster.settle();
   const job = present(cluster.state.jobs.get("site"), "it was submitted");
   const request = vi.fn<() => Promise<ProbeOutcome>>().mockResolvedValue(outcome);
-  const prober = new Prober({ request, portsOf: () => Promise.resolve(ports), exists: () => true });
+  let nowMs = 0;
+  const prober = new Prober({
+    request,
+    portsOf: () => Promise.resolve(ports),
+    nowMs: () => nowMs,
+    exists: () => true,
+  });
   /** Each second has a new manager. */
   const second = async () => {
     const manager = new RouteProbes((probe) => prober.check(probe));
-    const done = manager.refresh(cluster.state);
-    await vi.advanceTimersByTimeAsync(1_000);
-    await done;
+    await manager.refresh(cluster.state);
+    nowMs += 1_000;
     return manager.resultOf(probesOf(cluster.state, job, web, ROUTE));
   };
   return { cluster, request, second };

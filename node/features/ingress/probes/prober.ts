@@ -47,6 +47,7 @@ interface Parts {
   readonly request: (probe: Probe, limitMs: number) => Promise<ProbeOutcome>;
   readonly portsOf: (probe: Probe) => Promise<readonly number[]>;
   readonly exists: (probe: Probe) => boolean;
+  readonly nowMs: () => number;
 }
 
 interface Entry {
@@ -69,7 +70,7 @@ export class Prober {
   /** Sends a request if one is due. If that is slow, returns the result before it. */
   async check(probe: Probe): Promise<ProbeResult> {
     const entry = this.#entries.get(probeKey(probe)) ?? this.#add(probe);
-    if (entry.result.outcome !== "answered" && performance.now() >= entry.retryAtMs)
+    if (entry.result.outcome !== "answered" && this.#parts.nowMs() >= entry.retryAtMs)
       await within((entry.running ??= this.#probe(entry)), ANSWER_MS);
     return entry.result;
   }
@@ -78,9 +79,9 @@ export class Prober {
     for (const [key, { probe: old, retryAtMs }] of this.#entries) {
       const isGone =
         old.task === probe.task ? old.attempt < probe.attempt : !this.#parts.exists(old);
-      if (isGone && performance.now() > retryAtMs + RETRY_MS.last) this.#entries.delete(key);
+      if (isGone && this.#parts.nowMs() > retryAtMs + RETRY_MS.last) this.#entries.delete(key);
     }
-    const retryAtMs = performance.now();
+    const retryAtMs = this.#parts.nowMs();
     const failsAtMs = retryAtMs + GRACE_MS.starting;
     const entry = { probe, result: UNANSWERED, failsAtMs, retryAtMs, running: null };
     this.#entries.set(probeKey(probe), entry);
@@ -91,7 +92,7 @@ export class Prober {
     const outcome = await this.#parts.request(entry.probe, REQUEST_MS);
     const open = outcome === "refused" ? await this.#parts.portsOf(entry.probe) : [];
     const ports = open.filter((port) => port !== entry.probe.route.port);
-    const nowMs = performance.now();
+    const nowMs = this.#parts.nowMs();
     entry.failsAtMs = Math.min(entry.failsAtMs, nowMs + graceMs(outcome, ports));
     const overdueMs = nowMs - entry.failsAtMs;
     // A refused connection leaves no line in the program's log, so it needs no backoff.

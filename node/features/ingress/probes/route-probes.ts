@@ -1,3 +1,4 @@
+import { mapParallel } from "../../../../io/parallel.ts";
 import { within } from "../../../../io/waits.ts";
 import type { ClusterState } from "../../../../state/cluster.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
@@ -61,14 +62,11 @@ export class RouteProbes {
     const queue = routes
       .filter((probes) => this.resultOf(probes).outcome !== "answered")
       .flatMap((probes) => probes.slice(0, TASKS_PER_ROUTE))
-      .filter((probe) => !this.#asked.has(probeKey(probe)) && this.#asked.add(probeKey(probe)))
-      .values();
-    const work = async (): Promise<void> => {
-      for (const probe of queue) {
-        this.#results.set(probeKey(probe), await this.#ask(probe));
-        this.#asked.delete(probeKey(probe));
-      }
-    };
-    await within(Promise.all(Array.from({ length: AT_ONCE }, work)), REFRESH_MS);
+      .filter((probe) => !this.#asked.has(probeKey(probe)) && this.#asked.add(probeKey(probe)));
+    const done = mapParallel(queue, AT_ONCE, async (probe) => {
+      this.#results.set(probeKey(probe), await this.#ask(probe));
+      this.#asked.delete(probeKey(probe));
+    });
+    await within(done, REFRESH_MS);
   }
 }
