@@ -2,75 +2,45 @@
 rule_files: [alerts.yml]
 
 tests:
-  - name: a service that is down gives one alert from two nodes, until it is back
+  - name: an outage gives one alert from two nodes and two codes, until it is over
     interval: 1m
     input_series:
-      - series: 'orch_service_wanted_tasks{instance="a",job_name="shop",service="web",kind="service"}'
-        values: 2x20
-      - series: 'orch_service_healthy_tasks{instance="a",job_name="shop",service="web",kind="service"}'
-        values: 2 0x4 2x14
-      - series: 'orch_service_wanted_tasks{instance="b",job_name="shop",service="web",kind="service"}'
-        values: 2x20
-      - series: 'orch_service_healthy_tasks{instance="b",job_name="shop",service="web",kind="service"}'
-        values: 2 0x4 2x14
+      - series: 'orch_condition{instance="a",kind="service",subject="shop.web",code="unhealthy",severity="critical"}'
+        values: _ 1 1 stale
+      - series: 'orch_condition{instance="b",kind="service",subject="shop.web",code="keeps-failing",severity="critical"}'
+        values: _ _ _ 1 1 stale
     alert_rule_test:
-      - alertname: OrchServiceDown
+      - alertname: OrchCritical
         eval_time: 1m
-      - alertname: OrchServiceDown
+      - alertname: OrchCritical
         eval_time: 3m
         exp_alerts:
-          - exp_labels: { job_name: shop, service: web, kind: service, severity: critical }
+          - exp_labels: { kind: service, subject: shop.web, severity: critical }
             exp_annotations:
-              summary: shop.web has no healthy task.
-              command: orch ps shop.web
-      - alertname: OrchServiceDown
+              summary: The service shop.web does not work.
+              command: orch status
+      - alertname: OrchCritical
         eval_time: 7m
-      - alertname: OrchServiceDegraded
-        eval_time: 15m
 
-  - name: a stopped service and a run that starts are not down
+  - name: a warning alerts when it lasts, and progress never does
     interval: 1m
     input_series:
-      - series: 'orch_service_wanted_tasks{instance="a",job_name="shop",service="old",kind="service"}'
-        values: 0x20
-      - series: 'orch_service_healthy_tasks{instance="a",job_name="shop",service="old",kind="service"}'
-        values: 0x20
-      - series: 'orch_service_wanted_tasks{instance="a",job_name="shop",service="backup",kind="cron"}'
+      - series: 'orch_condition{instance="a",kind="node",subject="n2",code="disk-pressure",severity="warning"}'
         values: 1x20
-      - series: 'orch_service_healthy_tasks{instance="a",job_name="shop",service="backup",kind="cron"}'
-        values: 0x20
-    alert_rule_test:
-      - alertname: OrchServiceDown
-        eval_time: 15m
-      - alertname: OrchServiceDegraded
-        eval_time: 15m
-
-  - name: a task that finds no node degrades its service
-    interval: 1m
-    input_series:
-      - series: 'orch_service_wanted_tasks{instance="a",job_name="shop",service="web",kind="service"}'
-        values: 3x20
-      - series: 'orch_service_healthy_tasks{instance="a",job_name="shop",service="web",kind="service"}'
-        values: 2x20
-      - series: 'orch_service_pending_tasks{instance="a",job_name="shop",service="web",kind="service"}'
+      - series: 'orch_condition{instance="a",kind="service",subject="shop.db",code="updating",severity="progress"}'
         values: 1x20
     alert_rule_test:
-      - alertname: OrchServiceDown
+      - alertname: OrchWarning
+        eval_time: 3m
+      - alertname: OrchCritical
         eval_time: 15m
-      - alertname: OrchServiceDegraded
-        eval_time: 15m
-        exp_alerts:
-          - exp_labels: { job_name: shop, service: web, kind: service, severity: warning }
-            exp_annotations:
-              summary: shop.web has fewer healthy tasks than it should.
-              command: orch ps shop.web
-      - alertname: OrchTasksPending
+      - alertname: OrchWarning
         eval_time: 15m
         exp_alerts:
-          - exp_labels: { job_name: shop, service: web, kind: service, severity: warning }
+          - exp_labels: { kind: node, subject: n2, severity: warning }
             exp_annotations:
-              summary: Tasks of shop.web find no node.
-              command: orch why shop.web
+              summary: The node n2 has a problem.
+              command: orch status
 
   - name: a crash loop counts, and the reset by a new manager does not
     interval: 1m
@@ -87,86 +57,6 @@ tests:
             exp_annotations:
               summary: The tasks of shop.web keep restarting.
               command: orch logs --tail 50 shop.web
-
-  - name: failed updates and runs
-    interval: 1m
-    input_series:
-      - series: 'orch_service_rollout{instance="a",job_name="shop",service="web",kind="service",state="failed"}'
-        values: 0 1x70
-      - series: 'orch_service_rollout{instance="a",job_name="shop",service="db",kind="service",state="updating"}'
-        values: 1x5
-      - series: 'orch_cron_last_run_failed{instance="a",job_name="shop",service="backup",kind="cron"}'
-        values: 1 1 0
-      - series: 'orch_service_failed_tasks{instance="a",job_name="shop",service="import",kind="batch"}'
-        values: 0 0 2
-    alert_rule_test:
-      - alertname: OrchRolloutFailed
-        eval_time: 1m
-        exp_alerts:
-          - exp_labels:
-              { job_name: shop, service: web, kind: service, state: failed, severity: warning }
-            exp_annotations:
-              summary: The last update of shop.web has failed.
-              command: orch job status shop
-      - alertname: OrchRolloutFailed
-        eval_time: 65m
-      - alertname: OrchWorkFailed
-        eval_time: 1m
-        exp_alerts:
-          - exp_labels: { job_name: shop, service: backup, kind: cron, severity: warning }
-            exp_annotations:
-              summary: The last run of shop.backup has failed.
-              command: orch job status shop
-      - alertname: OrchWorkFailed
-        eval_time: 2m
-        exp_alerts:
-          - exp_labels: { job_name: shop, service: import, kind: batch, severity: warning }
-            exp_annotations:
-              summary: The last run of shop.import has failed.
-              command: orch job status shop
-
-  - name: problems of nodes
-    interval: 1m
-    input_series:
-      - series: 'orch_node_status{instance="a",node_name="n1",state="down"}'
-        values: 1x20
-      - series: 'orch_node_status{instance="a",node_name="n2",state="cordoned"}'
-        values: 1x20
-      - series: 'orch_node_disk_pressure{instance="a",node_name="n2"}'
-        values: 1x20
-      - series: 'orch_node_engine_lost{instance="a",node_name="n2"}'
-        values: 1x20
-      - series: 'orch_node_broken_tunnels{instance="a",node_name="n2"}'
-        values: 2x20
-    alert_rule_test:
-      - alertname: OrchNodeDown
-        eval_time: 15m
-        exp_alerts:
-          - exp_labels: { node_name: n1, state: down, severity: warning }
-            exp_annotations:
-              summary: Node n1 is down.
-              command: orch doctor
-      - alertname: OrchDiskPressure
-        eval_time: 15m
-        exp_alerts:
-          - exp_labels: { node_name: n2, severity: warning }
-            exp_annotations:
-              summary: A disk of n2 is almost full.
-              command: orch doctor
-      - alertname: OrchEngineLost
-        eval_time: 15m
-        exp_alerts:
-          - exp_labels: { node_name: n2, severity: warning }
-            exp_annotations:
-              summary: The Docker engine of n2 does not answer.
-              command: orch doctor
-      - alertname: OrchTunnelBroken
-        eval_time: 15m
-        exp_alerts:
-          - exp_labels: { node_name: n2, severity: warning }
-            exp_annotations:
-              summary: The tunnel of n2 has no direct path to some nodes.
-              command: orch doctor
 
   - name: the metrics are missing only if no node has them
     interval: 1m
@@ -291,37 +181,12 @@ tests:
               summary: The certificate b.test has not been renewed, and has expired.
               command: orch domain ls
 
-  - name: routes and proxies alert only if they stay out of service
+  - name: an ingress that cannot be read alerts only if that lasts
     interval: 1m
     input_series:
-      - series: 'orch_route_served{instance="a",domain="a.test",path="/api",job_name="shop",service="web"}'
-        values: 0x10
-      - series: 'orch_route_served{instance="a",domain="new.test",path="/",job_name="shop",service="web"}'
-        values: 0x3 1x6
-      - series: 'orch_proxy_serving{instance="a",node_name="n1"}'
-        values: 0x10
-      - series: 'orch_proxy_serving{instance="a",node_name="n2"}'
-        values: 1x4 0 0 1x3
       - series: 'orch_ingress_known{instance="a"}'
         values: 1x10 0x10
     alert_rule_test:
-      - alertname: OrchDomainNotServed
-        eval_time: 3m
-      - alertname: OrchDomainNotServed
-        eval_time: 6m
-        exp_alerts:
-          - exp_labels:
-              { domain: a.test, path: /api, job_name: shop, service: web, severity: critical }
-            exp_annotations:
-              summary: a.test/api is not served.
-              command: orch domain ls
-      - alertname: OrchProxyFailing
-        eval_time: 6m
-        exp_alerts:
-          - exp_labels: { node_name: n1, severity: warning }
-            exp_annotations:
-              summary: The proxy of n1 does not serve.
-              command: orch ingress status
       - alertname: OrchIngressUnknown
         eval_time: 12m
       - alertname: OrchIngressUnknown

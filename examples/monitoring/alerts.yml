@@ -12,99 +12,28 @@ groups:
           summary: "No metrics of orch arrive, so all other alerts are blind. The targets page of Prometheus says why."
           command: "orch cluster status"
 
-      - alert: OrchServiceDown
-        expr: |
-          max without (instance) (orch_service_healthy_tasks{kind="service"}) == 0
-          and max without (instance) (orch_service_wanted_tasks) > 0
+      # orch decides what is a problem. The code is left out, because it may change during one outage.
+      - alert: OrchCritical
+        expr: max without (instance, code) (orch_condition{severity="critical"})
         for: 1m
-        labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job_name }}.{{ $labels.service }} has no healthy task."
-          command: "orch ps {{ $labels.job_name }}.{{ $labels.service }}"
+          summary: "The {{ $labels.kind }} {{ $labels.subject }} does not work."
+          command: "orch status"
 
-      - alert: OrchServiceDegraded
-        expr: |
-          max without (instance) (orch_service_healthy_tasks{kind="service"}) > 0
-          < max without (instance) (orch_service_wanted_tasks)
-        for: 10m
-        labels: { severity: warning }
+      - alert: OrchWarning
+        expr: max without (instance, code) (orch_condition{severity="warning"})
+        for: 5m
         annotations:
-          summary: "{{ $labels.job_name }}.{{ $labels.service }} has fewer healthy tasks than it should."
-          command: "orch ps {{ $labels.job_name }}.{{ $labels.service }}"
+          summary: "The {{ $labels.kind }} {{ $labels.subject }} has a problem."
+          command: "orch status"
 
-      # A task in a crash loop may run at each scrape, so the two alerts above can miss it.
+      # A condition describes the present, so it ends between crashes that are minutes apart.
       - alert: OrchServiceRestarting
         expr: max without (instance) (increase(orch_service_restarts_total[10m])) > 4
         labels: { severity: warning }
         annotations:
           summary: "The tasks of {{ $labels.job_name }}.{{ $labels.service }} keep restarting."
           command: "orch logs --tail 50 {{ $labels.job_name }}.{{ $labels.service }}"
-
-      - alert: OrchTasksPending
-        expr: max without (instance) (orch_service_pending_tasks) > 0
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: "Tasks of {{ $labels.job_name }}.{{ $labels.service }} find no node."
-          command: "orch why {{ $labels.job_name }}.{{ $labels.service }}"
-
-      # After a rollback the service works again, so that alert ends after an hour.
-      - alert: OrchRolloutFailed
-        expr: |
-          max without (instance) (orch_service_rollout{state=~"paused|failed"}) == 1
-          unless max without (instance) (min_over_time(orch_service_rollout{state="failed"}[1h])) == 1
-        labels: { severity: warning }
-        annotations:
-          summary: "The last update of {{ $labels.job_name }}.{{ $labels.service }} has failed."
-          command: "orch job status {{ $labels.job_name }}"
-
-      - alert: OrchWorkFailed
-        expr: max without (instance) (orch_cron_last_run_failed or orch_service_failed_tasks) > 0
-        labels: { severity: warning }
-        annotations:
-          summary: "The last run of {{ $labels.job_name }}.{{ $labels.service }} has failed."
-          command: "orch job status {{ $labels.job_name }}"
-
-      - alert: OrchNodeDown
-        expr: max without (instance) (orch_node_status{state="down"}) == 1
-        for: 2m
-        labels: { severity: warning }
-        annotations:
-          summary: "Node {{ $labels.node_name }} is down."
-          command: "orch doctor"
-
-      - alert: OrchDiskPressure
-        expr: max without (instance) (orch_node_disk_pressure) == 1
-        for: 2m
-        labels: { severity: warning }
-        annotations:
-          summary: "A disk of {{ $labels.node_name }} is almost full."
-          command: "orch doctor"
-
-      - alert: OrchEngineLost
-        expr: max without (instance) (orch_node_engine_lost) == 1
-        for: 2m
-        labels: { severity: warning }
-        annotations:
-          summary: "The Docker engine of {{ $labels.node_name }} does not answer."
-          command: "orch doctor"
-
-      - alert: OrchTunnelBroken
-        expr: max without (instance) (orch_node_broken_tunnels) > 0
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: "The tunnel of {{ $labels.node_name }} has no direct path to some nodes."
-          command: "orch doctor"
-
-      # A first certificate may take some minutes.
-      - alert: OrchDomainNotServed
-        expr: max without (instance) (orch_route_served) == 0
-        for: 5m
-        labels: { severity: critical }
-        annotations:
-          summary: "{{ $labels.domain }}{{ $labels.path }} is not served."
-          command: "orch domain ls"
 
       # No fixed number of days suits both 90 days and 160 hours. So this fires when a third of the
       # time from the renewal to the expiry has passed. A certificate that orch does not renew has
@@ -124,14 +53,6 @@ groups:
             The certificate {{ $labels.certificate }} has not been renewed, and
             {{ if gt $value 0.0 }}expires in {{ humanizeDuration $value }}{{ else }}has expired{{ end }}.
           command: "orch domain ls"
-
-      - alert: OrchProxyFailing
-        expr: max without (instance) (orch_proxy_serving) == 0
-        for: 2m
-        labels: { severity: warning }
-        annotations:
-          summary: "The proxy of {{ $labels.node_name }} does not serve."
-          command: "orch ingress status"
 
       - alert: OrchIngressUnknown
         expr: max without (instance) (orch_ingress_known) == 0

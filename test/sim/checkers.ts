@@ -1,3 +1,4 @@
+import { DeploymentCheck } from "./deployments.ts";
 import type { Membership } from "../../consensus/membership.ts";
 import type { Message, RaftId } from "../../consensus/message.ts";
 import type { Raft } from "../../consensus/raft.ts";
@@ -259,6 +260,7 @@ export class Checkers {
     const releases = new ReleaseCheck();
     const cache = new CacheCheck();
     const success = new SuccessCheck();
+    const deployments = new DeploymentCheck(state);
     for (const { index, kind, data } of this.#log.committed(this.#applied)) {
       if (kind !== "normal" || data.length === 0) continue;
       const envelope = decodeEnvelope(data);
@@ -272,6 +274,7 @@ export class Checkers {
       success.applying(state, command);
       const { outcome } = state.apply(index, envelope);
       success.applied(state, index);
+      deployments.applied(index);
       const [broken] = promises?.() ?? [];
       if (broken !== undefined) throw new Violation("promised count", `${broken}, at ${index}`);
       order.applied(state, index);
@@ -290,6 +293,7 @@ export class Checkers {
       throw new Violation("determinism", "replaying the log results in another state");
     }
     this.#compare(state);
+    deployments.finish();
     return { values, keys };
   }
 

@@ -1,3 +1,4 @@
+import { openDeployment } from "./deployments.ts";
 import { isJoint } from "../../consensus/membership.ts";
 import { present } from "../../lib/assert.ts";
 import { membersOf } from "../../node/core/membership/connection-plan.ts";
@@ -169,7 +170,7 @@ function containers(all: readonly SimHost[], manager: SimHost): string | null {
   }
   for (const job of state.jobs.values()) {
     if (job.removing) return `${job.name} is still being removed`;
-    const wait = needlessWait(state, job);
+    const wait = needlessWait(state, job) ?? openDeployment(state, job);
     if (wait !== null) return wait;
     for (const service of job.spec.services) {
       const fails = cannotLast(service);

@@ -4,7 +4,7 @@ export interface Mutant {
    * The number of the rule in docs/internals/raft.md that the bug breaks, or the decision that it
    * breaks.
    */
-  readonly rule: number | `decision 00${number}`;
+  readonly rule: number | `decision 0${number}`;
   readonly name: string;
   readonly file: string;
   /** The code that the bug replaces. It must occur exactly once in the file. */

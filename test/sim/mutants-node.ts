@@ -421,4 +421,25 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     find: "featureLevel >= 3 && hasDefaultAction(cause)",
     replace: "featureLevel < 0",
   },
+  {
+    rule: "decision 0102",
+    name: "a deployment succeeds although its update was rolled back",
+    file: "conditions/deployment.ts",
+    find: "(paused ?? rolledBackSince(job, version)[0])?.rollout",
+    replace: "paused?.rollout",
+  },
+  {
+    rule: "decision 0102",
+    name: "a deployment fails at a task that is about to be replaced",
+    file: "conditions/tasks.ts",
+    find: 'if (isReplaced === true) return "starting";',
+    replace: "",
+  },
+  {
+    rule: "decision 0102",
+    name: "a deployment waits for a task that has failed for good",
+    file: "conditions/deployment.ts",
+    find: 'verdict === "dependency-failed") return 0;',
+    replace: 'verdict === "dependency-failed") return Infinity;',
+  },
 ];

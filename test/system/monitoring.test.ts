@@ -124,22 +124,25 @@ test("promtool accepts the example and passes its tests", () => {
 test("Prometheus fires one alert for a service that is down, and clears it", async () => {
   await expect.poll(() => query("up == 1"), SOON).toHaveLength(2);
   await expect
-    .poll(() => firing("OrchServiceDown"), SOON)
-    .toMatchObject([{ job_name: "shop", service: "web" }]);
+    .poll(() => firing("OrchCritical"), SOON)
+    .toMatchObject([{ kind: "service", subject: "shop.web" }]);
   writeFileSync(join(cluster.folder, "gate"), "");
   for (const metric of ["orch_service_healthy_tasks", "orch_service_restarts_total"])
     await expect.poll(() => query(`${metric}{service="web"} > 0`), SOON).toHaveLength(2);
-  await expect.poll(() => query('ALERTS{alertname="OrchServiceDown"}'), SOON).toEqual([]);
-}, 90_000);
+  // A task that has kept failing must first run for 30 s.
+  await expect
+    .poll(() => query('ALERTS{alertname="OrchCritical"}'), { timeout: 60_000 })
+    .toEqual([]);
+}, 150_000);
 
 test("the metrics follow the conventions, and have all that the example asks for", async () => {
   const { text } = await node(1).ask({ method: "GET", path: "/metrics/cluster", timeoutMs: 9_000 });
   expect(promtool(["check", "metrics"], text)).toBe("ok");
   const named = `${example("alerts.yml")}${example("dashboard.json")}`.match(/orch_\w+/g) ?? [];
   expect(named).not.toEqual([]);
-  // This cluster has no ingress. ingress/survey.test.ts has the series of those metrics.
+  // This cluster has no problem now, and no ingress. survey.test.ts has the series of the ingress.
   const expected = named.map((name) =>
-    /^orch_(route|certificate|proxy)_/.test(name) ? `\n# TYPE ${name} ` : `\n${name}{`,
+    /^orch_(route_|certificate_|proxy_|condition)/.test(name) ? `\n# TYPE ${name} ` : `\n${name}{`,
   );
   expect(expected.filter((start) => !text.includes(start))).toEqual([]);
   const { panels } = z

@@ -1,0 +1,114 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { CONDITION_CODES } from "../../contract/conditions.ts";
+import { INGRESS_CODES } from "../../contract/ingress.ts";
+import { present } from "../../lib/assert.ts";
+import type { ServiceSpec } from "../../state/spec.ts";
+import { isUp } from "../../state/tasks/task.ts";
+import { ApiServer } from "../fixtures/api-server.ts";
+import { orch } from "../fixtures/api.ts";
+import { every } from "../fixtures/calendar.ts";
+import { idOf, serviceSpec } from "../fixtures/cluster.ts";
+import { VOLUME } from "../fixtures/maintenance.ts";
+import { NEVER, Scene } from "../fixtures/scenes.ts";
+import { read } from "../fixtures/sources.ts";
+
+// Causes each condition that has a remedy in a simulated cluster, and runs the command that
+// `orch status` prints. The drill `ingress` does so for the remedies of the ingress.
+
+const web = (changes: Partial<ServiceSpec> = {}) => serviceSpec("web", { replicas: 5, ...changes });
+const FILE = `name: j
+services:
+  migrate: { image: app, restart: "no", command: exit 0, environment: [V] }
+  web: { image: app, depends_on: { migrate: { condition: service_completed_successfully } } }`;
+
+function lose(scene: Scene, service: ServiceSpec, ...nodes: string[]) {
+  scene.deploy(service);
+  scene.kill(...nodes);
+}
+
+function endOnce(scene: Scene, command: string, changes: Partial<ServiceSpec>) {
+  scene.commands.set("other", command);
+  scene.deploy(web(), serviceSpec("other", { ...NEVER, ...changes }));
+}
+
+function breakUpdate(scene: Scene, changes: Partial<ServiceSpec>) {
+  scene.deploy(web(changes));
+  scene.deploy(web({ ...changes, command: ["exit", "1"] }));
+}
+
+const CAUSES: Record<string, (scene: Scene, deploy: (V: string) => Promise<unknown>) => unknown> = {
+  "mass-failure-hold": (scene) => lose(scene, web(), "c", "d", "e"),
+  "node-down": (scene) => lose(scene, web(), "b"),
+  "node-closed": (scene) => {
+    scene.deploy(web());
+    scene.write({
+      kind: "node-availability",
+      node: idOf("b"),
+      availability: "cordoned",
+      force: false,
+    });
+  },
+  "task-failed": (scene) => endOnce(scene, "exit 1", {}),
+  "data-unavailable": (scene) => {
+    scene.deploy(web({ replicas: 2, volumes: [VOLUME] }));
+    scene.kill(
+      present(scene.tasks.findLast(({ node }) => node !== idOf("a"))?.node, "it runs").slice(3),
+    );
+  },
+  "service-ended": (scene) => endOnce(scene, "exit 0", {}),
+  "step-failed": async (scene, deploy) => {
+    await deploy("1");
+    scene.commands.set("migrate", "exit 1");
+    await deploy("2");
+  },
+  "run-failed": (scene) => {
+    endOnce(scene, "exit 1", { type: "batch", schedule: every(1e6), command: ["exit", "0"] });
+    scene.write({ kind: "job-trigger", job: "j", service: "other" });
+  },
+  "update-paused": (scene) => breakUpdate(scene, { update: { failureAction: "pause" } }),
+  "update-rolled-back": (scene) => breakUpdate(scene, {}),
+};
+
+test("the manual has every code, and each of its remedies has a test", () => {
+  const manual = read("docs/guides/status.md");
+  const pageOf = (code: string) =>
+    INGRESS_CODES.some((each) => each === code) ? read("docs/guides/https.md") : manual;
+  expect(CONDITION_CODES.filter((code) => !pageOf(code).includes(`\`${code}\``))).toEqual([]);
+  expect(manual.match(/(?<=^\| `)[a-z-]+(?=`.*\| `orch [^|]*\|$)/gm)).toEqual(Object.keys(CAUSES));
+});
+
+test.each(Object.entries(CAUSES))(
+  "the remedy of %s ends it, and harms no task",
+  async (code, cause) => {
+    const scene = new Scene("bcde");
+    const server = await ApiServer.of(scene.world, scene.a);
+    const ticks = setInterval(() => server.pass(100), 50);
+    onTestFinished(() => {
+      clearInterval(ticks);
+      return server.stop();
+    });
+    const COMPOSE_FILE = join(server.folder, "compose.yaml");
+    writeFileSync(COMPOSE_FILE, FILE);
+    const host = ["--host", `unix://${server.folder}/orch.sock`];
+    await cause(scene, (V) => orch([...host, "run"], { COMPOSE_FILE, V }));
+    server.pass(15_000);
+    scene.commands.clear();
+    const codes = () => scene.conditions().map((each) => each.code);
+    expect(codes()).toContain(code);
+    const { remedy, severity } = present(scene.conditions()[codes().indexOf(code)], "it is there");
+    const healthy = () => scene.tasks.filter(isUp).map(({ id, attempts }) => `${id} ${attempts}`);
+    const before = healthy();
+    expect(before).not.toEqual([]);
+
+    const status = await orch([...host, "status"], {});
+    expect(status.code).toBe(severity === "info" ? 0 : 1);
+    const [printed = ""] = status.stdout.split(`  ${remedy?.purpose}: orch `)[1]?.split("\n") ?? [];
+    const done = await orch(printed.split(" "), { COMPOSE_FILE, V: "2" });
+    expect({ printed, ...done }).toEqual({ printed, ...done, code: 0 });
+    server.pass(15_000);
+    expect(codes()).not.toContain(code);
+    expect(healthy()).toEqual(expect.arrayContaining(before));
+  },
+);
