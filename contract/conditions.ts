@@ -33,7 +33,6 @@ export const CONDITION_CODES = [
   "ingress-unknown",
   ...INGRESS_CODES,
 ] as const;
-export type ConditionCode = (typeof CONDITION_CODES)[number];
 
 const advice = z.object({
   purpose: z.string(),

@@ -31,7 +31,19 @@ test("what other nodes send is parsed with lib/json.ts, which refuses the key __
 });
 
 test("rules about tasks read the codes of reports, and not their wording", () => {
-  const folders = ["state/", "scheduler/", "runtime/worker/", "node/api/docker/", "cli/commands/"];
+  const folders = [
+    "state/",
+    "scheduler/",
+    "runtime/worker/",
+    "node/api/docker/",
+    "cli/commands/",
+    "cli/ui/",
+    "cli/wait/",
+    "cli/import/",
+    "conditions/",
+    "node/core/",
+    "node/features/metrics/",
+  ];
   const rules = PRODUCT.filter(
     (file) => isIn(file, folders) && file !== "state/tasks/report-code.ts",
   );

@@ -1,17 +1,11 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { createInterface } from "node:readline";
+import { shellWord } from "../../lib/shell.ts";
 import { codeOf, fault, OrchError } from "../../lib/errors.ts";
 import { hasBeat, SILENCE_S, watchHeartbeat, withoutBeats } from "../ssh/heartbeat.ts";
 import { lateFault, type LoginPlan, planLogin, watchLogin } from "../ssh/patience.ts";
-import {
-  lastLine,
-  loginCommand,
-  shellWord,
-  type SshEnd,
-  sshFault,
-  type SshTarget,
-} from "../ssh/target.ts";
+import { lastLine, loginCommand, type SshEnd, sshFault, type SshTarget } from "../ssh/target.ts";
 
 /** A slow line may need this long for a package, and a slow mirror for Docker. */
 const SCRIPT_MINUTES = 30;

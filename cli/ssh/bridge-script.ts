@@ -1,14 +1,7 @@
+import { shellWord } from "../../lib/shell.ts";
 import { fault, type Fault } from "../../lib/errors.ts";
 import { BRIDGE_EXIT } from "./protocol.ts";
-import {
-  lastLine,
-  loginCommand,
-  shellWord,
-  type SshEnd,
-  sshFault,
-  type SshTarget,
-  sshUrl,
-} from "./target.ts";
+import { lastLine, loginCommand, type SshEnd, sshFault, type SshTarget, sshUrl } from "./target.ts";
 
 /* The script that starts the bridge on a node's machine, and what it means if it ends. */
 

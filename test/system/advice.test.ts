@@ -47,7 +47,6 @@ const CAUSES: Record<string, (scene: Scene, deploy: (V: string) => Promise<unkno
       kind: "node-availability",
       node: idOf("b"),
       availability: "cordoned",
-      force: false,
     });
   },
   "task-failed": (scene) => endOnce(scene, "exit 1", {}),
@@ -95,7 +94,7 @@ test.each(Object.entries(CAUSES))(
     await cause(scene, (V) => orch([...host, "run"], { COMPOSE_FILE, V }));
     server.pass(15_000);
     scene.commands.clear();
-    const codes = () => scene.conditions().map((each) => each.code);
+    const codes = () => scene.conditions().map((each): string => each.code);
     expect(codes()).toContain(code);
     const { remedy, severity } = present(scene.conditions()[codes().indexOf(code)], "it is there");
     const healthy = () => scene.tasks.filter(isUp).map(({ id, attempts }) => `${id} ${attempts}`);
