@@ -168,6 +168,7 @@ test("a step that fails when a user repeats its task takes no release back", () 
   cluster.isMended = false;
   cluster.apply({ kind: "task-restart", task: cluster.task("j", "migrate", 1).id });
   expectToServe(cluster, "2");
+  expect(cluster.job).toMatchObject({ version: 2, failedSteps: [{ step: "migrate" }] });
 });
 
 describe("no rollout waits for", () => {

@@ -83,14 +83,8 @@ export function applyJobPut(
   const isUnchanged = old?.stopped.length === stopped.length && !isResumed && same(old.spec, spec);
   // A mixture that a user submits becomes a version to which `orch rollback` may return.
   const isAdopted = only === undefined && tables.history.of(spec.name).at(-1)?.isMixed === true;
-  if (isUnchanged && !isAdopted && !hasGotImage(tables, old, images)) {
-    // If a folder was moved, one submission with the job's name is enough. After that, the name can
-    // be guessed again.
-    const next = { ...old, ...times, origin: origin ?? old.origin };
-    if (!same(old, next))
-      tables.putJob({ ...next, modifiedIndex: change.index }, change, null, null);
-    return { kind: "done", changed: false, version: old.version };
-  }
+  if (isUnchanged && !isAdopted && !hasGotImage(tables, old, images))
+    return keepVersion(tables, old, { ...old, ...times, origin: origin ?? old.origin }, change);
   const version = (old?.version ?? tables.cluster.jobFloor) + 1;
   const job: Job = {
     ...(isUnchanged && withoutFailures(withoutSecondStarts(tables, old))),
@@ -116,6 +110,12 @@ export function applyJobPut(
   const started = startRollouts(tables, old, job, { kind: "update" }, change);
   tables.putJob(started, change, null, `version ${version} was submitted`, command.stamp);
   return { kind: "done", changed: true, version };
+}
+
+/** Stores the origin, so that the name of a moved folder can be guessed after one submission. */
+function keepVersion(tables: Tables, old: Job, next: Job, change: Change): Outcome {
+  if (!same(old, next)) tables.putJob({ ...next, modifiedIndex: change.index }, change, null, null);
+  return { kind: "done", changed: false, version: old.version };
 }
 
 function checkReplaceable(old: Job | undefined, command: CommandOf<"job-put">): Fault | null {

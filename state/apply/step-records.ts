@@ -57,9 +57,6 @@ export function stepRetries(
   only: Only,
 ): { isDue: boolean; renewed: readonly string[]; kept: Pick<Job, "failedSteps"> } {
   if (old?.failedSteps === undefined) return { isDue: false, renewed: [], kept: {} };
-  // A user may have restarted the step's task.
-  const works = (task: Task): boolean =>
-    isComplete(task) || (task.state === "running" && task.pause === null);
   const due = old.failedSteps
     .filter(({ step }) => isChosen(only, step) && hasFailedStep(old, step))
     .map(({ step }) => ({ step, tasks: presentTasks(tables, old, step) }))
@@ -70,4 +67,9 @@ export function stepRetries(
     renewed: due.flatMap(({ step, tasks }) => (tasks.some(works) ? [] : step)),
     kept: failedSteps.length === 0 ? {} : { failedSteps },
   };
+}
+
+/** A user may have restarted the task of a failed step. */
+function works(task: Task): boolean {
+  return isComplete(task) || (task.state === "running" && task.pause === null);
 }

@@ -52,6 +52,8 @@ export class Workload {
   readonly #editsServices: boolean;
   readonly #usesVerbs: boolean;
   readonly #hasProxy: boolean;
+  /** The cluster's time at which users change the job `RELEASES` next. */
+  #releaseAtMs: number;
   /** The jobs that a user has tried to remove. */
   readonly #removed: Set<string> = new Set();
   readonly #writes: Written[] = [];
@@ -98,7 +100,6 @@ export class Workload {
       ...others.flat(),
       ...(options.hasDevices ? GPU_JOBS : []),
       ...(hasOrder ? [ORDER] : []),
-      ...(options.hasReleases ? [RELEASES, RELEASES] : []),
       ...(options.hasSidecars ? [SIDECARS] : []),
       ...(options.hasKinds ? [KINDS, KINDS, KINDS, KINDS] : []),
     ];
@@ -106,6 +107,7 @@ export class Workload {
     this.#editsServices = options.editsServices;
     this.#usesVerbs = options.usesVerbs;
     this.#hasProxy = options.hasProxy;
+    this.#releaseAtMs = options.hasReleases ? 0 : Infinity;
   }
 
   /** The next request of a user. */
@@ -113,6 +115,10 @@ export class Workload {
     const prng = this.#prng;
     const unsettled = prng.chance(300) ? this.#unsettled.shift() : undefined;
     if (unsettled !== undefined) return this.#ask(unsettled.request, unsettled.written);
+    const timeMs = Math.max(
+      ...Array.from(hosts.values(), ({ node }) => node?.replica.state.timeMs ?? 0),
+    );
+    if (timeMs > this.#releaseAtMs) return this.#release(timeMs);
     const roll = prng.below(100);
     const job = prng.pick(this.#jobs);
     const asked = this.#editsServices && prng.chance(400) ? prng.pick([...hosts.values()]) : null;
@@ -134,6 +140,16 @@ export class Workload {
       origin: null,
       isNameGuessed: false,
     });
+  }
+
+  /** Releases have their own pace, so that most of them get far enough to fail. */
+  #release(timeMs: number): Ask {
+    const prng = this.#prng;
+    this.#releaseAtMs = timeMs + prng.between(500, 5_000);
+    if (prng.chance(250)) return this.#write(RELEASES, jobVerb(prng, RELEASES));
+    const spec = withRolloutRules(release(prng, jobSpec(prng, "other")), this.#keys, false);
+    const put = { kind: "job-put", ifVersion: null, origin: null, isNameGuessed: false } as const;
+    return this.#write(RELEASES, { ...put, spec });
   }
 
   #editService(drawn: string, state: ClusterState): Ask {
@@ -287,7 +303,6 @@ function jobSpec(prng: Prng, name: string): JobSpec {
   if (name === SIDECARS) return withSidecars(prng);
   if (name === KINDS) return withKinds(prng);
   if (name === ORDER) return inOrder(prng);
-  if (name === RELEASES) return release(prng, jobSpec(prng, "other"));
   const crashing = prng.chance(200);
   return {
     name,
