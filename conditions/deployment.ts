@@ -13,10 +13,11 @@ import {
   unsettled,
   wantedRoutes,
 } from "./jobs.ts";
-import { LOOPING_ATTEMPTS, startOf, taskText } from "./tasks.ts";
+import { isTrouble, LOOPING_ATTEMPTS, startOf, type TaskFacts, taskText } from "./tasks.ts";
 
 export type Failure = NonNullable<DeploymentView["failure"]>;
 export type Judgement = "in-progress" | "succeeded" | Failure;
+type Start = Pick<DeploymentView, "firstVersion" | "startedAt">;
 
 /** A success must last this long, because many faulty tasks end soon after their start. */
 export const SETTLE_MS = 1_000;
@@ -29,7 +30,7 @@ const PATIENCE_MS = { room: 15_000, machine: 60_000, health: 600_000 } as const;
  */
 export function judge(
   facts: JobFacts,
-  { firstVersion, startedAt }: Pick<DeploymentView, "firstVersion" | "startedAt">,
+  { firstVersion, startedAt }: Start,
   clock: Clock,
 ): Judgement {
   const { job } = facts;
@@ -42,29 +43,9 @@ export function judge(
     (facts.failedSteps?.get(name) ?? Infinity) >= firstVersion;
   const own = facts.tasks.filter(({ service }) => counts(service));
   const tasks = unsettled(own, clock);
-  const isRolling = job.services.some(({ rollout }) => rollout?.state === "running");
-  // A task may need a service that is still starting, or the room of one that is stopping.
-  const moving = new Set(
-    tasks.flatMap(({ verdict, service }) =>
-      verdict === "starting" || verdict === "stopping" ? service : [],
-    ),
-  );
-  const calmMs = own.reduce(
-    (last, task) => (task.attempts === 1 && task.startedAt ? Math.max(last, startOf(task)) : last),
-    parseIsoTime(startedAt),
-  );
-  for (const task of tasks) {
-    const service = services.get(task.service);
-    // A rollout judges its own tasks.
-    if (service === undefined || service.rollout?.state === "running") continue;
-    const isCalm = moving.size === Number(moving.has(task.service));
-    const times = { startedMs: parseIsoTime(startedAt), calmMs: isCalm ? calmMs : Infinity };
-    // The rollouts that wait for a failed step go back first, so that the outcome says so.
-    const graceMs = isRolling && task.finishedAt ? parseIsoTime(task.finishedAt) + SETTLE_MS : 0;
-    if (!clock.isPast(graceMs)) return "in-progress";
-    if (clock.isPast(hopelessAt(task, isBatch(service), times)))
-      return { code: task.verdict, cause: taskText(task, task.verdict), task: task.id };
-  }
+  const lost = firstHopeless(facts, own, tasks, { firstVersion, startedAt }, clock);
+  if (lost !== undefined)
+    return { code: lost.verdict, cause: taskText(lost, lost.verdict), task: lost.id };
   const isComplete = job.services.every(
     ({ name, healthy, complete, desired, outdated, rollout }) =>
       !counts(name) ||
@@ -72,12 +53,66 @@ export function judge(
   );
   // The task of a renamed service stays until one with the new name has passed its trial.
   const hasStrays = own.some(({ service, finishedAt }) => !services.has(service) && !finishedAt);
-  if (isRolling || !isComplete || hasStrays || tasks.length > 0) return "in-progress";
+  if (isRolling(job) || !isComplete || hasStrays || tasks.length > 0) return "in-progress";
   const routes = wantedRoutes(facts);
-  const broken = routes.find(({ state }) => state === "failing");
+  // A program that has opened no port at all may only be slow.
+  const broken = routes.find(
+    ({ state, problem }) =>
+      state === "failing" &&
+      (problem?.code !== "route-no-port" ||
+        clock.isPast(lastStartMs(own, startedAt) + PATIENCE_MS.health)),
+  );
   if (broken !== undefined)
     return { code: "not-served", cause: `${broken.url}: ${problemText(broken)}`, task: null };
-  return routes.some(({ state }) => state === "waiting") ? "in-progress" : "succeeded";
+  return routes.some(({ state }) => state === "waiting" || state === "failing")
+    ? "in-progress"
+    : "succeeded";
+}
+
+function isRolling({ services }: JobView): boolean {
+  return services.some(({ rollout }) => rollout?.state === "running");
+}
+
+/** When the deployment began, or a task last started for the first time. */
+function lastStartMs(tasks: readonly TaskFacts[], startedAt: string): Millis {
+  return tasks.reduce(
+    (last, task) => (task.attempts === 1 && task.startedAt ? Math.max(last, startOf(task)) : last),
+    parseIsoTime(startedAt),
+  );
+}
+
+function firstHopeless(
+  { job, failedSteps }: JobFacts,
+  all: readonly TaskFacts[],
+  tasks: readonly Judged[],
+  { firstVersion, startedAt }: Start,
+  clock: Clock,
+): Judged | undefined {
+  const services = new Map(job.services.map((service) => [service.name, service]));
+  // A task may need a service that is still starting, or the room of one that is stopping. But work
+  // that runs for long may itself wait for that task.
+  const isMoving = (task: Judged): boolean =>
+    (task.verdict === "starting" || task.verdict === "stopping") &&
+    !(task.mustComplete && task.startedAt && clock.isPast(startOf(task) + PATIENCE_MS.machine));
+  const moving = new Set(tasks.filter(isMoving).map(({ service }) => service));
+  const [lastMs, hasRollout] = [lastStartMs(all, startedAt), isRolling(job)];
+  // The updates that wait for a failed step go back first, so that the outcome says so.
+  const isNews = ({ mustComplete, finishedAt }: Judged): boolean =>
+    mustComplete === true &&
+    finishedAt !== null &&
+    !clock.isPast(parseIsoTime(finishedAt) + SETTLE_MS);
+  if (hasRollout && tasks.some(isNews)) return undefined;
+  return tasks.find((task) => {
+    const service = services.get(task.service);
+    // A rollout judges its own tasks, and may mend older ones.
+    if (service === undefined || service.rollout?.state === "running") return false;
+    if (hasRollout && task.version < firstVersion && !task.mustComplete) return false;
+    if (failedSteps?.has(task.service) === true && isTrouble(task.verdict)) return true;
+    const calmMs = moving.size === Number(moving.has(task.service)) ? lastMs : Infinity;
+    return clock.isPast(
+      hopelessAt(task, isBatch(service), { startedMs: parseIsoTime(startedAt), calmMs }),
+    );
+  });
 }
 
 function jobFailure(job: JobView, version: number): Failure | null {
@@ -107,9 +142,11 @@ export function hopelessAt(
   if (verdict === "task-failed" || verdict === "dependency-failed") return 0;
   if (verdict === "task-unknown") return isWork ? 0 : sinceMs + PATIENCE_MS.machine;
   if (verdict === "unhealthy") return sinceMs + PATIENCE_MS.health;
-  // Batch work has its own limit of retries.
+  // Batch work and steps have their own limits of retries.
   if (verdict === "keeps-failing")
-    return nowIf(startedAt === null || (!isWork && pause !== null && startOf(task) >= calmMs));
+    return nowIf(
+      startedAt === null || (!task.mustComplete && pause !== null && startOf(task) >= calmMs),
+    );
   if (verdict === "cannot-start") {
     const tries = finishedAt && parseIsoTime(finishedAt) >= startedMs ? rejections + 1 : attempts;
     return nowIf(tries >= LOOPING_ATTEMPTS);

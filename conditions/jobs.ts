@@ -16,7 +16,9 @@ export interface JobFacts {
   readonly routes: readonly DomainView[];
   /** What an automatic rollback has done with the services of the failed version. */
   readonly rollback?: Readonly<Record<"wentBack" | "staysNew", readonly string[]>> | null;
-  /** The steps that have failed for good or wait for such a one, each with its version. */
+  /** The steps and the services with data that `orch rollback` changes. Null if it has no target. */
+  readonly delicate?: readonly string[] | null;
+  /** The steps that have failed or wait for such a one, with their versions; 0 if optional. */
   readonly failedSteps?: ReadonlyMap<string, number>;
 }
 
@@ -44,7 +46,7 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
   const ofServices = job.services.flatMap((service) => {
     const [name, own] = [`${job.name}.${service.name}`, tasks.get(service.name) ?? []];
     const drafts = service.schedule ? ofRuns(name, service, own) : ofTasks(facts, service, own);
-    return about("service", name, [...drafts, ...ofRollout(job, service)]);
+    return about("service", name, [...drafts, ...ofRollout(facts, service)]);
   });
   const ofJob = [...ofRollback(facts, clock), ...routeConditions(job.name, wantedRoutes(facts))];
   return worstFirst([...ofServices, ...about("job", job.name, ofJob)]);
@@ -68,9 +70,7 @@ function* ofTasks(
   const name = `${job.name}.${service.name}`;
   const { desired, healthy, complete, ended = 0, rollout, message: cause } = service;
   const [worst] = tasks;
-  // A task that keeps failing runs most of the time.
-  const unsteady = tasks.filter((each) => each.verdict === "keeps-failing" && each.pause === null);
-  const working = Math.max(0, healthy + complete - ended - unsteady.length);
+  const working = healthy + complete - ended;
   const severity = working === 0 ? "critical" : "warning";
   const count = working === 0 ? "is down" : `has ${working} of ${desired} tasks`;
   const isWork = isBatch(service) || worst?.mustComplete === true;
@@ -81,8 +81,10 @@ function* ofTasks(
     worst.verdict !== "starting"
   ) {
     // Services that are down because of it have their own conditions.
-    const remedy = advice("Try again, in the folder of the job", "run");
-    yield { code: "step-failed", severity: "warning", summary, ...explain(worst), remedy };
+    const again = failedSteps.get(service.name) !== 0 && {
+      remedy: advice("Try again, in the folder of the job", "run"),
+    };
+    yield { code: "step-failed", severity: "warning", summary, ...explain(worst), ...again };
   } else if (
     worst !== undefined &&
     isTrouble(worst.verdict) &&
@@ -90,6 +92,9 @@ function* ofTasks(
     !isQueued(worst)
   )
     yield { code: worst.verdict, severity, summary, ...explain(worst) };
+  // Such a task runs most of the time.
+  else if (worst?.verdict === "keeps-failing")
+    yield { code: worst.verdict, severity, summary: `${name} keeps failing`, ...explain(worst) };
   else if (ended > 0) {
     const remedy = ended < desired ? null : advice("Run it again", "restart", name);
     const shared = { code: "service-ended", cause, remedy, diagnosis: logsOf(name) } as const;
@@ -159,14 +164,23 @@ function culprit(job: JobView, { name, rollout }: ServiceView): Pick<Draft, "tas
   return { task, diagnosis: task === null ? attempts : logsOf(task) };
 }
 
-function* ofRollout(job: JobView, service: ServiceView): Iterable<Draft> {
+function* ofRollout({ job, delicate = [] }: JobFacts, service: ServiceView): Iterable<Draft> {
   if (service.rollout === undefined) return;
   const { kind, state, message, failure, version } = service.rollout;
   const [name, cause] = [`${job.name}.${service.name}`, sentences(failure, message)];
   if (state === "paused") {
     const summary = `The ${kind} of ${name} has failed, and is paused`;
-    const remedy = kind === "update" ? advice("Go back", "rollback", job.name) : null;
-    const texts = { summary, cause, remedy, ...culprit(job, service) };
+    const remedy =
+      kind === "update" && delicate?.length === 0 ? advice("Go back", "rollback", job.name) : null;
+    const risk =
+      delicate?.[0] &&
+      `\`orch rollback\` would run the old ${listInWords(delicate)} on the present data`;
+    const texts = {
+      summary,
+      cause: sentences(cause, risk ?? null),
+      remedy,
+      ...culprit(job, service),
+    };
     yield { code: "update-paused", severity: "critical", ...texts };
   } else if (state === "running") {
     const summary = `${name} gets version ${version}`;

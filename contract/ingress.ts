@@ -21,6 +21,7 @@ export const INGRESS_CODES = [
   "port-blocked",
   "route-no-task",
   "route-no-overlay",
+  "route-no-port",
   "route-port-closed",
   "route-not-http",
   "route-no-answer",

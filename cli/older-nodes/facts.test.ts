@@ -158,7 +158,7 @@ test.each<[Scene, string]>([
         startedAt: "2026-01-31T12:59:55.000Z",
       },
     },
-    `bad: hello.web is down | ${TASK_LOGS}`,
+    `warn: hello.web keeps failing | ${TASK_LOGS}`,
   ],
   [
     { web: cron("failed") },

@@ -352,7 +352,7 @@ describe("run", () => {
     );
     expect(done.code).toBe(1);
     expect(done.stderr).toContain(
-      "Job hello does not run: its status is failed\n  hello.web.1 failed on n1 (exit 3): exit code 3\n",
+      "Job hello does not run\n  hello.web.1 failed on n1: exit code 3.\n",
     );
     expect(api.seen[0]?.body).toContain(String.raw`\"--port\"`);
   });

@@ -290,7 +290,7 @@ describe("published ports", () => {
     const api = await serve({ ...RUNNING, "GET /v1/tasks": two, [LISTENERS]: answer });
     const done = await orch(RUN, { ORCH_HOST: api.host });
     expect(done.code).toBe(0);
-    expect(done.stderr).toContain("hello.web.2 does not listen on port 8080 yet\n");
+    expect(done.stderr).toContain("hello.web.2 does not listen on port 8080 yet.\n");
     expect(count(api, LISTENERS)).toBe(2);
   });
 
@@ -299,7 +299,9 @@ describe("published ports", () => {
     const api = await serve({ ...RUNNING, "GET /v1/tasks": two, [LISTENERS]: answer });
     const done = await orch([...RUN, "--timeout", "2s"], { ORCH_HOST: api.host });
     expect(done.code).toBe(1);
-    expect(done.stderr).toContain("not ready after 2 s\n  hello.web.2 does not listen on port");
+    expect(done.stderr).toContain(
+      "not ready after 2 s\n  hello.web is starting: hello.web.2 does not listen on port",
+    );
   });
 
   test("a restarted slot must open the port that it had before", async () => {
@@ -367,7 +369,10 @@ test.each([
 test("an automatic rollback is a failed update, and no conflict", async () => {
   const rollout = { kind: "rollback", version: 2, updated: 0, message: "", failure: "x" } as const;
   const job = (state: "running" | "done"): unknown =>
-    jobView({ version: 2 }, { rollout: { ...rollout, state } });
+    jobView(
+      { version: 2, updatedAt: new Date().toISOString() },
+      { rollout: { ...rollout, state } },
+    );
   const api = await serve({
     ...RUNNING,
     "GET /v1/jobs/hello": changing(job("running"), job("done")),

@@ -36,7 +36,12 @@ export async function lastLines(client: Client, task: string | null): Promise<re
   return lines;
 }
 
-export function failedError(seen: Seen, failure: Failure, output: readonly string[]): OrchError {
+export function failedError(
+  seen: Seen,
+  failure: Failure,
+  output: readonly string[],
+  version = 0,
+): OrchError {
   const { name, services } = seen.job;
   const { code, cause, task } = failure;
   const isUpdate = code === "update-paused" || code === "update-rolled-back";
@@ -61,7 +66,9 @@ export function failedError(seen: Seen, failure: Failure, output: readonly strin
     ? "`orch run` tries again, with the same or a corrected file."
     : `\`orch job status ${name}\` shows its state. To stop the job, run \`orch stop ${name}\`.`;
   const rollouts = services.flatMap((each) =>
-    each.rollout?.failure ? { name: each.name, ...each.rollout } : [],
+    each.rollout?.failure && each.rollout.version >= version
+      ? { name: each.name, ...each.rollout }
+      : [],
   );
   const details = { job: name, failure, output, ...(isUpdate ? { rollouts } : tasksOf(seen)) };
   const hint = [...commands, next].join(" ");

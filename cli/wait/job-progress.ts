@@ -19,7 +19,7 @@ export class JobProgress extends Progress {
     // While tasks start, their own lines say enough.
     const isUp = job.services.every((each) => each.healthy + each.complete >= each.desired);
     const doubts = conditions.flatMap(({ severity, code, cause }) =>
-      isUp && severity === "progress" && code !== "updating" ? cause : [],
+      isUp && severity !== "info" && !code.startsWith("updat") ? cause : [],
     );
     if (this.isLive) {
       const last = { key: `job ${job.name}`, text: doubts[0] ?? "checking that it stays up" };

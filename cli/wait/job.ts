@@ -90,7 +90,8 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
         if (isGoingBack) progress.note(`The deployment has failed: ${judgement.cause}`);
         failed = [judgement, await lastLines(client, judgement.task)];
       }
-      if (failed !== null && (isTimeUp || !isGoingBack)) throw failedError(standing, ...failed);
+      if (failed !== null && (isTimeUp || !isGoingBack))
+        throw failedError(standing, ...failed, version);
       if (options.changed === true && job.version !== compared)
         await requireNotReplaced(client, job, version);
       const done = job.services.reduce((sum, { rollout }) => sum + (rollout?.updated ?? 0), 0);

@@ -91,3 +91,10 @@ test("an unknown container does not delay a task that has run", () => {
   expect(bench.steps).toEqual(["create"]);
   expect(bench.ended("create").steps).toEqual(["start"]);
 });
+
+test("a task that is given up while it restarts still keeps its data from the next one", () => {
+  const bench = new WorkerBench().running({ container: containerWith(FILES) });
+  expect(bench.exits(1).after(60_000).steps).toEqual(["start"]);
+  expect(bench.full(nextWith(FILES)).steps).toEqual([]);
+  expect(bench.ended("start").ended("stop").steps).toEqual(["remove", "create"]);
+});

@@ -10,7 +10,7 @@ import { goalOf, nextStep, type WorkerTask } from "./task.ts";
 export function isPredecessor(task: WorkerTask): boolean {
   const { assignment, container } = task;
   if (task.mayLinger && (assignment === null || nextStep(task) === "stop")) return true;
-  const mayRun = container === "running" || container === "unknown";
+  const mayRun = container === "running" || container === "unknown" || task.step === "start";
   return mayRun && (assignment?.desired !== "running" || isTerminal(task.report.state));
 }
 

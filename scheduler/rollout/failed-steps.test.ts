@@ -198,7 +198,11 @@ describe("no rollout waits for", () => {
     const restart = { ...ONCE.restart, condition: "on-failure", maxAttempts: null } as const;
     const changes = { migrate: { command: null, restart, progressDeadlineMs: 20_000 } };
     cluster.deploy(2, changes, 1);
-    cluster.report(cluster.task("j", "migrate", 1), "running", { pause: "restart", exitCode: 1 });
+    cluster.report(cluster.task("j", "migrate", 1), "running", {
+      pause: "restart",
+      exitCode: 1,
+      attempts: 3,
+    });
     cluster.run(15);
     expect(cluster.rollback).toBeNull();
     cluster.run(5);

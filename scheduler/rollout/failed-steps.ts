@@ -8,10 +8,12 @@ import { isBatch } from "../../state/services/slots.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isLive, isTerminal, type Task } from "../../state/tasks/task.ts";
 import { resultOf } from "../batch-result.ts";
-import { mayRetry, replaceAt } from "../reconcile.ts";
+import { mayRetry, replaceAt, RETRIES } from "../reconcile.ts";
 import { wantedSlots } from "../slots.ts";
 import { firstWait, isWaiting, releasedAt, waitReason } from "../start-order.ts";
-import { patienceMs } from "./trial.ts";
+
+/** How long a step may keep restarting, unless it has a progress deadline. */
+const RESTARTS_MS = 30_000;
 
 type Failure = Omit<RolloutFailure, "slot">;
 
@@ -58,7 +60,10 @@ function failureOf(
   const detail = task.message;
   // Without a limit on its restarts, a task never gives up.
   if (task.pause === "restart" && isLive(task) && step.restart.maxAttempts === null)
-    return isDue(task.createdAtMs + patienceMs(step)) ? { cause: "ended", detail } : null;
+    return task.attempts > RETRIES &&
+      isDue(task.createdAtMs + (step.progressDeadlineMs ?? RESTARTS_MS))
+      ? { cause: "ended", detail }
+      : null;
   if (!isTerminal(task.state)) return isWaiting(task) ? endlessWait(state, job, step, task) : null;
   const since = retryVersion(job, step.name);
   if (task.state === "rejected")

@@ -1,6 +1,6 @@
 import { type Job, serviceVersion } from "../jobs/job.ts";
 import { openRollout, type Rollout } from "../jobs/rollout.ts";
-import { isStep, reachedFrom } from "../jobs/steps.ts";
+import { isStep, reachedFrom, stepsOf } from "../jobs/steps.ts";
 import { writesData } from "../jobs/update-order.ts";
 import { imageKeyOf } from "../services/image.ts";
 import { hasSameTasks } from "../services/service-change.ts";
@@ -38,10 +38,15 @@ export function rollbackScope(
   const images = new Map(isJoint ? services.map((each) => [each, imageIds(job, each)]) : []);
   // A database may have converted its files, and its helpers often run its image.
   const needed = reachedFrom(job.spec, cause, (each) => each.dependsOn.map((on) => on.service));
+  const isOwnCode = (service: ServiceSpec): boolean =>
+    stepsOf(service).length > 0 ||
+    job.builds?.some((each) => each.service === service.name) === true;
+  const mayBeDatabase = (service: ServiceSpec): boolean =>
+    writesData(service) && (needed.has(service.name) || !isOwnCode(service));
   const follows = (service: ServiceSpec, leader: ServiceSpec): boolean =>
     [service, leader].every(hasDefaultAction) &&
     images.get(service)?.some((id) => images.get(leader)?.includes(id)) === true &&
-    !(needed.has(service.name) && writesData(service)) &&
+    !mayBeDatabase(service) &&
     changedTogether(tables, job, [service.name, leader.name], version);
   const leaders = new Set([cause, ...services.filter(({ name }) => scope.has(name))]);
   // A set also visits the services that are added during the loop.

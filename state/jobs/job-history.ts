@@ -230,7 +230,10 @@ function marksOf(
 }
 
 /** The names of the services that `others` lacks, or has with other tasks. */
-function differing(services: readonly ServiceSpec[], others: readonly ServiceSpec[]): string[] {
+export function differing(
+  services: readonly ServiceSpec[],
+  others: readonly ServiceSpec[],
+): string[] {
   const byName = new Map(others.map((each) => [each.name, each]));
   return services.flatMap((service) => {
     const other = byName.get(service.name);

@@ -139,7 +139,7 @@ function works(state: ClusterState, job: Job, { firstVersion }: Deployment): boo
   });
 }
 
-/** Whether a worker or the scheduler will still change something. A rollout has its own deadline. */
+/** Whether a worker or the scheduler will still change something. A rollout has a deadline. */
 function isBusy(state: ClusterState, job: Job): boolean {
   if (job.rollouts?.some((each) => each.state === "running" && !job.stopped.includes(each.service)))
     return true;

@@ -371,7 +371,7 @@ test("after a kill of the manager, the page moves on and shows the tasks elsewhe
   await manager.end("SIGKILL");
 
   await textOf(".findings").toMatch(
-    new RegExp(`Node ${manager.name} is down\\s+It cannot be reached from n\\d`),
+    new RegExp(`Node ${manager.name} is down began .+\\s+It cannot be reached from n\\d`),
   );
   await textOf(card).toMatch(/down.*No tasks/s);
   await expect.poll(() => page.locator(".picture a.good").count()).toBe(6);

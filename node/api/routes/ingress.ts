@@ -1,10 +1,11 @@
+import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import { writeSchema } from "../../../contract/common.ts";
 import { INGRESS_ROUTES } from "../../../contract/ingress.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { viewOfOwn } from "../../features/ingress/certificates/choice.ts";
 import { OWN } from "../../features/ingress/certificates/kinds.ts";
 import { checkOwn } from "../../features/ingress/certificates/own.ts";
-import { recordName, SETTINGS_NAME } from "../../features/ingress/records.ts";
+import { recordName } from "../../features/ingress/records.ts";
 import { handlersOf, json } from "../call.ts";
 import { checkAuthority } from "../submit/ingress-checks.ts";
 
@@ -17,7 +18,7 @@ export const INGRESS_HANDLERS = handlersOf(INGRESS_ROUTES, {
     await backend.ingress.requireLevel(cluster.left());
     await checkAuthority(body, cluster);
     const data = Buffer.from(JSON.stringify(body)).toString("base64url");
-    const command = { kind: "config-put", name: SETTINGS_NAME, data, ifVersion: null } as const;
+    const command = { kind: "config-put", name: INGRESS_SETTINGS, data, ifVersion: null } as const;
     const done = await cluster.write(command, key);
     return json(done.body, { ...done.headers, "idempotency-key": key });
   },

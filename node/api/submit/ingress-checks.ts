@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import { problemAt, type ProblemView } from "../../../contract/common.ts";
 import { fault, faultOf, OrchError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
@@ -6,7 +7,6 @@ import type { IngressSettings } from "../../../state/ingress/routes.ts";
 import { isIngress } from "../../../state/overlay/networks.ts";
 import { ingressSettingsSchema } from "../../../state/schemas/ingress.ts";
 import type { JobSpec } from "../../../state/spec.ts";
-import { SETTINGS_NAME } from "../../features/ingress/records.ts";
 import type { Cluster } from "../call.ts";
 
 /* Compares what a user submits with the present settings of the ingress. */
@@ -77,7 +77,7 @@ function portsOf(settings: IngressSettings | null): readonly string[] {
 /** Null if the ingress was never enabled. */
 async function presentSettings(cluster: Reader): Promise<IngressSettings | null> {
   const read = await cluster
-    .read({ kind: "config", config: SETTINGS_NAME })
+    .read({ kind: "config", config: INGRESS_SETTINGS })
     .catch((error: unknown) => {
       if (faultOf(error).code !== "not-found") throw error;
       return null;

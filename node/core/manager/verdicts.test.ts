@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { VOLUME } from "../../../test/fixtures/maintenance.ts";
 import { present } from "../../../lib/assert.ts";
 import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
@@ -152,4 +153,70 @@ test("only a job that has changed is judged again", () => {
   expect([...cache.outdated(scene.world.now)]).toEqual([]);
   scene.write(SCALE);
   expect([...cache.outdated(scene.world.now)]).toEqual(["j"]);
+});
+
+test.each([
+  [null, "update-rolled-back", "v1"],
+  [10, "succeeded", "v2"],
+])(
+  "the outcome says what serves after a step with %j attempts has retried",
+  (maxAttempts, outcome, image) => {
+    const scene = new Scene();
+    const restart = { ...NEVER.restart, condition: "on-failure", maxAttempts } as const;
+    const release = (tag: string) => [
+      { ...step("exit 0"), restart, image: tag },
+      web({ ...awaits("migrate"), image: tag }),
+    ];
+    scene.deploy(...release("v1"));
+    scene.commands.set("migrate", "exit 1");
+    scene.write(jobPut("j", ...release("v2")));
+    scene.world.pass(33_000);
+    scene.commands.clear();
+    scene.world.pass(20_000);
+    const serving = scene.tasks.flatMap(({ state, spec }) =>
+      state === "running" ? spec.image : [],
+    );
+    expect([scene.outcome(), ...serving]).toEqual([outcome, image]);
+  },
+);
+
+test("a service behind a chain with a failed step is down, and nobody waits for it", () => {
+  const scene = new Scene();
+  const seed = { ...step("exit 0"), name: "seed", ...awaits("migrate") };
+  expect(scene.deploy(step("exit 1"), seed, web(awaits("seed")))).toBe("task-failed");
+  scene.write(SCALE);
+  expect([scene.outcome(), scene.conditions()[0]?.summary]).toEqual([
+    "dependency-failed",
+    "j.web is down",
+  ]);
+});
+
+test("work that runs for long does not hide a crash loop", () => {
+  const scene = new Scene();
+  scene.write(jobPut("j", serviceSpec("db", CRASH), step("sleep"), web(awaits("migrate"))));
+  scene.world.pass(30_000);
+  expect([scene.deployment.outcome, scene.outcome()]).toEqual(["in-progress", "keeps-failing"]);
+});
+
+test("a failed optional step is only a warning", () => {
+  const scene = new Scene();
+  const dependsOn = [
+    { service: "migrate", condition: "completed", isRequired: false, restarts: false },
+  ] as const;
+  const deploy = () => [scene.deploy(step("exit 1"), web({ dependsOn })), ...scene.problems];
+  expect(deploy()).toEqual(["succeeded", "step-failed"]);
+  expect(scene.conditions()[0]?.remedy?.arguments).toEqual(["restart", "j.migrate.1"]);
+});
+
+test.each(["rollback", "pause"])("neither a %s nor its advice downgrades a database", (action) => {
+  const scene = new Scene();
+  const update = action === "pause" && { update: { failureAction: "pause" as const } };
+  const db = (image: string) => serviceSpec("db", { image, volumes: [VOLUME] });
+  scene.deploy(db("pg:16"), web({ image: "pg:16", ...update }));
+  scene.deploy(db("pg:17"), web({ image: "pg:17", ...update, ...CRASH }));
+  scene.world.pass(20_000);
+  expect(scene.tasks.findLast(({ service }) => service === "db")?.spec.image).toBe("pg:17");
+  const [{ cause = "", remedy = null } = {}] = scene.conditions();
+  expect(cause).toMatch(/stays in db|the old db/);
+  expect(remedy?.arguments).not.toEqual(["rollback", "j"]);
 });

@@ -1,6 +1,7 @@
+import { writesData } from "../../../state/jobs/update-order.ts";
 import { forgetArguments } from "./forget.ts";
-import { automaticRollback } from "../../../state/jobs/job-history.ts";
-import { isBehindFailedStep } from "../../../state/jobs/steps.ts";
+import { differing, rollbackTarget, automaticRollback } from "../../../state/jobs/job-history.ts";
+import { stepsOf, isBehindFailedStep } from "../../../state/jobs/steps.ts";
 import type { JobFacts } from "../../../conditions/jobs.ts";
 import { closedPort, type TaskFacts } from "../../../conditions/tasks.ts";
 import type { Millis } from "../../../lib/millis.ts";
@@ -51,16 +52,68 @@ export function jobFacts(state: ClusterState, job: Job, timeMs: Millis): Omit<Jo
     }
     if (plain !== undefined) add(plain, {});
   }
-  const failed = job.spec.services.filter(
-    (each) =>
-      steps.has(each.name) && (hasFailedStep(job, each.name) || isBehindFailedStep(job, each)),
-  );
+  const failedSteps = failedStepsOf(job, steps, tasks);
   return {
     job: jobView(state, job, timeMs),
-    tasks,
+    tasks: tasks.map((task) => {
+      const { reason } = task;
+      if (reason?.code !== "waits-for" || !failedSteps.get(reason.service)) return task;
+      return { ...task, reason: { ...reason, trouble: reason.trouble || "it has failed" } };
+    }),
     rollback: automaticRollback(state.versionsOf(job.name)),
-    failedSteps: new Map(failed.map(({ name }) => [name, serviceVersion(job, name)])),
+    delicate: job.rollouts?.some((each) => each.state === "paused")
+      ? delicate(state, job, steps)
+      : [],
+    failedSteps,
   };
+}
+
+/** An optional step gets the version 0, because it fails no deployment. */
+function failedStepsOf(
+  job: Job,
+  steps: ReadonlySet<string>,
+  tasks: readonly TaskFacts[],
+): ReadonlyMap<string, number> {
+  const failing = new Set(
+    tasks.flatMap(({ service, state, isReplaced: isRetried, pause, rejections, reason }) => {
+      const isStuck =
+        isRetried === false ||
+        pause === "restart" ||
+        (state !== "running" && (rejections || reason?.code === "waits-for"));
+      return isStuck && state !== "complete" ? service : [];
+    }),
+  );
+  // The record of a failure stays while a user tries the step again.
+  const isStill = [...steps].some(
+    (name) => hasFailedStep(job, name) && (failing.has(name) || job.stopped.includes(name)),
+  );
+  const required = new Set(job.spec.services.flatMap(stepsOf));
+  const found = new Map<string, number>();
+  for (const step of job.spec.services) {
+    const { name } = step;
+    if (!steps.has(name)) continue;
+    if (isStill && (hasFailedStep(job, name) || isBehindFailedStep(job, step)))
+      found.set(name, serviceVersion(job, name));
+    else if (
+      !required.has(name) &&
+      failing.has(name) &&
+      tasks.some((each) => each.service === name && each.attempts > 0)
+    )
+      found.set(name, 0);
+  }
+  return found;
+}
+
+function delicate(
+  state: ClusterState,
+  job: Job,
+  steps: ReadonlySet<string>,
+): readonly string[] | null {
+  const target = rollbackTarget(state.versionsOf(job.name));
+  const risky = target?.services.filter(
+    (each) => writesData(each) || steps.has(each.name) || (isBatch(each) && !each.schedule),
+  );
+  return risky === undefined ? null : differing(risky, job.spec.services);
 }
 
 /** Whether the scheduler starts afresh after this ended task. A retry after a rejection is not. */

@@ -1,4 +1,4 @@
-import { firstWait, isWaiting, waitReason } from "../../../scheduler/start-order.ts";
+import { firstWait, isWaiting, type Wait, waitReason } from "../../../scheduler/start-order.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import type { TaskMessage } from "../../../state/tasks/reason.ts";
 import { claimOf } from "../../../state/jobs/priority.ts";
@@ -39,10 +39,21 @@ export function taskMessage(state: ClusterState, task: Task): AdvisedMessage {
   return failure === "" ? now : `${now}; the last attempt failed: ${failure}`;
 }
 
+/** A wait goes through all slots of a service, so the tasks that share it find it only once. */
+const WAITS: WeakMap<ClusterState, { index: number; known: Map<string, Wait | null> }> =
+  new WeakMap();
+
 function waitOf(state: ClusterState, task: Task): TaskMessage | null {
-  const job = state.jobs.get(task.job);
-  const service = job?.spec.services.find(({ name }) => name === task.service);
-  if (job === undefined || service === undefined || !isWaiting(task)) return null;
-  const wait = firstWait(state, job, service);
-  return wait === null ? null : waitReason(wait);
+  if (!isWaiting(task)) return null;
+  let memo = WAITS.get(state);
+  if (memo?.index !== state.lastIndex)
+    WAITS.set(state, (memo = { index: state.lastIndex, known: new Map() }));
+  const key = `${task.job}.${task.service}`;
+  if (!memo.known.has(key)) {
+    const job = state.jobs.get(task.job);
+    const service = job?.spec.services.find(({ name }) => name === task.service);
+    memo.known.set(key, job && service ? firstWait(state, job, service) : null);
+  }
+  const wait = memo.known.get(key);
+  return wait ? waitReason(wait) : null;
 }

@@ -3,8 +3,8 @@ import { within } from "../../../io/waits.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
 import type { ProxyReport } from "./proxy.ts";
 
-/** A check rests `factor` times its own duration, so large rule sets are read rarely. */
-const REST = { leastMs: 1_500, mostMs: 30_000, factor: 10 } as const;
+/** A check rests a multiple of its own duration. It hurries only to see a closed port open. */
+const REST = { leastMs: 1_500, mostMs: 15_000, open: 100, closed: 10 } as const;
 const WAIT_MS = { usual: 500, news: 8_000 } as const;
 
 /** The ports of the ingress that a firewall of this machine closes to every sender. */
@@ -47,7 +47,8 @@ export class FirewallCheck {
     const startMs = performance.now();
     // A table may vanish while it is read. `orch doctor` reports a failure that lasts.
     this.#closed = await this.#read(settings).catch(() => this.#closed);
-    const restMs = Math.max(REST.leastMs, (performance.now() - startMs) * REST.factor);
+    const factor = this.#closed.length === 0 ? REST.open : REST.closed;
+    const restMs = Math.max(REST.leastMs, (performance.now() - startMs) * factor);
     this.#dueAtMs = performance.now() + Math.min(REST.mostMs, restMs);
   }
 }

@@ -1,12 +1,12 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, test } from "vitest";
+import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
 import { idOf, serviceSpec } from "../../../test/fixtures/cluster.ts";
 import { overlayShop } from "../../../test/fixtures/overlay-shop.ts";
 import { Fleet } from "./fleet.ts";
 import { Offers } from "./plan.ts";
 import type { ProxyReport } from "./proxy.ts";
-import { SETTINGS_NAME } from "./records.ts";
 
 const RUNS: ProxyReport = { version: "3.0", problem: null, refused: [] };
 const FAILS: ProxyReport = { version: null, problem: { message: "No", hint: "" }, refused: [] };
@@ -68,7 +68,7 @@ test("equal settings make a failed proxy try again at once", async () => {
   for (const name of ["a", "b"]) cluster.admitWith(name, { featureLevel: 2 });
   cluster.apply({ kind: "feature-level", level: 2 });
   await tell();
-  cluster.apply({ kind: "config-put", name: SETTINGS_NAME, data: "e30", ifVersion: null });
+  cluster.apply({ kind: "config-put", name: INGRESS_SETTINGS, data: "e30", ifVersion: null });
   expect(fleet.whyUnready("a.test")).not.toBeNull();
   answers.a = RUNS;
   expect(await tell()).toEqual(["a", "b"]);

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
+import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import type { ProxyView } from "../../../contract/ingress.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
@@ -9,7 +10,7 @@ import { since } from "../../../state/schemas/levels.ts";
 import type { Asker } from "../../network/peers/request.ts";
 import { type Offer, type Offers, runsProxy, whyUnhealthy } from "./plan.ts";
 import { type ProxyReport, proxyReportSchema } from "./proxy.ts";
-import { type IngressRecords, SETTINGS_NAME } from "./records.ts";
+import { type IngressRecords } from "./records.ts";
 import { type FleetFacts, proxyView } from "./views.ts";
 
 const RENEW_MS = 30_000;
@@ -135,7 +136,7 @@ export class Fleet {
     if (!runsProxy(settings, node)) return null;
     const state = this.#parts.state();
     // With the version, equal settings are news too, so a failed proxy tries again at once.
-    const version = state.configs.get(SETTINGS_NAME)?.version;
+    const version = state.configs.get(INGRESS_SETTINGS)?.version;
     const rest = { settings, version, unhealthy: whyUnhealthy(state, node) };
     return { offer: this.#parts.offers.present(), rest };
   }

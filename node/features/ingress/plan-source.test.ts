@@ -1,5 +1,6 @@
 import { text } from "node:stream/consumers";
 import { expect, test } from "vitest";
+import { INGRESS_SETTINGS } from "../../../state/names.ts";
 import { present } from "../../../lib/assert.ts";
 import { MemoryNode, memoryVault } from "../../../test/fixtures/api-server.ts";
 import { jobPut, serviceSpec } from "../../../test/fixtures/cluster.ts";
@@ -10,7 +11,7 @@ import { OWN } from "./certificates/kinds.ts";
 import { newRoot, newLeaf } from "./certificates/signing.ts";
 import { Offers } from "./plan.ts";
 import { PlanSource } from "./plan-source.ts";
-import { IngressRecords, SETTINGS_NAME } from "./records.ts";
+import { IngressRecords } from "./records.ts";
 
 const { signal } = new AbortController();
 
@@ -31,7 +32,7 @@ test("only a node that is to run a proxy gets a plan and keys", async () => {
     const constraints = [{ attribute: "node.name", operator: "!=", value: "c" }];
     const rest = { httpPort: 80, httpsPort: 443, loadBalancers: [], authority: { kind: "none" } };
     const data = Buffer.from(JSON.stringify({ isEnabled, constraints, ...rest }));
-    const content = { name: SETTINGS_NAME, data: data.toString("base64url") };
+    const content = { name: INGRESS_SETTINGS, data: data.toString("base64url") };
     return write({ kind: "config-put", ...content, ifVersion: null });
   };
   const pair = await newLeaf(await newRoot(Date.now()), "shop.test", Date.now());

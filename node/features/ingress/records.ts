@@ -2,7 +2,7 @@ import type { z } from "zod";
 import { OrchError, orNull } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
 import type { IngressSettings } from "../../../state/ingress/routes.ts";
-import { INGRESS_PREFIX } from "../../../state/names.ts";
+import { INGRESS_SETTINGS, INGRESS_PREFIX } from "../../../state/names.ts";
 import { ingressSettingsSchema } from "../../../state/schemas/ingress.ts";
 import type { Config } from "../../../state/services/config.ts";
 import type { UserCommand } from "../../core/request.ts";
@@ -15,8 +15,6 @@ import type { Vault } from "../secrets/vault.ts";
  */
 
 const WRITE_MS = 10_000;
-
-export const SETTINGS_NAME = `${INGRESS_PREFIX}settings`;
 
 /** A kind of record. Each record is the secret `ingress:<name>:<id>`, whose content is JSON. */
 export interface RecordKind<Value> {
@@ -47,7 +45,7 @@ export class IngressRecords {
 
   /** Null if the ingress was never enabled. */
   settings(): IngressSettings | null {
-    const config = this.#local.node.replica.state.configs.get(SETTINGS_NAME);
+    const config = this.#local.node.replica.state.configs.get(INGRESS_SETTINGS);
     if (config === undefined) return null;
     return this.#parse(config, ingressSettingsSchema, () => Buffer.from(config.data, "base64url"));
   }

@@ -46,7 +46,7 @@ function probeProblem(port: number, { outcome, ports, isFailing }: ProbeResult):
   if (outcome === "refused") {
     const instead = ports.length === 0 ? "" : `. It listens on ${someInWords(ports.map(String))}`;
     return {
-      code: "route-port-closed",
+      code: ports.length === 0 ? "route-no-port" : "route-port-closed",
       message: `The service does not listen ${where}${instead}`,
       hint: `Set \`port\` in \`x-orch.domain\`, and let the program listen on 0.0.0.0. ${slow}`,
     };
