@@ -6,7 +6,15 @@ import { listInWords, sentences } from "../lib/words.ts";
 import { isBatch } from "../state/services/slots.ts";
 import { about, advice, type Clock, DOCTOR, type Draft, worstFirst } from "./condition.ts";
 import { routeConditions } from "./ingress.ts";
-import { isTrouble, type TaskFacts, taskText, TROUBLES, type Verdict, verdictOf } from "./tasks.ts";
+import {
+  isTrouble,
+  STEADY_MS,
+  type TaskFacts,
+  taskText,
+  TROUBLES,
+  type Verdict,
+  verdictOf,
+} from "./tasks.ts";
 
 /** All that the conditions of a job and the outcome of its deployment follow from. */
 export interface JobFacts {
@@ -94,7 +102,12 @@ function* ofTasks(
     yield { code: worst.verdict, severity, summary, ...explain(worst) };
   // Such a task runs most of the time.
   else if (worst?.verdict === "keeps-failing")
-    yield { code: worst.verdict, severity, summary: `${name} keeps failing`, ...explain(worst) };
+    yield {
+      code: worst.verdict,
+      severity,
+      summary: `${name} keeps failing, and has yet to last ${STEADY_MS / 1_000} s`,
+      ...explain(worst),
+    };
   else if (ended > 0) {
     const remedy = ended < desired ? null : advice("Run it again", "restart", name);
     const shared = { code: "service-ended", cause, remedy, diagnosis: logsOf(name) } as const;
@@ -198,13 +211,14 @@ export function rolledBackSince({ services }: JobView, version: number): readonl
   );
 }
 
-function* ofRollback({ job, rollback }: JobFacts, clock: Clock): Iterable<Draft> {
+function* ofRollback({ job, rollback, failedSteps }: JobFacts, clock: Clock): Iterable<Draft> {
   const back = rolledBackSince(job, job.deployment?.firstVersion ?? job.version - 1);
   const [first] = back;
   if (first === undefined || clock.isPast(parseIsoTime(job.updatedAt) + ROLLED_BACK_MS)) return;
   const states = new Set(back.map(({ rollout }) => rollout?.state));
   const tense = states.has("paused") ? "could not be" : states.has("running") ? "is being" : "was";
-  const { wentBack = back.map(({ name }) => name), staysNew = [] } = rollback ?? {};
+  const wentBack = rollback?.wentBack ?? back.map(({ name }) => name);
+  const staysNew = rollback?.staysNew.filter((name) => !failedSteps?.has(name)) ?? [];
   const accept = ["rollback", job.name, "--to", String(job.version)];
   yield {
     code: "update-rolled-back",

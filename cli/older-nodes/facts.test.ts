@@ -158,7 +158,7 @@ test.each<[Scene, string]>([
         startedAt: "2026-01-31T12:59:55.000Z",
       },
     },
-    `warn: hello.web keeps failing | ${TASK_LOGS}`,
+    `warn: hello.web keeps failing, and has yet to last 30 s | ${TASK_LOGS}`,
   ],
   [
     { web: cron("failed") },

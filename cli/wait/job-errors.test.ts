@@ -41,7 +41,8 @@ test.each([
 
 test("a timeout during a rollout does not suggest stopping the job", () => {
   const cluster = new RollingCluster({});
-  expect(lateError(seen(cluster), 0).fault.hint).toContain("orch stop");
+  const down = new RollingCluster({ reservations: { cpuMilli: 1e6, memoryMib: 1, diskMib: 0 } });
+  expect(lateError(seen(down), 0).fault.hint).toContain("orch stop");
   cluster.update("dies");
   cluster.run(1);
   expect(lateError(seen(cluster), 0).fault.hint).toContain("the rollout goes on");

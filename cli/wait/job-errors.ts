@@ -51,7 +51,8 @@ export function failedError(
   const others = seen.conditions.filter(
     (each) => each !== own && isProblem(each) && (task === null || each.task !== task),
   );
-  const how = code === "task-unknown" ? "is not known to work" : "does not run";
+  const usual = isServing(seen.job) ? "runs only in part" : "does not run";
+  const how = code === "task-unknown" ? "is not known to work" : usual;
   const lines = [
     isUpdate ? (own?.summary ?? `The update of job ${name} has failed`) : `Job ${name} ${how}`,
     `  ${own?.cause ?? cause}`,
@@ -64,7 +65,7 @@ export function failedError(
     : [];
   const next = isUpdate
     ? "`orch run` tries again, with the same or a corrected file."
-    : `\`orch job status ${name}\` shows its state. To stop the job, run \`orch stop ${name}\`.`;
+    : nextStep(seen.job);
   const rollouts = services.flatMap((each) =>
     each.rollout?.failure && each.rollout.version >= version
       ? { name: each.name, ...each.rollout }
@@ -83,12 +84,19 @@ export function lateError(seen: Seen, timeoutMs: number): OrchError {
   const isLate = seen.tasks.some((task) => task.finishedAt === null && task.state !== "running");
   const goal = isUpdate ? "updated" : isLate ? "running" : "ready";
   const first = `Job ${name} is not ${goal} after ${Math.round(timeoutMs / 1_000)} s`;
-  // During a rollout the job still serves its users, so nobody should stop it.
-  const hint = isUpdate
-    ? `Only the wait has ended, and the rollout goes on. \`orch job status ${name}\` shows its state.`
-    : `The cluster keeps trying to start it. \`orch job status ${name}\` shows its state. To stop the job, run \`orch stop ${name}\`.`;
+  const hint = `Only the wait has ended, and the ${isUpdate ? "rollout" : "deployment"} goes on. ${nextStep(seen.job)}`;
   const message = [first, ...linesOf(seen.conditions)].join("\n");
   return new OrchError(fault("cannot-place", message, hint, { job: name, ...tasksOf(seen) }));
+}
+
+function isServing({ services }: JobView): boolean {
+  return services.some(({ healthy }) => healthy > 0);
+}
+
+/** Nobody should stop a job that still serves its users. */
+function nextStep(job: JobView): string {
+  const stop = isServing(job) ? "" : ` To stop the job, run \`orch stop ${job.name}\`.`;
+  return `\`orch job status ${job.name}\` shows its state.${stop}`;
 }
 
 function linesOf(conditions: readonly Condition[]): readonly string[] {

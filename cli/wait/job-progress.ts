@@ -17,13 +17,15 @@ export class JobProgress extends Progress {
       rollout?.state === "running" ? `${name}: ${rollout.message}` : [],
     );
     // While tasks start, their own lines say enough.
-    const isUp = job.services.every((each) => each.healthy + each.complete >= each.desired);
-    const doubts = conditions.flatMap(({ severity, code, cause }) =>
-      isUp && severity !== "info" && !code.startsWith("updat") ? cause : [],
+    const isUp =
+      rollouts.length === 0 &&
+      job.services.every((each) => each.healthy + each.complete >= each.desired);
+    const doubts = conditions.flatMap(({ severity, code, summary, cause }) =>
+      isUp && severity !== "info" && !code.startsWith("update-") ? `${summary}: ${cause}` : [],
     );
     if (this.isLive) {
       const last = { key: `job ${job.name}`, text: doubts[0] ?? "checking that it stays up" };
-      return this.setAll([...serviceLines(job, tasks), ...(isUp && !rollouts[0] ? [last] : [])]);
+      return this.setAll([...serviceLines(job, tasks), ...(isUp ? [last] : [])]);
     }
     // Tasks that ended before this command began are not part of its progress.
     if (this.#told === null) changeLines(tasks.filter(isOver), this.#seen);

@@ -33,7 +33,8 @@ export function probedVerdict(
     Math.abs(nowMs - (task.startedAtMs ?? nowMs)) < spanMs;
   const isFailing = result.isFailing && !tasksOfJob.some(isYoung);
   const problem = probeProblem(port, { ...result, isFailing });
-  return { state: isFailing ? "failing" : "waiting", problem };
+  if (isFailing) return { state: "failing", problem };
+  return { state: "waiting", problem: { ...problem, hint: "orch continues by itself." } };
 }
 
 function probeProblem(port: number, { outcome, ports, isFailing }: ProbeResult): IngressProblem {
