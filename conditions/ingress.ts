@@ -41,7 +41,10 @@ export function* routeConditions(job: string, routes: readonly DomainView[]): It
       .filter((route) => route.state === state && (state !== "serving" || route.problem !== null))
       .map((route) => ({ route, severity, words })),
   );
-  for (const group of Map.groupBy(troubled, ({ route }) => route.problem?.code).values()) {
+  for (const group of Map.groupBy(
+    troubled,
+    ({ route }) => route.problem?.code ?? route.state,
+  ).values()) {
     const [name, ...others] = group.map(
       ({ route }) => route.domain + route.path.replace(/^\/$/, ""),
     );

@@ -24,7 +24,7 @@ export interface JobFacts {
   readonly routes: readonly DomainView[];
   /** What an automatic rollback has done with the services of the failed version. */
   readonly rollback?: Readonly<Record<"wentBack" | "staysNew", readonly string[]>> | null;
-  /** The steps and the services with data that `orch rollback` changes. Null if it has no target. */
+  /** The steps and services with data that `orch rollback` changes. Null without a target. */
   readonly delicate?: readonly string[] | null;
   /** The steps that have failed or wait for such a one, with their versions; 0 if optional. */
   readonly failedSteps?: ReadonlyMap<string, number>;
@@ -145,7 +145,12 @@ function explain(task: Judged): Omit<Draft, "code" | "severity" | "summary"> {
     cause: taskText(task, verdict),
     task: id,
     since: task.finishedAt ?? (state === "pending" ? task.createdAt : null),
-    remedy: forget ? advice("If the data is gone for good, start without it", ...forget) : again,
+    remedy: forget
+      ? advice(
+          "Bring its node or volume back. Only if the data is gone for good, start empty",
+          ...forget,
+        )
+      : again,
     diagnosis: state === "pending" ? advice("See why no node takes it", "why", slot) : placed,
   };
 }
@@ -230,7 +235,11 @@ function* ofRollback({ job, rollback, failedSteps }: JobFacts, clock: Clock): It
       staysNew.length === 0 ? null : `The new version stays in ${listInWords(staysNew)}`,
     ),
     since: job.updatedAt,
-    remedy: job.deployment ? advice("Deploy a fix, or accept what runs now", ...accept) : null,
+    // A failed step has its own condition and remedy.
+    remedy:
+      job.deployment && !failedSteps?.size
+        ? advice("Deploy a fix, or accept what runs now", ...accept)
+        : null,
     ...culprit(job, first),
   };
 }

@@ -85,7 +85,8 @@ function* ofNode(node: NodeFacts, hasQuorum: boolean): Iterable<Draft> {
   if (isAway(node))
     return yield { code: "node-silent", severity: "warning", ...texts("does not answer", seen) };
   if (since !== null) {
-    const cause = "Its engine has stopped answering, so the node starts no containers";
+    const cause =
+      "Its engine has stopped answering, so the node starts no containers. Start Docker there";
     yield { code: "engine-lost", severity: "critical", ...texts("has lost Docker", cause), since };
   }
   if (diskPressure !== null) {

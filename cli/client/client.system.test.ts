@@ -1,4 +1,5 @@
 import { afterEach, expect, test, vi } from "vitest";
+import { Tunnels } from "./tunnels.ts";
 import { type ApiHandler, sendJson, TestApi } from "../../test/fixtures/api.ts";
 import { Client } from "./client.ts";
 import { parseHost } from "./endpoint.ts";
@@ -67,4 +68,32 @@ test.each([
 ])("a write does not count as undone if %s", async (_, answer) => {
   const client = await clientOf(answer);
   await expect(client.remove("/x")).rejects.toMatchObject({ fault: { code: "unknown" } });
+});
+
+test("dead machines that take longer than a short call do not hide a node without a manager", async () => {
+  let lostMs = 0;
+  const now = performance.now.bind(performance);
+  vi.spyOn(performance, "now").mockImplementation(() => now() + lostMs);
+  vi.spyOn(Tunnels.prototype, "threw").mockReturnValue(true);
+  vi.spyOn(Tunnels.prototype, "dial").mockImplementation(() => {
+    lostMs += 4_000;
+    return Promise.reject(new Error("timed out"));
+  });
+  const api = await TestApi.start({
+    "GET /local": sendJson("own"),
+    "*": refusal("no-manager", 503),
+  });
+  const endpoints = ["ssh://one.test", "ssh://two.test", api.host].map((host) =>
+    parseHost(host, null),
+  );
+  const client = new Client({ endpoints, timeoutMs: TIMEOUT_MS, onConnected: () => undefined });
+  ends.push(
+    () => client.close(),
+    () => api.stop(),
+  );
+  for (let round = 0; round < 3; round++) {
+    await expect(client.get("/x", 3_000)).rejects.toMatchObject({ fault: { code: "no-manager" } });
+    const before = lostMs;
+    expect([await client.get("/local", 3_000), lostMs]).toEqual(["own", before]);
+  }
 });

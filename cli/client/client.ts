@@ -110,6 +110,8 @@ export class Client {
   readonly #tunnels: Tunnels;
   /** The endpoint that answered last comes first. */
   #endpoints: readonly Endpoint[];
+  /** The endpoints that could not be reached at their last attempt. */
+  readonly #dead = new Set<Endpoint>();
   #connected = false;
   #isClosed = false;
   #index = 0;
@@ -284,12 +286,13 @@ export class Client {
    */
   async #send(call: Call, wasAnswered: boolean = false): Promise<Dispatcher.ResponseData> {
     const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
-    const deadlineMs = performance.now() + timeoutMs;
+    let deadlineMs = performance.now() + timeoutMs;
+    const limitMs = performance.now() + Math.max(timeoutMs, this.#options.timeoutMs);
     let waitMs: number = ROUND_WAIT_MS.first;
     let seen = this.#connected;
     let mayBeDone = isWrite(call) && wasAnswered;
     let latest: Fault | null = null;
-    for (;;) {
+    for (let isFirst = true; ; isFirst = false) {
       const failures: Record<string, string> = {};
       let left: Fault | null = null;
       let mayAnswer = false;
@@ -298,11 +301,19 @@ export class Client {
         if (this.#isClosed) throw lostFault(endpoint, "the command has ended");
         if (at > 0 && performance.now() >= deadlineMs) {
           // Otherwise one slow node would keep every short call from the others.
-          this.#endpoints = [...round.slice(at), ...round.slice(0, at)];
+          const next = [...round.slice(at), ...round.slice(0, at)];
+          this.#endpoints = next.toSorted(
+            (a, b) => Number(this.#dead.has(a)) - Number(this.#dead.has(b)),
+          );
           mayAnswer = true;
           break;
         }
         const attempt = await this.#attempt(endpoint, call, deadlineMs - performance.now());
+        if (attempt.kind === "unreachable") this.#dead.add(endpoint);
+        else this.#dead.delete(endpoint);
+        // ssh needs longer to give up on a dead machine than a short call has in all.
+        if (attempt.kind === "unreachable" && isFirst && latest === null && at < round.length - 1)
+          deadlineMs = Math.min(limitMs, performance.now() + timeoutMs);
         if (attempt.kind === "answered") {
           this.#promote(endpoint);
           const index = Number(attempt.response.headers["orch-index"] ?? 0);

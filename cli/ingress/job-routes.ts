@@ -80,9 +80,11 @@ async function notServed(
     ...routeProblems(routes, client.dateMs).map((line) => `  ${line}`),
     ...(routes.length === 0 ? [`  ${deployment?.failure?.cause}`] : []),
   ];
+  // An earlier version mends neither a proxy nor a firewall.
+  const isOwn = routes.some(({ problem }) => problem?.code?.startsWith("route-") !== false);
   const hint =
-    typeof diff?.from === "number"
+    typeof diff?.from === "number" && isOwn
       ? `The job stays at version ${version}. \`orch rollback ${name}\` returns it to an earlier one.`
-      : "The job keeps running. `orch domain ls` shows the state of its addresses.";
+      : "The job keeps running. `orch status` shows all problems, also those of other proxies.";
   return new OrchError(fault("cannot-place", lines.join("\n"), hint, { job: name, routes }));
 }

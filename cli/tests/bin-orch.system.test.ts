@@ -22,7 +22,7 @@ describe("bin/orch", () => {
     for (const part of ["bin", "node", "links"])
       await mkdir(join(checkout, part), { recursive: true });
     await copyFile(ORCH, join(checkout, "bin/orch"));
-    for (const part of ["cli", "lib", "runtime", "state"])
+    for (const part of ["cli", "conditions", "io", "lib", "runtime", "state"])
       await cp(new URL(`../../${part}`, import.meta.url), join(checkout, part), {
         recursive: true,
       });

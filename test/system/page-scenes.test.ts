@@ -31,6 +31,8 @@ async function open(path: string, answers: Readonly<Record<string, ApiHandler>>)
     "GET /v1/events": sendEvents("none"),
     "GET /v1/jobs": sendJson([jobView()]),
     "GET /v1/ingress": sendJson({ settings: null, proxies: [] }),
+    // The scenes have only the lists, like a node of an earlier release.
+    "GET /v1/conditions": sendJson({ code: "not-found", message: "", hint: "", details: {} }, 404),
     "*": sendJson([]),
     ...answers,
   });
@@ -111,7 +113,7 @@ test("among 1,000 domains, those in trouble come first, and are findings", async
   await expect
     .poll(textOf(page, ".findings li"))
     .toMatch(
-      /proxy of n1 fails.*Port 443.*shop.example.com\/api is not served.*no node.*old.example.com is not being renewed/s,
+      /proxy of n1 fails.*Port 443.*shop.example.com\/api is not served.*no node.*old.example.com is at risk.*limits the orders/s,
     );
   await page.getByRole("link", { name: "Domains" }).click();
   await expect

@@ -1,3 +1,5 @@
+import { isProblem } from "../../../conditions/condition.ts";
+import { showConditions } from "../../output/conditions.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import type { ClusterView } from "../../../contract/cluster.ts";
 import type { JobView } from "../../../contract/jobs.ts";
@@ -103,6 +105,10 @@ async function report(
   noteIdle(job);
   // A new job that is over as a whole was a one-off command.
   if (!hasChanged || job.status !== "complete") noteEnded(job);
+  const others = job.conditions?.filter(
+    (each) => each.subject.kind === "service" && each.code !== "service-ended",
+  );
+  showConditions(others?.filter(isProblem) ?? [], client.dateMs, note);
   for (const line of await reachableUrls(client, tasks.toSorted(bySlot))) print(line);
 }
 
