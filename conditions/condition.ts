@@ -37,9 +37,12 @@ export function jobOf({ subject: { kind, name } }: Condition): string | null {
 
 /** Problems come first. Among them, those of machines come before those of jobs, their effects. */
 export function worstFirst(conditions: readonly Condition[]): readonly Condition[] {
-  const rank = (each: Condition): number =>
-    10 * (isProblem(each) ? Number(jobOf(each) !== null) : 2) + SEVERITIES.indexOf(each.severity);
   return conditions.toSorted((a, b) => rank(a) - rank(b));
+}
+
+function rank(each: Condition): number {
+  const group = isProblem(each) ? Number(jobOf(each) !== null) : 2;
+  return group * SEVERITIES.length + SEVERITIES.indexOf(each.severity);
 }
 
 /** The cluster's date for one judgement. It notes when time alone would change the result. */

@@ -138,7 +138,6 @@ export function hopelessAt(
 ): Millis {
   const { verdict, pause, attempts, reason, rejections = 0, finishedAt, startedAt } = task;
   const sinceMs = Math.max(calmMs, startOf(task));
-  const nowIf = (isHopeless: boolean): Millis => (isHopeless ? 0 : Infinity);
   if (verdict === "task-failed" || verdict === "dependency-failed") return 0;
   if (verdict === "task-unknown") return isWork ? 0 : sinceMs + PATIENCE_MS.machine;
   if (verdict === "unhealthy") return sinceMs + PATIENCE_MS.health;
@@ -156,4 +155,8 @@ export function hopelessAt(
   if (reason?.code !== "no-node-fits" || (isWork && isQueued(task))) return Infinity;
   const mayReturn = reason.excluded.some(({ filter }) => filter === "down" || filter === "driver");
   return sinceMs + PATIENCE_MS[mayReturn ? "machine" : "room"];
+}
+
+function nowIf(isHopeless: boolean): Millis {
+  return isHopeless ? 0 : Infinity;
 }

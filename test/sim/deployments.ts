@@ -162,9 +162,11 @@ function isBusy(state: ClusterState, job: Job): boolean {
 export function openDeployment(state: ClusterState, job: Job): string | null {
   const deployment = state.deploymentOf(job.name);
   if (deployment?.end !== null || !works(state, job, deployment) || isBusy(state, job)) return null;
-  const isPlain = (task: Task): boolean =>
-    isTerminal(task.state) || (runs(task) && task.attempts <= 1);
   return state.tasksOfJob(job.name).every(isPlain)
     ? `the deployment of ${job.name} has no outcome`
     : null;
+}
+
+function isPlain(task: Task): boolean {
+  return isTerminal(task.state) || (runs(task) && task.attempts <= 1);
 }

@@ -11,6 +11,7 @@ import { ConditionCache } from "../views/condition-cache.ts";
 
 const web = (changes: Partial<ServiceSpec> = {}) => serviceSpec("web", changes);
 const step = (command: string) => serviceSpec("migrate", { ...NEVER, command: command.split(" ") });
+const db = (image: string) => serviceSpec("db", { image, volumes: [VOLUME] });
 const CRASH = { command: ["exit", "1"] };
 const SCALE = { kind: "job-scale", job: "j", ifVersion: null, replicas: { web: 2 } } as const;
 
@@ -211,12 +212,11 @@ test("a failed optional step is only a warning", () => {
 test.each(["rollback", "pause"])("neither a %s nor its advice downgrades a database", (action) => {
   const scene = new Scene();
   const update = action === "pause" && { update: { failureAction: "pause" as const } };
-  const db = (image: string) => serviceSpec("db", { image, volumes: [VOLUME] });
   scene.deploy(db("pg:16"), web({ image: "pg:16", ...update }));
   scene.deploy(db("pg:17"), web({ image: "pg:17", ...update, ...CRASH }));
   scene.world.pass(20_000);
   expect(scene.tasks.findLast(({ service }) => service === "db")?.spec.image).toBe("pg:17");
-  const [{ cause = "", remedy = null } = {}] = scene.conditions();
+  const { cause, remedy } = present(scene.conditions()[0], "the update has failed");
   expect(cause).toMatch(/stays in db|the old db/);
   expect(remedy?.arguments).not.toEqual(["rollback", "j"]);
 });
