@@ -152,7 +152,7 @@ export class PassCache {
 }
 
 /** A node's volumes change with each new one, and matter only to a task that needs a node. */
-function isAlike(a: NodeRecord | undefined, b: NodeRecord | undefined): boolean {
+export function isAlike(a: NodeRecord | undefined, b: NodeRecord | undefined): boolean {
   const ignored = { volumes: null, ignoredVolumes: null, modifiedIndex: null };
   return a === b || same({ ...a, ...ignored }, { ...b, ...ignored });
 }

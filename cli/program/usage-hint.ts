@@ -121,7 +121,7 @@ function commandsLike(root: Command, group: Command, word: string): string[] {
   // `orch job stop` means `orch stop`, and not `orch node stop`.
   const onTop = group.name() === "job" ? named.filter(({ parent }) => parent === root) : [];
   const namesakes = onTop.length > 0 ? onTop : named;
-  // `status` means `orch job status`, although it looks like `stats`.
+  // A subcommand of exactly this name is a better guess than a similar command.
   const isBetter = group !== root || namesakes.length === 0;
   if (near !== null && isBetter) return [`${pathOf(group)} ${near}`];
   const elsewhere = group === root ? lookUp(OTHER_TOOLS, word) : null;

@@ -6,7 +6,7 @@ import { machineConditions } from "../../../conditions/machines.ts";
 import type { Condition } from "../../../contract/conditions.ts";
 import type { DomainView } from "../../../contract/ingress.ts";
 import type { Millis } from "../../../lib/millis.ts";
-import { globalOfJob } from "../../../scheduler/pass-cache.ts";
+import { globalOfJob, isAlike } from "../../../scheduler/pass-cache.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { same } from "../../../state/equal.ts";
 import type { NodeId } from "../../../state/ids.ts";
@@ -61,7 +61,7 @@ export class ConditionCache {
       this.#changed.add(job);
     if (nodeChanges !== this.#seen.nodeChanges) {
       for (const [id, node] of this.#nodes)
-        if (nodes.get(id) !== node)
+        if (!isAlike(node, nodes.get(id)))
           for (const { job } of this.#state.tasksOfNode(id)) this.#changed.add(job);
       for (const { name } of jobs.where(globalOfJob, "global")) this.#changed.add(name);
       this.#nodes = new Map(nodes);
