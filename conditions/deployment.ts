@@ -63,7 +63,12 @@ export function judge(
         clock.isPast(lastStartMs(own, startedAt) + PATIENCE_MS.health)),
   );
   if (broken !== undefined)
-    return { code: "not-served", cause: `${broken.url}: ${problemText(broken)}`, task: null };
+    return {
+      code: "not-served",
+      routeCode: broken.problem?.code ?? "ingress-unknown",
+      cause: `${broken.url}: ${problemText(broken)}`,
+      task: null,
+    };
   return routes.some(({ state }) => state === "waiting" || state === "failing")
     ? "in-progress"
     : "succeeded";

@@ -67,6 +67,7 @@ export const deploymentSchema = shape("Deployment", {
   failure: z
     .object({
       code: z.string().describe("The code of a condition, `not-served` or `stopped`"),
+      routeCode: z.string().optional().describe("The code of the route that is not served"),
       cause: z.string(),
       task: conditionSchema.shape.task,
     })

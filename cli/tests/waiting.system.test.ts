@@ -1,5 +1,12 @@
 import { afterEach, describe, expect, test } from "vitest";
-import { orch, sendEvents, sendJson, TestApi } from "../../test/fixtures/api.ts";
+import {
+  finished,
+  startOrch,
+  orch,
+  sendEvents,
+  sendJson,
+  TestApi,
+} from "../../test/fixtures/api.ts";
 import type { ApiHandler } from "../../test/fixtures/api.ts";
 import { jobView, nodeView, taskView } from "../../test/fixtures/views.ts";
 
@@ -392,4 +399,14 @@ test.each([
   const done = await orch([...RUN, "--timeout", "2s"], { ORCH_HOST: api.host });
   expect(done.code).toBe(code);
   expect(done.stderr.includes("hello.web.1 has ended before")).toBe(code === 1);
+});
+
+test("Ctrl-C ends the wait, and says that the deployment goes on", async () => {
+  const api = await serve({ ...RUNNING, "GET /v1/jobs/hello": sendJson(PENDING) });
+  const child = startOrch(RUN, { ORCH_HOST: api.host });
+  const done = finished(child);
+  await expect.poll(() => count(api, "GET /v1/jobs/hello")).toBeGreaterThan(0);
+  child.kill("SIGINT");
+  expect((await done).stderr).toContain("The deployment goes on");
+  expect(child.signalCode).toBe("SIGINT");
 });

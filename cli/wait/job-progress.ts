@@ -12,6 +12,17 @@ export class JobProgress extends Progress {
   readonly #seen: Map<string, string> = new Map();
   #told: readonly string[] | null = null;
 
+  /** Says at Ctrl-C that only the wait ends. Returns a function that undoes this. */
+  explainInterrupt(job: string): () => void {
+    const explain = (): void => {
+      this.close();
+      this.note(`The deployment goes on. \`orch job status ${job}\` shows its outcome.`);
+      if (process.listenerCount("SIGINT") === 0) process.kill(process.pid, "SIGINT");
+    };
+    process.once("SIGINT", explain);
+    return () => process.off("SIGINT", explain);
+  }
+
   show({ job, tasks, conditions }: Seen): void {
     const rollouts = job.services.flatMap(({ name, rollout }) =>
       rollout?.state === "running" ? `${name}: ${rollout.message}` : [],

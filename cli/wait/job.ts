@@ -70,6 +70,7 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
     gatherMs: GATHER_MS,
     signal,
   });
+  const forget = signal === null ? progress.explainInterrupt(name) : null;
   try {
     // When the time is up, one more read provides the reasons for the error message.
     for (let isTimeUp = false; ; isTimeUp = performance.now() >= deadlineMs) {
@@ -113,6 +114,7 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
       if (isTimeUp) throw lateError(standing, timeoutMs);
     }
   } finally {
+    forget?.();
     changes.stop();
     progress.close();
   }

@@ -3,6 +3,7 @@ import { countSchema } from "./ids.ts";
 
 export const deploymentFailureSchema = z.object({
   code: z.string(),
+  routeCode: z.string().optional(),
   cause: z.string(),
   task: z.string().nullable(),
 });

@@ -431,6 +431,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     rule: "decision 0102",
     name: "a deployment fails at a task that is about to be replaced",
+    quick: true,
     file: "conditions/tasks.ts",
     find: 'if (isReplaced === true) return "starting";',
     replace: "",

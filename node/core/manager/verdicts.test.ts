@@ -119,23 +119,30 @@ test("the next manager ends a deployment, but not while it counts a dead machine
 });
 
 test.each([
-  ["serving", "succeeded"],
-  ["failing", "not-served"],
-] as const)("only a survey that has seen the tasks counts: %s", (state, outcome) => {
-  const scene = new Scene();
-  const survey = () => {
-    const routes = [domainView({ job: "j", state })];
-    const report = { index: scene.a.node.replica.state.lastIndex, proxies: [], routes };
-    scene.a.deliver({ kind: "ingress-surveyed", report });
-  };
-  scene.write({ kind: "config-put", name: INGRESS_SETTINGS, data: "", ifVersion: null });
-  survey();
-  scene.write(jobPut("j", web({ routes: [{ domain: "shop.example.com", path: "/", port: 80 }] })));
-  scene.world.pass(10_000);
-  expect(scene.deployment.outcome).toBe("in-progress");
-  survey();
-  expect(scene.outcome()).toBe(outcome);
-});
+  ["serving", "certificate-expiring", "succeeded", false],
+  ["failing", "port-blocked", "not-served", false],
+  ["failing", "route-port-closed", "not-served", true],
+] as const)(
+  "only a survey that has seen the tasks counts: %s, %s",
+  (state, code, outcome, hasFailed) => {
+    const scene = new Scene();
+    const survey = () => {
+      const routes = [domainView({ job: "j", state, problem: { code, message: "m", hint: "" } })];
+      const report = { index: scene.a.node.replica.state.lastIndex, proxies: [], routes };
+      scene.a.deliver({ kind: "ingress-surveyed", report });
+    };
+    scene.write({ kind: "config-put", name: INGRESS_SETTINGS, data: "", ifVersion: null });
+    survey();
+    scene.write(
+      jobPut("j", web({ routes: [{ domain: "shop.example.com", path: "/", port: 80 }] })),
+    );
+    scene.world.pass(10_000);
+    expect(scene.deployment.outcome).toBe("in-progress");
+    survey();
+    expect(scene.outcome()).toBe(outcome);
+    expect(scene.a.node.replica.state.versionsOf("j")).toMatchObject([{ hasFailed }]);
+  },
+);
 
 test("a node without the log says from gossip that there is no manager", () => {
   const scene = new Scene("b");
