@@ -22,9 +22,13 @@ const MAX_LINE_CHARACTERS = 300;
 const OUTPUT_MS = 3_000;
 
 /** The end of a task's output, as far as its node sends it soon. */
-export async function lastLines(client: Client, task: string | null): Promise<readonly string[]> {
+export async function lastLines(
+  client: Client,
+  { code, task }: Failure,
+): Promise<readonly string[]> {
   const lines: string[] = [];
-  if (task === null) return lines;
+  // Nobody can read the output of a task whose node or engine is away.
+  if (task === null || code === "task-unknown") return lines;
   try {
     const path = pathOf("tasks", task, `/logs?tail=${MAX_LINES}`);
     for await (const text of await client.lines(path, {}, AbortSignal.timeout(OUTPUT_MS)))

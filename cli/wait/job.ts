@@ -89,7 +89,7 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
       );
       if (isFailed && failed === null) {
         if (isGoingBack) progress.note(`The deployment has failed: ${judgement.cause}`);
-        failed = [judgement, await lastLines(client, judgement.task)];
+        failed = [judgement, await lastLines(client, judgement)];
       }
       if (failed !== null && (isTimeUp || !isGoingBack))
         throw failedError(standing, ...failed, version);
@@ -99,13 +99,13 @@ export async function waitForJob(client: Client, options: WaitOptions): Promise<
       if (options.isPatient === true && done !== updated)
         deadlineMs = performance.now() + timeoutMs;
       [compared, updated] = [job.version, done];
-      if (failed !== null || judgement === "in-progress") {
-        if (!isRecorded && ports.hasLooked) await ports.look(client, serving, job.services);
+      const lacksPort = !isRecorded && serving.some((task) => ports.closedPort(task));
+      if (failed !== null || (judgement === "in-progress" && !lacksPort)) {
         await changes.next(Math.max(0, Math.min(deadlineMs - performance.now(), validMs)));
       } else if (isRecorded || !(await changes.next(SETTLE_MS))) {
         await ports.look(client, serving, job.services);
         standing = standingOf(job, tasks, asked, ports, client.dateMs);
-        if (standing.judgement !== "in-progress") {
+        if (isRecorded || standing.judgement === "succeeded") {
           progress.close();
           for (const line of ports.notes(serving)) progress.note(line);
           return { job, tasks: running };
@@ -136,8 +136,7 @@ function standingOf(
   const probed = tasks.map((task) => ({ ...task, closedPort: ports.closedPort(task) }));
   const [facts, clock] = [olderFacts(job, probed), new Clock(nowMs)];
   const found = { judgement: judge(facts, asked, clock), conditions: jobConditions(facts, clock) };
-  const validMs = ports.hasLooked ? SETTLE_MS : clock.wakeAtMs - nowMs;
-  return { job, tasks, ...found, isRecorded: false, validMs };
+  return { job, tasks, ...found, isRecorded: false, validMs: clock.wakeAtMs - nowMs };
 }
 
 /**

@@ -41,10 +41,6 @@ export class PortWatch {
     }
   }
 
-  get hasLooked(): boolean {
-    return this.#known.size > 0;
-  }
-
   closedPort(task: TaskView): number | undefined {
     const [listens = null, opened] = [this.#known.get(task.id), this.#opened.get(task.service)];
     return opened && closedPort(task, this.#routes.get(task.service), listens, opened);

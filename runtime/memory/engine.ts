@@ -213,7 +213,9 @@ export class MemoryEngine implements Engine {
     if (container?.status.state !== "running") return [];
     const [word, port, , afterMs] = argvOf(container.spec);
     const ranMs = this.#options.now() - (container.status.startedAtMs ?? 0);
-    return word === "listen" && ranMs >= wholeNumber(afterMs) ? [wholeNumber(port) || 80] : [];
+    // A clock that is set back closes no port.
+    const isOpen = ranMs < 0 || ranMs >= wholeNumber(afterMs);
+    return word === "listen" && isOpen ? [wholeNumber(port) || 80] : [];
   }
 
   /** Whether the task's container has the right owner for this step. */

@@ -278,7 +278,7 @@ test("the quorum is lost", async () => {
   await Promise.all(lost.map((each) => each.powerOff()));
   try {
     const said = await displays.agreeOn("no-quorum");
-    const output = await type("orch run", 1);
+    const output = await type("orch run", 75);
     expect.soft(output).toMatch(/no manager|quorum/i);
     await record({ output, summary: "refused" }, said, { page: 200 });
   } finally {

@@ -180,7 +180,7 @@ describe("the Debian package", () => {
       while kill -0 $pid && [ ! -s /run/url ]; do sleep 0.1; done
       curl -sf "$(cat /run/url)$(curl -sf "$(cat /run/url)" | grep -o 'index-[^"]*[.]js')"
       kill $pid`);
-    expect(script).toContain("All is well");
+    expect(script).toContain("The present state is unknown");
   });
 
   test("reports its build and its data format", async () => {

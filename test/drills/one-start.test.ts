@@ -38,7 +38,7 @@ test("work that ends while its node is cut off starts once, and keeps its output
   home.cut();
   const { code, stderr } = await waiting;
   expect(code).toBe(1);
-  expect(stderr).toContain("the outcome of invoices is unknown");
+  expect(stderr).toMatch(/Error: .*\n  billing.invoices.1 unknown .*its outcome is unknown/);
   expect(stderr).toContain(`orch task restart ${id}`);
   expect(await states()).toEqual(["unknown"]);
   const logs = await user.attempt("orch logs --timeout 2s billing");

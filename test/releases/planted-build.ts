@@ -31,7 +31,11 @@ const ADDITIONS: readonly Addition[] = [
   ["state/schemas/task.ts", "have the values in this order.\n", FIELD],
   ["state/schemas/task.ts", "export const taskReportSchema = z.object({", FIELD],
   ["node/core/session-client.ts", "      ...report,", 'motto: "report",'],
-  ["state/apply/reports.ts", "    ...task,", "...(report.motto && { motto: report.motto }),"],
+  [
+    "state/apply/reports.ts",
+    "    state: report.state,",
+    "...(report.motto && { motto: report.motto }),",
+  ],
   ["state/schemas/node.ts", "export const nodeFactsSchema = z.object({", FIELD],
   ["node/machine/machine.ts", "    featureLevel: FEATURE_LEVEL,", 'motto: "node",'],
   ["node/core/manager/facts.ts", "    facts.featureLevel,", "facts.motto,"],

@@ -45,8 +45,7 @@ function viewOf(changes: Partial<DomainFacts>, replicas = 2) {
   const routes = [{ domain: "shop.test", path: "/api", port: 80 }];
   cluster.put("site", serviceSpec("web", { routes, replicas }));
   cluster.settle();
-  for (const task of cluster.live("site"))
-    cluster.report(task, "running", { attempts: 2 });
+  for (const task of cluster.live("site")) cluster.report(task, "running", { attempts: 2 });
   const [view] = domainViews({
     state: cluster.state,
     settings: SETTINGS,

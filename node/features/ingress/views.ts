@@ -111,7 +111,8 @@ export function domainViews(facts: DomainFacts): readonly DomainView[] {
         const { nextAttemptAtMs } = facts.standing(route.domain);
         const certificate = facts.certificateOf(route.domain);
         const outer =
-          serviceVerdict(facts, job, service) ?? domainVerdict(facts, route.domain, certificate);
+          serviceVerdict(facts, job, service, route.domain) ??
+          domainVerdict(facts, route.domain, certificate);
         const inner =
           probes.length === 0
             ? emptyVerdict(facts.state, job, service, facts.nowMs)
@@ -146,10 +147,17 @@ function waiting(code: IngressCode, message: string): Verdict {
 }
 
 /** Null if nothing keeps requests from the service. */
-function serviceVerdict(facts: DomainFacts, job: Job, service: ServiceSpec): Verdict | null {
+function serviceVerdict(
+  facts: DomainFacts,
+  job: Job,
+  service: ServiceSpec,
+  domain: string,
+): Verdict | null {
   const { settings, fleet } = facts;
-  const isIdle = service.replicas === 0 && !hasChangingSlots(service);
-  if (isIdle || job.stopped.includes(service.name)) return { state: "stopped", problem: null };
+  if (job.stopped.includes(service.name)) return { state: "stopped", problem: null };
+  // Its certificate is still ordered and renewed.
+  if (service.replicas === 0 && !hasChangingSlots(service))
+    return { state: "stopped", problem: facts.standing(domain).problem };
   if (settings?.isEnabled !== true) {
     const problem = { message: "The ingress is not enabled", hint: "Run `orch ingress enable`." };
     // The first time, the user must choose an authority.
