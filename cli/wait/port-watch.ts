@@ -41,6 +41,7 @@ export class PortWatch {
     }
   }
 
+  /** A port that the task lacks, although another task of its service has opened it. */
   closedPort(task: TaskView): number | undefined {
     const [listens = null, opened] = [this.#known.get(task.id), this.#opened.get(task.service)];
     return opened && closedPort(task, this.#routes.get(task.service), listens, opened);

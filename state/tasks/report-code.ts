@@ -38,7 +38,7 @@ export function reportCode(task: Reported): ReportCode | null {
   return task.usedVolumes?.some((name) => message.includes(name)) ? "volume-missing" : null;
 }
 
-/** A code belongs to its message, so whoever replaces the message drops the code. */
+/** Call this before replacing a message, because the old code would not describe the new one. */
 export function withoutCode<T extends Pick<TaskReport, "code">>(reported: T): Omit<T, "code"> {
   const { code: _dropped, ...rest } = reported;
   return rest;
