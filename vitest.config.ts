@@ -3,10 +3,12 @@ import { tallyReporter } from "./test/needs/tally.ts";
 
 const exclude = ["dist/**", "node_modules/**"];
 const runner = "test/needs/runner.ts";
+const setupFiles = ["test/needs/property-seed.ts"];
 
 const REAL = {
   exclude,
   runner,
+  setupFiles,
   globalSetup: ["test/fixtures/compile-cache.ts"],
   maxWorkers: 3,
   sequence: { groupOrder: 1 },
@@ -26,6 +28,7 @@ export default defineConfig({
         test: {
           name: "unit",
           runner,
+          setupFiles,
           exclude: [
             ...exclude,
             "test/system/**",

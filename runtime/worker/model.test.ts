@@ -430,6 +430,22 @@ const someOp: Arbitrary<Op> = record({
   b: nat(255),
 });
 
+/** A start loses its answer, and the events of that run come after the answer to the next start. */
+const LATE_EXIT: Op[] = (
+  [
+    ["time", 0],
+    ["assign", 0],
+    ["answer", 0],
+    ["answer", 7],
+    ["exit", 0],
+    ["time", 2],
+    ["answer", 0],
+    ["event", 0],
+    ["event", 0],
+    ["remove", 0],
+  ] as const
+).map(([op, b]) => ({ op, a: 0, b }));
+
 test("after any sequence of faults, states only move forward and everything that should run runs in the end", () => {
   holds(
     property(array(someOp, { maxLength: 150, size: "max" }), (ops) => {
@@ -444,7 +460,7 @@ test("after any sequence of faults, states only move forward and everything that
         new Map([...world.reported].filter(([task]) => world.wanted.has(task))),
       );
     }),
-    { numRuns: 400 },
+    { numRuns: 400, examples: [[LATE_EXIT]] },
   );
 });
 

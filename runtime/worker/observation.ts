@@ -132,7 +132,7 @@ function onExited(
   const isKnown = status.startedAtMs !== null && status.startedAtMs === task.startBeforeMs;
   const open = task.step === "start" || task.container === "unknown";
   const stale = task.container === "running" && steppedRecently(task, now);
-  const uncertain = open ? isKnown || task.mayHaveRunBefore : isKnown && stale;
+  const uncertain = (open || stale) && (isKnown || task.mayHaveRunBefore);
   if (task.step === "start") task.isStartObserved = true;
   task.newestStartMs = status.startedAtMs;
   noteId(task, status);
