@@ -103,6 +103,12 @@ export const reasonSchema = named(
       })
       .describe("Pending: several nodes have a volume of this name, and none was chosen"),
     z
+      .object({ code: z.literal("data-held"), volume: z.string(), nodeName: z.string() })
+      .describe("Its data is being moved, replaced or deleted"),
+    z
+      .object({ code: z.literal("data-outdated"), volume: z.string(), nodeName: z.string() })
+      .describe("The node that fits has outdated data in the volume"),
+    z
       .object({ code: z.literal("data-missing"), volume: z.string(), nodeName: z.string() })
       .describe("Pending: the node's engine no longer has the volume with the task's data"),
     z

@@ -10,7 +10,7 @@ import type { ServiceSpec } from "../state/spec.ts";
 import { isTerminal, isUp, type Task } from "../state/tasks/task.ts";
 import { isBatch, mayHaveSlot } from "../state/services/slots.ts";
 import { reconcileBatch } from "./batch/reconcile.ts";
-import { writersFirst } from "./placement/data-groups.ts";
+import { writersFirst } from "../state/data/groups.ts";
 import { wantedSlots } from "./slots.ts";
 import { forgetUnderPressure } from "./disk-pressure.ts";
 import { diffStopped, reconcile, type ServiceDiff } from "./reconcile.ts";

@@ -1,3 +1,4 @@
+import type { BackupTarget, DataOperation, KeptData } from "./data/records.ts";
 import { beginDeployment } from "./apply/deployments.ts";
 import { assert } from "../lib/assert.ts";
 import type { ChangeReader } from "../lib/change-log.ts";
@@ -171,6 +172,23 @@ export class ClusterState {
   /** Where the data of each slot is, by `volumeKey`. */
   get volumes(): Rows<string, VolumeRecord> {
     return this.#tables.volumes.rows;
+  }
+
+  get dataOperations(): Rows<string, DataOperation> {
+    return this.#tables.dataOperations.rows;
+  }
+
+  get keptData(): Rows<string, KeptData> {
+    return this.#tables.keptData.rows;
+  }
+
+  get backupTargets(): Rows<string, BackupTarget> {
+    return this.#tables.backupTargets.rows;
+  }
+
+  /** How often an operation or kept data has changed in this process. */
+  get dataChanges(): number {
+    return this.#tables.dataOperations.changes + this.#tables.keptData.changes;
   }
 
   /** The runs of a service with a schedule. Undefined until the scheduler has seen it. */

@@ -1,3 +1,4 @@
+import type { DataOrder, DataReport } from "../../state/data/records.ts";
 import type { DomainView, ProxyView } from "../../contract/ingress.ts";
 import type { Fault } from "../../lib/errors.ts";
 import type {
@@ -111,6 +112,8 @@ export type NodeInput =
   | { readonly kind: "removed"; readonly by: NodeId }
   /** The kernel and the name server have all `overlay` effects up to this revision. */
   | { readonly kind: "overlay-applied"; readonly revision: number }
+  /** An order of the last `data-orders` effect has made progress, or has ended. */
+  | { readonly kind: "data-report"; readonly report: DataReport }
   /** Continue the work that a `yield` effect interrupted. */
   | { readonly kind: "resume" };
 
@@ -154,6 +157,11 @@ export type Effect =
       readonly full: boolean;
       readonly change: OverlayChange;
     }
+  /**
+   * All orders about data. Begin those with a new id, and abort those that are gone. Orders with a
+   * part in common must not overlap, so a new one waits until the aborted one has ended.
+   */
+  | { readonly kind: "data-orders"; readonly orders: readonly DataOrder[] }
   /** New lines of the task log, for clients that watch it. */
   | { readonly kind: "events"; readonly events: readonly StateEvent[] }
   | { readonly kind: "gossip"; readonly digest: Digest }

@@ -1,3 +1,4 @@
+import type { DataOrder, DataReport } from "../../state/data/records.ts";
 import type { Message } from "../../consensus/message.ts";
 import type { DiskPosition } from "../../consensus/wire.ts";
 import type { Usage } from "../../runtime/engine.ts";
@@ -123,6 +124,8 @@ export type NodeMessage =
       readonly seq: number;
       /** The number of the last update whose overlay rows are in the kernel. */
       readonly overlaySeq?: number | undefined;
+      /** The latest report of each order that the worker has. Absent if there are none. */
+      readonly data?: readonly DataReport[] | undefined;
       /** The number of the worker's request for a lease; null if it needs none. */
       readonly lease: number | null;
     }
@@ -181,6 +184,8 @@ export interface AssignmentUpdate {
   /** In a full update, all assignments. Otherwise their changes, or absent if there are none. */
   readonly tasks?: AssignmentChange | undefined;
   readonly overlay?: OverlayUpdate | undefined;
+  /** All orders about data. Absent if they are unchanged, or if a full update has none. */
+  readonly data?: readonly DataOrder[] | undefined;
   /** The log index that the manager has applied. */
   readonly index: number;
   /** The cluster's feature level. A node without the log learns it only from here. */

@@ -297,6 +297,8 @@ export class Node {
         return this.#role.surveyed(input.report);
       case "overlay-applied":
         return this.#session.overlayApplied(input.revision);
+      case "data-report":
+        return this.#session.dataReported(input.report);
       case "resume":
         return;
     }
@@ -423,7 +425,10 @@ export class Node {
         if (this.#shutdown.checkFeatureLevel(update.featureLevel, this.#setup.facts)) return;
         this.#memberSync.onUpdate(update, this.#now);
         this.#inherit();
-        this.#effects.push(...this.#session.overlayEffects(update));
+        this.#effects.push(
+          ...this.#session.overlayEffects(update),
+          ...this.#session.dataEffects(update),
+        );
         const { full, tasks } = update;
         this.#worker.featureLevel = update.featureLevel;
         if (tasks !== undefined)
@@ -468,6 +473,7 @@ export class Node {
     // of the state.
     const left = hasLeft || this.#replica.state.nodes.get(this.#self)?.leaving === true;
     this.#shutdown.removed(left, this.#now);
+    this.#effects.push(...this.#session.dataEffects({ full: true }));
     this.#workerOutputs.perform(
       this.#worker.assign({ full: true, upsert: [], remove: [] }, this.#now),
     );

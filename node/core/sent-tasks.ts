@@ -1,3 +1,5 @@
+import { ordersOf } from "../../state/data/orders.ts";
+import type { DataOrder } from "../../state/data/records.ts";
 import {
   type AssignmentChange,
   assignmentChange,
@@ -23,6 +25,14 @@ export class SentTasks {
   readonly #reader = new NodeTaskReader();
   /** The tasks whose stop was held back. A hold ends without a change of the task. */
   #held: readonly TaskId[] = [];
+  #orderIds = "";
+
+  /** Returns the node's orders about data, and counts them as sent. Null if it has them. */
+  takeOrders({ id }: NodeRecord, state: ClusterState): readonly DataOrder[] | null {
+    const [orders, before] = [ordersOf(state, id), this.#orderIds];
+    this.#orderIds = orders.map((order) => order.id).join();
+    return this.#orderIds === before ? null : orders;
+  }
 
   has(task: TaskId): boolean {
     return this.#sent.has(task);

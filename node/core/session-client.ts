@@ -1,3 +1,4 @@
+import type { DataReport } from "../../state/data/records.ts";
 import type { Millis } from "../../lib/millis.ts";
 import type { Usage } from "../../runtime/engine.ts";
 import type { NodeId, TaskId } from "../../state/ids.ts";
@@ -81,6 +82,8 @@ export class SessionClient {
   /** The revision of the newest `overlay` effect, and of the newest one that is in the kernel. */
   readonly #revisions = { given: 0, applied: 0 };
   readonly #pages: Pages = new Pages();
+  /** The orders about data by id, each with its latest report. They outlast a session. */
+  #orders: Map<string, DataReport | null> = new Map();
 
   constructor(context: SessionClientContext) {
     this.#context = context;
@@ -136,12 +139,14 @@ export class SessionClient {
         this.#revisions.applied > this.#earlierRevision
           ? this.#revisions.applied - this.#revisionBase
           : 0;
+      const data = [...this.#orders.values()].filter((report) => report !== null);
       this.#context.send(this.#manager, {
         kind: "session-beat",
         session: this.#session,
         usage: beat.usage,
         seq: this.#seq,
         ...(overlaySeq > 0 ? { overlaySeq } : {}),
+        ...(data.length > 0 ? { data } : {}),
         lease: beat.needsLease ? this.#askLease(now) : null,
       });
     }
@@ -295,6 +300,21 @@ export class SessionClient {
   overlayApplied(revision: number): void {
     this.#revisions.applied = revision;
     this.#beatAtMs = 0;
+  }
+
+  /** Returns the effect for the orders in an accepted update, if they may have changed. */
+  dataEffects({ data, full }: Pick<AssignmentUpdate, "data" | "full">): readonly Effect[] {
+    if (data === undefined && (!full || this.#orders.size === 0)) return [];
+    const orders = data ?? [];
+    this.#orders = new Map(orders.map(({ id }) => [id, this.#orders.get(id) ?? null]));
+    return [{ kind: "data-orders", orders }];
+  }
+
+  /** A result goes with the next tick, because a service may be down until it arrives. */
+  dataReported(report: DataReport): void {
+    if (!this.#orders.has(report.order) || this.#orders.get(report.order)?.result) return;
+    this.#orders.set(report.order, report);
+    if (report.result !== undefined) this.#beatAtMs = 0;
   }
 
   /** Whether this is the number of the session that this node opened last. */

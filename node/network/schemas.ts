@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { dataOrderSchema, dataReportSchema } from "../../state/schemas/data-order.ts";
 import { changeSchema } from "../../state/schemas/data.ts";
 import { assignmentSchema, taskReportSchema } from "../../state/schemas/task.ts";
 import { jobPutSchema, userCommandSchema } from "../../state/schemas/command.ts";
@@ -171,6 +172,7 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
       full: z.boolean(),
       tasks: changeSchema(assignmentSchema, taskIdSchema).optional(),
       overlay: overlayUpdateSchema.optional(),
+      data: since(3, z.array(dataOrderSchema).optional()),
       index: count,
       featureLevel: count,
       members: z
@@ -184,6 +186,7 @@ export const messageSchema: z.ZodType<Exclude<NodeMessage, { kind: "raft" }>> =
       usage: usageSchema.nullable(),
       seq: count,
       overlaySeq: count.optional(),
+      data: since(3, z.array(dataReportSchema).optional()),
       lease: count.nullable(),
     }),
     z.object({ kind: z.literal("session-lease"), session, lease: count }),

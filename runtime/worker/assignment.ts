@@ -73,7 +73,9 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
         ORCH_NODE_NAME: node.name,
         ORCH_PUBLISH_ADDRESS: isProcess ? node.publishAddress : "0.0.0.0",
       },
-      ...(record === undefined ? {} : { volumesSinceMs: record.volumesSinceMs }),
+      ...(record === undefined
+        ? {}
+        : { volumesSinceMs: task.volumesSinceMs ?? record.volumesSinceMs }),
       address: task.address ?? undefined,
       newMounts: newMounts(task, (key) => volumes.get(key)),
       ...(seeds?.[0] && { seeds }),

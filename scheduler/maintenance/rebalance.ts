@@ -9,7 +9,7 @@ import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, isUp, type Task } from "../../state/tasks/task.ts";
 import { type FailedNodes, failedNodes } from "../failed-nodes.ts";
 import { NodeChoice } from "../placement/choice.ts";
-import { dataGroups } from "../placement/data-groups.ts";
+import { dataGroups } from "../../state/data/groups.ts";
 import { DEFAULT_ASK, type NodeDraft } from "../placement/node-draft.ts";
 import { NodePool } from "../placement/node-pool.ts";
 import { overlapsOf } from "../placement/path-groups.ts";

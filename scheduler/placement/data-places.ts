@@ -1,3 +1,5 @@
+import { isHeld, mayBegin } from "../../state/data/verdict.ts";
+import { isTied } from "../../state/data/protection.ts";
 import type { ClusterState } from "../../state/cluster.ts";
 import type { NodeId } from "../../state/ids.ts";
 import { nameOfVolume } from "../../state/tables/indexes.ts";
@@ -7,6 +9,7 @@ import type { Reason } from "../../state/tasks/reason.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
 import { isTerminal, type Task } from "../../state/tasks/task.ts";
 import {
+  anonymousName,
   type DataMount,
   dataMounts,
   dataSlot,
@@ -15,7 +18,7 @@ import {
   recordOf,
   volumeKey,
 } from "../../state/tasks/volume.ts";
-import { type DataGroup, dataGroups, type GroupMount } from "./data-groups.ts";
+import { type DataGroup, dataGroups, type GroupMount } from "../../state/data/groups.ts";
 import { isEligible } from "./filter.ts";
 import type { FoundVolume } from "./found-data.ts";
 import { reportCode } from "../../state/tasks/report-code.ts";
@@ -28,6 +31,7 @@ export interface DataPlace {
   readonly nodeName: string;
   /** Whether the node may have data, because a task has started or the data was there before. */
   readonly isUsed: boolean;
+  readonly isHeld?: boolean;
 }
 
 /** Knows on which node the data of each slot is, including the steps that this pass has planned. */
@@ -46,7 +50,12 @@ export class DataPlaces {
   /** Returns the data of one service, or null if its tasks can run on any node. */
   of(job: Job, service: ServiceSpec): ServiceData | null {
     const { volumes, networks } = service;
-    if (job.spec.services.length === 1 && volumes.length === 0 && networks === undefined)
+    const anonymous = this.#state.volumes.where(
+      nameOfVolume,
+      anonymousName(job.name, service.name),
+    );
+    const hasTie = anonymous.some((record) => isTied(this.#state, record));
+    if (job.spec.services.length === 1 && volumes.length === 0 && networks === undefined && !hasTie)
       return null;
     let groups = this.#groups.get(job);
     if (groups === undefined) {
@@ -58,7 +67,8 @@ export class DataPlaces {
       groups.get(service.name) ??
       (volumes.length === 0
         ? undefined
-        : dataGroups({ ...job.spec, services: [service] }).get(service.name));
+        : dataGroups({ ...job.spec, services: [service] }).get(service.name)) ??
+      (hasTie ? { services: [service], mounts: [], slots: 1, isOnOneNode: false } : undefined);
     return group === undefined ? null : new ServiceData(this, job.name, service, group);
   }
 
@@ -66,13 +76,22 @@ export class DataPlaces {
     return recordOf((key) => this.#planned.get(key) ?? this.#recorded(key), mount, slot);
   }
 
+  /** Returns where a slot's anonymous volumes are, if the slot must stay with them. */
+  anonymousPlace(job: string, service: string, slot: number): readonly DataPlace[] {
+    return [this.#recorded(volumeKey(anonymousName(job, service), slot)) ?? []].flat();
+  }
+
+  mayBegin(name: string, slot: number, node: NodeId): boolean {
+    return mayBegin(this.#state, { name, slot }, node);
+  }
+
   #recorded(key: string): DataPlace | undefined {
     const record = this.#state.volumes.get(key);
-    if (record === undefined) return undefined;
+    if (record === undefined || !isTied(this.#state, record)) return undefined;
     const { name, node } = record;
     const isUsed = record.isUsed || record.cause !== undefined;
     const nodeName = this.#state.nodes.get(node)?.name ?? record.nodeName;
-    return { volume: name, node, nodeName, isUsed };
+    return { volume: name, node, nodeName, isUsed, isHeld: isHeld(this.#state, record) };
   }
 
   /**
@@ -142,7 +161,7 @@ export class DataPlaces {
       this.#holders.get(name) ??
       [...this.#state.nodes.values()].filter((node) => holdsVolume(node, name));
     this.#holders.set(name, all);
-    return all.filter(({ id }) => !this.hasData(id, name));
+    return all.filter(({ id }) => !this.hasData(id, name) && this.mayBegin(name, 1, id));
   }
 
   /** Remembers that this pass places the slot's data on a node, unless it is somewhere already. */
@@ -162,19 +181,38 @@ export class DataPlaces {
 export class ServiceData {
   readonly #places: DataPlaces;
   readonly #job: string;
+  readonly #service: string;
   readonly #mounts: readonly DataMount[];
   readonly group: DataGroup;
 
   constructor(places: DataPlaces, job: string, service: ServiceSpec, group: DataGroup) {
     this.#places = places;
     this.#job = job;
+    this.#service = service.name;
     this.#mounts = dataMounts(job, service);
     this.group = group;
   }
 
   /** Returns the places of the data that the service itself mounts in this slot. */
   ownPlacesOf(slot: number): readonly DataPlace[] {
-    return this.#mounts.flatMap((mount) => this.#places.find(mount, slot) ?? []);
+    return [
+      ...this.#mounts.flatMap((mount) => this.#places.find(mount, slot) ?? []),
+      ...this.#places.anonymousPlace(this.#job, this.#service, slot),
+    ];
+  }
+
+  /** Returns why the slot must wait, if an operation holds its data. */
+  holdOn(slot: number): Reason | null {
+    const held = [...this.ownPlacesOf(slot), ...this.placesOf(slot)].find((place) => place.isHeld);
+    return held ? { code: "data-held", volume: held.volume, nodeName: held.nodeName } : null;
+  }
+
+  /** Returns why the slot must not begin on the node, if it would find outdated data there. */
+  outdatedOn(slot: number, node: NodeId, nodeName: string): Reason | null {
+    const mount = this.#mounts.find(
+      (each) => !this.#places.mayBegin(each.name, slot, node) && !this.#places.find(each, slot),
+    );
+    return mount ? { code: "data-outdated", volume: mount.name, nodeName } : null;
   }
 
   /**
@@ -195,6 +233,10 @@ export class ServiceData {
       const place = this.#places.find(this.#usesFirst(mount, slot) ? mount : ownOnly, slot);
       if (place !== undefined) return [place];
     }
+    const [tie] = this.group.services.flatMap(({ name }) =>
+      this.#places.anonymousPlace(this.#job, name, slot),
+    );
+    if (tie !== undefined) return [tie];
     const read = this.group.mounts.filter(({ readOnly }) => readOnly && slot === 1);
     return read.flatMap(({ name }) => this.#places.readPlace(this.#job, name) ?? []).slice(0, 1);
   }
@@ -252,6 +294,7 @@ export class ServiceData {
    * and a writer follows the readers of its slot. Ask only for a slot that has no data yet.
    */
   isTakenOn(node: NodeId): boolean {
+    if (this.group.mounts.some(({ name }) => !this.#places.mayBegin(name, 1, node))) return true;
     return this.#mounts.some(
       ({ name, readOnly }) =>
         (!readOnly || this.#isWritten(name, 0)) && this.#places.hasData(node, name),

@@ -1,7 +1,7 @@
 import { type PathMount, pathMounts } from "../../state/jobs/host-paths.ts";
 import type { Job } from "../../state/jobs/job.ts";
 import type { ServiceSpec } from "../../state/spec.ts";
-import { connected, parentsOf, sharedKeys } from "./data-groups.ts";
+import { connected, parentsOf, sharedKeys } from "../../state/data/groups.ts";
 
 /* Finds the services of a job that see each other's files only if they run on the same node. */
 

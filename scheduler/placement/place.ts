@@ -172,6 +172,8 @@ export class ServicePlacer {
       const exclusion = { filter: "other-replica", nodes: 1 } as const;
       return { code: "data-elsewhere", volume: away.volume, nodeName: away.nodeName, exclusion };
     }
+    const wait = this.#data?.holdOn(slot) ?? this.#data?.outdatedOn(slot, id, name);
+    if (wait) return wait;
     const exclusion = this.#choice.exclusionOf(draft);
     if (exclusion !== null)
       return { code: "no-node-fits", nodes: 1, excluded: [exclusion], nodeName: name };
@@ -256,8 +258,12 @@ export class ServicePlacer {
     earlier: readonly Task[],
   ): Placement | Reason {
     const placement =
-      data.missingFor(slot, earlier) ?? this.#placeInGroup(data, slot, failed, before, earlier);
+      data.holdOn(slot) ??
+      data.missingFor(slot, earlier) ??
+      this.#placeInGroup(data, slot, failed, before, earlier);
     if ("code" in placement) return placement;
+    const outdated = data.outdatedOn(slot, placement.node, placement.nodeName);
+    if (outdated !== null) return outdated;
     data.plan(slot, placement.node, placement.nodeName);
     this.#primaries.plan(this.#service.name, slot, placement.node);
     return placement;
@@ -293,7 +299,7 @@ export class ServicePlacer {
       placement ??
       this.#placeNearFiles(slot, failed, mayStay ? before : null, earlier) ??
       this.#placeAgain(mayStay ? before : null, failed, earlier) ??
-      this.#placeFirst(data, failed);
+      this.#placeFirst(data, slot, failed);
     const home = "code" in first ? this.#pressedHome(slot, failed, earlier) : undefined;
     if (home === undefined) return first;
     return data.isTakenOn(home.record.id) && (this.#drafts.length > 1 || data.mayLoseFound())
@@ -428,7 +434,7 @@ export class ServicePlacer {
    * Places the first task of a slot. The chosen node keeps the data from then on. Replicas share a
    * node and its data, as under Compose, only if no other node can run the service.
    */
-  #placeFirst(data: ServiceData, failed: FailedNodes): Placement | Reason {
+  #placeFirst(data: ServiceData, slot: number, failed: FailedNodes): Placement | Reason {
     const possible = this.#drafts.values().filter(({ record }) => data.isForAll(record));
     const isOnlyNode = possible.take(2).toArray().length === 1;
     const mayShare = isOnlyNode && !data.isSpread() && !data.mayLoseFound();
@@ -439,10 +445,12 @@ export class ServicePlacer {
     });
     if (best !== null) return best;
     const reason = this.#choice.explainNoFit();
-    const nodes = this.#drafts.filter(
-      (draft) => this.#choice.fits(draft) && isTaken(draft.record),
-    ).length;
-    if (nodes === 0) return reason;
+    const taken = this.#drafts.filter((draft) => this.#choice.fits(draft) && isTaken(draft.record));
+    const [outdated] = taken.flatMap(
+      ({ record }) => data.outdatedOn(slot, record.id, record.name) ?? [],
+    );
+    const nodes = taken.length;
+    if (nodes === 0 || outdated !== undefined) return outdated ?? reason;
     return { ...reason, excluded: [...reason.excluded, { filter: "other-replica", nodes }] };
   }
 

@@ -1,3 +1,11 @@
+import {
+  applyBackupRound,
+  applyBackupTargetPut,
+  applyBackupTargetRemove,
+} from "./backup-targets.ts";
+import { applyDataPrune } from "./kept-data.ts";
+import { applyDataResult, applyDataStep } from "./data-steps.ts";
+import { applyDataCancel, applyDataRequest } from "./data-requests.ts";
 import { endDeployment } from "./deployments.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { withBuildRecords } from "./build-records.ts";
@@ -131,6 +139,22 @@ export function dispatch(tables: Tables, command: Command, change: Change): Outc
       return applyVolumeForget(tables, command, change);
     case "volume-gone":
       return applyVolumeGone(tables, command, change);
+    case "data-request":
+      return applyDataRequest(tables, command, change);
+    case "data-cancel":
+      return applyDataCancel(tables, command, change);
+    case "data-prune":
+      return applyDataPrune(tables, command, change);
+    case "data-step":
+      return applyDataStep(tables, command, change);
+    case "data-result":
+      return applyDataResult(tables, command);
+    case "backup-target-put":
+      return applyBackupTargetPut(tables, command, change);
+    case "backup-target-remove":
+      return applyBackupTargetRemove(tables, command, change);
+    case "backup-round":
+      return applyBackupRound(tables, command, change);
     case "network-create":
       return applyNetworkCreate(tables, command, change);
     case "network-remove":

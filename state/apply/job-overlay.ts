@@ -2,7 +2,7 @@ import { type Fault, fault } from "../../lib/errors.ts";
 import { nodePorts, portKey } from "../jobs/allocation.ts";
 import { hasDriver, neededDriver } from "../tasks/engine.ts";
 import { same } from "../equal.ts";
-import { portsOfJob } from "../tables/indexes.ts";
+import { jobOfVolume, portsOfJob } from "../tables/indexes.ts";
 import type { Job } from "../jobs/job.ts";
 import { carries, ingressHost } from "../overlay/membership.ts";
 import { isIngress, mayJoinOverlay, networkKey, networksOf } from "../overlay/networks.ts";
@@ -116,13 +116,11 @@ export function usesOverlay(
   const homes = new Set([
     ...volumes.map(({ node }) => node),
     ...tables.tasks.ofJob(spec.name).map((task) => (isTerminal(task.state) ? null : task.node)),
-    ...tables.volumes.rows.where(jobOfVolume, spec.name).map(({ node }) => node),
+    ...tables.volumes.rows
+      .where(jobOfVolume, spec.name)
+      .flatMap(({ node, anonymous }) => (anonymous ? [] : node)),
   ]);
   return nodes.every((node) => carries(node) || !homes.has(node.id));
-}
-
-function jobOfVolume({ job }: VolumeRecord): readonly string[] {
-  return [job];
 }
 
 interface Claim {

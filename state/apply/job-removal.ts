@@ -1,3 +1,4 @@
+import { jobOfVolume } from "../tables/indexes.ts";
 import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
@@ -43,5 +44,7 @@ export function finishRemoval(tables: Tables, name: string, change: Change): voi
   const job = tables.jobs.rows.get(name);
   if (job?.removing === true && tables.tasks.services(name).size === 0) {
     tables.removeJob(job, change);
+    for (const record of tables.volumes.rows.where(jobOfVolume, name))
+      if (record.anonymous !== undefined) tables.removeVolume(record, change, null);
   }
 }

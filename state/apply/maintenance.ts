@@ -1,3 +1,4 @@
+import { endEvacuation, evacuate } from "./data-requests.ts";
 import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { same } from "../equal.ts";
@@ -29,12 +30,21 @@ const EVENTS = {
 /** Cordons or drains a node, or ends both. The scheduler moves the tasks. */
 export function applyAvailability(
   tables: Tables,
-  { node: id, availability: wanted }: CommandOf<"node-availability">,
+  { node: id, availability: wanted, withData }: CommandOf<"node-availability">,
   change: Change,
 ): Outcome {
   const old = tables.nodes.rows.get(id);
   if (old === undefined) return noSuchNode(id);
   if (old.leaving) return isLeaving(old);
+  if (withData === true) {
+    applyAvailability(
+      tables,
+      { kind: "node-availability", node: id, availability: wanted },
+      change,
+    );
+    evacuate(tables, id, change);
+    return { kind: "done", changed: true, version: change.index };
+  }
   const { availability = "active", ...active } = withoutDeadline(old);
   const isRetry = (wanted === "draining" || wanted === "forced") && retryMoves(tables, id, change);
   if (wanted === (old.emptyByMs === undefined ? availability : "forced"))
@@ -47,6 +57,7 @@ export function applyAvailability(
   };
   const node = edited(nodes[wanted], change);
   tables.putNode(node, change, `${node.name} ${EVENTS[wanted]}`);
+  if (node.availability !== "draining") endEvacuation(tables, id, change);
   return CHANGED;
 }
 

@@ -1,3 +1,4 @@
+import { volumesOn } from "./anonymous-volumes.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { isFromNodeRange, portKey } from "../jobs/allocation.ts";
 import { checkSpec } from "../tasks/check-task.ts";
@@ -22,7 +23,7 @@ import { applyJobRemove, finishRemoval } from "./job-removal.ts";
 import { stopTask } from "./jobs.ts";
 import { failMove, openMove, withFreshMove } from "./moves.ts";
 import { outlastsRun } from "./one-start.ts";
-import { dataElsewhere, recordData, updateData, usedVolumes } from "./volumes.ts";
+import { mayUseData, recordData, updateData, usedVolumes } from "./volumes.ts";
 import { hasOldVersion, type TaskVersion, versionAfter, versionBeside } from "../jobs/rollout.ts";
 import { advanceRollout, promote, retire } from "./rollout-steps.ts";
 import { failStep } from "./step-failure.ts";
@@ -134,7 +135,8 @@ function create(
     const { node, ports } = action;
     if (!hasRoom(tables, node, service, ports)) return false;
     if (isDrained(tables, node, service, action)) return false;
-    if (dataElsewhere(tables, job.name, service, action.slot, node) !== null) return false;
+    if (!mayUseData(tables, { job: job.name, spec: service, slot: action.slot }, node))
+      return false;
   }
   const batch = batchFields(tables, job, service, action.slot, change);
   if (batch === null) return false;
@@ -169,6 +171,7 @@ function create(
     ...version,
     ...taskDevices(tables, action.node, service),
     ...batch,
+    ...volumesOn(tables, action, action.node, change),
     ...(action.decision && { decision: action.decision }),
   };
   const current = action.previous === null ? undefined : tables.tasks.all.get(action.previous);
@@ -217,7 +220,7 @@ function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: 
   if (task.state !== "pending" || job === undefined || !mayRun(job, task)) return false;
   if (!hasRoom(tables, action.node, task.spec, action.ports)) return false;
   if (isDrained(tables, action.node, task.spec, task)) return false;
-  if (dataElsewhere(tables, task.job, task.spec, task.slot, action.node) !== null) return false;
+  if (!mayUseData(tables, task, action.node)) return false;
   const placed: Task = {
     ...task,
     ...(action.decision && { decision: action.decision }),
@@ -226,6 +229,7 @@ function assign(tables: Tables, task: Task, action: ActionOf<"assign">, change: 
     ports: action.ports,
     address: taskAddress(tables, action.node, task.spec),
     ...taskDevices(tables, action.node, task.spec),
+    ...volumesOn(tables, task, action.node, change),
     usedVolumes: usedVolumes(tables, task.job, task.spec, task.slot),
     message: action.reason,
     modifiedIndex: change.index,

@@ -1,3 +1,4 @@
+import { followAnonymous } from "./anonymous-volumes.ts";
 import type { TaskId } from "../ids.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import type { Change, Tables } from "../tables/tables.ts";
@@ -6,7 +7,7 @@ import { compareCreation } from "../tables/task-table.ts";
 import { areFree, asksOf } from "../services/devices.ts";
 import { stopTask } from "./jobs.ts";
 import { hasRoom, mayRun } from "./plan.ts";
-import { dataElsewhere } from "./volumes.ts";
+import { dataElsewhere, mayUseData } from "./volumes.ts";
 import { counts, isOutdated } from "../jobs/rollout.ts";
 
 /**
@@ -52,6 +53,7 @@ function reinstateTask(tables: Tables, node: NodeRecord, task: Task, change: Cha
     change,
     `reinstated: it kept running while its node ${node.name} was away${instead}`,
   );
+  followAnonymous(tables, taken, change);
   if (active === undefined) return;
   stopTask(
     tables,
@@ -123,6 +125,7 @@ function refusalReason(tables: Tables, task: Task): string | null {
   if (task.node === null) return "it was never placed";
   const data = dataElsewhere(tables, task.job, task.spec, task.slot, task.node);
   if (data !== null) return `its volume ${data.name} is on ${data.nodeName} now`;
+  if (!mayUseData(tables, task, task.node)) return "its data is being replaced";
   if (isAddressTaken(tables, task)) return "another task has its address now";
   if (!hasItsDevices(tables, task)) return "its devices are no longer free";
   return hasRoom(tables, task.node, task.spec, task.ports)

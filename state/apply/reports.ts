@@ -1,3 +1,4 @@
+import { followAnonymous } from "./anonymous-volumes.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { plain } from "../../lib/plain.ts";
 import type { CommandOf } from "../command.ts";
@@ -31,6 +32,7 @@ export function applyReports(
     if (isEqual(task, next)) continue;
     tables.putTask(next, change, eventMessage(task, next));
     if (next.spec.volumes.length > 0) updateData(tables, next, change);
+    followAnonymous(tables, next, change);
     changed = true;
   }
   return changed;
@@ -60,6 +62,7 @@ function merge(task: Task, report: TaskReport, change: Change): Task {
       ? endOf(report, startedAtMs ?? task.createdAtMs, change.timeMs)
       : null,
     modifiedIndex: change.index,
+    ...(report.anonymous !== undefined && { anonymous: report.anonymous }),
     ...(report.listens !== undefined && { listens: report.listens }),
     ...(report.code !== undefined && { code: report.code }),
   };
@@ -95,6 +98,7 @@ function isEqual(a: Task, b: Task): boolean {
     a.healthy === b.healthy &&
     a.pause === b.pause &&
     a.hasVolumes === b.hasVolumes &&
+    a.anonymous?.length === b.anonymous?.length &&
     a.containerId === b.containerId &&
     (a.listens === b.listens || String(a.listens) === String(b.listens)) &&
     a.attempts === b.attempts &&

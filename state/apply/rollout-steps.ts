@@ -1,3 +1,4 @@
+import { followAnonymous } from "./anonymous-volumes.ts";
 import { isWorking } from "../tasks/check-task.ts";
 import type { PlanAction } from "../command.ts";
 import { type Job, serviceVersion } from "../jobs/job.ts";
@@ -35,6 +36,7 @@ export function promote(
   const { index, timeMs } = change;
   const next = { ...promoted, currentIndex: index, promotedAtMs: timeMs, modifiedIndex: index };
   tables.putTask(next, change, "has passed its trial");
+  followAnonymous(tables, next, change);
   for (const other of others)
     if (other !== task) stopTask(tables, other, whyReplaced(job, other), change);
   return true;

@@ -1,10 +1,12 @@
+import { noteForgotten, outdateForgotten } from "./kept-data.ts";
+import { isBeingDeleted } from "../data/kept.ts";
 import { fault } from "../../lib/errors.ts";
 import type { CommandOf } from "../command.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { volumeKey } from "../tasks/volume.ts";
 import { noSuchNode } from "./nodes.ts";
-import { newRecord, stopHint, userOf } from "./volumes.ts";
+import { busyFault, newRecord, stopHint, userOf } from "./volumes.ts";
 
 /**
  * Records that a slot's data is on a node. The slot's tasks then run only there, and do not start
@@ -20,6 +22,17 @@ export function applyVolumeAdopt(
   if (node === undefined) return noSuchNode(id);
   const old = tables.volumes.rows.get(volumeKey(volume, slot));
   if (old?.node === id && old.isUsed) return UNCHANGED;
+  const busy = old === undefined ? null : busyFault(tables, old);
+  if (busy !== null) return refused(busy);
+  if (old?.anonymous !== undefined || isBeingDeleted(tables.data, { name: volume, slot }, id))
+    return refused(
+      fault(
+        "conflict",
+        `The volume "${volume}" is anonymous, or is being deleted`,
+        "See `orch volume ls`.",
+        { volume },
+      ),
+    );
   const task = old === undefined || old.node === id ? undefined : userOf(tables, old);
   if (task !== undefined) {
     const message = `Task ${task.id} of ${task.job}.${task.service} is using the volume "${volume}" on another node`;
@@ -33,5 +46,7 @@ export function applyVolumeAdopt(
   }
   const record = { ...newRecord({ name: volume, slot, job }, node, change), isUsed: true };
   tables.putVolume(record, change, `the volume ${volume} of slot ${slot} is on ${node.name}`);
+  if (old !== undefined) noteForgotten(tables, old, change);
+  outdateForgotten(tables, record);
   return CHANGED;
 }

@@ -1,7 +1,12 @@
-import { fault } from "../../lib/errors.ts";
+import { isOpen, isTakeover, keptKey, operationsOn } from "../data/records.ts";
+import { inProgress, isHeld, mayBegin } from "../data/verdict.ts";
+import { isTied } from "../data/protection.ts";
+import { nodeOfKept } from "../data/kept.ts";
+import { inheritKept, noteForgotten, outdateForgotten } from "./kept-data.ts";
+import { type Fault, fault } from "../../lib/errors.ts";
 import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
-import type { NodeId } from "../ids.ts";
+import { type NodeId, nodeId } from "../ids.ts";
 import { dataOfTask, nameOfVolume, nodeOfVolume } from "../tables/indexes.ts";
 import type { NodeRecord } from "../nodes/node-record.ts";
 import { CHANGED, type Outcome, refused, UNCHANGED } from "../outcome.ts";
@@ -11,7 +16,8 @@ import { isTerminal, type Task } from "../tasks/task.ts";
 import {
   type DataMount,
   dataMounts,
-  dataNames,
+  allDataNames,
+  anonymousName,
   dataSlot,
   holdsVolume,
   lacksVolume,
@@ -38,7 +44,30 @@ export function dataElsewhere(
     const record = recordOf((key) => tables.volumes.rows.get(key), mount, slot);
     if (record !== undefined && record.node !== node) return record;
   }
-  return null;
+  const anonymous = tables.volumes.rows.get(volumeKey(anonymousName(job, service.name), slot));
+  return anonymous && anonymous.node !== node && isTied(tables.data, anonymous) ? anonymous : null;
+}
+
+/** Whether the slot's data is on the node and not held, or may begin there. */
+export function mayUseData(
+  tables: Tables,
+  { job, spec, slot }: Pick<Task, "job" | "spec" | "slot">,
+  node: NodeId,
+): boolean {
+  if (tables.volumes.rows.size === 0 && spec.volumes.length === 0) return true;
+  const state = tables.data;
+  const anonymous = state.volumes.get(volumeKey(anonymousName(job, spec.name), slot));
+  if (
+    dataElsewhere(tables, job, spec, slot, node) !== null ||
+    (anonymous && isHeld(state, anonymous))
+  )
+    return false;
+  return dataMounts(job, spec).every((mount) => {
+    const record = recordOf((key) => state.volumes.get(key), mount, slot);
+    return record === undefined
+      ? mayBegin(state, { name: mount.name, slot }, node)
+      : !isHeld(state, record);
+  });
 }
 
 /** Returns the engine's names of the volumes in which the slot has data. */
@@ -92,8 +121,8 @@ export function restoreData(
   records: readonly VolumeRecord[],
   change: Change,
 ): void {
-  const names = dataNames(job);
-  for (const old of records) {
+  const names = allDataNames(job);
+  for (const { backups: _backups, pauseMs: _pauseMs, ...old } of records) {
     if (!names.has(old.name) || tables.volumes.rows.has(volumeKey(old.name, old.slot))) continue;
     const record = { ...old, createdAtMs: change.timeMs, modifiedIndex: change.index };
     const alike = [...tables.nodes.rows.values()].filter(
@@ -124,6 +153,7 @@ export function updateData(tables: Tables, task: Task, change: Change): void {
     if (record === undefined || record.isUsed || record.node !== task.node) continue;
     if (hasStarted || (mayHaveStarted && record.cause === "found")) {
       tables.putVolume({ ...record, isUsed: true, modifiedIndex: change.index }, change, null);
+      outdateForgotten(tables, record);
     } else if (record.cause === "relative" || record.cause === "lost") {
       continue;
     } else if (mayHaveStarted) {
@@ -164,6 +194,8 @@ export function applyVolumeForget(
     return refused(fault("not-found", message, hint, { volume, slot }));
   }
   for (const record of records) {
+    const busy = busyFault(tables, record);
+    if (busy !== null) return refused(busy);
     const task = userOf(tables, record);
     if (task === undefined) continue;
     const message = `Task ${task.id} of ${task.job}.${task.service} is using the volume "${volume}"`;
@@ -173,9 +205,18 @@ export function applyVolumeForget(
   for (const record of records) {
     const message = `the volume ${record.name} of slot ${record.slot} on ${record.nodeName} was forgotten`;
     tables.removeVolume(record, change, message);
+    noteForgotten(tables, record, change);
     ignoreVolume(tables, record.node, record.name, change);
   }
   return CHANGED;
+}
+
+/** Returns why a user cannot change the record now. */
+export function busyFault(tables: Tables, record: VolumeRecord): Fault | null {
+  const busy = operationsOn(tables.data, [record]).find(
+    (each) => isOpen(each) && (isTakeover(each) || each.request.kind === "delete"),
+  );
+  return busy === undefined ? null : inProgress(busy);
 }
 
 /** Points to the replica whose data is lost, because the others need not stop. */
@@ -226,6 +267,8 @@ export function userOf(tables: Tables, record: VolumeRecord): Task | undefined {
  */
 export function adoptData(tables: Tables, node: NodeRecord, change: Change): void {
   if (node.engineId === null) return;
+  for (const id of tables.keptData.rows.terms(nodeOfKept).toSorted().map(nodeId))
+    if (!tables.nodes.rows.has(id)) inheritKept(tables, id, node);
   for (const record of tables.volumes.rows.values()) {
     if (record.engineId !== node.engineId || tables.nodes.rows.has(record.node)) continue;
     inherit(tables, record, node, change);
@@ -250,6 +293,9 @@ export function releaseEngineId(tables: Tables, node: NodeRecord, change: Change
   const hasJoinedSince = ({ joinedAtMs }: NodeRecord): boolean =>
     node.liveness === "down" && joinedAtMs >= node.livenessAtMs;
   const heir = others.find(hasJoinedSince);
+  if (heir !== undefined && others.length === 1) inheritKept(tables, node.id, heir);
+  for (const row of tables.keptData.rows.where(nodeOfKept, node.id))
+    if (others.length > 0 || node.engineId === null) tables.keptData.remove(keptKey(row));
   for (const record of tables.volumes.rows.where(nodeOfVolume, node.id)) {
     if (heir !== undefined && others.length === 1) {
       inherit(tables, record, heir, change);

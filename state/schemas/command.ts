@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { dataOwnCommands, dataUserCommands } from "./data-operation.ts";
 import { deploymentFailureSchema } from "./deployment.ts";
 import { configLabelsSchema } from "./cluster.ts";
 import { newNetworkSchema } from "./network.ts";
@@ -269,6 +270,7 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("volume-forget"), volume: text, slot: slotNumber.nullable() }),
   /** Forgets one slot's data if it is still expected on `node`, whose engine has removed it. */
   z.object({ kind: z.literal("volume-gone"), volume: text, slot: slotNumber, node: nodeIdSchema }),
+  ...dataUserCommands,
   z.object({ kind: z.literal("config-put"), ...put }),
   z.object({ kind: z.literal("config-remove"), name: text, ifVersion }),
   /**
@@ -323,6 +325,8 @@ export const userCommandSchema = z.discriminatedUnion("kind", [
     kind: z.literal("node-availability"),
     node: text.brand<"node">(),
     availability,
+    /** Also moves all data. The `version` of the outcome is then the `index` of the new moves. */
+    withData: since(3, z.literal(true).optional()),
   }),
   labelChangeSchema.extend({ kind: z.literal("node-labels"), node: text.brand<"node">() }),
   /** Does both at once, if the node's `editIndex` is still `ifIndex`. Null changes nothing. */
@@ -418,6 +422,7 @@ const ownCommandSchema = z.discriminatedUnion("kind", [
       failure: deploymentFailureSchema.nullable(),
     }),
   ),
+  ...dataOwnCommands,
   /** The actions that the scheduler planned in one pass. */
   z.object({ kind: z.literal("plan"), actions: z.array(planActionSchema) }),
   /** What a worker reports about its tasks. */

@@ -115,6 +115,13 @@ export const reasonSchema = z.discriminatedUnion("code", [
   }),
   /** The task is pending because the volume with its data is gone from `nodeName`. */
   since(2, z.object({ code: z.literal("data-missing"), volume: z.string(), nodeName: z.string() })),
+  /** The task is pending while its data is moved, replaced or deleted. */
+  since(3, z.object({ code: z.literal("data-held"), volume: z.string(), nodeName: z.string() })),
+  /** The task is pending because it would start with outdated data on the only node that fits. */
+  since(
+    3,
+    z.object({ code: z.literal("data-outdated"), volume: z.string(), nodeName: z.string() }),
+  ),
   /** The task is pending because two of its volumes are on different nodes. */
   z.object({
     code: z.literal("data-apart"),

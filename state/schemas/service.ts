@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { protectionSchema } from "./protection.ts";
 import { placementFields } from "./placement.ts";
 import { countSchema } from "./ids.ts";
 import {
@@ -316,6 +317,14 @@ const fields = z.strictObject({
   /** The requests that the ingress sends to the service. */
   routes: since(2, z.array(routeSchema).min(1).max(MAX_ROUTES).optional()),
   seeds: seedsSchema,
+  protection: since(
+    3,
+    z
+      .array(protectionSchema)
+      .min(1)
+      .max(MAX_VOLUMES + 1)
+      .optional(),
+  ),
 });
 
 type Fields = z.infer<typeof fields>;

@@ -81,6 +81,9 @@ export const reportCodeSchema = z.enum([
 /** Absent if the message is empty, is the manager's, or was reported before level 3. */
 const codeSchema = since(3, z.enum([...reportCodeSchema.options, "other"]).optional());
 
+/** Where the container has anonymous volumes, sorted. Empty if it is known to have none any more. */
+const anonymousSchema = since(3, z.array(z.string().max(4096)).max(100).optional());
+
 /** A port of a task that was placed on a node, so its host port is known. */
 export const taskPortSchema = z.object({
   container: portNumberSchema,
@@ -156,6 +159,9 @@ export const taskSchema = z.object({
   mustRestart: z.literal(true).optional(),
   /** Set if the container writes to a volume. Its image may declare one that the service lacks. */
   hasVolumes: z.literal(true).optional(),
+  anonymous: anonymousSchema,
+  /** It names the anonymous volumes. If it is absent, that of the service's record does. */
+  volumesSinceMs: since(3, countSchema.optional()),
   /** Why the task is to be replaced on another node. Absent if it may stay. */
   moving: reasonSchema.optional(),
   /** The earlier task of the slot that this one replaces. */
@@ -218,6 +224,7 @@ export const taskReportSchema = z.object({
   message: z.string(),
   containerId: containerIdSchema,
   hasVolumes: z.literal(true).optional(),
+  anonymous: anonymousSchema,
   startedAtMs: z.int().nullable(),
   finishedAtMs: z.int().nullable(),
   listens: listensSchema,

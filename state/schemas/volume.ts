@@ -36,6 +36,28 @@ export const volumeRecordSchema = z.object({
     .enum(["found", "relative"])
     .or(since(2, z.literal("lost")))
     .optional(),
+  /**
+   * Set if these are the anonymous volumes of a slot, mounted at `targets`. Their names contain
+   * `sinceMs`. `isTied`: the slot's next task must start with them, although they have no copies.
+   */
+  anonymous: since(
+    3,
+    z
+      .object({
+        service: z.string(),
+        targets: z.array(z.string()),
+        sinceMs: countSchema,
+        isTied: z.boolean(),
+      })
+      .optional(),
+  ),
+  /** Set from a change of owner until the node has put the data in place. */
+  isPartial: since(3, z.literal(true).optional()),
+  /** The size when it was last copied, and the pause of its last capture. */
+  bytes: since(3, countSchema.optional()),
+  pauseMs: since(3, countSchema.optional()),
+  /** The moment of its latest backup in each target. */
+  backups: since(3, z.array(z.object({ target: z.string(), atMs: countSchema })).optional()),
   createdAtMs: countSchema,
   modifiedIndex: countSchema,
 });

@@ -10,6 +10,8 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
   "deadlineMs",
   // Only a path that does not exist yet gets them.
   "seeds",
+  // Only the manager reads it.
+  "protection",
   // How tasks compete for room.
   "priority",
   "strategy",

@@ -17,6 +17,8 @@ import { SnapshotDecoder, snapshotChunks } from "./snapshot.ts";
  */
 
 const FORMAT = 1;
+/** These tables mean nothing in another cluster, and an older CLI cannot read them. */
+const OF_MACHINES: ReadonlySet<string> = new Set(["dataOperations", "keptData"]);
 
 /** What precedes each chunk in a backup for the first CLI (runtime/format-1/backup.ts). */
 export const WRAPPED_CHUNK = '{"section":"configs","rows":[],"chunk":';
@@ -54,7 +56,7 @@ export function* backupLines(
   // Leave out the join secret and the outcomes of commands. Otherwise anyone with the backup could
   // join the cluster, or read the answers that other users got.
   const sections = frozen.sections
-    .filter(({ name }) => name !== "cachedOutcomes")
+    .filter(({ name }) => name !== "cachedOutcomes" && !OF_MACHINES.has(name))
     .map((section) =>
       section.name === "secrets"
         ? freezeRows(section.name, secrets?.rows ?? [], (row) => row)

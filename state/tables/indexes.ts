@@ -4,7 +4,7 @@ import { ingressHost } from "../overlay/membership.ts";
 import { networkKeys } from "../overlay/networks.ts";
 import type { JobSpec } from "../spec.ts";
 import { isTerminal, type Task } from "../tasks/task.ts";
-import { dataMounts, type VolumeRecord } from "../tasks/volume.ts";
+import { anonymousName, dataMounts, type VolumeRecord } from "../tasks/volume.ts";
 
 /* The indexes that several parts of orch share. See `IndexOf`. */
 
@@ -24,8 +24,18 @@ export function networksOfJob({ name, spec }: Job): readonly string[] {
 }
 
 /** The names of the data that a task uses now. */
-export function dataOfTask({ job, spec, state }: Task): readonly string[] {
-  return isTerminal(state) ? [] : dataMounts(job, spec).map(({ name }) => name);
+export function dataOfTask({
+  job,
+  spec,
+  state,
+  anonymous,
+  volumesSinceMs,
+}: Task): readonly string[] {
+  if (isTerminal(state)) return [];
+  const names = dataMounts(job, spec).map(({ name }) => name);
+  return (anonymous?.[0] ?? volumesSinceMs) === undefined
+    ? names
+    : [...names, anonymousName(job, spec.name)];
 }
 
 export function nameOfVolume({ name }: VolumeRecord): readonly string[] {
@@ -34,4 +44,8 @@ export function nameOfVolume({ name }: VolumeRecord): readonly string[] {
 
 export function nodeOfVolume({ node }: VolumeRecord): readonly string[] {
   return [node];
+}
+
+export function jobOfVolume({ job }: VolumeRecord): readonly string[] {
+  return [job];
 }

@@ -1,3 +1,15 @@
+import { keptInPlace } from "../data/kept.ts";
+import {
+  BACKUP_TARGETS,
+  type BackupTarget,
+  DATA_OPERATIONS,
+  type DataOperation,
+  type DataState,
+  KEPT_DATA,
+  type KeptData,
+  keptKey,
+  type VolumeId,
+} from "../data/records.ts";
 import { ChangeLog } from "../../lib/change-log.ts";
 import type { Millis } from "../../lib/millis.ts";
 import { RollingHash } from "../../lib/rolling-hash.ts";
@@ -113,6 +125,9 @@ export class Tables {
   readonly tasks: TaskTable = this.#taskTable();
   readonly timetables: Table<string, Timetable> = this.#table(TIMETABLES);
   readonly volumes: Table<string, VolumeRecord> = this.#table(VOLUMES);
+  readonly dataOperations: Table<string, DataOperation> = this.#table(DATA_OPERATIONS);
+  readonly keptData: Table<string, KeptData> = this.#table(KEPT_DATA);
+  readonly backupTargets: Table<string, BackupTarget> = this.#table(BACKUP_TARGETS);
   readonly addressCursors: Table<string, AddressCursor> = this.#table(ADDRESS_CURSORS);
   readonly formerAddresses: Table<string, FormerAddress> = this.#table(FORMER_ADDRESSES);
   readonly configs: Table<string, Config> = this.#table(CONFIGS);
@@ -132,6 +147,20 @@ export class Tables {
     const table = new TaskTable();
     this.#sections.push(...taskSections(table));
     return table;
+  }
+
+  get data(): DataState {
+    return {
+      nodes: this.nodes.rows,
+      jobs: this.jobs.rows,
+      tasks: this.tasks.all,
+      volumes: this.volumes.rows,
+      dataOperations: this.dataOperations.rows,
+      keptData: this.keptData.rows,
+      backupTargets: this.backupTargets.rows,
+      dateOffsetMs: this.cluster.dateOffsetMs,
+      tasksOfNode: (node) => this.tasks.ofNode(node),
+    };
   }
 
   /** Returns a raft id that no node has ever had. */
@@ -276,7 +305,14 @@ export class Tables {
 
   putVolume(record: VolumeRecord, change: Change, message: string | null): void {
     this.volumes.put(record);
+    // Live data must never count as kept data, which a user may prune.
+    if (this.keptData.rows.size > 0) this.clearPlace(record, record.node);
     if (message !== null) this.#volumeEvent(record, change, message);
+  }
+
+  /** Forgets the kept data in the volume's place on a node. */
+  clearPlace(volume: VolumeId, node: NodeId): void {
+    for (const row of keptInPlace(this.data, volume, node)) this.keptData.remove(keptKey(row));
   }
 
   removeVolume(record: VolumeRecord, change: Change, message: string | null): void {

@@ -122,6 +122,11 @@ export function isInHome(job: string, name: string): boolean {
   return `${name}/`.startsWith(`${job}:${dataHome(job)}/`);
 }
 
+/** Returns the cluster-wide name for the anonymous volumes of a service. */
+export function anonymousName(job: string, service: string): string {
+  return `${job}.${service}:anonymous`;
+}
+
 /** Returns the slot under which the data of a task in `slot` is recorded. */
 export function dataSlot({ isRelative }: Pick<DataMount, "isRelative">, slot: number): number {
   return isRelative ? 1 : slot;
@@ -129,6 +134,8 @@ export function dataSlot({ isRelative }: Pick<DataMount, "isRelative">, slot: nu
 
 /** Whether the task mounts the data of this record as its own. */
 export function usesData({ job, spec, slot }: Task, record: VolumeRecord): boolean {
+  if (record.anonymous)
+    return record.name === anonymousName(job, spec.name) && record.slot === slot;
   return dataMounts(job, spec).some(
     (mount) => mount.name === record.name && [slot, dataSlot(mount, slot)].includes(record.slot),
   );
@@ -235,6 +242,14 @@ export function recordOf<Found>(
 /** Returns the names of all data that the services of a job use. */
 export function dataNames({ name: job, services }: JobSpec): ReadonlySet<string> {
   return new Set(services.flatMap((service) => dataMounts(job, service).map(({ name }) => name)));
+}
+
+/** The same, and the names that the anonymous volumes of its services would have. */
+export function allDataNames(job: JobSpec): ReadonlySet<string> {
+  return new Set([
+    ...dataNames(job),
+    ...job.services.map(({ name }) => anonymousName(job.name, name)),
+  ]);
 }
 
 /** Returns the volumes and paths of its node that a task writes to, unless they are `shared`. */

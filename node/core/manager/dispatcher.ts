@@ -176,6 +176,7 @@ export class Dispatcher implements ManagerPart {
       return;
     }
     sessions.beat(from, usage, seq, now);
+    sessions.tookReports(from, beat.data ?? []);
     sessions.overlay.confirm(from, beat.overlaySeq ?? 0);
     liveness.heard(from, now);
     const { replica, clock } = this.#context;
@@ -275,6 +276,7 @@ export function isChange(report: TaskReport, task: Task): boolean {
     report.exitCode !== task.exitCode ||
     (report.containerId ?? task.containerId) !== task.containerId ||
     (report.listens !== undefined && String(report.listens) !== String(task.listens)) ||
+    (report.anonymous ?? task.anonymous)?.length !== task.anonymous?.length ||
     report.message !== task.message
   );
 }

@@ -1,3 +1,4 @@
+import { DataOperations } from "./data-operations.ts";
 import { Verdicts } from "./verdicts.ts";
 import { ConditionCache } from "../views/condition-cache.ts";
 import type { Millis } from "../../../lib/millis.ts";
@@ -39,13 +40,15 @@ export class Manager {
    * 7. `transfers`: answers requests that waited for a new leader.
    * 8. `reads`: answers requests that waited for a log entry to be applied.
    * 9. `verdicts`: follows the conditions, and ends deployments.
-   * 10. `voters`: may end this node's leadership, so it comes last.
+   * 10. `data`: moves, copies and recovers volumes.
+   * 11. `voters`: may end this node's leadership, so it comes last.
    */
   readonly #parts: readonly ManagerPart[];
   readonly #requests: UserRequests;
   readonly #dispatcher: Dispatcher;
   readonly #scheduling: Scheduling;
   readonly #reads: Reads;
+  readonly #data: DataOperations;
   readonly conditions: ConditionCache;
 
   constructor(context: ManagerContext, now: Millis) {
@@ -67,6 +70,7 @@ export class Manager {
     const shared = { proposals, reads, sessions, upgrades, conditions: this.conditions };
     this.#requests = new UserRequests(context, { ...shared, transfers, liveness }, now);
     this.#dispatcher = new Dispatcher(context, { ...shared, liveness }, now);
+    this.#data = new DataOperations(context, proposals, sessions);
     this.#parts = [
       this.#requests,
       this.#dispatcher,
@@ -77,6 +81,7 @@ export class Manager {
       transfers,
       reads,
       new Verdicts(context, { ...shared, queryContext: this.#requests.queryContext }),
+      this.#data,
       new VoterManager(
         {
           ...context,
@@ -117,6 +122,7 @@ export class Manager {
   ): boolean {
     for (const entry of applied) for (const part of this.#parts) part.applied?.(entry, now);
     this.#reads.confirmed(reads);
+    this.#data.settle(now);
     this.#scheduling.plan(now);
     return this.#dispatcher.dispatch(members, now);
   }
@@ -132,6 +138,7 @@ export class Manager {
         return;
       case "session-beat":
         this.#dispatcher.beat(from, message, now);
+        if (message.data !== undefined) this.#data.reported(from, message.data, now);
         return;
       case "session-reports":
         this.#dispatcher.reported(from, message, now);

@@ -23,6 +23,7 @@ export function queryContextOf(
     suspectedBy: (node) => detector.suspicionsOf(node, lastTickMs()),
     isUndialable: (node) => detector.isUndialable(node),
     rttMs: (node) => detector.rttMs(node),
+    dataReports: (node) => sessions.dataReports(node),
     get voters() {
       return new Set([...replica.membership.voters, ...replica.membership.outgoing]);
     },

@@ -1,3 +1,4 @@
+import type { DataReport } from "../../../state/data/records.ts";
 import { backoffMs } from "../../../lib/backoff.ts";
 import type { Millis } from "../../../lib/millis.ts";
 import type { Usage } from "../../../runtime/engine.ts";
@@ -58,6 +59,8 @@ interface WorkerSession {
   featureLevel: number;
   /** Whether the node flaps. If so, it gets updates although it still counts as down. */
   isDamped: boolean;
+  /** The reports about orders in the last beat. */
+  data: readonly DataReport[];
 }
 
 /**
@@ -126,6 +129,7 @@ export class SessionTable {
       livenessUpdate: null,
       featureLevel: 0,
       isDamped: false,
+      data: [],
     });
     if (this.takeBatch(node, 0)) this.reported(node, opening.reports);
   }
@@ -242,6 +246,15 @@ export class SessionTable {
       known.firstSeq = known.seq + 1;
       known.patienceMs = backoffMs(known.patienceMs, 1, UPDATE_LOST_MAX_MS);
     }
+  }
+
+  tookReports(node: NodeId, reports: readonly DataReport[]): void {
+    const known = this.#sessions.get(node);
+    if (known !== undefined) known.data = reports;
+  }
+
+  dataReports(node: NodeId): readonly DataReport[] {
+    return this.#sessions.get(node)?.data ?? [];
   }
 
   peerLost(node: NodeId, now: Millis): void {
@@ -400,9 +413,10 @@ export class SessionTable {
     const isTasksDue = (session.dirty || full) && !isHeld;
     const change = isTasksDue ? session.sent.take(record, this.#source(state)) : null;
     const tasks = change ?? (full ? { upsert: [], remove: [] } : null);
+    const data = isTasksDue ? session.sent.takeOrders(record, state) : null;
     if (isTasksDue) session.dirty = false;
     const hasNews = newMembers || newLiveness || session.featureLevel < state.featureLevel;
-    if (tasks === null && overlay === null && !hasNews) return null;
+    if (tasks === null && overlay === null && data === null && !hasNews) return null;
     session.featureLevel = state.featureLevel;
     session.seq = seq;
     session.sentAtMs = now;
@@ -430,6 +444,7 @@ export class SessionTable {
       joinSecret: state.joinSecret,
       ...(tasks === null ? {} : { tasks }),
       ...(overlay === null ? {} : { overlay }),
+      ...(data === null ? {} : { data }),
       members: hasMembers ? this.#members.changeFor(session.members, full, now) : null,
     };
   }

@@ -1,3 +1,4 @@
+import type { DataReport } from "../../../state/data/records.ts";
 import type { ClusterView, LogView } from "../../../contract/cluster.ts";
 import { type Fault, fault } from "../../../lib/errors.ts";
 import type { Millis } from "../../../lib/millis.ts";
@@ -36,7 +37,8 @@ export interface QueryContext extends ViewContext {
   readonly quorum: boolean;
   readonly log: LogView;
   readonly orchVersion: string;
-  /** Only the manager knows it. */
+  /** Only the manager knows these two. */
+  readonly dataReports?: (node: NodeId) => readonly DataReport[];
   readonly upgrade?: ClusterView["upgrade"];
 }
 

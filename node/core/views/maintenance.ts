@@ -4,7 +4,7 @@ import { someInWords } from "../../../lib/words.ts";
 import { isWanted } from "../../../scheduler/maintenance/departures.ts";
 import { type Obstacle, Obstacles } from "../../../scheduler/maintenance/obstacles.ts";
 import { planRebalance } from "../../../scheduler/maintenance/rebalance.ts";
-import { dataGroups } from "../../../scheduler/placement/data-groups.ts";
+import { dataGroups } from "../../../state/data/groups.ts";
 import { NodePool } from "../../../scheduler/placement/node-pool.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { slotName } from "../../../state/ids.ts";

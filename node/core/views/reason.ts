@@ -46,6 +46,10 @@ function sentence(reason: Advised, source: ClusterDate): string {
       return dataElsewhere(reason);
     case "data-ambiguous":
       return `a volume ${reason.volume} exists on ${listInWords(reason.nodeNames)}; choose the node with the right data with a constraint (\`node.hostname == NAME\`), or remove the other volumes`;
+    case "data-held":
+      return `waits while its volume ${reason.volume} is moved or replaced`;
+    case "data-outdated":
+      return `${reason.nodeName} has outdated data in ${reason.volume}. To start empty there, run \`orch volume prune ${reason.volume}\``;
     case "data-missing":
       return `its volume ${reason.volume} is no longer on ${reason.nodeName}; restore it there, or run ${forgetCommand(reason)} to start with an empty one`;
     case "data-apart":

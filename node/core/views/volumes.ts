@@ -1,3 +1,4 @@
+import { isTied } from "../../../state/data/protection.ts";
 import { fault } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
@@ -12,7 +13,10 @@ import type { VolumeView } from "../../../contract/volumes.ts";
  */
 export function listVolumes(state: ClusterState, volume: string | null): QueryResult {
   const { volumes } = state;
-  const records = volume === null ? [...volumes.values()] : volumes.where(nameOfVolume, volume);
+  const records =
+    volume === null
+      ? [...volumes.values()].filter((each) => isTied(state, each))
+      : volumes.where(nameOfVolume, volume);
   if (volume !== null && records.length === 0) {
     const hint = didYouMean(
       volume,

@@ -1,13 +1,8 @@
-import { isOnOneNode, networksOf } from "../../state/overlay/networks.ts";
-import type { JobSpec, ServiceSpec, VolumeSpec } from "../../state/spec.ts";
-import {
-  dataMounts,
-  type DataMount,
-  engineVolumeName,
-  hostPath,
-} from "../../state/tasks/volume.ts";
-import { isGlobal } from "../../state/services/slots.ts";
-import { primariesOf } from "../../state/schemas/sidecar.ts";
+import { isOnOneNode, networksOf } from "../overlay/networks.ts";
+import type { JobSpec, ServiceSpec, VolumeSpec } from "../spec.ts";
+import { dataMounts, type DataMount, engineVolumeName, hostPath } from "../tasks/volume.ts";
+import { isGlobal } from "../services/slots.ts";
+import { primariesOf } from "../schemas/sidecar.ts";
 
 /**
  * Services of one job that use the same data: the same volume, or a path of the machine that one of

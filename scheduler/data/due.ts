@@ -1,0 +1,168 @@
+import type { Millis } from "../../lib/millis.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import type { CommandOf } from "../../state/command.ts";
+import { type Dataset, datasetsOf } from "../../state/data/dataset.ts";
+import { copiesOf } from "../../state/data/kept.ts";
+import { protectionOf, wantsBackup, wantsCopies } from "../../state/data/protection.ts";
+import {
+  type BackupTarget,
+  type DataOperation,
+  type DataRequest,
+  isOpen,
+  operationsOn,
+  operationsWith,
+} from "../../state/data/records.ts";
+import { isAvailable } from "../../state/data/verdict.ts";
+import type { Job } from "../../state/jobs/job.ts";
+import { isEmptying } from "../../state/nodes/node-record.ts";
+import { nameOfVolume } from "../../state/tables/indexes.ts";
+import { allDataNames, type VolumeRecord } from "../../state/tasks/volume.ts";
+import { automaticPoints } from "./recovery.ts";
+import { otherMachines } from "./targets.ts";
+
+/** Each try may pause a service, so failures are not repeated quickly. */
+const RETRY_MS = 300_000;
+const RECOVERY_RETRY_MS = 30_000;
+/** Between two operations on the same data, and before the first one. */
+const REST_MS = 5_000;
+
+type Due = CommandOf<"data-request" | "backup-round">;
+
+/** Yields the copies, recoveries and backups that the users' settings ask for now. */
+export function* dueRequests(state: ClusterState, now: Millis): Iterable<Due> {
+  for (const [record, dataset] of datasetsOf(state, copiedRecords(state))) {
+    const past = operationsOn(state, dataset.records);
+    if (past.some(isOpen)) continue;
+    const request = (isAvailable(state, record) ? dueCopy : dueRecovery)(
+      state,
+      record,
+      dataset,
+      past,
+      now,
+    );
+    if (request !== null) yield scheduled(request);
+  }
+  for (const target of state.backupTargets.values()) yield* dueBackups(state, target, now);
+}
+
+function scheduled(request: DataRequest): Due {
+  return { kind: "data-request", request, isScheduled: true };
+}
+
+/** Returns the records that should have copies. */
+export function copiedRecords(state: ClusterState): readonly VolumeRecord[] {
+  return state.volumes
+    .where(nameOfVolume, ...state.jobs.terms(protectedData))
+    .filter((record) => record.isUsed && wantsCopies(state, record));
+}
+
+function protectedData({ name, spec }: Job): readonly string[] {
+  const services = spec.services.filter(({ protection }) => protection !== undefined);
+  return [...allDataNames({ name, services })];
+}
+
+function mayTry(last: DataOperation | undefined, retryMs: number, now: Millis): boolean {
+  if (last === undefined) return true;
+  // A node that was away is no reason to wait, because other nodes are chosen.
+  const isLasting = last.phase === "failed" && last.failure?.code !== "unreachable";
+  return (
+    !isOpen(last) &&
+    now >=
+      last.phaseAtMs +
+        (isLasting
+          ? retryMs
+          : last.phase === "done"
+            ? REST_MS
+            : Math.min(retryMs, RECOVERY_RETRY_MS))
+  );
+}
+
+function dueCopy(
+  state: ClusterState,
+  record: VolumeRecord,
+  dataset: Dataset,
+  past: readonly DataOperation[],
+  now: Millis,
+): DataRequest | null {
+  const records = dataset.records.filter((each) => each.isUsed && wantsCopies(state, each));
+  const { copies, everyMs } = protectionOf(state, records);
+  const freshOf = (each: VolumeRecord): number =>
+    copiesOf(state, each).filter(({ node, atMs }) => {
+      const holder = state.nodes.get(node);
+      return (
+        node !== each.node && holder !== undefined && !isEmptying(holder) && now < atMs + everyMs
+      );
+    }).length;
+  const fresh = Math.min(...records.map(freshOf));
+  if (fresh >= copies || fresh >= otherMachines(state, record).length) return null;
+  if (now < record.createdAtMs + REST_MS || records.some(({ isPartial }) => isPartial)) return null;
+  if (
+    !mayTry(
+      past.findLast(({ request }) => request.kind !== "backup"),
+      Math.min(everyMs, RETRY_MS),
+      now,
+    )
+  )
+    return null;
+  return { kind: "copy", volume: record.name, slot: record.slot };
+}
+
+function dueRecovery(
+  state: ClusterState,
+  record: VolumeRecord,
+  dataset: Dataset,
+  past: readonly DataOperation[],
+  now: Millis,
+): DataRequest | null {
+  const last = past.findLast(({ request }) => request.kind === "recover");
+  const points = mayTry(last, RECOVERY_RETRY_MS, now) ? automaticPoints(state, dataset, now) : [];
+  const failedOn =
+    last?.phase === "failed" && last.request.kind === "recover" ? last.request.node : null;
+  const point = points.find(({ node }) => node !== failedOn) ?? points[0];
+  if (point === undefined) return null;
+  const { node, generation } = point;
+  return {
+    kind: "recover",
+    volume: record.name,
+    slot: record.slot,
+    node,
+    generation,
+    despiteOwner: false,
+  };
+}
+
+/** Between two rounds, new data gets its first backup, and failures are tried again. */
+function* dueBackups(
+  state: ClusterState,
+  { name: target, everyMs, roundAtMs, savedAtMs }: BackupTarget,
+  now: Millis,
+): Iterable<Due> {
+  const past = operationsWith(state, target);
+  if (everyMs === null || past.some(isOpen)) return;
+  if (roundAtMs === null || now >= roundAtMs + everyMs)
+    return yield { kind: "backup-round", target, isScheduled: true };
+  const savedAt = ({ backups }: VolumeRecord): Millis =>
+    backups?.find((each) => each.target === target)?.atMs ?? -1;
+  const records = [...state.volumes.values()];
+  const behind = records.filter(
+    (each) =>
+      savedAt(each) < roundAtMs && isAvailable(state, each) && wantsBackup(state, each, target),
+  );
+  const isRested = (last: DataOperation | undefined): boolean =>
+    last === undefined || last.phase === "done" || now >= last.phaseAtMs + RETRY_MS;
+  for (const [record, dataset] of datasetsOf(state, behind)) {
+    const own = operationsOn(state, dataset.records);
+    if (
+      !own.some(isOpen) &&
+      now >= record.createdAtMs + REST_MS &&
+      isRested(own.findLast((each) => past.includes(each)))
+    )
+      yield scheduled({ kind: "backup", volume: record.name, slot: record.slot, target });
+  }
+  const isBehind =
+    savedAtMs === null ||
+    savedAtMs < roundAtMs ||
+    records.some((each) => savedAt(each) > savedAtMs);
+  if (isBehind && isRested(past.findLast(({ source }) => source === null)))
+    yield scheduled({ kind: "state-backup", target });
+}

@@ -1,0 +1,83 @@
+import type { Millis } from "../../lib/millis.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import type { Dataset } from "../../state/data/dataset.ts";
+import { copiesOf, keptOf } from "../../state/data/kept.ts";
+import { protectionOf, wantsCopies } from "../../state/data/protection.ts";
+import type { KeptData } from "../../state/data/records.ts";
+import { isReady } from "../../state/data/verdict.ts";
+import { replacementDelayMs } from "../../state/nodes/lease.ts";
+import { isEmptying } from "../../state/nodes/node-record.ts";
+import { writtenData, type VolumeRecord } from "../../state/tasks/volume.ts";
+import { suits } from "./targets.ts";
+
+/** Kept data on one node, from one moment, with which a dataset's services could start. */
+export interface RecoveryPoint extends Pick<KeptData, "node" | "generation" | "kind" | "atMs"> {
+  /** The records of which it has nothing. They would start empty. */
+  readonly lacks: readonly VolumeRecord[];
+  /** Whether its node is up, and may run the services. */
+  readonly isUsable: boolean;
+}
+
+/** Returns the newest first, but those last that lack a volume which should have copies. */
+export function recoveryPoints(state: ClusterState, dataset: Dataset): readonly RecoveryPoint[] {
+  const rows = dataset.records
+    .flatMap((record) => keptOf(state, record))
+    .filter(({ isPartial }) => !isPartial);
+  const points = [
+    ...Map.groupBy(rows, ({ node, generation }) => `${node} ${generation}`).values(),
+  ].flatMap((group) =>
+    group.slice(0, 1).map(({ node, generation, kind, atMs }): RecoveryPoint => {
+      const lacks = dataset.records.filter(
+        ({ name, slot, isUsed }) =>
+          isUsed && !group.some((row) => row.name === name && row.slot === slot),
+      );
+      const member = state.nodes.get(node);
+      const isUsable =
+        member?.liveness === "ready" &&
+        member.engineLostAtMs === null &&
+        !isEmptying(member) &&
+        suits(dataset, member);
+      return { node, generation, kind, atMs, lacks, isUsable };
+    }),
+  );
+  const gaps = ({ lacks }: RecoveryPoint): number =>
+    lacks.filter((each) => wantsCopies(state, each)).length;
+  return points.toSorted(
+    (a, b) => gaps(a) - gaps(b) || b.atMs - a.atMs || Number(b.isUsable) - Number(a.isUsable),
+  );
+}
+
+/** Returns the copies from which the user has chosen to recover now without being asked. */
+export function automaticPoints(
+  state: ClusterState,
+  dataset: Dataset,
+  now: Millis,
+): readonly RecoveryPoint[] {
+  const { records, services } = dataset;
+  const used = records.filter(({ isUsed }) => isUsed);
+  const [[first], { recover }] = [used, protectionOf(state, records)];
+  if (first === undefined || recover === undefined || isReady(state, first.node)) return [];
+  if (used.some((each) => protectionOf(state, [each]).recover === undefined || each.isPartial))
+    return [];
+  // Only a lease ends a writer on a node that is merely cut off.
+  const writers = services.filter(
+    ({ job, service: { name, volumes } }) =>
+      writtenData({ job: job.name, volumes }).length > 0 ||
+      used.some(({ anonymous }) => anonymous?.service === name),
+  );
+  if (writers.some(({ service }) => service.partition !== "at-most-one")) return [];
+  if (services.every(({ job, service }) => job.stopped.includes(service.name))) return [];
+  const waitMs = Math.max(
+    recover.afterMs,
+    ...writers.map(({ service }) => replacementDelayMs(service.stopGraceMs)),
+  );
+  if (now < (state.nodes.get(first.node)?.livenessAtMs ?? 0) + waitMs) return [];
+  const copies = copiesOf(state, first);
+  return recoveryPoints(state, dataset).filter(
+    ({ node, generation, atMs, lacks, isUsable }) =>
+      isUsable &&
+      lacks.length === 0 &&
+      now - atMs <= recover.maxAgeMs &&
+      copies.some((each) => each.node === node && each.generation === generation),
+  );
+}

@@ -1,0 +1,146 @@
+import { type Fault, fault } from "../../lib/errors.ts";
+import type { Millis } from "../../lib/millis.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import type { CommandOf } from "../../state/command.ts";
+import { datasetOf } from "../../state/data/dataset.ts";
+import { recordsOf } from "../../state/data/orders.ts";
+import { protectionOf } from "../../state/data/protection.ts";
+import {
+  type DataOperation,
+  isOpen,
+  isTakeover,
+  openOperations,
+  operationsWith,
+} from "../../state/data/records.ts";
+import { isReady, replicaOn, verdictOn } from "../../state/data/verdict.ts";
+import type { NodeId } from "../../state/ids.ts";
+import type { Exclusion } from "../../state/tasks/reason.ts";
+import type { VolumeRecord } from "../../state/tasks/volume.ts";
+import { NodePool } from "../placement/node-pool.ts";
+import { chooseHolders, misfitOn, otherMachines, ownersInOrder } from "./targets.ts";
+
+/** How many operations of one kind a node is the source of at a time. A drain is a series. */
+const AT_ONCE = {
+  move: 1,
+  copy: 2,
+  backup: 1,
+  recover: 4,
+  restore: 2,
+  delete: 4,
+  "state-backup": 1,
+} as const;
+
+export interface StepContext {
+  readonly state: ClusterState;
+  readonly now: Millis;
+  /** It backs up the state, because it holds the log. */
+  readonly manager: NodeId;
+  readonly describe: (exclusion: Exclusion) => string;
+}
+
+export type Step =
+  | CommandOf<"data-step">
+  | { readonly kind: "wait"; readonly reason: string | null };
+
+/** Returns the next step of an open operation. The same arguments always give the same step. */
+export function nextStep(context: StepContext, operation: DataOperation): Step {
+  const [{ state, now }, { id, phase }] = [context, operation];
+  const step = { kind: "data-step", operation: id, phase, targets: operation.targets } as const;
+  if (phase === "queued" && isCrowded(state, operation))
+    return { kind: "wait", reason: "earlier operations" };
+  let verdict = verdictOn(state, operation, now);
+  // The target may have filled up, so it is checked before each step until it is the owner.
+  const isChosen =
+    verdict.kind !== "go" ||
+    (phase !== "queued" && (!isTakeover(operation) || phase === "install"));
+  const targets = isChosen ? operation.targets : targetsOf(context, operation);
+  if ("code" in targets) return { ...step, failure: targets };
+  if (!isChosen) verdict = verdictOn(state, { ...operation, targets }, now);
+  if (verdict.kind === "wait") return verdict;
+  return { ...step, targets, failure: verdict.kind === "fail" ? verdict.failure : null };
+}
+
+function isCrowded(state: ClusterState, operation: DataOperation): boolean {
+  const { request, source } = operation;
+  if ("target" in request) {
+    // A backup of the state prunes the repository, for which restic needs it alone.
+    const open = operationsWith(state, request.target).filter(isOpen);
+    const before = open.slice(0, open.indexOf(operation));
+    if (source === null ? before.length > 0 : before.some((each) => each.source === null))
+      return true;
+  }
+  const alike = (each: DataOperation): boolean =>
+    each.phase !== "queued" && each.source === source && each.request.kind === request.kind;
+  return (
+    source !== null && openOperations(state, source).filter(alike).length >= AT_ONCE[request.kind]
+  );
+}
+
+function targetsOf(context: StepContext, operation: DataOperation): readonly NodeId[] | Fault {
+  const [{ state, manager, now }, { request }] = [context, operation];
+  const records = recordsOf(state, operation);
+  const [record] = records;
+  if (request.kind === "state-backup") return [manager];
+  if (record === undefined || request.kind === "backup" || request.kind === "delete") return [];
+  if (request.kind === "copy") {
+    const count = Math.max(1, protectionOf(state, records).copies);
+    const holders = chooseHolders(state, record, datasetOf(state, record), count, now);
+    return holders.length > 0 ? holders.map(({ id }) => id) : noNode(record);
+  }
+  const staysHome = request.kind === "restore" && isReady(state, record.node);
+  const chosen = operation.targets[0] ?? request.node ?? (staysHome ? record.node : null);
+  if (chosen === record.node) return [chosen];
+  const pool = new NodePool(state, new Map());
+  const faults: Fault[] = [];
+  for (const node of chosen === null
+    ? ownersInOrder(state, record).map(({ id }) => id)
+    : [chosen]) {
+    const refusal =
+      replicaOn(state, records, node) ?? refusalOn(context, pool, operation, record, node);
+    if (refusal === null) return [node];
+    faults.push(refusal);
+  }
+  return faults[0] ?? noNode(record);
+}
+
+function noNode({ name }: VolumeRecord): Fault {
+  return fault(
+    "cannot-place",
+    `No other machine can take ${name}`,
+    "`orch node ls` shows which nodes are ready.",
+  );
+}
+
+function refusalOn(
+  { state, describe }: StepContext,
+  pool: NodePool,
+  operation: DataOperation,
+  record: VolumeRecord,
+  node: NodeId,
+): Fault | null {
+  const draft = pool.draftOf(node);
+  if (draft === undefined) return noNode(record);
+  const [{ name }, misfit] = [draft.record, misfitOn(draft, datasetOf(state, record))];
+  const hint = "Choose another node.";
+  if (misfit !== null) {
+    const message = `${misfit.service} could not run on ${name}: ${describe(misfit.exclusion)}`;
+    return fault(
+      "cannot-place",
+      message,
+      "Choose another node, or change the service or the node first.",
+    );
+  }
+  if (!otherMachines(state, record).includes(draft.record))
+    return fault("cannot-place", `Node ${name} takes no data, or has no engine of its own`, hint);
+  const names = new Set(
+    operation.volumes.map((each) => (each.parts[0]?.kind === "anonymous" ? "" : each.name)),
+  );
+  const isRival = (other: DataOperation): boolean =>
+    other !== operation &&
+    isTakeover(other) &&
+    other.targets.includes(node) &&
+    other.volumes.some((each) => names.has(each.name));
+  return openOperations(state, node).some(isRival)
+    ? fault("conflict", `The data of another replica is on its way to ${name}`, hint)
+    : null;
+}

@@ -1,0 +1,119 @@
+import { pickSpread } from "../../consensus/autopilot/failure-domains.ts";
+import { sum } from "../../lib/collections.ts";
+import type { Millis } from "../../lib/millis.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import type { Dataset } from "../../state/data/dataset.ts";
+import { copiesOf, nodeOfKept } from "../../state/data/kept.ts";
+import { isOpen, operationsOn } from "../../state/data/records.ts";
+import { DROP_MS, dropsSince } from "../../state/data/verdict.ts";
+import { isEmptying, type NodeRecord } from "../../state/nodes/node-record.ts";
+import { isBatch } from "../../state/services/slots.ts";
+import { nodeOfVolume } from "../../state/tables/indexes.ts";
+import type { Exclusion } from "../../state/tasks/reason.ts";
+import { isLive } from "../../state/tasks/task.ts";
+import { engineKey, type VolumeRecord } from "../../state/tasks/volume.ts";
+import { exclusionOf, isEligible } from "../placement/filter.ts";
+import type { NodeDraft } from "../placement/node-draft.ts";
+
+/* Chooses the nodes to which data goes. */
+
+/** Returns the nodes that could take data of this record now. They are other machines. */
+export function otherMachines(state: ClusterState, record: VolumeRecord): readonly NodeRecord[] {
+  const owner = state.nodes.get(record.node);
+  return [...state.nodes.values()].filter((node) => {
+    if (node === owner || node.liveness !== "ready" || !node.mayWork || isEmptying(node))
+      return false;
+    if (owner === undefined || owner.engineId === null) return true;
+    return (
+      node.engineId !== null && node.engineLostAtMs === null && engineKey(node) !== engineKey(owner)
+    );
+  });
+}
+
+export function suits({ services }: Dataset, node: NodeRecord): boolean {
+  return services.every(({ service }) => isEligible(node, service));
+}
+
+/**
+ * Returns up to `count` nodes for copies, spread over failure domains. A node that could not run the
+ * services, or whose last copy has failed, is used only if no other is left.
+ */
+export function chooseHolders(
+  state: ClusterState,
+  record: VolumeRecord,
+  dataset: Dataset,
+  count: number,
+  now: Millis,
+): readonly NodeRecord[] {
+  const last = operationsOn(state, [record]).findLast(
+    (each) => each.request.kind === "copy" && !isOpen(each),
+  );
+  const holders = new Set(copiesOf(state, record).map(({ node }) => node));
+  const nodes = otherMachines(state, record).filter(
+    ({ id }) => (dropsSince(state, { volumes: dataset.records }, id) ?? now) + DROP_MS > now,
+  );
+  const hasFailed = ({ id, diskPressure }: NodeRecord): boolean =>
+    diskPressure !== null ||
+    last?.results.some(({ node, failure }) => node === id && failure) === true;
+  const tiers = Map.groupBy(nodes, (node) => (hasFailed(node) ? 2 : suits(dataset, node) ? 0 : 1));
+  const rated = (node: NodeRecord): Rated => {
+    const load = holders.has(node.id) ? -1 : state.keptData.where(nodeOfKept, node.id).length;
+    return { node, datacenter: node.datacenter, zone: node.labels["zone"] ?? "", load };
+  };
+  const owner = state.nodes.inOrder(new Set([record.node])).map(rated);
+  const chosen: Rated[] = [];
+  for (const tier of [0, 1, 2] as const) {
+    const pool = (tiers.get(tier) ?? []).map(rated);
+    chosen.push(
+      ...pickSpread(pool, [...owner, ...chosen], count - chosen.length, (a, b) => a.load - b.load),
+    );
+  }
+  return chosen.map(({ node }) => node);
+}
+
+interface Rated {
+  readonly node: NodeRecord;
+  readonly datacenter: string;
+  readonly zone: string;
+  readonly load: number;
+}
+
+/** Returns the nodes that could become the owner, the best first. */
+export function ownersInOrder(state: ClusterState, record: VolumeRecord): readonly NodeRecord[] {
+  const holders = new Set(copiesOf(state, record).map(({ node }) => node));
+  // A namesake has replaced the owner's machine, and a holder needs only the latest changes.
+  const rank = ({ id, name }: NodeRecord): number =>
+    name === record.nodeName
+      ? -1
+      : state.volumes.where(nodeOfVolume, id).length - Number(holders.has(id)) / 2;
+  return otherMachines(state, record)
+    .filter(({ availability, diskPressure }) => availability === undefined && diskPressure === null)
+    .toSorted((a, b) => rank(a) - rank(b));
+}
+
+/** Returns a service of the dataset that could not run on the node beside the others, and why. */
+export function misfitOn(
+  draft: NodeDraft,
+  { services, tasks }: Dataset,
+): { readonly service: string; readonly exclusion: Exclusion } | null {
+  const wanted = services.filter(({ job, service }) => !job.stopped.includes(service.name));
+  const total = (key: "cpuMilli" | "memoryMib" | "diskMib"): number =>
+    sum(
+      wanted.map(({ job, service }) => {
+        const replicas = tasks.filter(
+          (task) => isLive(task) && task.job === job.name && task.service === service.name,
+        );
+        return isBatch(service) ? 0 : service.reservations[key] * Math.max(1, replicas.length);
+      }),
+    );
+  const reservations = {
+    cpuMilli: total("cpuMilli"),
+    memoryMib: total("memoryMib"),
+    diskMib: total("diskMib"),
+  };
+  for (const { job, service } of wanted) {
+    const exclusion = exclusionOf(draft, { ...service, reservations });
+    if (exclusion !== null) return { service: `${job.name}.${service.name}`, exclusion };
+  }
+  return null;
+}

@@ -1,0 +1,83 @@
+import type { NodeId } from "../ids.ts";
+import { lacksVolume, type VolumeRecord } from "../tasks/volume.ts";
+import {
+  type DataState,
+  IN_PLACE,
+  type KeptData,
+  openOperations,
+  type VolumeId,
+} from "./records.ts";
+
+/* Finds the copies of a volume, and its outdated data. */
+
+export function nameOfKept({ name }: KeptData): readonly string[] {
+  return [name];
+}
+
+export function nodeOfKept({ node }: KeptData): readonly string[] {
+  return [node];
+}
+
+export function nodeOfDropped({ node, dropped }: KeptData): readonly string[] {
+  return dropped === undefined ? [] : [node];
+}
+
+/** Whether a member has the data, and is not about to delete it. */
+export function isKept(state: DataState, row: KeptData): boolean {
+  const node = state.nodes.get(row.node);
+  if (node === undefined || row.dropped !== undefined) return false;
+  return row.generation !== IN_PLACE || !lacksVolume(node, row.name);
+}
+
+/** Returns all that members keep of a volume, the newest first. */
+export function keptOf(state: DataState, { name, slot }: VolumeId): readonly KeptData[] {
+  return state.keptData
+    .where(nameOfKept, name)
+    .filter((row) => row.slot === slot && isKept(state, row))
+    .toSorted((a, b) => b.atMs - a.atMs);
+}
+
+/**
+ * Returns the copies of the record's data, the newest first. A copy that is older than the record
+ * has other data, which was forgotten. So no copy of an empty volume ever replaces it.
+ */
+export function copiesOf(state: DataState, record: VolumeRecord): readonly KeptData[] {
+  return keptOf(state, record).filter(
+    ({ kind, atMs }) => kind === "copy" && atMs >= record.createdAtMs,
+  );
+}
+
+/** Returns what a node has in the place of a volume, which all slots have in common. */
+export function keptInPlace(
+  state: DataState,
+  { name, slot }: VolumeId,
+  node: NodeId,
+): readonly KeptData[] {
+  const hasOwnPlace = (row: KeptData): boolean =>
+    name.includes("{{") || row.parts[0]?.kind === "anonymous";
+  return state.keptData
+    .where(nameOfKept, name)
+    .filter(
+      (row) =>
+        row.node === node &&
+        row.generation === IN_PLACE &&
+        (row.slot === slot || !hasOwnPlace(row)),
+    );
+}
+
+/** Whether the node has an order to delete what is in the volume's place. */
+export function isBeingDeleted(state: DataState, volume: VolumeId, node: NodeId): boolean {
+  return (
+    keptInPlace(state, volume, node).some(({ dropped }) => dropped !== undefined) ||
+    openOperations(state, node).some(
+      ({ request }) => request.kind === "delete" && request.name === volume.name,
+    )
+  );
+}
+
+/** Whether a slot without data must not begin on the node, because it would find outdated data. */
+export function hasOutdated(state: DataState, volume: VolumeId, node: NodeId): boolean {
+  if (state.keptData.size + state.dataOperations.size === 0) return false;
+  const isLeft = (row: KeptData): boolean => row.kind === "left" && isKept(state, row);
+  return keptInPlace(state, volume, node).some(isLeft) || isBeingDeleted(state, volume, node);
+}

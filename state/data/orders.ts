@@ -1,0 +1,112 @@
+import type { NodeId } from "../ids.ts";
+import type { VolumeRecord } from "../tasks/volume.ts";
+import { datasetOf } from "./dataset.ts";
+import { nodeOfDropped } from "./kept.ts";
+import { isHostFolder, protectionOf } from "./protection.ts";
+import {
+  type DataOperation,
+  type DataOrder,
+  type DataState,
+  IN_PLACE,
+  type KeptData,
+  keyOf,
+  openOperations,
+  WORK,
+} from "./records.ts";
+
+/* A node's orders follow from the state alone, so every manager gives the same ones. */
+
+export function ordersOf(state: DataState, node: NodeId): readonly DataOrder[] {
+  return [
+    ...state.keptData.where(nodeOfDropped, node).map(dropOrder),
+    ...openOperations(state, node).flatMap((operation) => orderOf(state, operation, node) ?? []),
+  ];
+}
+
+export function dropOrder(row: KeptData): DataOrder {
+  const { generation, parts, dropped } = row;
+  const what = generation === IN_PLACE ? "left" : generation === WORK ? "work" : "generation";
+  const operation = `${dropped?.atMs}-${dropped?.index}`;
+  return {
+    kind: "drop",
+    id: `${operation} ${generation} ${keyOf(row)}`,
+    operation,
+    parts,
+    what,
+    generation,
+  };
+}
+
+export function orderId({ id, phase }: DataOperation): string {
+  return `${id} ${phase}`;
+}
+
+/** The generation of the data that an install finds in its way. */
+export function asideOf({ id }: DataOperation): string {
+  return `${id}-aside`;
+}
+
+/** Returns the nodes for whose results the present phase still waits. */
+export function awaited({ phase, source, targets, results }: DataOperation): readonly NodeId[] {
+  if (phase === "queued" || phase === "stop") return [];
+  const actors =
+    source !== null && (phase === "capture" || targets.length === 0) ? [source] : targets;
+  return actors.filter((actor) => !results.some(({ node }) => node === actor));
+}
+
+export function recordsOf(
+  state: DataState,
+  { volumes }: Pick<DataOperation, "volumes">,
+): readonly VolumeRecord[] {
+  return volumes.flatMap((volume) => state.volumes.get(keyOf(volume)) ?? []);
+}
+
+const READS = { precopy: "live", final: "stopped", send: "capture" } as const;
+
+function orderOf(state: DataState, operation: DataOperation, node: NodeId): DataOrder | null {
+  const { phase, request, source, targets, generation } = operation;
+  const volumes = operation.volumes.filter(({ isCovered }) => isCovered);
+  const order = {
+    id: orderId(operation),
+    operation: operation.id,
+    parts: volumes.flatMap(({ parts }) => parts),
+  };
+  const from = phase === "precopy" || phase === "final" || phase === "send" ? READS[phase] : null;
+  if (from !== null && node === source) return { ...order, kind: "serve", from, to: targets };
+  if (!awaited(operation).includes(node)) return null;
+  const records = recordsOf(state, operation);
+  const { maxPauseMs, bytesPerSecond } = protectionOf(state, records);
+  if (phase === "capture") return { ...order, kind: "capture", maxPauseMs };
+  if (from !== null && source !== null) {
+    const users = from === "live" && records[0] ? datasetOf(state, records[0]).services : [];
+    const services = users.map(({ job, service }) => ({ job: job.name, service: service.name }));
+    const limit = from === "capture" ? bytesPerSecond : null;
+    return { ...order, kind: "fetch", from, source, generation, bytesPerSecond: limit, services };
+  }
+  if (phase === "stage")
+    return { ...order, kind: "stage", generation: generation === IN_PLACE ? null : generation };
+  if (phase === "install") {
+    const own = new Set(records.filter((record) => !isHostFolder(state, record)).map(keyOf));
+    const empty = operation.volumes.filter(
+      (each) => !each.isCovered && node !== source && own.has(keyOf(each)),
+    );
+    return {
+      ...order,
+      kind: "install",
+      cleared: empty.flatMap(({ parts }) => parts),
+      aside: asideOf(operation),
+    };
+  }
+  if (request.kind === "delete") return { ...order, kind: "remove", name: request.name };
+  const target = "target" in request ? state.backupTargets.get(request.target) : undefined;
+  if (target === undefined) return null;
+  if (request.kind === "restore")
+    return { ...order, kind: "download", target, snapshot: request.snapshot };
+  return {
+    ...order,
+    kind: "upload",
+    target,
+    volumes,
+    dateMs: operation.dataAtMs + state.dateOffsetMs,
+  };
+}

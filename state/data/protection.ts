@@ -1,0 +1,121 @@
+import type { Job } from "../jobs/job.ts";
+import type { ServiceSpec, VolumeSpec } from "../spec.ts";
+import {
+  anonymousName,
+  dataMounts,
+  dataNames,
+  isInHome,
+  type VolumeRecord,
+} from "../tasks/volume.ts";
+import type { DataState } from "./records.ts";
+
+type Setting = NonNullable<ServiceSpec["protection"]>[number];
+
+export const DEFAULT_EVERY_MS = 900_000;
+export const DEFAULT_MAX_PAUSE_MS = 5_000;
+/** Two copies at once still leave room for visitors on a gigabit link. */
+export const DEFAULT_BYTES_PER_SECOND = 40 * 1024 * 1024;
+
+export interface Protection {
+  readonly copies: number;
+  readonly everyMs: number;
+  readonly maxPauseMs: number;
+  readonly bytesPerSecond: number;
+  readonly recover: Setting["recover"];
+}
+
+/** A mount of a record's data in the present version of a job. An image's volume has no `mount`. */
+export interface Use {
+  readonly job: Job;
+  readonly service: ServiceSpec;
+  readonly mount: VolumeSpec | undefined;
+  readonly target: string;
+}
+
+export function dataOfJob({ spec }: Job): readonly string[] {
+  return [...dataNames(spec)];
+}
+
+export function usesOf(
+  state: DataState,
+  { name, job: owner, anonymous }: VolumeRecord,
+): readonly Use[] {
+  if (anonymous !== undefined) {
+    const job = state.jobs.get(owner);
+    const service = job?.spec.services.find((each) => anonymousName(owner, each.name) === name);
+    return job && service
+      ? anonymous.targets.map((target) => ({ job, service, mount: undefined, target }))
+      : [];
+  }
+  return state.jobs
+    .where(dataOfJob, name)
+    .flatMap((job) =>
+      job.spec.services.flatMap((service) =>
+        service.volumes
+          .filter(
+            (mount) => dataMounts(job.name, { ...service, volumes: [mount] })[0]?.name === name,
+          )
+          .map((mount) => ({ job, service, mount, target: mount.target })),
+      ),
+    );
+}
+
+/** Returns the path of the machine that has the record's data. Null for a volume. */
+export function pathOf({ name }: Pick<VolumeRecord, "name">): string | null {
+  return /^[^:]*:(\/.*)$/s.exec(name)?.[1] ?? null;
+}
+
+/** A mount's own setting overrides that of its job, which does not cover absolute paths. */
+function settingOf({ service: { protection = [] }, mount, target }: Use): Setting | null {
+  const own = protection.find((each) => each.target === target);
+  if (own === undefined && mount?.kind === "bind" && mount.relative === undefined) return null;
+  return { target, ...protection.find((each) => each.target === null), ...own };
+}
+
+function settingsOf(state: DataState, record: VolumeRecord): readonly Setting[] {
+  return usesOf(state, record).flatMap((use) => settingOf(use) ?? []);
+}
+
+/** Whether it is an absolute path that no file has named as data. orch leaves such a path alone. */
+export function isHostFolder(state: DataState, record: VolumeRecord): boolean {
+  if (pathOf(record) === null || isInHome(record.job, record.name)) return false;
+  return settingsOf(state, record).length === 0;
+}
+
+/** Returns the strictest of all settings for these records, which are captured together. */
+export function protectionOf(state: DataState, records: readonly VolumeRecord[]): Protection {
+  const settings = records.flatMap((record) => settingsOf(state, record));
+  const least = (key: "everyMs" | "maxPauseMs" | "bytesPerSecond", usual: number): number => {
+    const given = settings.flatMap((each) => each[key] ?? []);
+    return given.length === 0 ? usual : Math.min(...given);
+  };
+  const recoveries = settings.flatMap(({ recover }) => recover ?? []);
+  return {
+    copies: Math.max(0, ...settings.map(({ copies = 0 }) => copies)),
+    everyMs: least("everyMs", DEFAULT_EVERY_MS),
+    maxPauseMs: least("maxPauseMs", DEFAULT_MAX_PAUSE_MS),
+    bytesPerSecond: least("bytesPerSecond", DEFAULT_BYTES_PER_SECOND),
+    recover: recoveries[0] && {
+      afterMs: Math.max(...recoveries.map(({ afterMs }) => afterMs)),
+      maxAgeMs: Math.min(...recoveries.map(({ maxAgeMs }) => maxAgeMs)),
+    },
+  };
+}
+
+export function wantsCopies(state: DataState, record: VolumeRecord): boolean {
+  return settingsOf(state, record).some(({ copies = 0 }) => copies > 0);
+}
+
+export function wantsBackup(state: DataState, record: VolumeRecord, target: string): boolean {
+  const choices = settingsOf(state, record).map(({ backup }) => backup);
+  if (!record.isUsed || choices.length === 0) return false;
+  return (
+    choices.every((each) => each === undefined) ||
+    choices.some((each) => each === true || each === target)
+  );
+}
+
+/** Whether the slot runs only on the record's node. Anonymous volumes are usually given up. */
+export function isTied(state: DataState, record: VolumeRecord): boolean {
+  return record.anonymous === undefined || record.anonymous.isTied || wantsCopies(state, record);
+}

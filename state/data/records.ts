@@ -1,0 +1,133 @@
+import type { Rows } from "../collections/indexed-map.ts";
+import { plainRows, type TableDescriptor } from "../collections/table.ts";
+import type { NodeId, TaskId } from "../ids.ts";
+import type { Job } from "../jobs/job.ts";
+import type { NodeRecord } from "../nodes/node-record.ts";
+import {
+  dataOperationSchema,
+  type dataRequestSchema,
+  keptDataSchema,
+} from "../schemas/data-operation.ts";
+import type {
+  dataOrderSchema,
+  dataProgressSchema,
+  dataReportSchema,
+  dataResultSchema,
+  partSchema,
+  volumePartsSchema,
+} from "../schemas/data-order.ts";
+import type { DataOf } from "../schemas/data.ts";
+import { backupTargetRowSchema } from "../schemas/protection.ts";
+import type { Task } from "../tasks/task.ts";
+import { volumeKey, type VolumeRecord } from "../tasks/volume.ts";
+
+export interface DataOperation extends DataOf<typeof dataOperationSchema> {}
+export interface KeptData extends DataOf<typeof keptDataSchema> {}
+export interface BackupTarget extends DataOf<typeof backupTargetRowSchema> {}
+export interface VolumeParts extends DataOf<typeof volumePartsSchema> {}
+export interface DataResult extends DataOf<typeof dataResultSchema> {}
+export interface DataProgress extends DataOf<typeof dataProgressSchema> {}
+export interface DataReport extends DataOf<typeof dataReportSchema> {}
+export type DataRequest = DataOf<typeof dataRequestSchema>;
+export type DataOrder = DataOf<typeof dataOrderSchema>;
+export type OrderOf<Kind extends DataOrder["kind"]> = Extract<DataOrder, { readonly kind: Kind }>;
+export type Part = DataOf<typeof partSchema>;
+export type Phase = DataOperation["phase"];
+
+/** What decisions about data read. The manager and `apply` share these decisions. */
+export interface DataState {
+  readonly nodes: Rows<NodeId, NodeRecord>;
+  readonly jobs: Rows<string, Job>;
+  readonly tasks: Rows<TaskId, Task>;
+  readonly volumes: Rows<string, VolumeRecord>;
+  readonly dataOperations: Rows<string, DataOperation>;
+  readonly keptData: Rows<string, KeptData>;
+  readonly backupTargets: Rows<string, BackupTarget>;
+  readonly dateOffsetMs: number;
+  tasksOfNode(node: NodeId): readonly Task[];
+}
+
+export const DATA_OPERATIONS: TableDescriptor<string, DataOperation> = {
+  name: "dataOperations",
+  keyOf: ({ id }) => id,
+  format: plainRows<DataOperation>(dataOperationSchema),
+  hashedText: ({ id, phase, targets, results }) =>
+    `${id} ${phase} ${targets.join()} ${results.length}`,
+};
+
+export const KEPT_DATA: TableDescriptor<string, KeptData> = {
+  name: "keptData",
+  keyOf: keptKey,
+  format: plainRows<KeptData>(keptDataSchema),
+  hashedText: (row) => `${keptKey(row)} ${row.kind} ${row.atMs} ${row.dropped?.index}`,
+};
+
+export const BACKUP_TARGETS: TableDescriptor<string, BackupTarget> = {
+  name: "backupTargets",
+  keyOf: ({ name }) => name,
+  format: plainRows<BackupTarget>(backupTargetRowSchema),
+  hashedText: ({ name, roundAtMs, savedAtMs }) => `${name} ${roundAtMs} ${savedAtMs}`,
+};
+
+/** The `generation` of kept data that is in the volume's own place, and that of `work`. */
+export const IN_PLACE = "in-place";
+export const WORK = "work";
+
+export type VolumeId = Pick<VolumeRecord, "name" | "slot">;
+
+export function keyOf({ name, slot }: VolumeId): string {
+  return volumeKey(name, slot);
+}
+
+export function keptKey(row: VolumeId & Pick<KeptData, "node" | "generation">): string {
+  return `${row.node} ${row.generation} ${keyOf(row)}`;
+}
+
+export function isOpen({ phase }: DataOperation): boolean {
+  return phase !== "done" && phase !== "failed" && phase !== "cancelled";
+}
+
+/** Whether the operation gives its volumes another owner, or other content. */
+export function isTakeover({ request: { kind } }: Pick<DataOperation, "request">): boolean {
+  return kind === "move" || kind === "recover" || kind === "restore";
+}
+
+/** Returns the operations that have not ended, the oldest first. With `node`, only its own. */
+export function openOperations(state: DataState, node?: NodeId): readonly DataOperation[] {
+  return state.dataOperations.where(nodesOfOpen, node ?? "");
+}
+
+function nodesOfOpen(operation: DataOperation): readonly string[] {
+  return isOpen(operation) ? [...new Set(["", operation.source ?? "", ...operation.targets])] : [];
+}
+
+/** Returns all known operations on these volumes, the oldest first. */
+export function operationsOn(
+  state: DataState,
+  volumes: readonly VolumeId[],
+): readonly DataOperation[] {
+  return state.dataOperations.where(volumesOfOperation, ...volumes.map(keyOf));
+}
+
+function volumesOfOperation({ volumes }: DataOperation): readonly string[] {
+  return volumes.map(keyOf);
+}
+
+/** Returns all known backups to a target and restores from it, the oldest first. */
+export function operationsWith(state: DataState, target: string): readonly DataOperation[] {
+  return state.dataOperations.where(targetOfOperation, target);
+}
+
+function targetOfOperation({ request }: DataOperation): readonly string[] {
+  return "target" in request ? [request.target] : [];
+}
+
+export const PARTICIPLES = {
+  move: "moved",
+  recover: "recovered",
+  restore: "restored",
+  copy: "copied",
+  backup: "backed up",
+  "state-backup": "backed up",
+  delete: "deleted",
+} as const;

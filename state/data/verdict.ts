@@ -1,0 +1,260 @@
+import { type Fault, fault } from "../../lib/errors.ts";
+import type { Millis } from "../../lib/millis.ts";
+import type { NodeId } from "../ids.ts";
+import { isBatch } from "../services/slots.ts";
+import { nameOfVolume } from "../tables/indexes.ts";
+import { isUnknown } from "../tasks/engine.ts";
+import type { Task } from "../tasks/task.ts";
+import { lacksVolume, type VolumeRecord } from "../tasks/volume.ts";
+import { datasetOf } from "./dataset.ts";
+import { hasOutdated, isBeingDeleted, nodeOfDropped } from "./kept.ts";
+import { awaited, recordsOf } from "./orders.ts";
+import {
+  openOperations,
+  PARTICIPLES,
+  type DataOperation,
+  type DataRequest,
+  type DataState,
+  isOpen,
+  isTakeover,
+  keyOf,
+  operationsOn,
+  type Phase,
+  type VolumeId,
+} from "./records.ts";
+
+/*
+ * Decides whether an operation may leave its phase. `apply` asks again, because the state may have
+ * changed since the manager did. The owner changes with the step into `install`.
+ */
+
+const PHASES: Readonly<Record<DataRequest["kind"], readonly Phase[]>> = {
+  move: ["precopy", "stop", "final", "install"],
+  recover: ["stage", "stop", "install"],
+  restore: ["download", "stop", "install"],
+  copy: ["capture", "send"],
+  backup: ["capture", "upload"],
+  "state-backup": ["upload"],
+  delete: ["remove"],
+};
+
+/** The services are down in these phases. In the others, a node gives up when its work stalls. */
+const STOP_MS = 60_000;
+const FINAL_MS = 1_800_000;
+/** How long an operation waits for a node that still deletes older data of its volumes. */
+export const DROP_MS = 600_000;
+
+export type Verdict =
+  | { readonly kind: "go" }
+  /** `reason` completes "It waits for". It is null if nodes are at work. */
+  | { readonly kind: "wait"; readonly reason: string | null }
+  | { readonly kind: "fail"; readonly failure: Fault };
+
+const GO: Verdict = { kind: "go" };
+const WORKING: Verdict = { kind: "wait", reason: null };
+
+export function nextPhase({ request, phase }: DataOperation): Phase {
+  const phases = PHASES[request.kind];
+  return phases[phases.indexOf(phase) + 1] ?? "done";
+}
+
+export function isReady(state: DataState, node: NodeId): boolean {
+  return state.nodes.get(node)?.liveness === "ready";
+}
+
+/** Whether a task could start with the record's data now. */
+export function isAvailable(state: DataState, record: VolumeRecord): boolean {
+  const node = state.nodes.get(record.node);
+  if (node?.liveness !== "ready" || node.engineLostAtMs !== null) return false;
+  return record.isPartial !== true && !(record.isUsed && lacksVolume(node, record.name));
+}
+
+/** For a queued operation, `targets` are those that the manager has chosen, if any. */
+export function verdictOn(state: DataState, operation: DataOperation, now: Millis): Verdict {
+  const { phase, results } = operation;
+  const open = awaited(operation);
+  // These may have happened at any time, so only the node's word or its removal ends them.
+  if (phase === "install" || phase === "remove") {
+    const [removed] = open.filter((node) => !state.nodes.has(node));
+    if (removed !== undefined) return { kind: "fail", failure: awayFault(state, removed) };
+    if (open.length > 0) return WORKING;
+  } else if (phase === "send") {
+    // Copies that have arrived count, whatever happens to the other nodes.
+    const isServed = operation.source !== null && isReady(state, operation.source);
+    return isServed && open.some((node) => isReady(state, node)) ? WORKING : GO;
+  } else {
+    const failure = obstacleOf(state, operation);
+    if (failure !== null) return { kind: "fail", failure };
+  }
+  const failure = results.find((each) => each.failure !== undefined)?.failure;
+  if (failure !== undefined) return { kind: "fail", failure };
+  if (phase === "final" && now > operation.phaseAtMs + FINAL_MS)
+    return fails(
+      `The last changes were not sent within ${FINAL_MS / 60_000} minutes`,
+      "Try again when less is written.",
+    );
+  if (open.length > 0) return WORKING;
+  return (
+    (phase === "queued" ? waitForTurn(state, operation, now) : null) ??
+    waitForTasks(state, operation, now) ??
+    GO
+  );
+}
+
+function fails(message: string, hint: string): Verdict {
+  return { kind: "fail", failure: fault("conflict", message, hint) };
+}
+
+export function awayFault(state: DataState, node: NodeId): Fault {
+  const name = state.nodes.get(node)?.name;
+  const message =
+    name === undefined ? "A node was removed from the cluster" : `Node ${name} is down`;
+  return fault("unreachable", message, "`orch node ls` shows the nodes.", { node });
+}
+
+/** Returns why the operation can no longer do what it was asked for. */
+export function obstacleOf(state: DataState, operation: DataOperation): Fault | null {
+  const { request, source, targets, volumes } = operation;
+  const records = recordsOf(state, operation);
+  const isSame = (record: VolumeRecord): boolean =>
+    record.node === source && record.createdAtMs <= operation.createdAtMs;
+  const dataset = isTakeover(operation) && records[0] ? datasetOf(state, records[0]).records : [];
+  if (
+    records.filter(isSame).length < volumes.length ||
+    dataset.some((each) => !records.includes(each))
+  )
+    return fault("conflict", "The services have got other volumes meanwhile", "Try again.");
+  const isRescue = request.kind === "recover" || request.kind === "restore";
+  const needed = [
+    ...(source === null || isRescue ? [] : [source]),
+    ...(request.kind === "copy" ? [] : targets),
+  ];
+  const away = needed.find((node) => !isReady(state, node));
+  if (away !== undefined) return awayFault(state, away);
+  if (
+    request.kind === "recover" &&
+    !request.despiteOwner &&
+    records.every((each) => isAvailable(state, each))
+  )
+    return fault(
+      "conflict",
+      `Node ${records[0]?.nodeName} is up, and has the newest data`,
+      "Nothing needs to be recovered.",
+    );
+  const [target] = targets;
+  if (!isTakeover(operation) || target === undefined || target === source) return null;
+  const emptied = records.find(
+    (each, i) => volumes[i]?.isCovered === false && each.isUsed && isAvailable(state, each),
+  );
+  if (emptied !== undefined) {
+    const message = `The services also use ${emptied.name}, which would stay behind on ${emptied.nodeName}`;
+    return fault(
+      "conflict",
+      message,
+      request.kind === "move"
+        ? "Try again."
+        : "Move the data to that node first, with `orch volume move`.",
+    );
+  }
+  return replicaOn(state, records, target);
+}
+
+/** Returns a fault if the node has the data of another replica under one of these names. */
+export function replicaOn(
+  state: DataState,
+  records: readonly VolumeRecord[],
+  node: NodeId,
+): Fault | null {
+  const names = records.flatMap(({ name, anonymous }) => (anonymous ? [] : name));
+  const other = state.volumes
+    .where(nameOfVolume, ...names)
+    .find((each) => each.node === node && !records.includes(each));
+  if (other === undefined) return null;
+  const message = `Node ${other.nodeName} has the volume ${other.name} of replica ${other.slot}`;
+  return fault("conflict", message, "Choose another node.");
+}
+
+/** Returns since when the node deletes older data of these volumes. Null if it does not. */
+export function dropsSince(
+  state: DataState,
+  { volumes }: { readonly volumes: readonly VolumeId[] },
+  node: NodeId,
+): Millis | null {
+  const names = new Set(volumes.map(({ name }) => name));
+  return (
+    state.keptData.where(nodeOfDropped, node).find(({ name }) => names.has(name))?.dropped?.atMs ??
+    null
+  );
+}
+
+function waitForTurn(state: DataState, operation: DataOperation, now: Millis): Verdict | null {
+  const { id, source, targets, volumes, request } = operation;
+  const first = operationsOn(state, volumes).find(isOpen);
+  if (first !== undefined && first.id !== id)
+    return { kind: "wait", reason: `the ${first.request.kind} of the same data` };
+  const needsSource = source !== null && (request.kind === "copy" || request.kind === "backup");
+  for (const node of needsSource ? [source, ...targets] : targets) {
+    const [sinceMs, name] = [dropsSince(state, operation, node), state.nodes.get(node)?.name];
+    if (sinceMs !== null && now > Math.max(sinceMs, operation.createdAtMs) + DROP_MS)
+      return fails(
+        `Node ${name} cannot delete older data of the volume`,
+        "`orch status` says why.",
+      );
+    if (sinceMs !== null || volumes.some((each) => isBeingDeleted(state, each, node)))
+      return { kind: "wait", reason: `${name}, which deletes older data` };
+  }
+  return null;
+}
+
+/** Returns the tasks that use the operation's volumes where they are now. */
+export function tasksOf(state: DataState, operation: DataOperation): readonly Task[] {
+  return [
+    ...new Set(recordsOf(state, operation).flatMap((record) => datasetOf(state, record).tasks)),
+  ];
+}
+
+function waitForTasks(state: DataState, operation: DataOperation, now: Millis): Verdict | null {
+  const { phase, request, source, phaseAtMs } = operation;
+  if (!isTakeover(operation) || phase === "install" || source === null) return null;
+  const [tasks, node] = [tasksOf(state, operation), state.nodes.get(source)];
+  if (phase !== "stop") {
+    // A stop would interrupt a migration, or count as the failure of an update.
+    const isBusy = ({ spec, trial, state: at }: Task): boolean =>
+      at === "running" && (isBatch(spec) || trial !== undefined);
+    const busy = request.kind === "move" && phase !== "final" ? tasks.find(isBusy) : undefined;
+    if (busy === undefined) return null;
+    return {
+      kind: "wait",
+      reason: `the ${busy.trial ? "update" : "run"} of ${busy.job}.${busy.service}`,
+    };
+  }
+  const task = tasks.find((each) => request.kind === "move" || !isUnknown(each, node));
+  if (task === undefined) return null;
+  const service = `${task.job}.${task.service}`;
+  if (now <= phaseAtMs + task.spec.stopGraceMs + STOP_MS)
+    return { kind: "wait", reason: `the stop of ${service}` };
+  return fails(`${service} did not stop`, `\`orch ps ${task.job}\` shows its tasks.`);
+}
+
+/** Whether no task may be placed with the record's data now. */
+export function isHeld(state: DataState, record: VolumeRecord): boolean {
+  return record.isPartial === true || state.dataOperations.hasAny(heldBy, keyOf(record));
+}
+
+function heldBy({ phase, volumes }: DataOperation): readonly string[] {
+  return ["stop", "final", "install", "remove"].includes(phase) ? volumes.map(keyOf) : [];
+}
+
+/** Whether a slot without data may begin on the node with what is in the volume's place there. */
+export function mayBegin(state: DataState, volume: VolumeId, node: NodeId): boolean {
+  const isMoving = (each: DataOperation): boolean =>
+    isTakeover(each) && each.volumes.some(({ name }) => name === volume.name);
+  return !hasOutdated(state, volume, node) && !openOperations(state, node).some(isMoving);
+}
+
+export function inProgress({ id, request, volumes: [first] }: DataOperation): Fault {
+  const hint = `Wait for its end, or run \`orch volume cancel ${first?.name}\`.`;
+  return fault("conflict", `${first?.name} is being ${PARTICIPLES[request.kind]}`, hint, {
+    operation: id,
+  });
+}
