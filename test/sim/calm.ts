@@ -19,6 +19,7 @@ export const CALM = {
   hasOnce: false,
   hasData: false,
   hasOldData: false,
+  movesData: false,
   hasPaths: false,
   hasCommands: false,
   hasOperator: false,

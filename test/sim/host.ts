@@ -1,3 +1,4 @@
+import type { DataOrder } from "../../state/data/records.ts";
 import { present } from "../../lib/assert.ts";
 import type { Prng } from "../../lib/prng.ts";
 import { MASS_FAILURE_PERCENT, TICK_MS } from "../../node/core/timing.ts";
@@ -91,6 +92,8 @@ export class SimHost {
   #inbox: NodeInput[] = [];
   /** The step that this engine refuses for the job of drain-drill.ts. */
   refuses: "create" | "start" | null = null;
+  /** Only data-drill.ts causes orders, and carries them out. */
+  takeOrders: ((orders: readonly DataOrder[]) => void) | null = null;
   stalledUntilMs = 0;
   /** Whose connections the newest process of this node accepts. */
   members: Pick<ReadonlySet<NodeId>, "has"> = new Set();
@@ -359,6 +362,8 @@ export class SimHost {
       case "find-cluster":
         this.isSeeking = effect.on;
         return;
+      case "data-orders":
+        return this.takeOrders?.(effect.orders);
       case "events":
       case "note":
       case "overlay":

@@ -73,6 +73,8 @@ export interface SimOptions {
    * exists.
    */
   readonly hasOldData: boolean;
+  /** Whether, at the end, data is moved, copied and recovered while nodes fail. */
+  readonly movesData: boolean;
   /** Whether a user runs jobs with paths that only one machine has. */
   readonly hasPaths: boolean;
   /** Whether a user runs one-off commands, and triggers a schedule. */
@@ -240,6 +242,7 @@ export function drawOptions(seed: number): SimOptions {
     hasPickyEngines: seed % 10 === 2,
     hasPaths: new Prng(seed ^ 0x9a74).chance(200),
     hasCommands: new Prng(seed ^ 0xc0de).chance(200),
+    movesData: seed % 5 === 1,
     hasOldData: seed % 4 === 3,
     editsServices: new Prng(seed ^ 0x5e7c).chance(200),
     usesVerbs: new Prng(seed ^ 0x7e4b).chance(400),

@@ -1,3 +1,4 @@
+import { DataDrill } from "./data-drill.ts";
 import type { Fault } from "../../lib/errors.ts";
 import { Prng } from "../../lib/prng.ts";
 import { bootstrap } from "../../node/core/bootstrap.ts";
@@ -131,6 +132,7 @@ export class SimWorld implements HostWorld {
     if (this.options.losesFolder && this.#loseFolder()) this.#converge();
     if (this.options.hasPaths && checkPaths(this)) this.#converge();
     this.#verify();
+    if (this.options.movesData) new DataDrill(this).run();
     return {
       events: this.#events,
       faults: Object.fromEntries(this.#faults),

@@ -1,0 +1,166 @@
+import { present } from "../../lib/assert.ts";
+import type { Prng } from "../../lib/prng.ts";
+import type { ContainerSpec } from "../../runtime/engine.ts";
+import type { ClusterState } from "../../state/cluster.ts";
+import { type DataOrder, IN_PLACE } from "../../state/data/records.ts";
+import type { NodeId } from "../../state/ids.ts";
+import { type Content, DataDisk, type DiskWorld, type Place } from "./data-disk.ts";
+import type { SimHost } from "./host.ts";
+import { Violation } from "./violation.ts";
+import type { SimWorld } from "./world.ts";
+
+export const BANK = "bank";
+
+/** Follows every write of the job `BANK`, and checks the invariants of data (decision 0103). */
+export class Ledger implements DiskWorld {
+  readonly world: SimWorld;
+  readonly prng: Prng;
+  readonly disks: Map<NodeId, DataDisk> = new Map();
+  readonly snapshots: DiskWorld["snapshots"] = new Map();
+  failsPerMille = 0;
+  /** The largest age of an automatic recovery. Null if the job allows none. */
+  maxAgeMs: number | null = null;
+  /** What a user has asked to recover from, and to prune, as a node and a generation. */
+  readonly asked = { recover: new Set<string>(), prune: new Set<string>() };
+  /** For each mount, the newest place on which a task has started. */
+  readonly #homes: Map<string, Place> = new Map();
+  /** Older contents on which a task may start, and whether the old owner may still write then. */
+  readonly #chosen: Map<Content, boolean> = new Map();
+  /** The places that a user has given up, with the tasks that may not know it yet. */
+  readonly #abandoned: Map<Place, ReadonlySet<string>> = new Map();
+  /** When each generation on each node was last known to be up to date. */
+  readonly #recorded: Map<string, number> = new Map();
+  readonly #placed: Set<string> = new Set();
+  #state: ClusterState | null = null;
+
+  constructor(world: SimWorld, prng: Prng) {
+    this.world = world;
+    this.prng = prng;
+    for (const host of world.hosts.values()) {
+      const disk = new DataDisk(host, this);
+      this.disks.set(host.id, disk);
+      host.takeOrders = (orders) => disk.take(orders);
+    }
+  }
+
+  /** The newest state that any node has had. */
+  get state(): ClusterState {
+    for (const { node } of this.world.hosts.values())
+      if (node && node.replica.state.lastIndex >= (this.#state?.lastIndex ?? 0))
+        this.#state = node.replica.state;
+    return present(this.#state, "a node has run");
+  }
+
+  hasStray(host: SimHost): boolean {
+    return runningOn(host).some(
+      ({ task }) => (this.state.tasks.get(task)?.state ?? "lost") === "lost",
+    );
+  }
+
+  write(): void {
+    for (const { id, node } of this.state.tasksOfJob(BANK)) if (node !== null) this.#placed.add(id);
+    for (const disk of this.disks.values())
+      for (const spec of runningOn(disk.host))
+        for (const mount of spec.volumes) {
+          const name =
+            mount.kind === "named"
+              ? `${BANK}_${mount.name}`
+              : `${spec.slot} ${spec.volumesSinceMs}`;
+          const place = disk.live.get(name) ?? { content: { before: null }, operation: "" };
+          disk.live.set(name, place);
+          this.#checkWriter(mount.target, place, spec.task, `${spec.task} on ${disk.host.id}`);
+          place.content = { before: place.content };
+        }
+    this.#checkCopies();
+  }
+
+  #checkWriter(mount: string, place: Place, task: string, who: string): void {
+    const home = this.#homes.get(mount) ?? place;
+    if (place.operation <= home.operation && place !== home) {
+      if (this.#abandoned.get(place)?.has(task) === true) return;
+      throw new Violation("one owner", `${who} writes to ${mount}, which has another owner`);
+    }
+    this.#homes.set(mount, place);
+    if (place.content.isTorn) throw new Violation("one moment", `${who} starts on a torn ${mount}`);
+    if (place.content !== home.content && !this.#chosen.has(place.content))
+      throw new Violation(
+        "no write is lost",
+        `${who} starts on an older ${mount} that nobody has chosen`,
+      );
+  }
+
+  #checkCopies(): void {
+    for (const { kind, node, generation, parts, dropped, atMs } of this.state.keptData.values()) {
+      if (kind !== "copy" || dropped !== undefined) continue;
+      this.#recorded.set(`${node} ${generation}`, atMs);
+      if (
+        parts.some(
+          ({ id }) => this.disks.get(node)?.generations.has(`${generation} ${id}`) !== true,
+        )
+      )
+        throw new Violation("a copy is complete", `${node} lacks its copy ${generation}`);
+    }
+  }
+
+  carriedOut({ host }: DataDisk, order: DataOrder, contents: readonly Content[]): void {
+    const key = `${host.id} ${("generation" in order && order.generation) || IN_PLACE}`;
+    const operation = this.state.dataOperations.get(order.operation);
+    if (order.kind === "stage" || order.kind === "download") {
+      const isAsked = order.kind === "download" || this.asked.recover.has(key);
+      // The request may have waited for a quorum.
+      const ageMs = (operation?.createdAtMs ?? 0) - (this.#recorded.get(key) ?? 0) - 1_000;
+      if (!isAsked && (this.maxAgeMs === null || ageMs > this.maxAgeMs))
+        throw new Violation("older data is chosen", `${key} is recovered unasked, ${ageMs} ms old`);
+      for (const content of contents)
+        this.#chosen.set(content, isAsked || this.#chosen.get(content) === true);
+    } else if (order.kind === "install") {
+      if (runningOn(host).length > 0)
+        throw new Violation("one owner", `${order.id} replaces data that is in use`);
+      const isAsked = contents.some((content) => this.#chosen.get(content));
+      for (const disk of isAsked ? this.disks.values() : [])
+        for (const place of disk.live.values())
+          if (!this.#abandoned.has(place)) this.#abandoned.set(place, new Set(this.#placed));
+    } else if (order.kind === "drop" && !this.asked.prune.has(key)) {
+      const isKnown =
+        this.#recorded.has(key) || order.what === "left" || order.generation.endsWith("aside");
+      const others = [...this.disks.values()].flatMap(({ generations }) =>
+        Array.from(generations.values()),
+      );
+      if (isKnown && !contents.every((content) => others.some((other) => contains(other, content))))
+        throw new Violation("the last copy stays", `${key} is deleted, but no copy has its writes`);
+    }
+  }
+
+  /** Returns data on a disk that the cluster does not know, so that nobody could find or delete it. */
+  unknownData(): string | null {
+    const rows = [...this.state.keptData.values()];
+    const known = new Set(
+      rows.flatMap(({ node, generation, parts }) =>
+        parts.map(({ id }) => `${node} ${generation} ${id}`),
+      ),
+    );
+    for (const { node, name, slot } of this.state.volumes.values())
+      known.add(`${node} ${IN_PLACE} ${name}.${slot}`);
+    for (const [node, { generations, incoming, live }] of this.disks) {
+      const places = [...live.keys()].flatMap((name) =>
+        name.includes(" ") ? [] : `${IN_PLACE} ${name}.1`,
+      );
+      const unknown = [...generations.keys(), ...incoming.keys(), ...places].find(
+        (key) => !known.has(`${node} ${key}`),
+      );
+      if (unknown !== undefined) return `${node} has ${unknown}, which the cluster does not know`;
+    }
+    return null;
+  }
+}
+
+function runningOn({ machine }: SimHost): readonly ContainerSpec[] {
+  return [...machine.containers.values()].flatMap(({ spec, status }) =>
+    spec.job === BANK && status.state === "running" ? spec : [],
+  );
+}
+
+function contains(content: Content | null, wanted: Content): boolean {
+  for (let at = content; at !== null; at = at.before) if (at === wanted) return true;
+  return false;
+}
