@@ -241,8 +241,11 @@ export function isHeld(state: DataState, record: VolumeRecord): boolean {
   return record.isPartial === true || state.dataOperations.hasAny(heldBy, keyOf(record));
 }
 
-function heldBy({ phase, volumes }: DataOperation): readonly string[] {
-  return ["stop", "final", "install", "remove"].includes(phase) ? volumes.map(keyOf) : [];
+function heldBy({ phase, volumes, request }: DataOperation): readonly string[] {
+  const isDoomed = phase === "queued" && request.kind === "delete";
+  return isDoomed || ["stop", "final", "install", "remove"].includes(phase)
+    ? volumes.map(keyOf)
+    : [];
 }
 
 /** Whether a slot without data may begin on the node with what is in the volume's place there. */

@@ -7,7 +7,7 @@ import { backupTargetSchema } from "./protection.ts";
 /*
  * What the manager tells a node to do with data, and what the node answers. Beside the live data,
  * a node may have three things for each part: a capture, generations, and incoming data. A
- * generation is complete and never changes. See docs/internals/data.md.
+ * generation is complete and never changes. See decision 0103.
  */
 
 const text = z.string();

@@ -6,12 +6,12 @@ import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
 import { jobPut, serviceSpec } from "../fixtures/cluster.ts";
 import { convergence } from "./convergence.ts";
 import { BANK, Ledger } from "./data-ledger.ts";
-import type { SimHost } from "./host.ts";
+import type { NodeId } from "../../state/ids.ts";
 import { Violation } from "./violation.ts";
 import type { SimWorld } from "./world.ts";
 
 const STEP_MS = 50;
-const STORM_MS = 150_000;
+const STORM_MS = 120_000;
 const LONGEST_FAULT_MS = 45_000;
 const EVERY_MS = 10_000;
 const FIRST = { volume: `${BANK}_ledger`, slot: 1 };
@@ -78,6 +78,10 @@ export class DataDrill {
     )
       return;
     this.#settle();
+    // The owner fails while no user is there.
+    for (const { node } of ledger.state.volumes.inOrder(new Set([`${FIRST.volume}.1`])))
+      this.#fail(node, LONGEST_FAULT_MS);
+    this.#pass(this.#prng.between(0, LONGEST_FAULT_MS));
     ledger.failsPerMille = this.#prng.pick([0, 30, 150]);
     for (let atMs = 0; atMs < STORM_MS; atMs += STEP_MS) {
       if (this.#prng.chance(15)) this.#write(this.#wish());
@@ -192,13 +196,14 @@ export class DataDrill {
         targets[0],
         world.running().find(({ node }) => node?.isManager)?.id,
       ]);
-      const host = victim ? world.hosts.get(victim) : undefined;
-      if (host?.isUp === true)
-        this.#fail(host, prng.chance(250) ? LONGEST_FAULT_MS : prng.between(50, 10_000));
+      if (victim)
+        this.#fail(victim, prng.chance(250) ? LONGEST_FAULT_MS : prng.between(50, 10_000));
     }
   }
 
-  #fail(host: SimHost, awayMs: number): void {
+  #fail(node: NodeId, awayMs: number): void {
+    const host = this.#world.hosts.get(node);
+    if (host?.isUp !== true) return;
     const [world, how] = [this.#world, this.#prng.pick(["crash", "power loss", "pause", "cut"])];
     const { engine } = host;
     this.#calmAtMs = Math.max(this.#calmAtMs, world.queue.nowMs + awayMs);

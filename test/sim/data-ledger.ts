@@ -31,6 +31,7 @@ export class Ledger implements DiskWorld {
   /** When each generation on each node was last known to be up to date. */
   readonly #recorded: Map<string, number> = new Map();
   readonly #placed: Set<string> = new Set();
+  readonly #pruned: Content[] = [];
   #state: ClusterState | null = null;
 
   constructor(world: SimWorld, prng: Prng) {
@@ -120,13 +121,20 @@ export class Ledger implements DiskWorld {
       for (const disk of isAsked ? this.disks.values() : [])
         for (const place of disk.live.values())
           if (!this.#abandoned.has(place)) this.#abandoned.set(place, new Set(this.#placed));
-    } else if (order.kind === "drop" && !this.asked.prune.has(key)) {
+    } else if (order.kind === "drop" && this.asked.prune.has(key)) {
+      this.#pruned.push(...contents);
+    } else if (order.kind === "drop") {
       const isKnown =
         this.#recorded.has(key) || order.what === "left" || order.generation.endsWith("aside");
       const others = [...this.disks.values()].flatMap(({ generations }) =>
         Array.from(generations.values()),
       );
-      if (isKnown && !contents.every((content) => others.some((other) => contains(other, content))))
+      if (
+        isKnown &&
+        !contents.every((content) =>
+          [...others, ...this.#pruned].some((other) => contains(other, content)),
+        )
+      )
         throw new Violation("the last copy stays", `${key} is deleted, but no copy has its writes`);
     }
   }

@@ -1,15 +1,20 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
+import { DATA_MUTANTS } from "./mutants-data.ts";
 import { LEASE_MUTANTS } from "./mutants-lease.ts";
 import { NODE_MUTANTS } from "./mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./mutants-overlay.ts";
 import { RAFT_MUTANTS } from "./mutants-raft.ts";
 
-const MUTANTS = [...RAFT_MUTANTS, ...NODE_MUTANTS, ...LEASE_MUTANTS, ...OVERLAY_MUTANTS].map(
-  ({ name, file, find }) => {
-    return { name, file, find };
-  },
-);
+const MUTANTS = [
+  ...RAFT_MUTANTS,
+  ...NODE_MUTANTS,
+  ...LEASE_MUTANTS,
+  ...OVERLAY_MUTANTS,
+  ...DATA_MUTANTS,
+].map(({ name, file, find }) => {
+  return { name, file, find };
+});
 
 test.each(MUTANTS)(
   "the code that the planted bug replaces occurs exactly once: $name",

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import type { Catch } from "./hunt.ts";
 import type { Mutant } from "./mutant.ts";
+import { DATA_MUTANTS } from "./mutants-data.ts";
 import { LEASE_MUTANTS } from "./mutants-lease.ts";
 import { NODE_MUTANTS } from "./mutants-node.ts";
 import { OVERLAY_MUTANTS } from "./mutants-overlay.ts";
@@ -24,6 +25,7 @@ const MUTANTS: readonly Mutant[] = [
   ...NODE_MUTANTS,
   ...LEASE_MUTANTS,
   ...OVERLAY_MUTANTS,
+  ...DATA_MUTANTS,
 ];
 const FOLDERS = [
   "io",

@@ -1,0 +1,329 @@
+import { expect, test } from "vitest";
+import { present } from "../../lib/assert.ts";
+import { fault } from "../../lib/errors.ts";
+import { ordersOf } from "../../state/data/orders.ts";
+import {
+  type DataRequest,
+  IN_PLACE,
+  openOperations,
+  type Phase,
+} from "../../state/data/records.ts";
+import { SnapshotDecoder, snapshotChunks } from "../../state/snapshot/snapshot.ts";
+import type { ServiceSpec, VolumeSpec } from "../../state/spec.ts";
+import { idOf, serviceSpec, TestCluster } from "../../test/fixtures/cluster.ts";
+import { dueRequests } from "./due.ts";
+import { nextStep } from "./steps.ts";
+
+const DB = { volume: "j_db", slot: 1 };
+const FULL = { failure: fault("data-unwritable", "The disk is full", "") };
+const MOUNT = { readOnly: false, shared: false };
+const named = (name: string): VolumeSpec => ({
+  kind: "named",
+  name,
+  target: `/${name}`,
+  driver: null,
+  ...MOUNT,
+});
+const db = (changes: Partial<ServiceSpec> = {}) =>
+  serviceSpec("db", { volumes: [named("db")], ...changes });
+const copied = (copies: number) => db({ protection: [{ target: null, copies, everyMs: 60_000 }] });
+
+/** The job `j` begins on the node `a`. Nodes carry out their orders at once. */
+class DataCluster extends TestCluster {
+  readonly full = new Set<string>();
+
+  constructor(...services: readonly ServiceSpec[]) {
+    super();
+    this.admitWith("a", { featureLevel: 3 });
+    this.apply({ kind: "feature-level", level: 3 });
+    this.put("j", ...services);
+    this.settle();
+    for (const name of "bc") this.admitWith(name, { featureLevel: 3 });
+  }
+
+  ask(request: DataRequest) {
+    this.now += 10_000;
+    return this.apply({ kind: "data-request", request, isScheduled: false });
+  }
+
+  move(to: string, paths: readonly string[] = []) {
+    return this.ask({ kind: "move", ...DB, node: idOf(to), paths });
+  }
+
+  recover(from: string, generation: string, despiteOwner = false) {
+    return this.ask({ kind: "recover", ...DB, node: idOf(from), generation, despiteOwner });
+  }
+
+  /** Goes on until nothing changes, or until an operation is in this phase. */
+  run(until?: Phase): void {
+    const { state } = this;
+    for (let before = ""; before !== state.hash();) {
+      before = state.hash();
+      for (const operation of openOperations(state)) {
+        const step = nextStep(
+          { state, now: this.now, manager: idOf("c"), describe: ({ filter }) => filter },
+          operation,
+        );
+        if (step.kind !== "wait") this.apply(step);
+      }
+      if (openOperations(state).some(({ phase }) => phase === until)) return;
+      this.settle();
+      for (const { id: node, name, liveness } of state.nodes.values())
+        for (const { id: order } of liveness === "ready" ? ordersOf(state, node) : [])
+          this.apply({ kind: "data-result", node, order, result: this.full.has(name) ? FULL : {} });
+    }
+  }
+
+  wait(ms: number): void {
+    this.now += ms;
+    for (const command of dueRequests(this.state, this.now)) this.apply(command);
+    this.run();
+  }
+
+  get last() {
+    return present([...this.state.dataOperations.values()].at(-1), "there is an operation");
+  }
+
+  get places() {
+    return this.live("j").map(
+      ({ node, message }) => node?.slice(3) ?? (typeof message === "string" ? "" : message.code),
+    );
+  }
+
+  get kept() {
+    return [...this.state.keptData.values()]
+      .flatMap((row) => (row.dropped || row.name !== "j_db" ? [] : `${row.kind} ${row.nodeName}`))
+      .toSorted();
+  }
+}
+
+test("services that share data move together, also through other volumes and with a sidecar", () => {
+  const dependsOn = [
+    { service: "db", condition: "started", isRequired: true, restarts: true },
+  ] as const;
+  const cluster = new DataCluster(
+    db(),
+    serviceSpec("dump", { volumes: [named("db"), named("dumps")] }),
+    serviceSpec("send", { volumes: [named("dumps")] }),
+    serviceSpec("side", { options: { networkMode: "service:db" }, dependsOn }),
+    serviceSpec("other", { volumes: [named("other")] }),
+  );
+  cluster.move("b");
+  cluster.run();
+  expect(cluster.places).toEqual(["a", "b", "b", "b", "b"]);
+  expect(cluster.kept).toEqual(["left a"]);
+});
+
+const HARMS: Record<string, (cluster: DataCluster) => unknown> = {
+  "a dead target": (cluster) => cluster.liveness("b", "down"),
+  "a full target": (cluster) => cluster.full.add("b"),
+  "a removed target": (cluster) =>
+    cluster.apply({ kind: "node-remove", node: idOf("b"), force: true }),
+  "a cancellation": (cluster) => cluster.apply({ kind: "data-cancel", operation: cluster.last.id }),
+  "a drained target": (cluster) =>
+    cluster.apply({ kind: "node-availability", node: idOf("b"), availability: "draining" }),
+  "a dead source": (cluster) => [
+    cluster.liveness("a", "down"),
+    cluster.run(),
+    cluster.liveness("a", "ready"),
+  ],
+};
+
+test.each(
+  Object.keys(HARMS).flatMap((harm) =>
+    (["precopy", "stop", "final"] as const).map((phase) => [harm, phase] as const),
+  ),
+)("%s in the phase %s leaves the service at its source", (harm, phase) => {
+  const cluster = new DataCluster(db({ restart: { ...db().restart, condition: "none" } }));
+  cluster.move("b");
+  cluster.run(phase);
+  HARMS[harm]?.(cluster);
+  cluster.run();
+  expect([cluster.places, cluster.kept, openOperations(cluster.state)]).toEqual([["a"], [], []]);
+});
+
+test("if the target dies after the change of owner, a recovery from the source ends the wait", () => {
+  const cluster = new DataCluster(db());
+  cluster.move("b");
+  cluster.run("install");
+  cluster.liveness("b", "down");
+  cluster.wait(86_400_000);
+  expect(cluster.places).toEqual(["data-held"]);
+  cluster.recover("a", IN_PLACE);
+  cluster.run();
+  cluster.liveness("b", "ready");
+  expect(cluster.places).toEqual(["a"]);
+  expect(cluster.recover("b", IN_PLACE, true)).toMatchObject({ fault: { code: "not-found" } });
+});
+
+test("a move in progress refuses all else, takes a deploy along, and survives a snapshot", () => {
+  const cluster = new DataCluster(db());
+  const first = cluster.move("b");
+  cluster.run("final");
+  expect(cluster.move("b")).toEqual({ ...first, changed: false });
+  const others = [
+    cluster.move("c"),
+    cluster.apply({ kind: "volume-forget", ...DB }),
+    cluster.apply({ kind: "volume-adopt", ...DB, job: "j", node: idOf("c") }),
+  ];
+  for (const outcome of others) expect(outcome).toMatchObject({ fault: { code: "conflict" } });
+  const decoder = new SnapshotDecoder();
+  for (const chunk of snapshotChunks(cluster.state.freeze())) decoder.add(chunk);
+  expect(ordersOf(decoder.finish(), idOf("b"))).toMatchObject([{ kind: "fetch", from: "stopped" }]);
+  cluster.put("j", db({ volumes: [named("db"), named("new")] }));
+  cluster.run();
+  cluster.wait(10_000);
+  expect([cluster.places, cluster.state.volumes.get("j_new.1")?.nodeName]).toEqual([["b"], "b"]);
+});
+
+test("a folder of the machine moves only if it is named", () => {
+  const cluster = new DataCluster(
+    db({ volumes: [named("db"), { kind: "bind", source: "/srv/x", target: "/x", ...MOUNT }] }),
+  );
+  expect(cluster.move("b")).toMatchObject({ fault: { details: { paths: ["/srv/x"] } } });
+  cluster.move("b", ["/srv/x"]);
+  cluster.run();
+  expect(cluster.places).toEqual(["b"]);
+});
+
+test("a drain moves one dataset after the other, each to a node with room", () => {
+  const reservations = { cpuMilli: 1_500, memoryMib: 1, diskMib: 0 };
+  const cluster = new DataCluster(
+    db({ reservations }),
+    serviceSpec("two", { volumes: [named("two")] }),
+  );
+  cluster.admitWith("0", {
+    featureLevel: 3,
+    resources: { cpuMilli: 50, memoryMib: 999, diskMib: 999 },
+  });
+  cluster.move("0");
+  cluster.run();
+  expect(cluster.last).toMatchObject({ failure: { code: "cannot-place" }, results: [] });
+  cluster.apply({
+    kind: "node-availability",
+    node: idOf("a"),
+    availability: "draining",
+    withData: true,
+  });
+  cluster.run("final");
+  expect(openOperations(cluster.state).map(({ phase }) => phase)).toEqual(["final", "queued"]);
+  cluster.run();
+  expect(cluster.places).toEqual(["b", "c"]);
+});
+
+test("no new replica begins on outdated data until it is pruned", () => {
+  const cluster = new DataCluster(db());
+  cluster.move("b");
+  cluster.run();
+  cluster.put("j", db({ replicas: 3 }));
+  cluster.run();
+  expect(cluster.places).toEqual(["b", "c", "data-outdated"]);
+  expect(cluster.move("c")).toMatchObject({ fault: { code: "conflict" } });
+  cluster.apply({ kind: "data-prune", kept: [{ ...DB, node: idOf("a"), generation: IN_PLACE }] });
+  cluster.settle();
+  expect(cluster.places).toContain("data-outdated");
+  cluster.run();
+  expect(cluster.places).toEqual(["b", "c", "a"]);
+});
+
+test("a copy goes to another datacenter, and stays until another node has a newer one", () => {
+  const cluster = new DataCluster(copied(1));
+  cluster.admitWith("far", { featureLevel: 3, datacenter: "dc2" });
+  cluster.wait(10_000);
+  const { id } = cluster.last;
+  cluster.full.add("far");
+  cluster.wait(59_000);
+  expect(cluster.last.id).toBe(id);
+  cluster.wait(1_000);
+  expect([cluster.last.phase, cluster.kept]).toEqual(["failed", ["copy far"]]);
+  cluster.wait(60_000);
+  expect(cluster.kept).toEqual(["copy b"]);
+});
+
+test("copies of an empty volume never replace those of forgotten data", () => {
+  const cluster = new DataCluster(copied(2));
+  cluster.wait(10_000);
+  cluster.liveness("a", "down");
+  cluster.wait(86_400_000);
+  expect(cluster.places).toEqual(["data-elsewhere"]);
+  cluster.apply({ kind: "volume-forget", ...DB });
+  for (let i = 0; i < 3; i++) cluster.wait(60_000);
+  expect(cluster.kept).toEqual(["copy b", "copy c", "copy c", "left a"]);
+});
+
+test.each([
+  [100_000, "at-most-one", "b"],
+  [69_000, "at-most-one", "data-elsewhere"],
+  [100_000, "at-least-one", "data-elsewhere"],
+] as const)(
+  "with a largest age of %d ms and %s, a lost service ends as %s",
+  (maxAgeMs, partition, place) => {
+    const cluster = new DataCluster(
+      db({
+        partition,
+        protection: [{ target: null, copies: 1, recover: { afterMs: 70_000, maxAgeMs } }],
+      }),
+    );
+    cluster.wait(10_000);
+    cluster.liveness("a", "down");
+    cluster.wait(69_000);
+    expect(cluster.places).toEqual(["data-elsewhere"]);
+    cluster.wait(1_000);
+    expect(cluster.places).toEqual([place]);
+  },
+);
+
+test.each([
+  ["stage", "a"],
+  ["install", "b"],
+] as const)("if the owner returns in the phase %s, the service runs on %s", (phase, place) => {
+  const cluster = new DataCluster(copied(1));
+  cluster.wait(10_000);
+  const { id } = cluster.task("j", "db", 1);
+  cluster.liveness("a", "down");
+  cluster.recover("b", cluster.last.generation);
+  cluster.run(phase);
+  cluster.liveness("a", "ready", [id]);
+  cluster.run();
+  expect(cluster.places).toEqual([place]);
+});
+
+test("a job that is submitted during a deletion waits for it, and then begins anew", () => {
+  const cluster = new DataCluster(copied(1));
+  const deletion = { kind: "delete", node: idOf("a"), name: "j_db" } as const;
+  cluster.wait(10_000);
+  expect(cluster.ask(deletion)).toMatchObject({ fault: { code: "conflict" } });
+  cluster.apply({ kind: "job-remove", job: "j", force: true });
+  cluster.run();
+  cluster.ask(deletion);
+  cluster.put("j", db());
+  cluster.settle();
+  expect(cluster.places).toEqual(["data-held"]);
+  cluster.run();
+  expect([cluster.task("j", "db", 1).usedVolumes, cluster.kept]).toEqual([[], []]);
+});
+
+test("a round backs up the data before the state, and tries a failure again", () => {
+  const cluster = new DataCluster(
+    db(),
+    serviceSpec("cache", {
+      volumes: [named("cache")],
+      protection: [{ target: null, backup: false }],
+    }),
+  );
+  const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+  cluster.apply({
+    kind: "backup-target-put",
+    target: { name: "t", repository: "/t", everyMs: 86_400_000, keep },
+  });
+  const saved = () => [...cluster.state.volumes.values()].map(({ backups }) => backups?.[0]?.atMs);
+  cluster.full.add("a");
+  cluster.wait(10_000);
+  expect([saved(), cluster.last.request.kind]).toEqual([[undefined, undefined], "state-backup"]);
+  cluster.full.clear();
+  cluster.wait(300_000);
+  expect(saved()).toEqual([cluster.now, undefined]);
+  cluster.wait(1_000);
+  expect(cluster.state.backupTargets.get("t")?.savedAtMs).toBe(cluster.now);
+  expect([...dueRequests(cluster.state, cluster.now + 3_600_000)]).toEqual([]);
+});

@@ -1,0 +1,71 @@
+import type { Mutant } from "./mutant.ts";
+
+/** Bugs in moves, copies and recoveries of data. */
+export const DATA_MUTANTS: readonly Mutant[] = [
+  {
+    rule: "decision 0103",
+    name: "a task starts at the source while the last changes are sent",
+    file: "state/data/verdict.ts",
+    find: '["stop", "final", "install", "remove"]',
+    replace: '["stop", "install", "remove"]',
+  },
+  {
+    rule: "decision 0103",
+    name: "a move sends the last changes before its tasks have ended",
+    file: "state/data/verdict.ts",
+    find: "if (task === undefined) return null;",
+    replace: 'if (task?.desired !== "running") return null;',
+  },
+  {
+    rule: "decision 0103",
+    name: "the owner changes although the last pass has failed",
+    file: "state/data/verdict.ts",
+    find: "if (failure !== undefined) return",
+    replace: 'if (failure !== undefined && phase !== "final") return',
+  },
+  {
+    rule: "decision 0103",
+    name: "a copy that has failed is recorded",
+    quick: true,
+    file: "state/apply/data-steps.ts",
+    find: "failure || !tables.nodes.rows.has(node)",
+    replace: "!tables.nodes.rows.has(node)",
+  },
+  {
+    rule: "decision 0103",
+    name: "a failed copy deletes the last good one",
+    file: "state/apply/data-steps.ts",
+    find: 'if (phase === "send") dropWork(tables, volume, node, change, generation);',
+    replace:
+      "if (!isDone) for (const row of tables.keptData.rows.values()) drop(tables, row, change);",
+  },
+  {
+    rule: "decision 0103",
+    name: "an automatic recovery takes a copy of any age",
+    file: "scheduler/data/recovery.ts",
+    find: "now - atMs <= recover.maxAgeMs",
+    replace: "true",
+  },
+  {
+    rule: "decision 0103",
+    name: "an automatic recovery does not wait for the leases of all writers",
+    file: "scheduler/data/recovery.ts",
+    find: "?.livenessAtMs ?? 0) + waitMs",
+    replace: "?.livenessAtMs ?? 0)",
+  },
+  {
+    rule: "decision 0103",
+    name: "a recovery lets newer copies be replaced",
+    file: "state/apply/data-steps.ts",
+    find: 'tables.keptData.put({ ...copy, kind: "aside" });',
+    replace: "continue;",
+  },
+  {
+    rule: "decision 0103",
+    name: "the data of the old owner is deleted",
+    quick: true,
+    file: "state/apply/data-steps.ts",
+    find: "tables.keptData.put(left);",
+    replace: "drop(tables, left, change);",
+  },
+];
