@@ -159,9 +159,6 @@ export const taskSchema = z.object({
   mustRestart: z.literal(true).optional(),
   /** Set if the container writes to a volume. Its image may declare one that the service lacks. */
   hasVolumes: z.literal(true).optional(),
-  anonymous: anonymousSchema,
-  /** It names the anonymous volumes. If it is absent, that of the service's record does. */
-  volumesSinceMs: since(3, countSchema.optional()),
   /** Why the task is to be replaced on another node. Absent if it may stay. */
   moving: reasonSchema.optional(),
   /** The earlier task of the slot that this one replaces. */
@@ -194,6 +191,9 @@ export const taskSchema = z.object({
   movedFrom: since(2, nodeIdSchema.optional()),
   moveFailure: since(2, moveFailureSchema.optional()),
   code: codeSchema,
+  anonymous: anonymousSchema,
+  /** It names the anonymous volumes. If it is absent, that of the service's record does. */
+  volumesSinceMs: since(3, countSchema.optional()),
   // New fields are optional and come last, because snapshots have the values in this order.
 });
 
