@@ -1,5 +1,5 @@
 import { spawn, type SpawnOptions } from "node:child_process";
-import { once } from "node:events";
+import { addAbortListener, once } from "node:events";
 import { codeOf, messageOf } from "../lib/errors.ts";
 import { sendSignal } from "./signals.ts";
 
@@ -8,6 +8,8 @@ const MAX_OUTPUT_CHARACTERS = 2 ** 28;
 export interface RunOptions extends Pick<SpawnOptions, "cwd" | "env" | "shell" | "detached"> {
   /** The program is killed after this time. If it is `detached`, so are its children. */
   readonly limitMs?: number;
+  /** The program is killed in the same way when this aborts. */
+  readonly signal?: AbortSignal;
   readonly input?: string | undefined;
 }
 
@@ -24,10 +26,11 @@ export interface Outcome {
 export async function runProgram(
   program: string,
   words: readonly string[],
-  { limitMs, input, ...options }: RunOptions = {},
+  { limitMs, input, signal, ...options }: RunOptions = {},
 ): Promise<Outcome> {
   const seen = { stdout: "", stderr: "", isLate: false };
   let timer: NodeJS.Timeout | undefined;
+  let listener: Disposable | undefined;
   try {
     const child = spawn(program, words, options);
     await once(child, "spawn");
@@ -38,6 +41,7 @@ export async function runProgram(
       for (const pipe of [child.stdout, child.stderr]) pipe.destroy();
     };
     if (limitMs !== undefined) timer = setTimeout(kill, limitMs, true);
+    if (signal !== undefined) listener = addAbortListener(signal, () => kill(false));
     for (const name of ["stdout", "stderr"] as const)
       child[name].setEncoding("utf8").on("data", (text: string) => {
         seen[name] += text;
@@ -51,6 +55,7 @@ export async function runProgram(
     return { ...seen, stderr: messageOf(error), end: codeOf(error) ?? "an error" };
   } finally {
     clearTimeout(timer);
+    listener?.[Symbol.dispose]();
   }
 }
 

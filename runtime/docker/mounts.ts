@@ -41,7 +41,10 @@ export function mountFields(
  * The name of an anonymous volume. As with Compose, the next container of the slot gets the same
  * volume, but a job or service that was removed and is run again gets a new one.
  */
-function anonymousVolumeName({ slot, volumesSinceMs = 0 }: ContainerSpec, target: string): string {
+export function anonymousVolumeName(
+  { slot, volumesSinceMs = 0 }: Pick<ContainerSpec, "slot" | "volumesSinceMs">,
+  target: string,
+): string {
   const path = target.replace(/\/+$/u, "");
   return `${slot}_${createHash("sha256").update(`${volumesSinceMs}${path}`).digest("hex").slice(0, 16)}`;
 }

@@ -1,0 +1,87 @@
+import { rm, statfs, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { z } from "zod";
+import { readJsonFile } from "../../io/files.ts";
+import { machineUptimeMs } from "../clock.ts";
+import { bootId } from "../local/boot-id.ts";
+import type { Place } from "./places.ts";
+import { canConfine } from "./rsync.ts";
+import { makeFolder } from "./store.ts";
+import { flush, runTool } from "./tools.ts";
+
+/*
+ * A listing is a folder that describes live data. `all` has a sorted entry for each file, and
+ * `settled` has those that are sure to be different after any later write.
+ */
+
+/** The type, inode, ctime and name. No program can set a ctime. */
+const ENTRY = String.raw`%y %i %C@ %P\0`;
+/** Two writes within this time may leave the same ctime. */
+const SETTLE_MS = 2_000;
+const CLOCK_JUMP_MS = 1_000;
+/** On ext4, XFS, btrfs and F2FS, the first write through mmap after a flush changes the ctime. */
+const RELIABLE_TYPES: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x9123683e, 0xf2f52010]);
+
+const momentSchema = z.object({ boot: z.string(), dateMs: z.number(), uptimeMs: z.number() });
+export type Moment = Readonly<z.infer<typeof momentSchema>>;
+
+export function thisMoment(): Moment {
+  return { boot: bootId(), dateMs: Date.now(), uptimeMs: machineUptimeMs() };
+}
+
+/** Flushes and lists data that may be in use. Returns the moment before the flush. */
+export async function listRunning(
+  place: Place,
+  folder: string,
+  signal: AbortSignal,
+): Promise<Moment> {
+  const flushed = thisMoment();
+  await flush(place.live, signal);
+  // find fails if a file vanishes. What it leaves out counts as changed later.
+  await list(place, folder, flushed, signal, [0, 1]);
+  return flushed;
+}
+
+/** Lists the live data into `folder`. The data must have been flushed after `flushed`. */
+export async function list(
+  place: Place,
+  folder: string,
+  flushed: Moment,
+  signal: AbortSignal,
+  goodExits: readonly number[] = [0],
+): Promise<void> {
+  const [all, settled, moment] = [
+    join(folder, "all"),
+    join(folder, "settled"),
+    join(folder, "moment"),
+  ];
+  await makeFolder(place, folder);
+  await rm(moment, { force: true });
+  const isOld = ["!", "-newerct", `@${(flushed.dateMs - SETTLE_MS) / 1000}`];
+  const prints = ["-fprintf", all, ENTRY, ...isOld, "-fprintf", settled, ENTRY];
+  await runTool(["find", place.live, ...prints], signal, goodExits);
+  for (const file of [all, settled])
+    await runTool(["sort", "-z", "-S", "32M", "-T", folder, "-o", file, file], signal);
+  await writeFile(moment, JSON.stringify(flushed));
+}
+
+/** Whether the listing is complete, and every write since then shows in a new one. */
+export async function isReliable(place: Place, folder: string): Promise<boolean> {
+  const [before, now] = [readJsonFile(join(folder, "moment"), momentSchema), thisMoment()];
+  if (before?.boot !== now.boot) return false;
+  const jumpMs = now.dateMs - before.dateMs - (now.uptimeMs - before.uptimeMs);
+  if (Math.abs(jumpMs) > CLOCK_JUMP_MS) return false;
+  const { type } = await statfs(place.live, { bigint: true });
+  return RELIABLE_TYPES.has(Number(BigInt.asUintN(32, type))) && canConfine();
+}
+
+/** Writes the entries of `newer` that may have changed since `older` to the file `output`. */
+export async function writeChanges(
+  older: string,
+  newer: string,
+  output: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const files = [join(older, "settled"), join(newer, "all")];
+  await runTool(["sh", "-c", 'exec comm -z -13 "$1" "$2" > "$0"', output, ...files], signal);
+}

@@ -1,0 +1,53 @@
+import { statfs } from "node:fs/promises";
+import { pause } from "../../io/waits.ts";
+import { codeOf, fault, faultOf, OrchError } from "../../lib/errors.ts";
+import type { Place } from "./places.ts";
+import { makeFolder } from "./store.ts";
+
+const MIB = 1024 * 1024;
+/** Copies leave this much of a disk to the services and the node's log. */
+const RESERVE = { share: 0.05, maxBytes: 2048 * MIB };
+const LOOK_MS = 100;
+
+/** Throws OrchError `too-large` unless the store can take `bytes` more, and keep its reserve. */
+export async function requireRoom(place: Place, bytes: number): Promise<void> {
+  await makeFolder(place, place.store);
+  const { bavail, blocks, bsize } = await statfs(place.store);
+  const neededBytes =
+    Math.max(0, bytes) + Math.min(RESERVE.maxBytes, RESERVE.share * blocks * bsize);
+  if (bavail * bsize >= neededBytes) return;
+  const [freeMib, neededMib] = [Math.floor((bavail * bsize) / MIB), Math.ceil(neededBytes / MIB)];
+  const message = `The disk has no room for a copy of ${place.name}: ${freeMib} MiB are free, but it needs ${neededMib} MiB, including a reserve`;
+  const hint = `Free some space on the disk of ${place.store}.`;
+  throw new OrchError(fault("too-large", message, hint));
+}
+
+/**
+ * Runs `write`, and aborts its signal when a disk reaches its reserve. If room has run out, it calls
+ * `free` to delete the partial data, and throws.
+ */
+export async function keepingReserve<Result>(
+  places: readonly Place[],
+  signal: AbortSignal,
+  write: (signal: AbortSignal) => Promise<Result>,
+  free: () => Promise<unknown>,
+): Promise<Result> {
+  const [full, ended] = [new AbortController(), new AbortController()];
+  const watch = async (): Promise<void> => {
+    while (!ended.signal.aborted) {
+      for (const place of places) await requireRoom(place, 0);
+      await pause(LOOK_MS, ended.signal);
+    }
+  };
+  const watching = watch().catch((error: unknown) => full.abort(error));
+  try {
+    return await write(AbortSignal.any([signal, full.signal]));
+  } catch (error) {
+    const cause: unknown = full.signal.aborted ? full.signal.reason : error;
+    if (faultOf(cause).code === "too-large" || codeOf(cause) === "ENOSPC") await free();
+    throw cause;
+  } finally {
+    ended.abort();
+    await watching;
+  }
+}

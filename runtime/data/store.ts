@@ -1,0 +1,89 @@
+import { mkdir, rename, rm } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { readFileText, replaceFile, syncFolder } from "../../io/files.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import type { Place } from "./places.ts";
+import { flush, statOrNull } from "./tools.ts";
+
+/* The folders in a part's store. Each has the data itself under the name `data`. */
+
+export function captureFolder({ store }: Place): string {
+  return join(store, "capture");
+}
+
+export function incomingFolder({ store }: Place): string {
+  return join(store, "incoming");
+}
+
+/** This folder exists only while the generation is complete. */
+export function generationFolder({ store }: Place, generation: string): string {
+  return join(store, "generations", generation);
+}
+
+/** Where a generation is while it is written or deleted. */
+export function unfinishedFolder({ store }: Place, generation: string): string {
+  return join(store, "unfinished", generation);
+}
+
+export function dataIn(folder: string): string {
+  return join(folder, "data");
+}
+
+/** Creates a folder of a store, and those above it. Only root may enter them. */
+export async function makeFolder({ store }: Place, folder: string): Promise<void> {
+  await mkdir(dirname(dirname(store)), { recursive: true });
+  await mkdir(folder, { recursive: true, mode: 0o700 });
+}
+
+/** Flushes the unfinished generation, and gives it its name. */
+export async function finishGeneration(
+  place: Place,
+  generation: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const folder = generationFolder(place, generation);
+  await makeFolder(place, dirname(folder));
+  await flush(place.store, signal);
+  await rename(unfinishedFolder(place, generation), folder);
+  await syncFolder(dirname(folder));
+}
+
+/** Call this before writing incoming data. Returns its path, where earlier data may still be. */
+export async function openIncoming(place: Place): Promise<string> {
+  await unseal(place, incomingFolder(place));
+  return dataIn(incomingFolder(place));
+}
+
+/** Flushes the incoming data, and lets this operation install it. */
+export function sealIncoming(place: Place, operation: string, signal: AbortSignal): Promise<void> {
+  return seal(incomingFolder(place), operation, signal);
+}
+
+/** Returns the generation of the capture. Throws OrchError `not-found` if it is not complete. */
+export function requireCapture(place: Place): string {
+  const generation = sealOf(captureFolder(place));
+  if (generation !== null) return generation;
+  const message = `The node has no complete capture of ${place.name}`;
+  throw new OrchError(fault("not-found", message, "Try again."));
+}
+
+/** The operation that has completed the data in this folder. Null if it is not complete. */
+export function sealOf(folder: string): string | null {
+  return readFileText(join(folder, "seal"));
+}
+
+export async function seal(folder: string, operation: string, signal: AbortSignal): Promise<void> {
+  const stats = await statOrNull(dataIn(folder));
+  if (stats === null || !(stats.isDirectory() || stats.isFile())) {
+    const message = `No folder or file has arrived in ${folder}`;
+    throw new OrchError(fault("not-found", message, "Check the source of the data."));
+  }
+  await flush(folder, signal);
+  await replaceFile(join(folder, "seal"), operation, { sync: "folder" });
+}
+
+export async function unseal(place: Place, folder: string): Promise<void> {
+  await makeFolder(place, folder);
+  await rm(join(folder, "seal"), { force: true });
+  await syncFolder(folder);
+}

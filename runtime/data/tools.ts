@@ -1,0 +1,56 @@
+import type { Stats } from "node:fs";
+import { lstat } from "node:fs/promises";
+import { runProgram } from "../../io/programs.ts";
+import { codeOf, fault, OrchError } from "../../lib/errors.ts";
+import type { Command } from "../daemon/launch.ts";
+
+/* Programs walk the trees, so that the node's memory does not grow with the number of files. */
+
+const MAX_REASON_CHARACTERS = 500;
+
+/** Returns a program's output. Throws the signal's reason, or OrchError for another exit code. */
+export async function runTool(
+  [program, ...words]: Command,
+  signal: AbortSignal,
+  goodExits: readonly (number | string)[] = [0],
+): Promise<string> {
+  signal.throwIfAborted();
+  const env = { PATH: process.env["PATH"], LC_ALL: "C" };
+  const { stdout, stderr, end } = await runProgram(program, words, { cwd: "/", env, signal });
+  signal.throwIfAborted();
+  if (goodExits.includes(end)) return stdout;
+  const reason = stderr.slice(0, MAX_REASON_CHARACTERS).trim().replaceAll("\n", "; ");
+  const message = `Cannot work on the data: ${reason || `${program} ended with ${end}`}`;
+  const hint = end === "ENOENT" ? `Install ${program} on that node.` : "Check that node's disk.";
+  const isFull = /No space left on device|Disk quota exceeded/u.test(stderr);
+  throw new OrchError(fault(isFull ? "too-large" : "data-unwritable", message, hint));
+}
+
+/** Describes the path itself, also if it is a link. Null if nothing is there. */
+export async function statOrNull(path: string): Promise<Stats | null> {
+  try {
+    return await lstat(path);
+  } catch (error) {
+    if (codeOf(error) === "ENOENT" || codeOf(error) === "ENOTDIR") return null;
+    throw error;
+  }
+}
+
+/** Deletes a tree or file, if it exists. It follows no link in the tree. */
+export async function removeTree(
+  path: string,
+  signal: AbortSignal = new AbortController().signal,
+): Promise<void> {
+  if ((await statOrNull(path)) === null) return;
+  await runTool(["rm", "-rf", "--one-file-system", "--", path], signal);
+}
+
+/** Writes all changes in the file system of `path` to its disk. */
+export async function flush(path: string, signal: AbortSignal): Promise<void> {
+  await runTool(["sync", "--file-system", "--", path], signal);
+}
+
+/** The space that a tree takes on the disk, or 0 if it is missing. Files may vanish meanwhile. */
+export async function treeBytes(path: string, signal: AbortSignal): Promise<number> {
+  return Number.parseInt(await runTool(["du", "-sxB1", "--", path], signal, [0, 1]), 10) || 0;
+}

@@ -1,0 +1,131 @@
+import { hostname } from "node:os";
+import type Docker from "dockerode";
+import { z } from "zod";
+import { OrchError } from "../../lib/errors.ts";
+import type { EngineAddress } from "./address.ts";
+import { CALL_MS, connect, statusOf, unavailable, withTimeout } from "./client.ts";
+import { CLUSTER_LABEL } from "./spec.ts";
+import { dockerVolumes } from "./volume-store.ts";
+
+export interface VolumeDriver {
+  readonly name: string;
+  readonly options: Readonly<Record<string, string>>;
+}
+
+export interface MountingContainer {
+  readonly id: string;
+  readonly name: string;
+  readonly isPaused: boolean;
+  readonly mounts: readonly {
+    readonly volume: string | null;
+    readonly source: string;
+    readonly isWritable: boolean;
+  }[];
+}
+
+const infoSchema = z.object({ Name: z.string(), DockerRootDir: z.string() });
+
+/** What copies and moves need from an engine. All methods throw OrchError. */
+export class DataEngine {
+  readonly #address: EngineAddress;
+  readonly #client: Docker;
+
+  constructor(address: EngineAddress) {
+    this.#address = address;
+    this.#client = connect(address);
+  }
+
+  /** The folder with the engine's data. Null if it is on another machine. */
+  async folder(): Promise<string | null> {
+    const info = await this.#call<unknown>("describe itself", () => this.#client.info());
+    const { Name, DockerRootDir } = infoSchema.parse(info);
+    return Name === hostname() ? DockerRootDir : null;
+  }
+
+  /** Null if the volume does not exist. */
+  async volume(name: string): Promise<{ driver: VolumeDriver; folder: string } | null> {
+    const volume = this.#client.getVolume(name);
+    const found = await this.#call(`inspect ${name}`, () => volume.inspect(), [404]);
+    if (found === null) return null;
+    const driver = { name: found.Driver, options: found.Options ?? {} };
+    return { driver, folder: found.Mountpoint };
+  }
+
+  /** Creates a local volume, unless it exists. */
+  async createVolume(
+    name: string,
+    labels: Readonly<Record<string, string>>,
+    options: VolumeDriver["options"],
+  ): Promise<void> {
+    if ((await this.volume(name)) !== null) return;
+    const body = { Name: name, Driver: "local", Labels: labels, DriverOpts: options };
+    await this.#call(`create ${name}`, () => this.#client.createVolume(body));
+  }
+
+  removeVolume(name: string): Promise<void> {
+    return dockerVolumes(this.#client).remove(name);
+  }
+
+  /** Removes the ended containers of orch that have the volume, because they prevent its removal. */
+  async releaseVolume(name: string): Promise<void> {
+    const filters = { volume: [name], label: [CLUSTER_LABEL] };
+    for (const { Id } of await this.#list({ all: true, filters })) {
+      // Without `force`, the engine refuses to remove a container that runs.
+      const container = this.#client.getContainer(Id);
+      await this.#call<unknown>("remove a container", () => container.remove(), [404, 409]);
+    }
+  }
+
+  /** The containers that run or are paused. */
+  async containers(): Promise<readonly MountingContainer[]> {
+    const listed = await this.#list({ all: true, filters: { status: ["running", "paused"] } });
+    return listed.map(({ Id, Names, State, Mounts }) => ({
+      id: Id,
+      name: Names[0]?.replace(/^\//u, "") ?? Id,
+      isPaused: State === "paused",
+      mounts: Mounts.map(({ Name, Source, RW }) => ({
+        volume: Name || null,
+        source: Source,
+        isWritable: RW,
+      })),
+    }));
+  }
+
+  /** Returns false if the container has ended, or somebody else has paused it. */
+  async pause(id: string): Promise<boolean> {
+    const call = (): Promise<boolean> =>
+      this.#client
+        .getContainer(id)
+        .pause()
+        .then(() => true);
+    return (await this.#call("pause a container", call, [404, 409])) !== null;
+  }
+
+  /** Does nothing if the container is not paused. */
+  async resume(id: string): Promise<void> {
+    const container = this.#client.getContainer(id);
+    const call = (): Promise<unknown> =>
+      container.unpause().catch(async (error: unknown) => {
+        if ((await container.inspect()).State.Paused) throw error;
+      });
+    await this.#call("resume a container", call, [404]);
+  }
+
+  async #list(options: Docker.ContainerListOptions): Promise<readonly Docker.ContainerInfo[]> {
+    return (await this.#call("list containers", () => this.#client.listContainers(options))) ?? [];
+  }
+
+  /** Returns null if the engine answers with one of the `expected` statuses. */
+  async #call<T>(
+    what: string,
+    call: () => Promise<T>,
+    expected: readonly number[] = [],
+  ): Promise<T | null> {
+    try {
+      return await withTimeout(CALL_MS, call);
+    } catch (error) {
+      if (expected.includes(statusOf(error) ?? 0)) return null;
+      throw new OrchError(unavailable(this.#address, what, error), error);
+    }
+  }
+}
