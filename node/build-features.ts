@@ -33,6 +33,7 @@ import { taskChannels } from "./features/streams/task-channels.ts";
 import { taskLogs } from "./features/streams/task-logs.ts";
 import { TaskMeter } from "./features/streams/task-meter.ts";
 import { taskPorts } from "./features/streams/task-ports.ts";
+import { dataOrders } from "./features/volumes/data-orders.ts";
 import { nodeVolumes } from "./features/volumes/node-volumes.ts";
 import { Upgrader } from "./host/upgrade/upgrader.ts";
 
@@ -69,8 +70,10 @@ export function buildFeatures(parts: FeatureParts): Features {
     onSurvey: (report) => loop.deliver({ kind: "ingress-surveyed", report }),
   });
   const doctor = new NodeDoctor(peers, loop, overlay, settings, ingress);
+  const images = imageFeatures(parts, artifacts);
   return {
-    ...imageFeatures(parts, artifacts),
+    ...images,
+    takeOrders: dataOrders({ ...parts, ...images, artifacts }),
     get featureLevel() {
       return loop.node.featureLevel;
     },
@@ -113,7 +116,7 @@ export function buildFeatures(parts: FeatureParts): Features {
 function imageFeatures(
   parts: FeatureParts,
   artifacts: Artifacts,
-): Pick<Features, "registries" | "uploads" | "images" | keyof Supplies | "start"> {
+): Pick<Features, "registries" | "uploads" | "images" | "supply" | "folders" | "start"> {
   const { loop: local, peers, engines } = parts;
   const survey = imageSurvey(peers, local, engines);
   const inventory = new Inventory(peers.self, local, artifacts);

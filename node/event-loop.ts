@@ -15,6 +15,7 @@ import type {
 import type { FileStore } from "../runtime/file-store.ts";
 import { every } from "../runtime/pulse.ts";
 import type { ClusterState } from "../state/cluster.ts";
+import type { DataOrder } from "../state/data/records.ts";
 import { epochMs, machineDateMs } from "../runtime/clock.ts";
 import { Histogram } from "../lib/histogram.ts";
 import type { Engines } from "../runtime/engines.ts";
@@ -75,10 +76,11 @@ export interface LoopParts {
   readonly log: (line: string) => void;
 }
 
-/** What brings images and folders from other nodes. */
+/** What brings images, folders and data from other nodes. */
 export interface Supplies {
   readonly supply: ImageSupply;
   readonly folders: EngineStepsParts["folders"];
+  readonly takeOrders: (orders: readonly DataOrder[]) => void;
 }
 
 /**
@@ -92,6 +94,8 @@ export class NodeLoop implements LocalNode, Inbox {
   readonly #messenger: Messenger;
   #network: Network | null = null;
   #supplies: Supplies | null = null;
+  /** Orders can arrive before `start`. */
+  #orders: readonly DataOrder[] = [];
   #inbox: NodeInput[] = [];
   #stopped = false;
   #hasLeft = false;
@@ -162,6 +166,7 @@ export class NodeLoop implements LocalNode, Inbox {
   /** Starts the timers, watches the engines and connects to the network. */
   start(network: Network, supplies: Supplies | null = null): void {
     this.#supplies = supplies;
+    supplies?.takeOrders(this.#orders);
     this.#network = network;
     this.#admit();
     const { engines, measure } = this.#parts;
@@ -181,6 +186,7 @@ export class NodeLoop implements LocalNode, Inbox {
     for (const stop of this.#stopTimers) stop();
     this.#lists.stop();
     this.#fetching?.abort();
+    this.#supplies?.takeOrders([]);
   }
 
   /**
@@ -365,6 +371,10 @@ export class NodeLoop implements LocalNode, Inbox {
         return;
       case "overlay":
         this.#parts.overlay.update(effect);
+        return;
+      case "data-orders":
+        this.#orders = effect.orders;
+        this.#supplies?.takeOrders(effect.orders);
         return;
       case "gossip":
         this.#network?.gossip(encodeDigest(effect.digest));

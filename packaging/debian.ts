@@ -30,7 +30,8 @@ Maintainer: The orch project
 Section: admin
 Priority: optional
 Depends: libc6 (>= 2.28), libgcc-s1, libstdc++6, conntrack, iproute2, iptables, kmod, nftables, wireguard-tools
-Recommends: ca-certificates
+Recommends: ca-certificates, rsync
+Suggests: restic
 Suggests: docker.io | docker-ce | podman, haproxy, wireguard-go
 Description: container orchestrator with no special machines
  orch runs Compose files on a cluster of machines. Every node runs the same

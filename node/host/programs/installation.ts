@@ -27,17 +27,20 @@ interface Machine {
 
 /** Why a node on this machine cannot install the program. Null if it can. */
 export function obstacleOf(program: Program, machine: Machine): Fault | null {
-  const { package: name } = PROGRAMS[program];
-  const refusal = (reason: string): Fault => {
-    const how =
-      machine.family === null
-        ? `Install the package ${name} there.`
-        : `Run \`${commandOf(machine.family, [name])}\` there as root.`;
-    return fault("conflict", `The node cannot install ${program}, because ${reason}`, how);
-  };
+  const how = byHand(program, machine);
+  const refusal = (reason: string): Fault =>
+    fault("conflict", `The node cannot install ${program}, because ${reason}`, how);
   if (machine.family === null) return refusal("orch does not know its distribution");
   if (!machine.isRoot) return refusal("it does not run as root");
   return machine.hasSystemd ? null : refusal("its machine does not run systemd");
+}
+
+/** The hint that says how a person installs the program. */
+export function byHand(program: Program, { family }: Machine = thisMachine()): string {
+  const { package: name } = PROGRAMS[program];
+  return family === null
+    ? `Install the package ${name} there.`
+    : `Run \`${commandOf(family, [name])}\` there as root.`;
 }
 
 export async function programState(program: Program): Promise<ProgramView> {
@@ -53,8 +56,16 @@ export async function programState(program: Program): Promise<ProgramView> {
   return { state: log === null ? "missing" : "failed", output, obstacle };
 }
 
-/** Does nothing if the program is there, on its way, or out of reach. Calls must not overlap. */
-export async function beginInstallation(program: Program): Promise<void> {
+let turn: Promise<unknown> = Promise.resolve();
+
+/** Does nothing if the program is there, on its way, or out of reach. */
+export function beginInstallation(program: Program): Promise<void> {
+  const begun = turn.then(() => beginAlone(program));
+  turn = begun.catch(() => undefined);
+  return begun;
+}
+
+async function beginAlone(program: Program): Promise<void> {
   const { state, obstacle } = await programState(program);
   const { family } = thisMachine();
   if (state === "installed" || state === "installing" || obstacle !== null || family === null)

@@ -18,14 +18,9 @@ export const PROGRAM = {
 } as const;
 
 export function nodePrograms(peers: Peers): Inspector["askProgram"] {
-  let turn: Promise<unknown> = Promise.resolve();
   const asker = peers.question(PROGRAM, async ({ program, install }) => {
-    const answer = turn.then(async () => {
-      if (install) await beginInstallation(program);
-      return programState(program);
-    });
-    turn = answer.catch(() => undefined);
-    return answer;
+    if (install) await beginInstallation(program);
+    return programState(program);
   });
   return async (node, asked, leftMs) => {
     try {

@@ -1,0 +1,50 @@
+import { assert } from "../../../lib/assert.ts";
+import type { Program } from "../../../lib/programs.ts";
+import type { Work } from "../../../runtime/data/work.ts";
+import type { DataOrder, DataResult, OrderOf } from "../../../state/data/records.ts";
+import type { FeatureParts } from "../../build-features.ts";
+import type { Supplies } from "../../event-loop.ts";
+import { ensureProgram } from "../../host/programs/ensure.ts";
+import type { Artifacts } from "../artifacts/artifacts.ts";
+import type { RunnerParts } from "./runner.ts";
+
+export interface HandlerParts extends FeatureParts, Pick<Supplies, "supply" | "folders"> {
+  readonly artifacts: Artifacts;
+}
+
+type Kind = DataOrder["kind"];
+type Handlers = {
+  readonly [Each in Kind]?: (order: OrderOf<Each>, work: Work) => Promise<DataResult>;
+};
+
+/** The node installs these before the handler runs. */
+const NEEDS: Readonly<Partial<Record<Kind, Program>>> = {
+  capture: "rsync",
+  fetch: "rsync",
+  stage: "rsync",
+  upload: "restic",
+  download: "restic",
+};
+
+function handlersOf(_parts: HandlerParts): Handlers {
+  return {};
+}
+
+/** Returns the function that passes each order to its handler. */
+export function performer(parts: HandlerParts): RunnerParts["perform"] {
+  const handlers = handlersOf(parts);
+  const handle = <Each extends Kind>(
+    kind: Each,
+    order: OrderOf<Each>,
+    work: Work,
+  ): Promise<DataResult> => {
+    const handler = handlers[kind];
+    assert(handler !== undefined, "each kind of order has a handler");
+    return handler(order, work);
+  };
+  return async (order, work) => {
+    const program = NEEDS[order.kind];
+    if (program !== undefined) await ensureProgram(program, work.signal);
+    return handle(order.kind, order, work);
+  };
+}
