@@ -174,6 +174,8 @@ export interface ContainerStatus {
   readonly isOutOfMemory?: true;
   /** Set if the container is known to have a writable volume, also one that its image declares. */
   readonly hasVolumes?: true;
+  /** Where it writes to anonymous volumes of its slot, sorted. Absent if that is not known. */
+  readonly anonymous?: readonly string[];
   /** The engine's id of the container. Absent for a process. */
   readonly containerId?: string;
   readonly startedAtMs: number | null;

@@ -267,6 +267,9 @@ export class SessionClient {
       // The next tick opens another session, with the facts that the lower level has left out.
       if (newerPart(nodeFactsSchema, this.#facts, this.#featureLevel) !== null)
         this.#state = "closed";
+      // Messages of the lower level have left out the anonymous volumes.
+      for (const report of this.#context.reports())
+        if (report.anonymous !== undefined) this.#unsent.set(report.task, report);
       this.#featureLevel = update.featureLevel;
     }
     return update;

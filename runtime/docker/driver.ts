@@ -46,6 +46,7 @@ import {
   refusal,
   statusFrom,
   volumesFrom,
+  anonymousFrom,
 } from "./spec.ts";
 import { Images } from "./images/images.ts";
 import { DockerStorage } from "./images/cleanup.ts";
@@ -452,12 +453,16 @@ export class DockerDriver implements Driver {
   async #inspect(containerId: string, task: TaskId): Promise<ContainerStatus | null> {
     try {
       const container = this.#client.getContainer(containerId);
-      const { Mounts, State, Config } = await withTimeout(CALL_MS, (abortSignal) =>
+      const { Mounts, State, Config, HostConfig } = await withTimeout(CALL_MS, (abortSignal) =>
         container.inspect({ abortSignal }),
       );
       this.#hooks.note(task, Config.Labels);
       this.#interruptions.noteSignal(containerId, Reflect.get(Config, "StopSignal"));
-      const status = { ...statusFrom(task, State), ...volumesFrom(Mounts) };
+      const status = {
+        ...statusFrom(task, State),
+        ...volumesFrom(Mounts),
+        ...anonymousFrom(Config.Labels, Mounts, HostConfig),
+      };
       if (status.health !== null)
         this.#checks.follow(containerId, () => this.#survey.refresh(containerId, task));
       return this.#hooks.explained(await this.#interruptions.judge(containerId, status));

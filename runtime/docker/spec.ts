@@ -12,6 +12,7 @@ import { lostChainsHint } from "./network-options.ts";
 import { logConfig, withOptions } from "./options.ts";
 import { originOf, type Owner } from "../owner.ts";
 import { swarmLabels } from "../../state/tasks/swarm-identity.ts";
+import { plainTarget } from "../../state/tasks/volume.ts";
 
 type EngineCheck = NonNullable<ContainerCreateOptions["Healthcheck"]> & {
   readonly StartInterval: number;
@@ -212,6 +213,31 @@ export function volumesFrom(mounts: unknown): Pick<ContainerStatus, "hasVolumes"
   const has =
     Array.isArray(mounts) && mounts.some((each) => writableVolume.safeParse(each).success);
   return has ? { hasVolumes: true } : {};
+}
+
+const mountedVolume = writableVolume.extend({ Name: z.string(), Destination: z.string() });
+const askedMounts = z.object({
+  Mounts: z.array(z.object({ Source: z.string().optional(), Target: z.string() })),
+});
+
+/** Finds the volumes that orch has named for the container's slot. */
+export function anonymousFrom(
+  labels: ListedContainer["Labels"] | undefined,
+  mounts: unknown,
+  config: unknown,
+): Pick<ContainerStatus, "anonymous"> {
+  const slot = labels?.[SLOT_LABEL];
+  if (slot === undefined || !Array.isArray(mounts)) return {};
+  const targets = mounts.flatMap((each) => {
+    const { data } = mountedVolume.safeParse(each);
+    if (data === undefined || /^(.+)_[0-9a-f]{16}$/u.exec(data.Name)?.[1] !== slot) return [];
+    // The name is made of the target as it was written, but the engine lists it in its normal form.
+    const asked = askedMounts
+      .safeParse(config)
+      .data?.Mounts.find(({ Source }) => Source === data.Name);
+    return plainTarget(asked?.Target ?? data.Destination);
+  });
+  return { anonymous: targets.toSorted() };
 }
 
 /** Engines without health checks leave this out, and Podman writes an empty status. */

@@ -14,6 +14,7 @@ import type {
 } from "../engine.ts";
 import { exitMessage } from "../exit-message.ts";
 import { originOf, type Owner } from "../owner.ts";
+import { anonymousTargets } from "../../state/tasks/volume.ts";
 
 /**
  * An engine that only simulates containers. The simulator runs it in virtual time, demos and tests
@@ -26,7 +27,8 @@ import { originOf, type Owner } from "../owner.ts";
  *   print <words…>             writes one line, then runs forever
  *   env <name>                 writes the value of that variable, then runs forever
  *   anything else              runs forever; a stop ends it with code 143
- * The image `missing` and the command `missing` do not exist.
+ * The image `missing` and the command `missing` do not exist. An image whose name begins with
+ * `volume` declares a volume at /data.
  *
  * If the service has a health check, the words of its test decide on the health of each run:
  *   CMD pass [after <ms>]      healthy from that time on
@@ -272,6 +274,7 @@ export class MemoryEngine implements Engine {
       health: hasCheck(container.spec) ? "starting" : null,
       startedAtMs: now,
       finishedAtMs: null,
+      ...volumesOf(container.spec),
     };
     this.#tell(container);
     this.#check(container);
@@ -372,6 +375,20 @@ export class MemoryEngine implements Engine {
   #tell({ status, owner }: MemoryContainer): void {
     this.#machine.listener?.(status, owner);
   }
+}
+
+function volumesOf({
+  image,
+  volumes,
+  oneOff,
+}: ContainerSpec): Pick<ContainerStatus, "anonymous" | "hasVolumes"> {
+  const isDeclared =
+    image?.startsWith("volume") === true && !volumes.some(({ target }) => target === "/data");
+  const targets = [...anonymousTargets(volumes), ...(isDeclared ? ["/data"] : [])];
+  return {
+    anonymous: oneOff === undefined ? targets.toSorted() : [],
+    ...(isDeclared && { hasVolumes: true }),
+  };
 }
 
 function hasCheck({ health }: ContainerSpec): boolean {

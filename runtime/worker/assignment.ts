@@ -92,6 +92,7 @@ function assignmentOf(task: Task, node: NodeRecord, state: Known): Assignment {
     isOrdered: spec.dependsOn.length > 0 || spec.oneOff !== undefined,
     released: task.released,
     ...(startsOnce(spec) && { startsOnce: true }),
+    ...(task.volumesSinceMs !== undefined && { hadAnonymous: true }),
     ...probeOf(task, state),
   };
 }

@@ -6,6 +6,8 @@ import { healthOf, withHealth } from "./health.ts";
 import { type EndedAttempt, restartDecision } from "./restart.ts";
 import type { WorkerTask } from "./task.ts";
 import { updateReport, endBackOff, backOff } from "./task.ts";
+import { same } from "../../state/equal.ts";
+import { MAX_VOLUMES } from "../../state/schemas/service.ts";
 
 /** This file updates a task's report when an attempt begins or ends. */
 
@@ -26,6 +28,7 @@ export function recordStart(
   task.exitPending = true;
   if (report.state === "stopping") return;
   if (seen?.hasVolumes === true) updateReport(task, { hasVolumes: true });
+  if (seen?.anonymous !== undefined) noteAnonymous(task, seen.anonymous);
   if (report.state === "running" && report.pause === null) {
     updateReport(task, conditionOf(task, seen, now));
     return;
@@ -40,6 +43,14 @@ export function recordStart(
     ...conditionOf(task, seen, now),
     startedAtMs: Math.min(startedAtMs, now),
   });
+}
+
+/** Most tasks have no anonymous volumes. They say so only if their slot had some. */
+function noteAnonymous(task: WorkerTask, targets: readonly string[]): void {
+  if (targets.length === 0 && task.assignment?.hadAnonymous !== true) return;
+  // An image may declare more volumes than a report can hold.
+  const anonymous = targets.slice(0, MAX_VOLUMES);
+  if (!same(task.report.anonymous, anonymous)) updateReport(task, { anonymous });
 }
 
 /** A task that keeps failing runs most of the time, so its message keeps the last cause. */

@@ -31,16 +31,39 @@ export function volumesOn(
   node: NodeId | null,
   change: Change,
 ): Pick<Task, "volumesSinceMs"> {
-  const record =
-    node === null || tables.volumes.rows.size === 0 ? undefined : recordOf(tables, slot);
-  if (record?.anonymous === undefined) return {};
-  return { volumesSinceMs: record.node === node ? record.anonymous.sinceMs : change.timeMs };
+  const home = node === null ? null : homeOf(tables, slot);
+  return home === null ? {} : { volumesSinceMs: home.node === node ? home.sinceMs : change.timeMs };
+}
+
+/** Returns where the slot's newest anonymous volumes are. Null if it is not known to have any. */
+function homeOf(
+  tables: Tables,
+  slot: Slot,
+): { readonly node: NodeId | null; readonly sinceMs: number } | null {
+  const record = tables.volumes.rows.size === 0 ? undefined : recordOf(tables, slot);
+  if (record?.anonymous) return { node: record.node, sinceMs: record.anonymous.sinceMs };
+  // After the record has gone, the slot's very first volumes must not come back.
+  const last = tables.tasks
+    .ofSlot(slot.job, slot.service, slot.slot)
+    .findLast(({ anonymous, trial }) => anonymous !== undefined && trial === undefined);
+  if (last?.spec.type !== "service") return null;
+  const firstMs = tables.serviceRecords.of(slot.job, slot.service)?.volumesSinceMs ?? 0;
+  return last.createdAtMs < firstMs
+    ? null
+    : { node: last.node, sinceMs: last.volumesSinceMs ?? firstMs };
+}
+
+/** Only the containers of a replicated service have a record. Undefined means no news. */
+function targetsOf({ spec, anonymous, volumesSinceMs }: Task): Task["anonymous"] {
+  if (spec.type === "service" && spec.image !== null) return anonymous;
+  return volumesSinceMs === undefined ? undefined : [];
 }
 
 /** Called when a task has changed. A task on trial may still fail, so its volumes do not count. */
 export function followAnonymous(tables: Tables, task: Task, change: Change): void {
-  const { job, service, slot, anonymous: targets, spec } = task;
-  if (targets === undefined || task.trial !== undefined || spec.type !== "service") return;
+  const { job, service, slot } = task;
+  const targets = targetsOf(task);
+  if (targets === undefined || task.trial !== undefined) return;
   const node = task.node === null ? undefined : tables.nodes.rows.get(task.node);
   if (node === undefined || task.desired === "stopped" || task.state !== "running") return;
   const old = recordOf(tables, task);

@@ -282,6 +282,8 @@ export const assignmentSchema = z.object({
   released: releasedSchema,
   /** Set if the container must never start a second time: batch work without retries. */
   startsOnce: since(2, z.literal(true).optional()),
+  /** Set if the slot had anonymous volumes, so that the worker also reports having none. */
+  hadAnonymous: since(3, z.literal(true).optional()),
   /** Set if the worker must report the ports on which the task listens. */
   probe: since(
     2,

@@ -127,6 +127,18 @@ export function anonymousName(job: string, service: string): string {
   return `${job}.${service}:anonymous`;
 }
 
+/** Returns the target of an anonymous volume as records have it: without a slash at the end. */
+export function plainTarget(target: string): string {
+  return target.replace(/\/+$/, "");
+}
+
+/** Returns where these mounts write to anonymous volumes. An image may declare more of them. */
+export function anonymousTargets(volumes: readonly VolumeSpec[]): readonly string[] {
+  return volumes.flatMap((volume) =>
+    volume.kind === "anonymous" && !volume.readOnly ? plainTarget(volume.target) : [],
+  );
+}
+
 /** Returns the slot under which the data of a task in `slot` is recorded. */
 export function dataSlot({ isRelative }: Pick<DataMount, "isRelative">, slot: number): number {
   return isRelative ? 1 : slot;
@@ -154,11 +166,16 @@ export function lacksVolume({ volumes }: NodeRecord, name: string): boolean {
 }
 
 /** Describes the anonymous volumes that a task would not take to another node. Null if none. */
-export function anonymousData({ spec: { volumes, options }, hasVolumes }: Task): string | null {
+export function anonymousData({
+  spec: { volumes, options },
+  hasVolumes,
+  anonymous,
+}: Task): string | null {
   const written = volumes.filter((volume) => "readOnly" in volume && !volume.readOnly);
-  const targets = written.flatMap(({ kind, target }) => (kind === "anonymous" ? target : []));
+  const targets =
+    anonymous ?? written.flatMap(({ kind, target }) => (kind === "anonymous" ? target : []));
   if (targets.length > 0) return `its anonymous volume at ${targets.join(" and ")}`;
-  if (hasVolumes !== true) return null;
+  if (hasVolumes !== true || anonymous !== undefined) return null;
   // A worker reports only that the container writes to some volume.
   const hasOthers = written.some(({ kind }) => kind === "named") || "volumesFrom" in options;
   return hasOthers
