@@ -46,7 +46,7 @@ export const volumeSurveySchema = shape("VolumeSurvey", {
 });
 export interface VolumeSurveyView extends DataOf<typeof volumeSurveySchema> {}
 
-const volumeParams = z.strictObject({
+export const volumeParams = z.strictObject({
   name: z.string().min(1).max(5_000).describe("The volume's name, as in the list"),
 });
 

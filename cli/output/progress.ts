@@ -64,6 +64,17 @@ export class Progress {
     this.#draw();
   }
 
+  /** Prints the text at Ctrl-C. Returns a function that undoes this. */
+  noteAtInterrupt(text: string): () => void {
+    const explain = (): void => {
+      this.close();
+      this.note(text);
+      if (process.listenerCount("SIGINT") === 0) process.kill(process.pid, "SIGINT");
+    };
+    process.once("SIGINT", explain);
+    return () => process.off("SIGINT", explain);
+  }
+
   /** Removes all live lines, for example before a question. A later `set` starts again. */
   close(): void {
     if (this.#timer !== null) clearInterval(this.#timer);

@@ -1,12 +1,19 @@
 import type { Command } from "commander";
 import type { VolumeForgetFlags } from "../commands/jobs/volume.ts";
 import type { VolumeRmFlags } from "../commands/jobs/volume-rm.ts";
-import { withContext } from "../context.ts";
+import type { MoveFlags, OperationFlags } from "../commands/volumes/operations.ts";
+import type { PruneFlags } from "../commands/volumes/prune.ts";
+import type { RecoverFlags } from "../commands/volumes/recover.ts";
+import { collect, withContext } from "../context.ts";
+
+const VOLUME = "a name from `orch volume ls`, such as shop_db, shop:./uploads or shop.redis";
+const DETACH = "do not wait; the cluster goes on with it";
+const YES = "do not ask; without a terminal, this is needed";
 
 export function addVolume(program: Command): void {
   const volume = program
     .command("volume")
-    .summary("show where the data of services is, or delete it")
+    .summary("show, move, copy, recover or delete the data of services")
     .description(
       "Shows which node has the data of a service. A task with data runs only on that node.",
     )
@@ -26,12 +33,25 @@ export function addVolume(program: Command): void {
       const { volumeInspect } = await import("../commands/jobs/volume.ts");
       await withContext(command, (context) => volumeInspect(context, name));
     });
+  addOperations(volume);
+  volume
+    .command("prune")
+    .description(
+      "delete old data that moves and recoveries have kept, and unwanted copies; asks first",
+    )
+    .argument("[volume]", VOLUME)
+    .option("--node <node>", "only the data on this node")
+    .option("-y, --yes", YES)
+    .action(async (name: string | undefined, flags: PruneFlags, command: Command) => {
+      const { volumePrune } = await import("../commands/volumes/prune.ts");
+      await withContext(command, (context) => volumePrune(context, name, flags));
+    });
   volume
     .command("rm")
     .description("delete volumes with their data on all nodes, if no job uses them; asks first")
     .argument("[name...]")
     .option("--anonymous", "delete the anonymous volumes of all removed jobs")
-    .option("-y, --yes", "do not ask; without a terminal, this is needed")
+    .option("-y, --yes", YES)
     .action(async (names: string[], flags: VolumeRmFlags, command: Command) => {
       const { volumeRm } = await import("../commands/jobs/volume-rm.ts");
       await withContext(command, (context) => volumeRm(context, names, flags));
@@ -45,4 +65,46 @@ export function addVolume(program: Command): void {
       const { volumeForget } = await import("../commands/jobs/volume.ts");
       await withContext(command, (context) => volumeForget(context, name, flags));
     });
+}
+
+function addOperations(volume: Command): void {
+  const add = (name: string, description: string): Command =>
+    volume
+      .command(name)
+      .description(description)
+      .argument("<volume>", VOLUME)
+      .option("--slot <n>", "the replica, if each has its own data");
+  add("move", "move a volume to another node, with its services and their other data")
+    .argument("<node>", "name or id")
+    .option(
+      "--with <path>",
+      "also move this absolute path of the machine; can be repeated",
+      collect,
+    )
+    .option("-d, --detach", DETACH)
+    .action(async (name: string, node: string, flags: MoveFlags, command: Command) => {
+      const { volumeMove } = await import("../commands/volumes/operations.ts");
+      await withContext(command, (context) => volumeMove(context, name, node, flags));
+    });
+  add("copy", "copy a volume to other nodes now; its services pause briefly")
+    .option("-d, --detach", DETACH)
+    .action(async (name: string, flags: OperationFlags, command: Command) => {
+      const { volumeCopy } = await import("../commands/volumes/operations.ts");
+      await withContext(command, (context) => volumeCopy(context, name, flags));
+    });
+  add("recover", "start from the newest copy of a volume; says what is lost, and asks first")
+    .option("--from <node>", "use what this node keeps, even if the volume's own node is up")
+    .option("--generation <name>", "which data, if the node keeps several versions")
+    .option("-y, --yes", YES)
+    .option("-d, --detach", DETACH)
+    .action(async (name: string, flags: RecoverFlags, command: Command) => {
+      const { volumeRecover } = await import("../commands/volumes/recover.ts");
+      await withContext(command, (context) => volumeRecover(context, name, flags));
+    });
+  add("cancel", "end a move, copy, recovery, backup or restore; the data stays as it was").action(
+    async (name: string, flags: OperationFlags, command: Command) => {
+      const { volumeCancel } = await import("../commands/volumes/operations.ts");
+      await withContext(command, (context) => volumeCancel(context, name, flags));
+    },
+  );
 }

@@ -14,13 +14,9 @@ export class JobProgress extends Progress {
 
   /** Says at Ctrl-C that only the wait ends. Returns a function that undoes this. */
   explainInterrupt(job: string): () => void {
-    const explain = (): void => {
-      this.close();
-      this.note(`The deployment goes on. \`orch job status ${job}\` shows its outcome.`);
-      if (process.listenerCount("SIGINT") === 0) process.kill(process.pid, "SIGINT");
-    };
-    process.once("SIGINT", explain);
-    return () => process.off("SIGINT", explain);
+    return this.noteAtInterrupt(
+      `The deployment goes on. \`orch job status ${job}\` shows its outcome.`,
+    );
   }
 
   show({ job, tasks, conditions }: Seen): void {

@@ -66,6 +66,17 @@ export type Query =
   | { readonly kind: "task"; readonly task: string }
   /** Asks where data is. `volume`: only the data with this name, or null for all. */
   | { readonly kind: "volumes"; readonly volume: string | null }
+  /** The same with copies, operations and kept data. `volume` may be a short name. */
+  | { readonly kind: "volume-data"; readonly volume: string | null }
+  /** Asks for the operations of one request, or for all if `index` is null. */
+  | { readonly kind: "data-operations"; readonly index: number | null }
+  | {
+      readonly kind: "recovery-plan";
+      readonly volume: string;
+      readonly slot: number;
+      readonly from: string | null;
+      readonly generation: string | null;
+    }
   /** Asks which jobs mount which named volumes. */
   | { readonly kind: "volume-users" }
   | { readonly kind: "services" }

@@ -88,6 +88,18 @@ const query: z.ZodType<Query> = z.discriminatedUnion("kind", [
   since(3, z.object({ kind: z.literal("present-builds"), spec: jobSpecSchema })),
   since(2, z.object({ kind: z.literal("present-spec"), job: text })),
   since(2, z.object({ kind: z.literal("volume-users") })),
+  since(3, z.object({ kind: z.literal("volume-data"), volume: text.nullable() })),
+  since(3, z.object({ kind: z.literal("data-operations"), index: count.nullable() })),
+  since(
+    3,
+    z.object({
+      kind: z.literal("recovery-plan"),
+      volume: text,
+      slot: count,
+      from: text.nullable(),
+      generation: text.nullable(),
+    }),
+  ),
   since(3, z.object({ kind: z.literal("conditions") })),
   since(2, z.object({ kind: z.literal("path-search"), spec: jobSpecSchema })),
   z.object({ kind: z.literal("task"), task: text }),

@@ -114,7 +114,8 @@ function measure(tables: Tables, operation: DataOperation, change: Change): void
   for (const [volume, record] of withRecords(tables, operation)) {
     const bytes = bytesOf(volume, result);
     const pause = result?.pauseMs === undefined ? {} : { pauseMs: result.pauseMs };
-    if (bytes !== null) tables.putVolume({ ...record, bytes, ...pause }, change, null);
+    const capture = operation.phase === "capture" && ({ hasCapture: true } as const);
+    if (bytes !== null) tables.putVolume({ ...record, bytes, ...pause, ...capture }, change, null);
   }
 }
 
@@ -141,6 +142,7 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
       generation: IN_PLACE,
       atMs: lastSeenMs,
       ...partial,
+      ...(operation.request.kind === "move" && { isMoved: true }),
     });
     const [inTheWay] = isSameNode ? [left] : keptInPlace(tables.data, volume, target.id);
     if (inTheWay !== undefined)
@@ -166,7 +168,11 @@ function changeOwner(tables: Tables, operation: DataOperation, change: Change): 
     const content = volume.isCovered
       ? ({ isUsed: true, isPartial: true } as const)
       : ({ isUsed: false, cause: "lost" } as const);
-    tables.putVolume({ ...record, ...owner, ...content }, change, null);
+    tables.putVolume(
+      { ...(tables.volumes.rows.get(keyOf(record)) ?? record), ...owner, ...content },
+      change,
+      null,
+    );
   }
 }
 

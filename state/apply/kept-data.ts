@@ -46,7 +46,7 @@ export function keptRow(
   };
 }
 
-function isUsersFolder(row: Pick<KeptData, "job" | "name">): boolean {
+export function isUsersFolder(row: Pick<KeptData, "job" | "name">): boolean {
   return pathOf(row) !== null && !isInHome(row.job, row.name);
 }
 
@@ -68,6 +68,10 @@ export function dropWork(
 ): void {
   const row = keptRow(tables, volume, node, { kind: "work", generation, atMs: change.timeMs });
   if (!tables.keptData.rows.has(keptKey(row))) drop(tables, row, change);
+  const record = tables.volumes.rows.get(keyOf(volume));
+  if (generation !== WORK || record?.node !== node) return;
+  const { hasCapture, ...rest } = record;
+  if (hasCapture) tables.putVolume(rest, change, null);
 }
 
 export function applyDataPrune(

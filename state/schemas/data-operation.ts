@@ -93,6 +93,8 @@ export const keptDataSchema = volumePartsSchema.extend({
   bytes: countSchema.nullable(),
   /** Set if an unfinished install may have left a mixture. */
   isPartial: z.literal(true).optional(),
+  /** Set if a move has left it, so the volume has all its writes. */
+  isMoved: z.literal(true).optional(),
   /** Set while the node has yet to delete it. */
   dropped: z.object({ index: countSchema, atMs: countSchema }).optional(),
 });

@@ -56,6 +56,8 @@ export const volumeRecordSchema = z.object({
   /** The size when it was last copied, and the pause of its last capture. */
   bytes: since(3, countSchema.optional()),
   pauseMs: since(3, countSchema.optional()),
+  /** Set while its node keeps a capture, which may take as much room as the data. */
+  hasCapture: since(3, z.literal(true).optional()),
   /** The moment of its latest backup in each target. */
   backups: since(3, z.array(z.object({ target: z.string(), atMs: countSchema })).optional()),
   createdAtMs: countSchema,

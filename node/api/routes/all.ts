@@ -16,6 +16,7 @@ import { SECRET_HANDLERS } from "./secrets.ts";
 import { TASK_HANDLERS } from "./tasks.ts";
 import { PROGRAM_HANDLERS } from "./programs.ts";
 import { UPGRADE_HANDLERS } from "./upgrade.ts";
+import { VOLUME_DATA_HANDLERS } from "./volume-data.ts";
 import { VOLUME_HANDLERS } from "./volumes.ts";
 import { ONE_OFF_HANDLERS } from "./one-off.ts";
 
@@ -30,6 +31,7 @@ export const ROUTES: readonly Route[] = [
   ...CHANNEL_HANDLERS,
   ...ONE_OFF_HANDLERS,
   ...VOLUME_HANDLERS,
+  ...VOLUME_DATA_HANDLERS,
   ...CONFIG_HANDLERS,
   ...SECRET_HANDLERS,
   ...REGISTRY_HANDLERS,

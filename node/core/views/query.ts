@@ -27,6 +27,9 @@ import { listNetworks, listProxied, listServices, newPorts } from "./overlay.ts"
 import { findPath } from "./path.ts";
 import { answerPlan } from "./plan.ts";
 import { listTasks, newestOfSlot, taskView } from "./task.ts";
+import { listOperations } from "./data-operations.ts";
+import { recoveryPlan } from "./recovery-plan.ts";
+import { volumeData } from "./volume-data.ts";
 import { listVolumes } from "./volumes.ts";
 import { whyNotView } from "./why-not.ts";
 import { slotOf, whyView } from "./why.ts";
@@ -71,9 +74,11 @@ export function answerQuery(
     case "why":
       return explain(state, query, context);
     case "volumes":
-      return listVolumes(state, query.volume);
     case "volume-users":
-      return ok(volumeUsers(state));
+    case "volume-data":
+    case "data-operations":
+    case "recovery-plan":
+      return answerForData(state, query, context);
     case "services":
       return ok(listServices(state));
     case "networks":
@@ -83,11 +88,10 @@ export function answerQuery(
     case "proxied":
       return listProxied(state, query.task);
     case "configs":
-      return listConfigs("config", state);
+    case "secrets":
+      return listConfigs(query.kind === "configs" ? "config" : "secret", state);
     case "config":
       return showConfig("config", state, query.config);
-    case "secrets":
-      return listConfigs("secret", state);
     case "secret":
       return showConfig("secret", state, query.secret);
     case "cluster":
@@ -98,6 +102,27 @@ export function answerQuery(
     case "present-builds":
     case "path-search":
       return answerForSpec(state, query);
+    default:
+      return unreachable(query);
+  }
+}
+
+function answerForData(
+  state: ClusterState,
+  query: Extract<Query, { kind: `volume${string}` | "data-operations" | "recovery-plan" }>,
+  context: QueryContext,
+): QueryResult {
+  switch (query.kind) {
+    case "volumes":
+      return listVolumes(state, query.volume);
+    case "volume-users":
+      return ok(volumeUsers(state));
+    case "volume-data":
+      return volumeData(state, query.volume, context);
+    case "data-operations":
+      return ok(listOperations(state, query.index, context));
+    case "recovery-plan":
+      return recoveryPlan(state, query, context.timeMs);
     default:
       return unreachable(query);
   }

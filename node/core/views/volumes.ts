@@ -5,7 +5,9 @@ import type { ClusterState } from "../../../state/cluster.ts";
 import { dataOfTask, nameOfVolume } from "../../../state/tables/indexes.ts";
 import { lacksVolume, usesData, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { dateOf } from "./date.ts";
-import type { QueryResult } from "./answer.ts";
+import { compare, ok, type QueryResult } from "./answer.ts";
+import { namesOf, placeOf } from "./data-names.ts";
+import type { VolumeId } from "../../../state/data/records.ts";
 import type { VolumeView } from "../../../contract/volumes.ts";
 
 /**
@@ -17,25 +19,25 @@ export function listVolumes(state: ClusterState, volume: string | null): QueryRe
     volume === null
       ? [...volumes.values()].filter((each) => isTied(state, each))
       : volumes.where(nameOfVolume, volume);
-  if (volume !== null && records.length === 0) {
-    const hint = didYouMean(
-      volume,
-      new Set([...volumes.values()].flatMap(nameOfVolume)),
-      "orch volume ls",
-    );
-    const message = `The cluster has no record of a volume "${volume}"`;
-    return { kind: "refused", fault: fault("not-found", message, hint, { volume }) };
-  }
-  const views = records.map((record) => volumeView(state, record));
-  return {
-    kind: "ok",
-    body: views.toSorted((a, b) =>
-      a.name === b.name ? a.slot - b.slot : a.name < b.name ? -1 : 1,
-    ),
-  };
+  if (volume !== null && records.length === 0) return noSuchVolume(state, volume);
+  return ok(records.toSorted(byNameAndSlot).map((record) => volumeView(state, record)));
 }
 
-function volumeView(state: ClusterState, record: VolumeRecord): VolumeView {
+export function byNameAndSlot(a: VolumeId, b: VolumeId): number {
+  return compare(a.name, b.name) || a.slot - b.slot;
+}
+
+export function noSuchVolume(state: ClusterState, volume: string): QueryResult {
+  const names = [...state.volumes.values()].flatMap((each) => [
+    each.name,
+    namesOf(state, each).shortName,
+  ]);
+  const hint = didYouMean(volume, new Set(names), "orch volume ls");
+  const message = `The cluster has no record of a volume "${volume}"`;
+  return { kind: "refused", fault: fault("not-found", message, hint, { volume }) };
+}
+
+export function volumeView(state: ClusterState, record: VolumeRecord): VolumeView {
   const { name, slot, job, createdAtMs } = record;
   const node = state.nodes.get(record.node);
   const tasks = state.tasks
@@ -45,9 +47,7 @@ function volumeView(state: ClusterState, record: VolumeRecord): VolumeView {
     name,
     slot,
     job,
-    node: record.node,
-    nodeName: node?.name ?? record.nodeName,
-    nodeStatus: node === undefined ? "removed" : node.leaving ? "leaving" : node.liveness,
+    ...placeOf(state, record.node, record.nodeName),
     isMissing: record.isUsed && node !== undefined && lacksVolume(node, name),
     isUsed: record.isUsed,
     tasks: tasks.map(({ id }) => id),

@@ -1,0 +1,185 @@
+import type { OperationView, StartView } from "../../../contract/volume-data.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { listInWords } from "../../../lib/words.ts";
+import { pathOf } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { usageError } from "../../errors.ts";
+import { note, print, printJson } from "../../output/output.ts";
+import { bytes } from "../../output/stats-table.ts";
+import { readData, readReplica, readReplicas } from "../../volume-data.ts";
+import {
+  followOperations,
+  GOES_ON,
+  readOperations,
+  requireDone,
+  titleOf,
+} from "../../wait/operations.ts";
+import { waitForServices } from "../../wait/services-back.ts";
+
+export interface OperationFlags {
+  readonly slot?: string;
+  readonly detach?: boolean;
+}
+
+export interface MoveFlags extends OperationFlags {
+  readonly with?: readonly string[];
+}
+
+/** `orch volume move VOLUME NODE` */
+export async function volumeMove(
+  context: CommandContext,
+  text: string,
+  node: string,
+  flags: MoveFlags,
+): Promise<void> {
+  const [{ client }, paths] = [context, flags.with ?? []];
+  const relative = paths.find((path) => !path.startsWith("/"));
+  if (relative !== undefined)
+    throw usageError(
+      `--with needs an absolute path, not "${relative}"`,
+      "A job's relative folders move without it.",
+    );
+  const { name, slot, shortName, nodeName } = await readReplica(client, text, flags.slot);
+  const { index } = await client.write<StartView>("POST", pathOf("volumes", name, "/move"), {
+    slot,
+    node,
+    paths,
+  });
+  if (index === null) return report(context, [], [`${shortName} is already on ${nodeName}.`]);
+  for (const { subject, services } of await readOperations(context, [index])) {
+    tell(context, `Moving ${subject} from ${nodeName} to ${node}.`);
+    if (services.length > 0)
+      tell(context, `${listInWords(services)} will stop for the last changes, and move too.`);
+  }
+  await finishTakeover(context, index, flags);
+}
+
+/** Follows a move, a recovery or a restore until its services run, and prints the result. */
+export async function finishTakeover(
+  context: CommandContext,
+  index: number,
+  { detach }: OperationFlags,
+): Promise<void> {
+  if (detach === true) return report(context, await readOperations(context, [index]), [GOES_ON]);
+  const operations = await followOperations(context, index);
+  await tellPlaces(context, operations);
+  requireDone(operations);
+  const running = await waitForServices(context, operations);
+  report(
+    context,
+    operations,
+    running.length === 0 ? [] : [`Running again: ${listInWords(running)}.`],
+  );
+}
+
+/** Says where the data of ended operations is now, and where the old data stays. */
+export async function tellPlaces(
+  context: CommandContext,
+  operations: readonly OperationView[],
+): Promise<void> {
+  const { volumes, kept } = await readData(context.client);
+  for (const { subject, phase, source, targets, volumes: own } of operations) {
+    const isOwn = (row: { readonly name: string; readonly slot: number }): boolean =>
+      own.some(({ name, slot }) => name === row.name && slot === row.slot);
+    const record = volumes.find(isOwn);
+    if (phase !== "done") {
+      if (record && record.node === source?.node)
+        tell(context, `The data of ${subject} stays on ${record.nodeName}.`);
+      continue;
+    }
+    tell(context, `The data of ${subject} is now on ${targets[0]?.nodeName}.`);
+    const old = kept.filter(
+      (row) => isOwn(row) && !row.isBeingDeleted && (row.kind === "left" || row.kind === "aside"),
+    );
+    const nodes = listInWords([...new Set(old.map(({ nodeName }) => nodeName))]);
+    if (old.length > 0)
+      tell(
+        context,
+        `The old data stays on ${nodes}. \`orch volume prune\` lists it, and asks before it deletes.`,
+      );
+  }
+}
+
+/** `orch volume copy VOLUME` */
+export async function volumeCopy(
+  context: CommandContext,
+  text: string,
+  flags: OperationFlags,
+): Promise<void> {
+  const { client } = context;
+  const replicas = await readReplicas(client, text, flags.slot);
+  const indexes: number[] = [];
+  // One operation covers all replicas on a node.
+  for (const { name, slot } of new Map(replicas.map((each) => [each.node, each])).values()) {
+    const { index } = await client.write<StartView>("POST", pathOf("volumes", name, "/copy"), {
+      slot,
+    });
+    if (index !== null) indexes.push(index);
+  }
+  if (flags.detach === true)
+    return report(context, await readOperations(context, indexes), [GOES_ON]);
+  const operations = await followOperations(context, ...indexes);
+  requireDone(operations);
+  const lines = operations.map(
+    ({ subject, targets }) =>
+      `Copied ${subject} to ${listInWords(targets.map(({ nodeName }) => nodeName))}.`,
+  );
+  for (const each of await readReplicas(client, text, flags.slot)) {
+    const { shortName, pauseMs, wantedCopies, copies } = each;
+    if (each.bytes !== null && pauseMs !== null)
+      lines.push(`${shortName} has ${bytes(each.bytes)}. Its last pause took ${pauseMs} ms.`);
+    if (copies.length < wantedCopies)
+      lines.push(
+        `Warning: it has ${copies.length} of ${wantedCopies} copies, because no further machine can take one.`,
+      );
+  }
+  report(context, operations, lines);
+}
+
+/** `orch volume cancel VOLUME` */
+export async function volumeCancel(
+  context: CommandContext,
+  text: string,
+  flags: OperationFlags,
+): Promise<void> {
+  const { client } = context;
+  const known = (await readReplicas(client, text, flags.slot)).flatMap((each) => each.operations);
+  const open = new Map(
+    known.flatMap(({ id, index, finishedAt }) => (finishedAt ? [] : [[id, index] as const])),
+  );
+  if (open.size === 0) return report(context, [], [`Nothing is being done with ${text}.`]);
+  for (const id of open.keys())
+    await client.remove(`/v1/volume-operations/${encodeURIComponent(id)}`);
+  const ended = (await readOperations(context, [...open.values()])).filter(({ id }) =>
+    open.has(id),
+  );
+  const done = ended.find(({ phase }) => phase === "done");
+  if (done !== undefined)
+    throw new OrchError(
+      fault(
+        "conflict",
+        `${titleOf(done)} was already done`,
+        "`orch volume ls` shows where the data is.",
+      ),
+    );
+  const lines = ended.map(
+    (each) =>
+      `${titleOf(each)} was cancelled.${each.isScheduled ? " Its schedule will begin it again." : ""}`,
+  );
+  report(context, ended, lines);
+}
+
+export function tell({ json, quiet }: CommandContext, line: string): void {
+  if (!json && !quiet) note(line);
+}
+
+function report(
+  context: CommandContext,
+  operations: readonly OperationView[],
+  lines: readonly string[],
+): void {
+  const names = new Set(operations.flatMap(({ volumes }) => volumes.map(({ name }) => name)));
+  if (context.json) printJson(operations);
+  else if (context.quiet) for (const name of names) print(name);
+  else for (const line of lines) note(line);
+}

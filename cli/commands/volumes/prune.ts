@@ -1,0 +1,51 @@
+import type { NodeView } from "../../../contract/nodes.ts";
+import { pathOf } from "../../client/client.ts";
+import { confirms, requireTerminal } from "../../confirm.ts";
+import type { CommandContext } from "../../context.ts";
+import { deleteKept, keptLine } from "../../kept-data.ts";
+import { note, print, printJson } from "../../output/output.ts";
+import { readData } from "../../volume-data.ts";
+import { tell } from "./operations.ts";
+
+export interface PruneFlags {
+  readonly node?: string;
+  readonly yes?: boolean;
+}
+
+const RISKS = {
+  only: "this is the only data of the volume that the cluster can reach",
+  newest: "this is the newest data of the volume that the cluster can reach",
+  "other-writes": "this may have writes that the volume lacks",
+} as const;
+
+/** `orch volume prune [VOLUME]` */
+export async function volumePrune(
+  context: CommandContext,
+  volume: string | undefined,
+  flags: PruneFlags,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  const { kept } = await readData(client, volume);
+  const there = kept.filter(({ node, nodeName }) =>
+    [undefined, node, nodeName].includes(flags.node),
+  );
+  // This fails if the name is misspelled.
+  if (flags.node !== undefined && there.length === 0)
+    await client.get<NodeView>(pathOf("nodes", flags.node));
+  const rows = there.filter(({ isWanted, isBeingDeleted }) => !isWanted && !isBeingDeleted);
+  const asks = rows.length > 0 && flags.yes !== true;
+  if (asks && json) requireTerminal({ kept: rows });
+  if (rows.length === 0) tell(context, "There is no kept data to delete.");
+  else if (asks || !(json || quiet)) {
+    note("No service uses this data, and no setting asks for it:");
+    for (const row of rows) {
+      note(`  ${keptLine(row, client.dateMs)}`);
+      if (row.risk !== null) note(`    Warning: ${RISKS[row.risk]}.`);
+    }
+  }
+  if (asks) requireTerminal();
+  if (asks && !(await confirms("Delete it?"))) return note("Nothing was deleted.");
+  await deleteKept(context, rows);
+  if (json) printJson(rows);
+  else if (quiet) for (const name of new Set(rows.map((row) => row.name))) print(name);
+}

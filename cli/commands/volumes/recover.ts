@@ -1,0 +1,63 @@
+import type { RecoveryView, StartView } from "../../../contract/volume-data.ts";
+import { present } from "../../../lib/assert.ts";
+import { keptInWords, spanInWords, volumesInWords } from "../../../lib/data-words.ts";
+import { listInWords } from "../../../lib/words.ts";
+import { pathOf } from "../../client/client.ts";
+import { confirms, requireTerminal } from "../../confirm.ts";
+import type { CommandContext } from "../../context.ts";
+import { note } from "../../output/output.ts";
+import { readReplica } from "../../volume-data.ts";
+import { finishTakeover, type OperationFlags } from "./operations.ts";
+
+export interface RecoverFlags extends OperationFlags {
+  readonly from?: string;
+  readonly generation?: string;
+  readonly yes?: boolean;
+}
+
+/** `orch volume recover VOLUME`. It uses the data that it has described, or none. */
+export async function volumeRecover(
+  context: CommandContext,
+  text: string,
+  flags: RecoverFlags,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  const { name, slot } = await readReplica(client, text, flags.slot);
+  const query = new URLSearchParams({ slot: String(slot) });
+  for (const flag of ["from", "generation"] as const)
+    if (flags[flag] !== undefined) query.set(flag, flags[flag]);
+  const path = pathOf("volumes", name, "/recovery");
+  const plan = await client.get<RecoveryView>(`${path}?${query}`);
+  const asks = flags.yes !== true;
+  if (asks && json) requireTerminal({ plan });
+  if (asks || !(json || quiet)) for (const line of planLines(plan, client.dateMs)) note(line);
+  if (asks) requireTerminal();
+  if (asks && !(await confirms("Recover?"))) return note("Nothing was changed.");
+  const { node, generation } = plan.from;
+  const body = { slot, node, generation, despiteOwner: plan.despiteOwner };
+  const { index } = await client.write<StartView>("POST", path, body);
+  await finishTakeover(context, present(index ?? undefined, "a recovery is an operation"), flags);
+}
+
+function* planLines(plan: RecoveryView, dateMs: number): Iterable<string> {
+  const { owner, from, volumes, services } = plan;
+  const lacking = volumes.filter(({ isCovered }) => !isCovered);
+  yield `This recovers ${volumesInWords(volumes.filter(({ isCovered }) => isCovered))} from ${keptInWords(from, dateMs)}.`;
+  if (services.length > 0) yield `${listInWords(services)} will start with it on ${from.nodeName}.`;
+  yield lossText(plan);
+  if (lacking.length > 0)
+    yield `Warning: it has nothing of ${volumesInWords(lacking)}, which will ${from.node === owner.node ? "not change" : "start empty"}.`;
+  for (const each of plan.newer)
+    yield `Warning: ${keptInWords(each, dateMs)} is newer${each.nodeStatus === "down" ? ", but its node is down" : ""}.`;
+  if (plan.mayStillRun)
+    yield `Warning: if ${owner.nodeName} is only cut off, the services may still run and take writes there. Switch it off first if you can.`;
+  yield `What ${owner.nodeName} has is kept, but never merged.`;
+}
+
+function lossText({ owner, from: { at, kind }, lostUntil, despiteOwner }: RecoveryView): string {
+  if (at === null || (despiteOwner && kind !== "copy"))
+    return `It replaces the data on ${owner.nodeName}, so the services lose all writes that only that has.`;
+  const loss = `All writes after ${at.slice(0, 19).replace("T", " ")} UTC are lost`;
+  if (lostUntil === null) return `${loss}.`;
+  return `${loss}: the last ${spanInWords(Date.parse(lostUntil) - Date.parse(at))} before ${owner.nodeName} went down.`;
+}

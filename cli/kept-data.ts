@@ -1,0 +1,61 @@
+import type { KeptView } from "../contract/volume-data.ts";
+import { keptInWords, volumesInWords } from "../lib/data-words.ts";
+import { fault } from "../lib/errors.ts";
+import type { CommandContext } from "./context.ts";
+import { note } from "./output/output.ts";
+import { bytes } from "./output/stats-table.ts";
+import { readData } from "./volume-data.ts";
+import { follow } from "./wait/operations.ts";
+
+/** So many rows fit well into one entry of the log. */
+const ROWS_PER_WRITE = 100;
+
+export function keptLine(row: KeptView, dateMs: number): string {
+  const size = row.bytes === null ? "" : `, ${bytes(row.bytes)}`;
+  const files = row.staysOnDisk ? "; orch only forgets it, and the files stay" : "";
+  return `${volumesInWords([row])}: ${keptInWords(row, dateMs)}${size}${files}`;
+}
+
+function keyOf({ name, slot, node, generation }: KeptView): string {
+  return `${node} ${generation} ${slot} ${name}`;
+}
+
+/** Deletes kept data, and waits for the nodes that are up. Throws OrchError if one cannot. */
+export async function deleteKept(
+  context: CommandContext,
+  rows: readonly KeptView[],
+): Promise<void> {
+  if (rows.length === 0) return;
+  const { client, json, quiet } = context;
+  const all = rows.map(({ name: volume, slot, node, generation }) => ({
+    volume,
+    slot,
+    node,
+    generation,
+  }));
+  for (let at = 0; at < all.length; at += ROWS_PER_WRITE)
+    await client.write("POST", "/v1/volume-data/prune", {
+      kept: all.slice(at, at + ROWS_PER_WRITE),
+    });
+  const keys = new Set(rows.map(keyOf));
+  const goesOn = "The nodes go on with it. `orch volume ls` shows what is left.";
+  let left: readonly KeptView[] = [];
+  await follow(context, goesOn, async () => {
+    left = (await readData(client)).kept.filter(
+      (row) => row.isBeingDeleted && keys.has(keyOf(row)),
+    );
+    const busy = left.filter(({ nodeStatus }) => nodeStatus !== "down");
+    const stuck = busy.find(({ trouble }) => trouble);
+    if (!stuck?.trouble)
+      return busy.map((row) => ({ key: `${row.shortName} on ${row.nodeName}`, text: "deleting" }));
+    const message = `${stuck.nodeName} cannot delete its data of ${stuck.shortName}: ${stuck.trouble.message}`;
+    return fault("conflict", message, `${stuck.trouble.hint} ${goesOn}`.trim());
+  });
+  const later = new Set(left.map(keyOf));
+  for (const row of rows) {
+    const line = keptLine(row, client.dateMs);
+    if (later.has(keyOf(row)))
+      note(`Warning: ${row.nodeName} is down, and deletes this when it is back. ${line}.`);
+    else if (!json && !quiet) note(`${row.staysOnDisk ? "Forgot" : "Deleted"} ${line}.`);
+  }
+}

@@ -1,0 +1,69 @@
+import type { VolumeDataView, VolumeDetails } from "../contract/volume-data.ts";
+import { fault, faultOf, OrchError } from "../lib/errors.ts";
+import { listInWords } from "../lib/words.ts";
+import type { Client } from "./client/client.ts";
+import { usageError } from "./errors.ts";
+
+type Reader = Pick<Client, "get">;
+
+/** Reads all that is known about one volume, or about all. Null if the cluster is too old. */
+export async function findData(client: Reader, volume?: string): Promise<VolumeDataView | null> {
+  const query = volume === undefined ? "" : `?${new URLSearchParams({ volume })}`;
+  try {
+    return await client.get<VolumeDataView>(`/v1/volume-data${query}`);
+  } catch (error) {
+    const { code, details } = faultOf(error);
+    if (code === "too-old" || (code === "not-found" && !("volume" in details))) return null;
+    throw error;
+  }
+}
+
+/** Like `findData`, but throws OrchError `too-old`. */
+export async function readData(client: Reader, volume?: string): Promise<VolumeDataView> {
+  const data = await findData(client, volume);
+  if (data !== null) return data;
+  const message = "The cluster is too old to move, copy or recover data";
+  throw new OrchError(fault("too-old", message, "Upgrade it with `orch cluster upgrade`."));
+}
+
+/** Returns the records that a name or a short name and --slot mean. There is at least one. */
+export async function readReplicas(
+  client: Reader,
+  name: string,
+  slotText: string | undefined,
+): Promise<readonly [VolumeDetails, ...VolumeDetails[]]> {
+  const slot = readSlot(slotText);
+  const { volumes } = await readData(client, name);
+  const [first, ...others] = volumes.filter((each) => slot === null || each.slot === slot);
+  if (first !== undefined) return [first, ...others];
+  if (volumes.length > 0)
+    throw new OrchError(fault("not-found", `${name} has no replica ${slot}`, slotHint(volumes)));
+  const hint = `Run its job first. Then \`orch volume recover ${name} --from NODE\` brings kept data back.`;
+  throw new OrchError(
+    fault("not-found", `No service uses ${name}, so it has only kept data`, hint),
+  );
+}
+
+/** Like `readReplicas`, but throws OrchError `usage` if the user has to choose one. */
+export async function readReplica(
+  client: Reader,
+  name: string,
+  slotText: string | undefined,
+): Promise<VolumeDetails> {
+  const all = await readReplicas(client, name, slotText);
+  // The replicas on one node always go together.
+  if (all.every(({ node }) => node === all[0].node)) return all[0];
+  throw usageError(`Each replica has its own ${name}`, slotHint(all));
+}
+
+function slotHint(volumes: readonly VolumeDetails[]): string {
+  const places = volumes.map(({ slot, nodeName }) => `${slot} is on ${nodeName}`);
+  return `Choose one with --slot: ${listInWords(places)}.`;
+}
+
+export function readSlot(text: string | undefined): number | null {
+  if (text === undefined) return null;
+  if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
+  const hint = "Give the number of the replica, as `orch volume ls` shows it.";
+  throw usageError(`Invalid --slot "${text}"`, hint);
+}

@@ -1,0 +1,86 @@
+import { isProblem } from "../../conditions/condition.ts";
+import { SETTLE_MS } from "../../conditions/deployment.ts";
+import { TROUBLES } from "../../conditions/tasks.ts";
+import type { Condition } from "../../contract/conditions.ts";
+import type { TaskView } from "../../contract/tasks.ts";
+import type { OperationView } from "../../contract/volume-data.ts";
+import { type Fault, fault } from "../../lib/errors.ts";
+import type { CommandContext } from "../context.ts";
+import { commandsOf } from "../output/command-line.ts";
+import { readJob } from "./job.ts";
+import { follow } from "./operations.ts";
+
+const NOT_RUNNING: ReadonlySet<string> = new Set([...TROUBLES, "starting", "service-ended"]);
+const FINAL: ReadonlySet<string> = new Set(["task-failed", "service-ended"]);
+/** A database may replay its log for minutes, and its clients may fail until it is up. */
+const PATIENCE_MS = { problem: 30_000, start: 600_000 } as const;
+
+/**
+ * Waits until the services of finished moves, recoveries or restores run again. Returns their names,
+ * without those that are stopped. Throws OrchError `cannot-place` if one does not start.
+ */
+export async function waitForServices(
+  context: CommandContext,
+  operations: readonly OperationView[],
+): Promise<readonly string[]> {
+  const services = new Set(operations.flatMap((each) => each.services));
+  const jobs = [...new Set([...services].map((name) => name.split(".")[0] ?? name))];
+  const beganMs = performance.now();
+  let [hopeAtMs, unwellAtMs] = [beganMs, beganMs];
+  let running: readonly string[] = [];
+  await follow(
+    context,
+    "The data is in place. `orch status` shows whether its services run.",
+    async () => {
+      const seen = await Promise.all(jobs.map((job) => readJob(context.client, job)));
+      const tasks = seen.flatMap(([, each]) => each);
+      const open = seen
+        .flatMap(([job]) => job.conditions ?? [])
+        .filter(
+          ({ subject, code, severity }) =>
+            services.has(subject.name) && NOT_RUNNING.has(code) && severity !== "info",
+        )
+        .filter((each) => !isOfOtherReplica(each, tasks, operations));
+      running = [...services].filter((name) => tasks.some((task) => serves(task, name)));
+      const nowMs = performance.now();
+      if (open.length === 0) {
+        const isSettled = nowMs >= unwellAtMs + SETTLE_MS;
+        return isSettled ? [] : running.map((key) => ({ key, text: "checking that it stays up" }));
+      }
+      unwellAtMs = nowMs;
+      if (open.some((each) => !isProblem(each))) hopeAtMs = nowMs;
+      const isLate = nowMs > Math.min(hopeAtMs + PATIENCE_MS.problem, beganMs + PATIENCE_MS.start);
+      const lost = open.find(({ code }) => isLate || FINAL.has(code));
+      return lost
+        ? notRunning(lost)
+        : open.map(({ subject, cause }) => ({ key: subject.name, text: cause || "starting" }));
+    },
+  );
+  return running;
+}
+
+function serves({ job, service, state, healthy, pause }: TaskView, name: string): boolean {
+  return `${job}.${service}` === name && state === "running" && healthy !== false && pause === null;
+}
+
+/** A replica with its own data may still wait for another dead node. */
+function isOfOtherReplica(
+  { task: id, subject }: Condition,
+  tasks: readonly TaskView[],
+  operations: readonly OperationView[],
+): boolean {
+  const own = operations.filter(({ services }) => services.includes(subject.name));
+  const nodes = own.flatMap(({ targets }) => targets.map(({ node }) => node));
+  const slots = own.flatMap(({ volumes }) => volumes.map(({ slot }) => `${subject.name}.${slot}`));
+  const culprit = tasks.find((task) => task.id === id);
+  if (!culprit || slots.includes(culprit.slot) || nodes.includes(culprit.node ?? "")) return false;
+  return nodes.every((node) =>
+    tasks.some((task) => task.node === node && serves(task, subject.name)),
+  );
+}
+
+function notRunning(condition: Condition): Fault {
+  const hints = commandsOf(condition).map(({ purpose, command }) => `${purpose}: \`${command}\`.`);
+  const message = `The data is in place, but ${condition.summary}\n${condition.cause}`;
+  return fault("cannot-place", message, hints.join(" "), { condition });
+}

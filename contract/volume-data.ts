@@ -1,0 +1,196 @@
+import { z } from "zod";
+import { phaseSchema } from "../state/schemas/data-operation.ts";
+import { generationSchema } from "../state/schemas/data-order.ts";
+import type { DataOf } from "../state/schemas/data.ts";
+import { nodeIdSchema } from "../state/schemas/ids.ts";
+import { pathSchema } from "../state/schemas/mount.ts";
+import { count, faultSchema, shape, time } from "./common.ts";
+import { NAME_SCHEMA, READ_QUERY } from "./input.ts";
+import { listOf, one, read, write } from "./route.ts";
+import { volumeParams, volumeSchema } from "./volumes.ts";
+
+/* Copies of volumes, and the operations that move, copy and recover them. */
+
+const text = z.string();
+const place = volumeSchema.pick({ node: true, nodeName: true, nodeStatus: true });
+export interface PlaceView extends DataOf<typeof place> {}
+
+const names = volumeSchema.pick({ name: true, slot: true, job: true }).extend({
+  shortName: text.describe("<job>:./<folder>, <job>.<service> for anonymous volumes, or the name"),
+});
+export interface VolumeNames extends DataOf<typeof names> {}
+
+const moment = place.extend({
+  kind: z
+    .enum(["copy", "left", "aside", "forgotten", "work"])
+    .describe("left: by a former owner. aside: replaced by other data. work: a capture"),
+  generation: text,
+  at: time.nullable().describe("It has all writes before this time; null if that is not known"),
+});
+export interface MomentView extends DataOf<typeof moment> {}
+
+const keptSchema = shape("KeptData", {
+  ...names.shape,
+  ...moment.shape,
+  bytes: count.nullable(),
+  isWanted: z.boolean().describe("A setting asks for it, so `orch volume prune` leaves it"),
+  isBeingDeleted: z.boolean(),
+  trouble: faultSchema.nullable().describe("Why the last try to delete it has failed"),
+  staysOnDisk: z
+    .boolean()
+    .describe("A prune only forgets a user's folder or a removed node's data"),
+  risk: z
+    .enum(["only", "newest", "other-writes"])
+    .nullable()
+    .describe(
+      "It is the only or the newest data in reach, or may have writes that the volume lacks",
+    ),
+});
+export interface KeptView extends DataOf<typeof keptSchema> {}
+
+export const operationSchema = shape("VolumeOperation", {
+  id: text,
+  index: count.describe("The log index of its request, which may have begun several operations"),
+  kind: z.enum(["move", "copy", "recover", "restore", "backup", "state-backup", "delete"]),
+  isScheduled: z.boolean(),
+  subject: text.describe("Its data, in words"),
+  volumes: z.array(names.extend({ isCovered: z.boolean().describe("It has data for the volume") })),
+  services: z.array(text).describe("The services that use the data, as <job>.<service>"),
+  source: place.nullable(),
+  targets: z.array(place),
+  backupTarget: text.nullable(),
+  phase: phaseSchema,
+  message: text.describe("What it does or waits for, in words"),
+  waitsFor: text.nullable(),
+  progress: z
+    .object({ doneBytes: count, totalBytes: count.nullable(), leftMs: count.nullable() })
+    .nullable(),
+  trouble: faultSchema.nullable().describe("Why the last try has failed, if a node tries again"),
+  failure: faultSchema.nullable(),
+  createdAt: time,
+  finishedAt: time.nullable(),
+});
+export interface OperationView extends DataOf<typeof operationSchema> {}
+
+const detailsSchema = shape("VolumeDetails", {
+  ...volumeSchema.shape,
+  ...names.shape,
+  isTied: z.boolean().describe("False for anonymous volumes that a task leaves when it moves"),
+  isPartial: z.boolean().describe("Its node has yet to put moved or recovered data in place"),
+  bytes: count.nullable(),
+  pauseMs: count.nullable().describe("How long the last capture has paused its services"),
+  wantedCopies: count,
+  everyMs: count.nullable(),
+  copies: z.array(moment).describe("Those on other nodes, the newest first"),
+  backups: z.array(z.object({ target: text, at: time.nullable() })),
+  operations: z.array(operationSchema).describe("Those that have not ended, or else the last one"),
+});
+export interface VolumeDetails extends DataOf<typeof detailsSchema> {}
+
+export const volumeDataSchema = shape("VolumeData", {
+  volumes: z.array(detailsSchema),
+  kept: z.array(keptSchema).describe("All data that no task uses, also of volumes that are gone"),
+});
+export interface VolumeDataView extends DataOf<typeof volumeDataSchema> {}
+
+export const recoverySchema = shape("RecoveryPlan", {
+  owner: place,
+  despiteOwner: z.boolean().describe("The owner is up, so data that is in use would be replaced"),
+  mayStillRun: z.boolean().describe("An owner that is only cut off would still run the services"),
+  lostUntil: time.nullable().describe("When the owner went down"),
+  from: moment,
+  volumes: operationSchema.shape.volumes,
+  services: operationSchema.shape.services,
+  newer: z.array(moment).describe("Newer data that is not used"),
+});
+export interface RecoveryView extends DataOf<typeof recoverySchema> {}
+
+const startSchema = shape("OperationStart", {
+  index: count.nullable().describe("The `index` of the operation; null if there is nothing to do"),
+});
+export interface StartView extends DataOf<typeof startSchema> {}
+
+const volume = volumeParams.shape.name;
+const slot = z.int().min(1).default(1);
+const whole = text.regex(/^\d{1,15}$/, "expected a whole number").transform(Number);
+const READ_FAULTS = ["not-found", "no-manager", "too-old"] as const;
+const START = {
+  method: "POST",
+  params: volumeParams,
+  answer: one(startSchema),
+  faults: ["not-found", "conflict", "unreachable", "too-old"],
+} as const;
+
+export const VOLUME_DATA_ROUTES = {
+  getVolumeData: read({
+    path: "/v1/volume-data",
+    summary: "Lists all volumes with their sizes, copies and backups, and all kept data",
+    query: READ_QUERY.extend({ volume: volume.optional().describe("A name or a short name") }),
+    answer: one(volumeDataSchema),
+    faults: READ_FAULTS,
+  }),
+  pruneVolumeData: write({
+    method: "POST",
+    path: "/v1/volume-data/prune",
+    summary: "Begins to delete kept data",
+    body: z.strictObject({
+      kept: z.array(
+        z.strictObject({ volume, slot, node: nodeIdSchema, generation: generationSchema }),
+      ),
+    }),
+    faults: ["conflict", "too-old"],
+  }),
+  listVolumeOperations: read({
+    path: "/v1/volume-operations",
+    summary: "Lists the present and the recent operations on data, the oldest first",
+    query: READ_QUERY.extend({ index: whole.optional().describe("Only those of this request") }),
+    answer: listOf(operationSchema),
+    faults: ["no-manager", "too-old"],
+  }),
+  cancelVolumeOperation: write({
+    method: "DELETE",
+    path: "/v1/volume-operations/{id}",
+    summary: "Cancels an operation, unless it is in its last step",
+    params: z.strictObject({ id: generationSchema }),
+    faults: ["conflict", "too-old"],
+  }),
+  moveVolume: write({
+    ...START,
+    path: "/v1/volumes/{name}/move",
+    summary: "Begins to move a volume, with its services and their other data",
+    body: z.strictObject({
+      slot,
+      node: NAME_SCHEMA,
+      paths: z.array(pathSchema).default([]).describe("The paths of the machine that move too"),
+    }),
+  }),
+  copyVolume: write({
+    ...START,
+    path: "/v1/volumes/{name}/copy",
+    summary: "Begins to copy a volume to other nodes",
+    body: z.strictObject({ slot }).nullish(),
+  }),
+  planRecovery: read({
+    path: "/v1/volumes/{name}/recovery",
+    summary: "Says from which data a volume would be recovered, and what would be lost",
+    params: volumeParams,
+    query: READ_QUERY.extend({
+      slot: whole.optional(),
+      from: NAME_SCHEMA.optional().describe("The node whose data is used, also if the owner is up"),
+      generation: generationSchema.optional(),
+    }),
+    answer: one(recoverySchema),
+    faults: [...READ_FAULTS, "conflict"],
+  }),
+  recoverVolume: write({
+    ...START,
+    path: "/v1/volumes/{name}/recovery",
+    summary: "Begins the recovery that a plan has described",
+    body: z.strictObject({
+      slot,
+      node: NAME_SCHEMA,
+      generation: generationSchema,
+      despiteOwner: z.boolean().default(false),
+    }),
+  }),
+};

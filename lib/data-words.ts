@@ -1,0 +1,62 @@
+import type { Millis } from "./millis.ts";
+import { parseIsoTime } from "./time.ts";
+import { counted, listInWords } from "./words.ts";
+
+/* Words for data, which the cluster and the commands have in common. */
+
+export const OPERATION_NOUNS = {
+  move: "move",
+  copy: "copy",
+  recover: "recovery",
+  restore: "restore",
+  backup: "backup",
+  "state-backup": "backup",
+  delete: "deletion",
+} as const;
+
+const KEPT = {
+  copy: "the copy",
+  left: "the data that was left",
+  aside: "the data that was set aside",
+  forgotten: "the forgotten data",
+  work: "the capture",
+} as const;
+
+export function volumesInWords(
+  volumes: readonly { readonly shortName: string; readonly slot: number }[],
+): string {
+  return listInWords(
+    volumes.map(({ shortName, slot }) =>
+      slot === 1 ? shortName : `${shortName} (replica ${slot})`,
+    ),
+  );
+}
+
+/** As in "the copy on two (4 minutes old)". */
+export function keptInWords(
+  {
+    kind,
+    nodeName,
+    at,
+  }: { readonly kind: keyof typeof KEPT; readonly nodeName: string; readonly at: string | null },
+  dateMs: Millis,
+): string {
+  const age = at === null ? "" : ` (${spanInWords(dateMs - parseIsoTime(at))} old)`;
+  return `${KEPT[kind]} on ${nodeName}${age}`;
+}
+
+const UNITS = [
+  [86_400_000, "day"],
+  [3_600_000, "hour"],
+  [60_000, "minute"],
+] as const;
+
+/** The unit in which `spanInWords` counts, with its length. */
+export function unitOf(spanMs: number): readonly [number, string] {
+  return UNITS.find(([unitMs]) => spanMs >= 2 * unitMs) ?? [1_000, "second"];
+}
+
+export function spanInWords(spanMs: number): string {
+  const [unitMs, unit] = unitOf(spanMs);
+  return counted(Math.max(0, Math.floor(spanMs / unitMs)), unit);
+}

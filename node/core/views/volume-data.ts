@@ -1,0 +1,117 @@
+import type { KeptView, VolumeDetails } from "../../../contract/volume-data.ts";
+import { isUsersFolder } from "../../../state/apply/kept-data.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import { copiesOf, isKept, keptOf, nameOfKept } from "../../../state/data/kept.ts";
+import { dropOrder } from "../../../state/data/orders.ts";
+import { isTied, protectionOf, wantsBackup, wantsCopies } from "../../../state/data/protection.ts";
+import {
+  IN_PLACE,
+  isOpen,
+  type KeptData,
+  keyOf,
+  operationsOn,
+  WORK,
+} from "../../../state/data/records.ts";
+import { isAvailable } from "../../../state/data/verdict.ts";
+import { nameOfVolume } from "../../../state/tables/indexes.ts";
+import type { VolumeRecord } from "../../../state/tasks/volume.ts";
+import { ok, type QueryResult } from "./answer.ts";
+import { fullNameOf, momentOf, namesOf } from "./data-names.ts";
+import { type DataContext, operationView, progressOn } from "./data-operations.ts";
+import { dateOrNull } from "./date.ts";
+import { byNameAndSlot, noSuchVolume, volumeView } from "./volumes.ts";
+
+/** Lists the records and the kept data of one volume, or of all if `volume` is null. */
+export function volumeData(
+  state: ClusterState,
+  volume: string | null,
+  context: DataContext,
+): QueryResult {
+  const { volumes, keptData, nodes } = state;
+  const name = volume === null ? null : fullNameOf(state, volume);
+  if (name === undefined) return noSuchVolume(state, volume ?? "");
+  const records = name === null ? [...volumes.values()] : volumes.where(nameOfVolume, name);
+  const rows = (name === null ? [...keptData.values()] : keptData.where(nameOfKept, name)).filter(
+    (row) => (nodes.has(row.node) ? isKept(state, row) || row.dropped : !row.dropped),
+  );
+  return ok({
+    volumes: records.toSorted(byNameAndSlot).map((each) => detailsOf(state, each, context)),
+    kept: [...rows, ...records.flatMap(captureOf)]
+      .toSorted((a, b) => byNameAndSlot(a, b) || b.atMs - a.atMs)
+      .map((row) => keptView(state, row, context)),
+  });
+}
+
+export function detailsOf(
+  state: ClusterState,
+  record: VolumeRecord,
+  context: DataContext,
+): VolumeDetails {
+  const { copies, everyMs } = protectionOf(state, [record]);
+  const past = operationsOn(state, [record]);
+  const shown = past.some(isOpen) ? past.filter(isOpen) : past.slice(-1);
+  return {
+    ...volumeView(state, record),
+    ...namesOf(state, record),
+    isTied: isTied(state, record),
+    isPartial: record.isPartial === true,
+    bytes: record.bytes ?? null,
+    pauseMs: record.pauseMs ?? null,
+    wantedCopies: copies,
+    everyMs: copies > 0 ? everyMs : null,
+    copies: copiesOf(state, record).flatMap((row) =>
+      row.node === record.node ? [] : momentOf(state, row),
+    ),
+    backups: [...state.backupTargets.keys()].flatMap((target) => {
+      const atMs = record.backups?.find((each) => each.target === target)?.atMs ?? null;
+      return atMs !== null || wantsBackup(state, record, target)
+        ? { target, at: dateOrNull(atMs, state) }
+        : [];
+    }),
+    operations: shown.map((each) => operationView(state, each, context)),
+  };
+}
+
+function captureOf(record: VolumeRecord): readonly KeptData[] {
+  const bytes = record.bytes ?? null;
+  return record.hasCapture
+    ? [{ ...record, parts: [], kind: "work", generation: WORK, atMs: 0, bytes }]
+    : [];
+}
+
+function keptView(state: ClusterState, row: KeptData, context: DataContext): KeptView {
+  const record = state.volumes.get(keyOf(row));
+  const progress = row.dropped && progressOn(context, row.node, dropOrder(row).id);
+  return {
+    ...namesOf(state, row),
+    ...momentOf(state, row),
+    bytes: row.bytes,
+    isWanted: record !== undefined && isWanted(state, row, record),
+    isBeingDeleted: row.dropped !== undefined,
+    trouble: progress?.trouble ?? null,
+    staysOnDisk: !state.nodes.has(row.node) || (row.generation === IN_PLACE && isUsersFolder(row)),
+    risk: row.kind === "work" || !isKept(state, row) ? null : riskOf(state, row, record),
+  };
+}
+
+function isWanted(state: ClusterState, row: KeptData, record: VolumeRecord): boolean {
+  if (row.dropped !== undefined) return false;
+  if (row.kind !== "work")
+    return wantsCopies(state, record) && copiesOf(state, record).includes(row);
+  const targets = [...state.backupTargets.keys()];
+  return wantsCopies(state, record) || targets.some((each) => wantsBackup(state, record, each));
+}
+
+function riskOf(
+  state: ClusterState,
+  row: KeptData,
+  record: VolumeRecord | undefined,
+): KeptView["risk"] {
+  if (!record?.isUsed || !isAvailable(state, record)) {
+    const all = keptOf(state, row);
+    if (all[0]?.atMs === row.atMs) return all.length === 1 ? "only" : "newest";
+  }
+  // The volume has grown out of its own copies, and out of what a move has left.
+  const isEarlier = row.kind === "copy" || row.isMoved === true;
+  return isEarlier && row.atMs >= (record?.createdAtMs ?? 0) ? null : "other-writes";
+}
