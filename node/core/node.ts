@@ -269,8 +269,7 @@ export class Node {
         this.#lostTasks.restored(this.#now);
         return;
       case "transfer":
-        this.#replica.transferLeadership();
-        return;
+        return this.#replica.transferLeadership();
       case "restarting":
         return this.#detector.announceRestart();
       case "usage":
@@ -280,8 +279,7 @@ export class Node {
         this.#digests.heard(input.from, input.digest, this.#now);
         return;
       case "date-set":
-        this.#clock.dateSet(input.leadMs);
-        return;
+        return this.#clock.dateSet(input.leadMs);
       case "new-facts":
         this.#setup = { ...this.#setup, facts: this.#session.changed(input.facts, this.#now) };
         return;

@@ -266,7 +266,7 @@ export function queueOrFail(
 export function evacuate(tables: Tables, node: NodeId, change: Change): void {
   const state = tables.data;
   const used = state.volumes.where(nodeOfVolume, node).filter(({ isUsed }) => isUsed);
-  for (const [record, { records }] of [...datasetsOf(state, used)]) {
+  for (const [record, { records }] of datasetsOf(state, used)) {
     if (operationsOn(state, records).some((each) => isOpen(each) && isTakeover(each))) continue;
     const request = {
       kind: "move",

@@ -213,14 +213,16 @@ export function tasksOf(state: DataState, operation: DataOperation): readonly Ta
   ];
 }
 
+/** A stop would interrupt a migration, or count as the failure of an update. */
+function isBusy({ spec, trial, state }: Task): boolean {
+  return state === "running" && (isBatch(spec) || trial !== undefined);
+}
+
 function waitForTasks(state: DataState, operation: DataOperation, now: Millis): Verdict | null {
   const { phase, request, source, phaseAtMs } = operation;
   if (!isTakeover(operation) || phase === "install" || source === null) return null;
   const [tasks, node] = [tasksOf(state, operation), state.nodes.get(source)];
   if (phase !== "stop") {
-    // A stop would interrupt a migration, or count as the failure of an update.
-    const isBusy = ({ spec, trial, state: at }: Task): boolean =>
-      at === "running" && (isBatch(spec) || trial !== undefined);
     const busy = request.kind === "move" && phase !== "final" ? tasks.find(isBusy) : undefined;
     if (busy === undefined) return null;
     return {
