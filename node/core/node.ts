@@ -269,7 +269,8 @@ export class Node {
         this.#lostTasks.restored(this.#now);
         return;
       case "transfer":
-        return this.#replica.transferLeadership();
+        this.#replica.transferLeadership();
+        return;
       case "restarting":
         return this.#detector.announceRestart();
       case "usage":
