@@ -69,8 +69,17 @@ class DataCluster extends TestCluster {
       if (openOperations(state).some(({ phase }) => phase === until)) return;
       this.settle();
       for (const { id: node, name, liveness } of state.nodes.values())
-        for (const { id: order } of liveness === "ready" ? ordersOf(state, node) : [])
-          this.apply({ kind: "data-result", node, order, result: this.full.has(name) ? FULL : {} });
+        for (const { id: order, kind } of liveness === "ready" ? ordersOf(state, node) : [])
+          this.apply({
+            kind: "data-result",
+            node,
+            order,
+            result: this.full.has(name)
+              ? FULL
+              : kind === "capture"
+                ? { bytes: { "j_db.1": 1 } }
+                : {},
+          });
     }
   }
 
@@ -212,7 +221,8 @@ test("a drain moves one dataset after the other, each to a node with room", () =
 });
 
 test("no new replica begins on outdated data until it is pruned", () => {
-  const cluster = new DataCluster(db());
+  const cluster = new DataCluster(copied(1));
+  cluster.wait(10_000);
   cluster.move("b");
   cluster.run();
   cluster.put("j", db({ replicas: 3 }));

@@ -3,7 +3,14 @@ import { didYouMean } from "../../lib/suggest.ts";
 import type { CommandOf } from "../command.ts";
 import { datasetOf, datasetsOf, partsOf } from "../data/dataset.ts";
 import { keptOf } from "../data/kept.ts";
-import { dataOfJob, isHostFolder, pathOf, wantsBackup, wantsCopies } from "../data/protection.ts";
+import {
+  usesOf,
+  dataOfJob,
+  isHostFolder,
+  pathOf,
+  wantsBackup,
+  wantsCopies,
+} from "../data/protection.ts";
 import {
   type DataOperation,
   type DataRequest,
@@ -265,7 +272,11 @@ export function queueOrFail(
 /** Queues a move for all data of a node that is not on its way yet. */
 export function evacuate(tables: Tables, node: NodeId, change: Change): void {
   const state = tables.data;
-  const used = state.volumes.where(nodeOfVolume, node).filter(({ isUsed }) => isUsed);
+  const isUnmounted = (record: VolumeRecord): boolean =>
+    isHostFolder(state, record) && usesOf(state, record).length === 0;
+  const used = state.volumes
+    .where(nodeOfVolume, node)
+    .filter((each) => each.isUsed && !isUnmounted(each));
   for (const [record, { records }] of datasetsOf(state, used)) {
     if (operationsOn(state, records).some((each) => isOpen(each) && isTakeover(each))) continue;
     const request = {

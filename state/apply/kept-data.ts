@@ -71,7 +71,8 @@ export function dropWork(
   const record = tables.volumes.rows.get(keyOf(volume));
   if (generation !== WORK || record?.node !== node) return;
   const { hasCapture, ...rest } = record;
-  if (hasCapture) tables.putVolume(rest, change, null);
+  // `putVolume` would forget the data that a change of owner is leaving on this node.
+  if (hasCapture) tables.volumes.put(rest);
 }
 
 export function applyDataPrune(

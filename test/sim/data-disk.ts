@@ -57,6 +57,7 @@ export class DataDisk {
   #capture: { readonly generation: string; readonly contents: Contents } | null = null;
   readonly #done: Map<string, DataResult> = new Map();
   #orders: { readonly life: number; readonly all: readonly DataOrder[] } = { life: 0, all: [] };
+  #reported = "";
   readonly #around: DiskWorld;
 
   constructor(host: SimHost, around: DiskWorld) {
@@ -66,6 +67,15 @@ export class DataDisk {
 
   get #present(): readonly DataOrder[] {
     return this.#orders.life === this.host.life ? this.#orders.all : [];
+  }
+
+  /** Tells the node about new and removed volumes, a little late, as a real engine does. */
+  reportVolumes(): void {
+    const volumes = [...this.live.keys()].filter((name) => !name.includes(" ")).toSorted();
+    const report = `${this.host.life} ${volumes.join()}`;
+    if (report === this.#reported || this.#around.prng.chance(800)) return;
+    this.#reported = report;
+    this.host.deliver({ kind: "new-facts", facts: { volumes } });
   }
 
   take(orders: readonly DataOrder[]): void {

@@ -97,6 +97,7 @@ export class DataDrill {
     for (let atMs = 0; atMs < ms; atMs += STEP_MS) {
       this.#world.until(this.#world.queue.nowMs + STEP_MS);
       this.#ledger.write();
+      for (const disk of this.#ledger.disks.values()) disk.reportVolumes();
     }
   }
 
