@@ -13,6 +13,14 @@ const PART = /(\d+)(?:\.(\d+))?(us|µs|ms|s|m|h|d)/g;
 /** Longer texts are refused without parsing them, because no sensible duration is this long. */
 const MAX_LENGTH = 64;
 
+/** Writes a duration exactly, in the largest unit that needs no fraction. */
+export function shortDuration(ms: number): string {
+  if (ms === 0) return "0s";
+  const ns = BigInt(ms) * 1_000_000n;
+  const [unit, unitNs] = [...UNITS_NS].findLast(([, each]) => ns % each === 0n) ?? ["ns", 1n];
+  return `${ns / unitNs}${unit}`;
+}
+
 /**
  * Parses a duration such as `500ms`, `1.5s` or `1h30m` into whole milliseconds, rounded up. Returns
  * null for any other text, such as a number without a unit.

@@ -22,6 +22,7 @@ import {
 } from "./tree.ts";
 import { Interpolator, type Variables } from "./variables.ts";
 import { parseTrees } from "./yaml-tree.ts";
+import { withDataInServices } from "./data-keys.ts";
 
 /** The context for resolving the relative paths and variables of a file. */
 export interface Scope {
@@ -151,7 +152,7 @@ export class PartReader {
       const trees = this.#read(path, keyPath);
       return trees === null ? [] : [this.part(trees, this.#files.nameOf(path.source), inner)];
     });
-    const whole = withBuildContexts(this.merge(parts), inner.base);
+    const whole = withBuildContexts(withDataInServices(this.merge(parts)), inner.base);
     return withOuterValues(whole, inner.variables, this.#reading);
   }
 

@@ -1,8 +1,8 @@
 import { posix } from "node:path";
 import type { Seed } from "../../state/tasks/seeds.ts";
 import type { Problem } from "./problem.ts";
-import { mapTree, staysBecause, travelMark, writtenPaths } from "./travelling-files.ts";
-import { textAt, textTree, type Tree, valueAt, withEntries, withValue } from "./tree.ts";
+import { staysBecause, travelMark, writtenPaths } from "./travelling-files.ts";
+import { mapTree, textAt, textTree, type Tree, valueAt, withEntries, withValue } from "./tree.ts";
 
 /* Finds the relative paths that are still mounts of a document, and gives them their place. */
 

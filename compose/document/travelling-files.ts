@@ -2,6 +2,7 @@ import { packFolder, type PackedFile } from "../../lib/packed-folder.ts";
 import { MAX_CONTENT_BYTES, MAX_PRIVATE_BYTES } from "./limits.ts";
 import type { Position } from "./problem.ts";
 import {
+  mapTree,
   textAt,
   textTree,
   valueAt,
@@ -12,6 +13,7 @@ import {
   type ScalarTree,
   type Tree,
 } from "./tree.ts";
+import { hasProtection } from "./data-keys.ts";
 
 /**
  * How many bytes of files may travel with one job. The log entry with the job must have room for
@@ -160,6 +162,8 @@ export function staysBecause(
   written: readonly string[],
 ): "writable" | "changes" | null {
   if (!isReadOnly(mount)) return "writable";
+  // The reader of the job must see such a mount to refuse its keys.
+  if (hasProtection(mount)) return "changes";
   const isWritten = written.some((other) => isWithin(path, other) || isWithin(other, path));
   return (travelMark(mount) ?? !isWritten) ? null : "changes";
 }
@@ -209,14 +213,6 @@ function grantOf({ name, uid, gid, mode }: Travelling, mount: Tree): Tree {
     gid: textTree(String(gid), at),
     mode: textTree(mode.toString(8).padStart(4, "0"), at),
   });
-}
-
-export function mapTree(at: Position, values: Readonly<Record<string, Tree>>): MapTree {
-  const entries = Object.entries(values).map(([key, value]): [string, MapEntry] => [
-    key,
-    { keyAt: value.at, value },
-  ]);
-  return { kind: "map", entries: new Map(entries), at };
 }
 
 /** Adds entries to a section of the document, which need not exist. */

@@ -64,6 +64,14 @@ export function textTree(text: string, at: Position): ScalarTree {
   return { kind: "scalar", value: text, source: text, untyped: false, at };
 }
 
+export function mapTree(at: Position, values: Readonly<Record<string, Tree>>): MapTree {
+  const entries = Object.entries(values).map(([key, value]): [string, MapEntry] => [
+    key,
+    { keyAt: value.at, value },
+  ]);
+  return { kind: "map", entries: new Map(entries), at };
+}
+
 /** Returns the value of a key of a map, or null if the tree is not a map or has no such key. */
 export function valueAt(tree: Tree, key: string): Tree | null {
   return tree.kind === "map" ? (tree.entries.get(key)?.value ?? null) : null;

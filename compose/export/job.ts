@@ -4,6 +4,7 @@ import { fileKey, topFile, topVolume } from "./mounts.ts";
 import { topNetwork } from "./networks.ts";
 import { serviceEntry } from "./service.ts";
 import { type Section, section } from "./values.ts";
+import { volumeDataKeys } from "./protection.ts";
 
 /**
  * Writes a job as one Compose file, which orch reads as the same job. `configs` has the contents of
@@ -33,7 +34,10 @@ export function exportJob(
       services: new Map(services.map((each) => [each.name, serviceEntry(each, files)])),
       networks: new Map(networks.map((each) => [each.name, topNetwork(each)])),
       volumes: new Map(
-        named.map((each) => [each.name, topVolume(each, mounts.get(each.name) ?? [])]),
+        named.map((each) => [
+          each.name,
+          topVolume(each, mounts.get(each.name) ?? [], volumeDataKeys(services, each.name)),
+        ]),
       ),
       configs: filesOf("config"),
       secrets: filesOf("secret"),

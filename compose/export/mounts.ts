@@ -5,7 +5,7 @@ import { modeText, type Section, section, sizeText, unless } from "./values.ts";
 type Named = Extract<VolumeSpec, { kind: "named" }>;
 
 /** Writes the top-level declaration of a volume, with the settings that all its `mounts` share. */
-export function topVolume(volume: Named, mounts: readonly Named[]): Section {
+export function topVolume(volume: Named, mounts: readonly Named[], data: Section): Section {
   const shared = mounts.every((mount) => mount.shared);
   const labels = Object.entries(volume.labels ?? {}).filter(([key, value]) =>
     mounts.every((mount) => mount.labels?.[key] === value),
@@ -16,12 +16,12 @@ export function topVolume(volume: Named, mounts: readonly Named[]): Section {
     driver: volume.driver?.name,
     driver_opts: volume.driver?.options,
     labels: volume.isExternal ? null : Object.fromEntries(labels),
-    "x-orch": section({ shared: unless(false, shared), relative: volume.relative }),
+    "x-orch": section({ shared: unless(false, shared), relative: volume.relative, ...data }),
   });
 }
 
-/** Writes an item of a service's `volumes`. */
-export function mountEntry(volume: VolumeSpec): Section | string {
+/** Writes an item of a service's `volumes`. `data` comes from `dataKeys`. */
+export function mountEntry(volume: VolumeSpec, data: Section): Section | string {
   const { target } = volume;
   if (volume.kind === "tmpfs") {
     const tmpfs = section({ size: sizeText(volume.sizeMib), mode: modeText(volume.mode) });
@@ -32,7 +32,7 @@ export function mountEntry(volume: VolumeSpec): Section | string {
     return section({ type: "image", source, target, image: section({ subpath }) });
   }
   const common = { target, read_only: unless(false, volume.readOnly) };
-  if (volume.kind === "anonymous") return section({ type: "volume", ...common });
+  if (volume.kind === "anonymous") return section({ type: "volume", ...common, "x-orch": data });
   const { selinux } = volume;
   const shared = unless(false, volume.shared);
   if (volume.kind === "bind") {
@@ -48,7 +48,7 @@ export function mountEntry(volume: VolumeSpec): Section | string {
       source,
       ...common,
       bind,
-      "x-orch": section({ shared, relative }),
+      "x-orch": section({ shared, relative, ...data }),
     });
   }
   const { name, readOnly, noCopy, subpath } = volume;
@@ -61,7 +61,7 @@ export function mountEntry(volume: VolumeSpec): Section | string {
     source: name,
     ...common,
     volume: settings,
-    "x-orch": section({ shared }),
+    "x-orch": section({ shared, ...data }),
   });
 }
 

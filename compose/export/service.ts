@@ -16,6 +16,7 @@ import { fileEntry, mountEntry } from "./mounts.ts";
 import { networkEntries } from "./networks.ts";
 import { durationText, type Section, section, sizeText, unless } from "./values.ts";
 import { withDockerApi } from "../../state/services/docker-socket.ts";
+import { dataKeys } from "./protection.ts";
 
 /** Writes a service with the keys of Compose. `allFiles`: the configs and secrets of its job. */
 export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFile[]): Section {
@@ -35,7 +36,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
       environment: service.environment,
       working_dir: service.workingDir,
       ports: portEntries(service.ports),
-      volumes: service.volumes.map(mountEntry),
+      volumes: service.volumes.map((mount) => mountEntry(mount, dataKeys(service, mount))),
       configs: filesOf("config"),
       secrets: filesOf("secret"),
       networks: networkEntries(service.networks ?? []),
@@ -48,6 +49,7 @@ export function serviceEntry(service: ServiceSpec, allFiles: readonly ServiceFil
       deploy: deployEntry(service),
       "x-orch": section({
         domain: service.routes?.map((route) => ({ name: routeName(route), port: route.port })),
+        data: dataKeys(service, null),
         ...batchEntries(service),
         max_concurrent: service.maxConcurrent,
         driver: image === null ? null : service.driver,

@@ -38,6 +38,7 @@ import { withPreStart } from "./pre-start.ts";
 import { withRoutes } from "./routes.ts";
 import { settleSidecars } from "./sidecars.ts";
 import { noteStackRestarts } from "./stack-defaults.ts";
+import { type DataScope, withData } from "./data.ts";
 
 /** A document that was read from Compose files, perhaps on another machine. */
 export interface DocumentOptions {
@@ -112,7 +113,8 @@ export function parseDocument(
   if (services === undefined && !isNothing(root) && root.tree.kind === "map") {
     refuse(reading, root, "the file has no services", "Add `services:` with at least one service.");
   }
-  const specs = services === undefined ? [] : readServices(reading, services, scope);
+  const data = { job: name, root, featureLevel: options.featureLevel ?? Infinity };
+  const specs = services === undefined ? [] : readServices(reading, services, scope, data);
   if (services !== undefined && options.featureLevel === 1)
     refuseTooEarly(reading, services, specs);
   const outcome = finish(reading, { name, services: specs }, fields.has("name"));
@@ -131,7 +133,12 @@ function finish(reading: Reading, spec: JobSpec, hasName: boolean): ParseOutcome
   return { kind: "parsed", spec, hasName, contents: [], warnings: reading.warnings.list() };
 }
 
-function readServices(reading: Reading, field: Field, scope: JobScope): readonly ServiceSpec[] {
+function readServices(
+  reading: Reading,
+  field: Field,
+  scope: JobScope,
+  data: DataScope,
+): readonly ServiceSpec[] {
   const entries = mapEntries(reading, field);
   if (entries.length === 0 && (isNothing(field) || field.tree.kind === "map")) {
     refuse(reading, field, "there are no services", "Add at least one service.");
@@ -154,7 +161,7 @@ function readServices(reading: Reading, field: Field, scope: JobScope): readonly
   checkKinds(reading, linked, fields);
   noteStackRestarts(reading, linked, fields);
   noteSlotNames(reading, field, specs);
-  const routed = withRoutes(reading, linked, fields);
+  const routed = withRoutes(reading, withData(reading, data, linked, fields), fields);
   const services = withPreStart(reading, settleDependencies(reading, routed, fields), fields);
   // The functions that read the fields find common mistakes and say how to correct them. The
   // schema is the last check, so that no other part of orch refuses what was accepted here.

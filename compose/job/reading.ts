@@ -103,7 +103,9 @@ export function asksForNothing(tree: Tree): boolean {
  */
 function isMistypedOrch(key: string, tree: Tree): boolean {
   if (tree.kind !== "map" || closest(key, ["x-orch"]) === null) return false;
-  return SERVICE_X_ORCH.supported.some((setting) => tree.entries.has(setting));
+  return [...SERVICE_X_ORCH.supported, "copies", "backup"].some((setting) =>
+    tree.entries.has(setting),
+  );
 }
 
 function unknownKey(
@@ -119,7 +121,8 @@ function unknownKey(
     section.supported.length === 0
       ? "No keys are allowed here."
       : `Valid keys: ${section.supported.join(", ")}.`;
-  const hint = guess === null ? choice : `Did you mean ${guess}?`;
+  const special = Object.entries(section.mistaken ?? {}).find(([name]) => name === key)?.[1];
+  const hint = special ?? (guess === null ? choice : `Did you mean ${guess}?`);
   reading.problems.add(path, at, `unknown key ${quote(key)}`, hint);
 }
 

@@ -1,4 +1,5 @@
 import { editDistance } from "../../lib/suggest.ts";
+import { PROTECTION_KEYS } from "../document/data-keys.ts";
 
 /**
  * The keys of the Compose Specification by section: those that orch supports, and those it refuses.
@@ -11,6 +12,12 @@ export interface SectionKeys {
    * empty text if there is no hint.
    */
   readonly refused: Readonly<Record<string, string>>;
+  /** Hints for unknown keys that belong elsewhere, or are easily confused. */
+  readonly mistaken?: Readonly<Record<string, string>>;
+}
+
+function misplacedData(place: string): Readonly<Record<string, string>> {
+  return Object.fromEntries(PROTECTION_KEYS.map((key) => [key, `Move it into ${place}.`]));
 }
 
 function refused(
@@ -30,8 +37,9 @@ export const TOP: SectionKeys = {
 };
 
 export const TOP_X_ORCH: SectionKeys = {
-  supported: ["datacenters", "priority", "strategy", "rebalance", "replace_after"],
+  supported: ["data", "datacenters", "priority", "strategy", "rebalance", "replace_after"],
   refused: {},
+  mistaken: misplacedData("x-orch.data"),
 };
 
 const WINDOWS = "Only containers of Windows have it.";
@@ -109,6 +117,7 @@ export const DEPENDENCY: SectionKeys = {
 
 export const SERVICE_X_ORCH: SectionKeys = {
   supported: [
+    "data",
     "domain",
     "driver",
     "disk",
@@ -132,6 +141,7 @@ export const SERVICE_X_ORCH: SectionKeys = {
     "strategy",
   ],
   refused: refused("canary shared"),
+  mistaken: misplacedData("x-orch.data"),
 };
 
 export const LOGGING: SectionKeys = { supported: ["driver", "options"], refused: {} };
@@ -235,6 +245,7 @@ export const VOLUME_TMPFS: SectionKeys = { supported: ["size", "mode"], refused:
 export const TOP_VOLUME: SectionKeys = {
   supported: ["name", "driver", "driver_opts", "labels", "external", "x-orch"],
   refused: {},
+  mistaken: misplacedData("x-orch"),
 };
 export const TOP_VOLUME_EXTERNAL: SectionKeys = { supported: ["name"], refused: {} };
 
@@ -272,9 +283,23 @@ export const SEED: SectionKeys = {
 };
 
 export const VOLUME_X_ORCH: SectionKeys = {
-  supported: ["shared", "relative", "travel", "copy"],
+  supported: ["shared", "relative", "travel", "copy", "replicas", ...PROTECTION_KEYS],
   refused: {},
+  mistaken: {
+    data: "Write its keys directly in x-orch.",
+    share:
+      "Write `replicas: share` for one volume on one node, or `shared: true` for storage that all nodes reach.",
+  },
 };
+export const DATA: SectionKeys = {
+  supported: PROTECTION_KEYS,
+  refused: {},
+  mistaken: {
+    copy: "Did you mean copies?",
+    replicas: "Write it in x-orch of a volume or a mount.",
+  },
+};
+export const RECOVER: SectionKeys = { supported: ["after", "max_age"], refused: {} };
 
 export const TOP_NETWORK: SectionKeys = {
   supported: [

@@ -20,6 +20,7 @@ import {
 import type { Reading } from "../document/problem.ts";
 import { TOP_VOLUME, TOP_VOLUME_EXTERNAL, VOLUME_X_ORCH } from "./sections.ts";
 import { quote, type Tree, valueAt } from "../document/tree.ts";
+import { refusesCount } from "./data-keys.ts";
 
 /** What the top of a Compose file says about a volume. */
 export type TopVolume = Pick<
@@ -128,7 +129,8 @@ export function readOrch(
   if (travel !== undefined && readBoolean(reading, travel) === true)
     refuse(reading, travel, "only a read-only mount of a relative path can travel", TRAVEL_HINT);
   const copy = keys?.get("copy");
-  if (copy !== undefined) readChoice(reading, copy, ["tracked", "all"]);
+  if (copy !== undefined && !refusesCount(reading, copy, "must be tracked or all"))
+    readChoice(reading, copy, ["tracked", "all"]);
   const written = path?.kind === "scalar" ? path.relative : undefined;
   const relative = written ?? (given === undefined ? null : readWord(reading, given));
   return {

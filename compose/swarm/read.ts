@@ -26,6 +26,7 @@ import { type DockerSpec, dockerSpecSchema } from "./shape.ts";
 import { withLinks } from "./show.ts";
 import { spelledSpec, spellingOf } from "./spelling.ts";
 import { TABLE } from "./table.ts";
+import { withOldProtection } from "./protection.ts";
 
 /** The service that a client updates. */
 export interface OldService {
@@ -105,7 +106,11 @@ export function examineSpec(all: References, body: unknown, present: OldService 
       kind: "refused",
       refusals: parsed.error.issues.map((issue) => fieldError(issue, after)),
     };
-  const service = withDigest(withSocket(parsed.data, sent, context.old, shown), sent, context.old);
+  const service = withDigest(
+    withSocket(withOldProtection(parsed.data, job, context.old), sent, context.old, shown),
+    sent,
+    context.old,
+  );
   const warnings = after.warnings.filter((warning) => !before?.warnings.includes(warning));
   return { kind: "read", job, service: withSpelling(job, service, sent), warnings };
 }

@@ -229,7 +229,7 @@ export class ServiceData {
     }
     // This slot has no data of its own yet. Use the place of the services that share the data.
     for (const mount of this.group.mounts) {
-      const ownOnly = { ...mount, readOnly: false, isRelative: false };
+      const ownOnly = { ...mount, readOnly: false, isRelative: false, isCommon: false };
       const place = this.#places.find(this.#usesFirst(mount, slot) ? mount : ownOnly, slot);
       if (place !== undefined) return [place];
     }
@@ -242,8 +242,8 @@ export class ServiceData {
   }
 
   /** Whether the mount's service has this slot, and will use the first replica's data in it. */
-  #usesFirst({ name, isRelative, replicas }: GroupMount, slot: number): boolean {
-    return slot <= replicas && (isRelative || !this.#isWritten(name, slot));
+  #usesFirst({ name, isCommon, replicas }: GroupMount, slot: number): boolean {
+    return slot <= replicas && (isCommon || !this.#isWritten(name, slot));
   }
 
   /** Whether a service with at least this many replicas writes the data. */

@@ -36,6 +36,7 @@ import { stepRetries } from "./step-records.ts";
 import { checkGuessedName, checkModes, checkServiceSizes } from "./job-checks.ts";
 import { checkStandalone, checkSwarmNames, withSwarmFields } from "./swarm-names.ts";
 import { missingJob } from "../jobs/missing-job.ts";
+import { checkSharing, settleSharing } from "./common-data.ts";
 
 /**
  * Creates a job, or gives it a new version. All its services run from now on, even if they were
@@ -64,6 +65,7 @@ export function applyJobPut(
     checkStandalone(old, resolved) ??
     checkSwarmNames(tables, resolved) ??
     checkModes(old, resolved) ??
+    checkSharing(tables, old?.spec, resolved) ??
     checkImages(tables, old, imaged.spec) ??
     checkAdded(tables, added);
   if (problem !== null) return refused(problem);
@@ -74,6 +76,7 @@ export function applyJobPut(
   if (tooLarge !== null) return refused(tooLarge);
   for (const path of settled.records)
     tables.putVolume(path, change, `the relative path ${path.name} stays on ${path.nodeName}`);
+  settleSharing(tables, old?.spec, spec, change);
   // To submit a job again resumes its paused rollouts.
   const paused = (old?.rollouts ?? []).filter(
     ({ state, service }) => state === "paused" && isChosen(only, service),

@@ -1,6 +1,12 @@
 import { isOnOneNode, networksOf } from "../overlay/networks.ts";
 import type { JobSpec, ServiceSpec, VolumeSpec } from "../spec.ts";
-import { dataMounts, type DataMount, engineVolumeName, hostPath } from "../tasks/volume.ts";
+import {
+  dataMounts,
+  type DataMount,
+  engineVolumeName,
+  hostPath,
+  isSharedByReplicas,
+} from "../tasks/volume.ts";
 import { isGlobal } from "../services/slots.ts";
 import { primariesOf } from "../schemas/sidecar.ts";
 
@@ -33,7 +39,13 @@ export function dataGroups(job: JobSpec): ReadonlyMap<string, DataGroup> {
   const groups = new Map<string, DataGroup>();
   for (const services of connected(sharedKeys(job))) {
     const mounts = services.flatMap((service) => groupMounts(job.name, service));
-    const slots = Math.max(1, ...mounts.map(({ readOnly, replicas }) => (readOnly ? 0 : replicas)));
+    const apart = services.filter(({ volumes }) => !volumes.some(isSharedByReplicas));
+    const slots = Math.max(
+      1,
+      ...apart
+        .flatMap((service) => groupMounts(job.name, service))
+        .map(({ readOnly, replicas }) => (readOnly ? 0 : replicas)),
+    );
     const isTied = services.flatMap(networksOf).some(isOnOneNode);
     for (const { name } of services)
       groups.set(name, { services, mounts, slots, isOnOneNode: isTied });

@@ -5,11 +5,12 @@ import {
   dataMounts,
   dataNames,
   isInHome,
+  plainTarget,
   type VolumeRecord,
 } from "../tasks/volume.ts";
 import type { DataState } from "./records.ts";
 
-type Setting = NonNullable<ServiceSpec["protection"]>[number];
+export type Setting = NonNullable<ServiceSpec["protection"]>[number];
 
 export const DEFAULT_EVERY_MS = 900_000;
 export const DEFAULT_MAX_PAUSE_MS = 5_000;
@@ -65,8 +66,25 @@ export function pathOf({ name }: Pick<VolumeRecord, "name">): string | null {
   return /^[^:]*:(\/.*)$/s.exec(name)?.[1] ?? null;
 }
 
+/** Returns the `target` of the mount's own setting. */
+export function settingTarget({ kind, target }: VolumeSpec): string {
+  return kind === "anonymous" ? plainTarget(target) : target;
+}
+
+/** Whether the data is in a folder of its node. Other volumes have files only while mounted. */
+export function isCopyable(mount: VolumeSpec): boolean {
+  if (mount.kind !== "named" || mount.driver === null) return true;
+  const { device, o = "" } = mount.driver.options;
+  return mount.driver.name === "local" && (device === undefined || /(?:^|,)r?bind(?:,|$)/.test(o));
+}
+
 /** A mount's own setting overrides that of its job, which does not cover absolute paths. */
-function settingOf({ service: { protection = [] }, mount, target }: Use): Setting | null {
+export function settingOf({
+  service: { protection = [] },
+  mount,
+  target,
+}: Omit<Use, "job">): Setting | null {
+  if (mount !== undefined && !isCopyable(mount)) return null;
   const own = protection.find((each) => each.target === target);
   if (own === undefined && mount?.kind === "bind" && mount.relative === undefined) return null;
   return { target, ...protection.find((each) => each.target === null), ...own };
@@ -84,7 +102,10 @@ export function isHostFolder(state: DataState, record: VolumeRecord): boolean {
 
 /** Returns the strictest of all settings for these records, which are captured together. */
 export function protectionOf(state: DataState, records: readonly VolumeRecord[]): Protection {
-  const settings = records.flatMap((record) => settingsOf(state, record));
+  return strictest(records.flatMap((record) => settingsOf(state, record)));
+}
+
+export function strictest(settings: readonly Omit<Setting, "target">[]): Protection {
   const least = (key: "everyMs" | "maxPauseMs" | "bytesPerSecond", usual: number): number => {
     const given = settings.flatMap((each) => each[key] ?? []);
     return given.length === 0 ? usual : Math.min(...given);

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { VOLUME_DRIVER, VOLUME_NAME } from "../names.ts";
 import { keySchema, sizeMib, textSchema as text } from "./options.ts";
 import { imageSchema } from "./image.ts";
+import { since } from "./levels.ts";
 
 /** Linux refuses longer paths. */
 const MAX_PATH = 4096;
@@ -23,6 +24,12 @@ export const mountTargetSchema = z
  * that use it run only on the node that has the data.
  */
 const shared = z.boolean();
+
+/**
+ * `share`: all replicas use the data of the first, and so run on its node. `own`: each has its own.
+ * That also holds if this is absent, but then users get a warning.
+ */
+const replicas = since(3, z.enum(["share", "own"]).optional());
 
 /** How SELinux labels the content: `z` for several containers, `Z` for this one alone. */
 const selinux = z.enum(["z", "Z"]).optional();
@@ -92,6 +99,7 @@ export const volumeSchema = z.discriminatedUnion("kind", [
     relative,
     selinux,
     shared,
+    replicas,
   }),
   /**
    * A volume without a name. The next container of the same slot on the same node gets it again.
@@ -116,6 +124,7 @@ export const volumeSchema = z.discriminatedUnion("kind", [
     mustExist: z.literal(true).optional(),
     selinux,
     shared,
+    replicas,
   }),
   /** The files of another image, which can only be read. */
   z.strictObject({

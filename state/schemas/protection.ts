@@ -4,6 +4,9 @@ import { mountTargetSchema } from "./mount.ts";
 
 export const MAX_COPIES = 5;
 export const MIN_EVERY_MS = 10_000;
+export const MIN_PAUSE_MS = 100;
+export const MAX_PAUSE_MS = 600_000;
+export const MIN_BYTES_PER_SECOND = 1024;
 
 export const backupTargetNameSchema = z
   .string()
@@ -16,9 +19,9 @@ export const protectionSchema = z.strictObject({
   /** How many other nodes keep a copy. */
   copies: z.int().min(0).max(MAX_COPIES).optional(),
   everyMs: z.int().min(MIN_EVERY_MS).optional(),
-  maxPauseMs: z.int().min(100).max(600_000).optional(),
+  maxPauseMs: z.int().min(MIN_PAUSE_MS).max(MAX_PAUSE_MS).optional(),
   /** The bandwidth of each copy. Moves are not limited. */
-  bytesPerSecond: z.int().min(1024).optional(),
+  bytesPerSecond: z.int().min(MIN_BYTES_PER_SECOND).optional(),
   /** Recovers without a user, `afterMs` after the owner went down, from a copy that is not older. */
   recover: z.strictObject({ afterMs: countSchema, maxAgeMs: countSchema }).optional(),
   /** The only backup target that gets the data. True means all of them, and false none. */

@@ -1,5 +1,5 @@
-import { hasSameField } from "../equal.ts";
-import type { ServiceSpec } from "../spec.ts";
+import { hasSameField, same } from "../equal.ts";
+import type { ServiceSpec, VolumeSpec } from "../spec.ts";
 
 /** The fields of a service whose change restarts nothing, because containers do not have them. */
 const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
@@ -40,7 +40,17 @@ const RESTARTS_NOTHING: ReadonlySet<string> = new Set<keyof ServiceSpec>([
 export function hasSameTasks(a: ServiceSpec, b: ServiceSpec): boolean {
   if (a === b) return true;
   const keys = taskFields(a);
-  return keys.length === taskFields(b).length && keys.every((key) => hasSameField(a, b, key));
+  const isSame = (key: string): boolean =>
+    hasSameField(a, b, key) ||
+    (key === "volumes" && same(a.volumes.map(withoutOwn), b.volumes.map(withoutOwn)));
+  return keys.length === taskFields(b).length && keys.every(isSame);
+}
+
+/** `replicas: own` only says what holds without it. */
+function withoutOwn(volume: VolumeSpec): VolumeSpec {
+  if (!("replicas" in volume) || volume.replicas !== "own") return volume;
+  const { replicas: _own, ...rest } = volume;
+  return rest;
 }
 
 function taskFields(service: ServiceSpec): readonly string[] {

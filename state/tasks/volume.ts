@@ -23,8 +23,10 @@ export interface DataMount {
   readonly readOnly: boolean;
   /** Whether this is a path of the machine, and not a volume of the engine. */
   readonly isPath: boolean;
-  /** Whether the path is relative in the Compose file. All replicas then use the same data. */
+  /** Whether the path is relative in the Compose file. */
   readonly isRelative: boolean;
+  /** Whether all replicas use the same data: that of a relative path, or with `replicas: share`. */
+  readonly isCommon: boolean;
   /** Whether this is a volume that orch never creates. */
   readonly isExternal: boolean;
 }
@@ -76,6 +78,7 @@ export function dataMounts(job: string, service: ServiceSpec): readonly DataMoun
       readOnly: isReadOnly,
       isPath: volume.kind === "bind",
       isRelative: isRelative || mounts.get(name)?.isRelative === true,
+      isCommon: isRelative || volume.replicas === "share" || mounts.get(name)?.isCommon === true,
       isExternal: volume.kind === "named" && volume.isExternal === true,
     });
   }
@@ -139,9 +142,13 @@ export function anonymousTargets(volumes: readonly VolumeSpec[]): readonly strin
   );
 }
 
+export function isSharedByReplicas(volume: VolumeSpec): boolean {
+  return "replicas" in volume && volume.replicas === "share";
+}
+
 /** Returns the slot under which the data of a task in `slot` is recorded. */
-export function dataSlot({ isRelative }: Pick<DataMount, "isRelative">, slot: number): number {
-  return isRelative ? 1 : slot;
+export function dataSlot({ isCommon }: Pick<DataMount, "isCommon">, slot: number): number {
+  return isCommon ? 1 : slot;
 }
 
 /** Whether the task mounts the data of this record as its own. */
@@ -210,7 +217,8 @@ export function newMounts(
     const isRelative = volume.relative !== undefined;
     if (volume.readOnly && !isRelative) return [];
     const name = pathName(ownerOf(job, spec), volume.source);
-    const record = find(volumeKey(name, dataSlot({ isRelative }, slot)));
+    const isCommon = isRelative || volume.replicas === "share";
+    const record = find(volumeKey(name, dataSlot({ isCommon }, slot)));
     return record?.isUsed === false ? [volume.target] : [];
   });
 }
@@ -248,9 +256,11 @@ export function volumeKey(name: string, slot: number): string {
  */
 export function recordOf<Found>(
   find: (key: string) => Found | undefined,
-  { name, readOnly, isRelative }: DataMount,
+  { name, readOnly, isRelative, isCommon }: DataMount,
   slot: number,
 ): Found | undefined {
+  // A record from before `replicas: share` must not keep a replica apart.
+  if (isCommon && !isRelative) return find(volumeKey(name, 1));
   return (
     find(volumeKey(name, slot)) ?? (readOnly || isRelative ? find(volumeKey(name, 1)) : undefined)
   );

@@ -4,6 +4,7 @@ import { serviceEntry } from "../../../compose/export/service.ts";
 import { isGlobal } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import type { ServiceDiffView } from "../../../contract/history.ts";
+import { volumeDataKeys } from "../../../compose/export/protection.ts";
 
 /**
  * Compares two versions of a job by the keys of a Compose file. Configs and secrets appear only
@@ -37,7 +38,12 @@ function keysOf(service: ServiceSpec): ReadonlyMap<string, string> {
   // These keys are at the top of a Compose file, but they change the service too.
   const tops = [
     ...service.volumes.flatMap((each) =>
-      each.kind === "named" ? flatten(`volumes.${each.name}`, topVolume(each, [each])) : [],
+      each.kind === "named"
+        ? flatten(
+            `volumes.${each.name}`,
+            topVolume(each, [each], volumeDataKeys([service], each.name)),
+          )
+        : [],
     ),
     ...(service.networks ?? []).flatMap((each) =>
       flatten(`networks.${each.name}`, topNetwork(each)),

@@ -1,0 +1,37 @@
+import { isEmpty, mapTree, type Tree, valueAt, withServices, withValue } from "./tree.ts";
+
+/** The keys that protect data: in `x-orch` of a volume or mount, and in `x-orch.data`. */
+export const PROTECTION_KEYS: readonly string[] = [
+  "copies",
+  "every",
+  "max_pause",
+  "bandwidth",
+  "recover",
+  "backup",
+];
+
+export function hasProtection(mount: Tree): boolean {
+  const orch = valueAt(mount, "x-orch");
+  return orch !== null && PROTECTION_KEYS.some((key) => valueAt(orch, key) !== null);
+}
+
+/** Gives the `x-orch.data` of an included file to its services, because its top level is dropped. */
+export function withDataInServices(file: Tree): Tree {
+  const top = valueAt(file, "x-orch");
+  const data = top && valueAt(top, "data");
+  if (data === null || isEmpty(data)) return file;
+  return withServices(file, (_, service) => {
+    const given = valueAt(service, "x-orch");
+    const orch = given === null || isEmpty(given) ? mapTree(data.at, {}) : given;
+    const own = valueAt(orch, "data");
+    const both =
+      own?.kind === "map" && data.kind === "map"
+        ? { ...own, entries: new Map([...data.entries, ...own.entries]) }
+        : own;
+    return withValue(
+      service,
+      "x-orch",
+      withValue(orch, "data", both === null || isEmpty(both) ? data : both),
+    );
+  });
+}

@@ -1,0 +1,36 @@
+import type { JobSpec, ServiceSpec, VolumeSpec } from "../spec.ts";
+import { dataMounts } from "../tasks/volume.ts";
+import { dataGroups } from "./groups.ts";
+import { isCopyable } from "./protection.ts";
+
+/* Says whether the replicas of a service use the same data. */
+
+/** Whether all replicas run on one node, because they have some data in common. */
+export function isTogether(service: ServiceSpec): boolean {
+  return dataMounts("", service).some(({ isCommon }) => isCommon);
+}
+
+/** Whether even the replicas on one node have different volumes. */
+export function hasNamePerSlot(mount: VolumeSpec): boolean {
+  return (
+    mount.kind === "anonymous" ||
+    (mount.kind === "named" && /\{\{ *\.Task\./.test(mount.engineName ?? ""))
+  );
+}
+
+/** Returns the mounts in which each replica writes its own data, although no file says so. */
+export function splitUnasked(
+  job: JobSpec,
+  service: ServiceSpec,
+): readonly Extract<VolumeSpec, { kind: "named" | "bind" }>[] {
+  if (service.replicas < 2) return [];
+  const open = service.volumes
+    .filter((mount) => mount.kind === "named" || mount.kind === "bind")
+    .filter((mount) => {
+      if (mount.readOnly || mount.replicas !== undefined || hasNamePerSlot(mount)) return false;
+      // Only the driver of such a volume knows what the nodes have in common.
+      return isCopyable(mount) && dataMounts(job.name, { ...service, volumes: [mount] }).length > 0;
+    });
+  if (open.length === 0 || isTogether(service)) return [];
+  return dataGroups(job).get(service.name)?.isOnOneNode === true ? [] : open;
+}
