@@ -165,7 +165,7 @@ function obstacleOf(job: string, service: ServiceSpec, mount: VolumeSpec): strin
     return mount.readOnly ? "it is read-only" : null;
   }
   if (mount.shared) return "it is on storage that all nodes share";
-  if (!isCopyable(mount)) return "its driver or driver_opts keep it outside the node's folders";
+  if (!isCopyable(mount)) return "with its driver or driver_opts it is no plain folder";
   if (dataMounts(job, { ...service, volumes: [mount] }).length > 0) return null;
   if (isGlobal(service)) return global;
   return mount.readOnly ? "it is read-only" : "it is a part of every machine";

@@ -74,7 +74,9 @@ export function settingTarget({ kind, target }: VolumeSpec): string {
 /** Whether the data is in a folder of its node. Other volumes have files only while mounted. */
 export function isCopyable(mount: VolumeSpec): boolean {
   if (mount.kind !== "named" || mount.driver === null) return true;
-  const { device, o = "" } = mount.driver.options;
+  const { device, o = "", size } = mount.driver.options;
+  // Nothing can be renamed into a folder with a quota.
+  if (size !== undefined) return false;
   return mount.driver.name === "local" && (device === undefined || /(?:^|,)r?bind(?:,|$)/.test(o));
 }
 
