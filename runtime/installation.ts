@@ -10,6 +10,7 @@ export const PROGRAMS = {
   agent: "node/features/overlay/agent/main.ts",
   relay: "node/api/docker/relay/main.ts",
   watchdog: "runtime/lease-watchdog/main.ts",
+  capture: "runtime/data/capture/main.ts",
 } as const;
 
 export type Program = keyof typeof PROGRAMS;
@@ -53,7 +54,7 @@ const ROOT = join(import.meta.dirname, BUNDLE === null ? ".." : "../..");
  */
 const HELPERS = new Map<Program, KeptFile>(
   BUNDLE?.program === "node"
-    ? (["agent", "relay", "watchdog"] as const).map((name) => [name, new KeptFile(bundled(name))])
+    ? (["agent", "relay", "watchdog", "capture"] as const).map((name) => [name, new KeptFile(bundled(name))])
     : [],
 );
 

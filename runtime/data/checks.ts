@@ -1,12 +1,18 @@
+import { writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { isSystemPath, isWithin, mountOf, mountPoints, withoutLinks } from "./paths.ts";
-import { type DataKind, type Place, refusal } from "./places.ts";
-import { statOrNull } from "./tools.ts";
+import { isNetworkPath, isSystemPath, isWithin, mountOf, mountPoints, withoutLinks } from "./paths.ts";
+import { type DataKind, type Place, refusal, STORES } from "./places.ts";
+import { incomingFolder, makeFolder, sealOf, sizeNote } from "./store.ts";
+import { statOrNull, treeBytes } from "./tools.ts";
 import type { DataHost } from "./work.ts";
+
+const MEASURE_MS = 60_000;
+const MOUNT_HINT = "Mount the folder that has the data itself.";
 
 /** Says what the live data is. Throws OrchError if it is missing or cannot be copied. */
 export async function requireSource(place: Place): Promise<DataKind> {
+  await requireNoInnerMount(place);
   const kind = await liveKind(place);
   if (kind !== null) return kind;
   const message = `The data of ${place.name} is missing: ${place.live} does not exist`;
@@ -14,13 +20,34 @@ export async function requireSource(place: Place): Promise<DataKind> {
   throw new OrchError(fault("not-found", message, hint));
 }
 
-/** Throws OrchError `invalid` if an install could not replace what is in the place. */
+/**
+ * Throws OrchError `invalid` if an install could not replace what is in the place. The first call
+ * also measures that data, because the install has little time for it.
+ */
 export async function requireInstallable(host: DataHost, place: Place): Promise<void> {
-  const { name, live, store } = place;
+  await requireReplaceable(host, place);
+  const isNoted = (await statOrNull(sizeNote(place))) !== null && sealOf(incomingFolder(place)) === null;
+  if (isNoted || (await statOrNull(place.live)) === null) return;
+  const bytes = await treeBytes(place.live, AbortSignal.timeout(MEASURE_MS)).catch(() => 0);
+  await makeFolder(place, place.store);
+  await writeFile(sizeNote(place), String(bytes));
+}
+
+/** Throws OrchError `invalid` if more than the part's own data would go with the place. */
+export async function requireExpendable(host: DataHost, place: Place): Promise<void> {
+  const { name, live } = place;
   const own = await withoutLinks(host.folder);
-  const hasStores = (await statOrNull(join(live, ".orch-store"))) !== null;
+  const hasStores = (await mountPoints()).includes(live) && (await statOrNull(join(live, STORES))) !== null;
   if (isSystemPath(live) || isWithin(own, live) || isWithin(live, own) || hasStores)
     throw refusal(name, `the node itself needs ${live}`, "Keep the data in a folder of its own.");
+  if (await isNetworkPath(live))
+    throw refusal(name, "other machines may share its file system", "Keep it on a local disk.");
+  await requireNoInnerMount(place);
+}
+
+export async function requireReplaceable(host: DataHost, place: Place): Promise<void> {
+  const { name, live, store } = place;
+  await requireExpendable(host, place);
   const points = await mountPoints();
   const mount = mountOf(live, points);
   if (mount !== mountOf(store, points)) {
@@ -30,15 +57,17 @@ export async function requireInstallable(host: DataHost, place: Place): Promise<
   await liveKind(place);
 }
 
-async function liveKind({ name, live, anchor }: Place): Promise<DataKind | null> {
-  const hint = "Mount the folder that has the data itself.";
+async function requireNoInnerMount({ name, live }: Place): Promise<void> {
   const inner = (await mountPoints()).find((point) => point !== live && isWithin(point, live));
-  if (inner !== undefined) throw refusal(name, `it contains the mount point ${inner}`, hint);
+  if (inner !== undefined) throw refusal(name, `it contains the mount point ${inner}`, MOUNT_HINT);
+}
+
+async function liveKind({ name, live, anchor }: Place): Promise<DataKind | null> {
   for (let path = live; path !== "/"; path = dirname(path)) {
     const stats = await statOrNull(path);
     if (stats === null || stats.isDirectory() || (path === live && stats.isFile())) continue;
     const isLink = stats.isSymbolicLink() && isWithin(path, anchor);
-    throw refusal(name, `${path} is ${isLink ? "a link" : "not a folder"}`, hint);
+    throw refusal(name, `${path} is ${isLink ? "a link" : "not a folder"}`, MOUNT_HINT);
   }
   const stats = await statOrNull(live);
   return stats === null ? null : stats.isFile() ? "file" : "folder";

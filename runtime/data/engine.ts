@@ -3,7 +3,7 @@ import type { DataEngine } from "../docker/data-engine.ts";
 import type { DataHost } from "./work.ts";
 
 /** Throws OrchError `engine-unavailable` if the node has no Docker engine. */
-export async function engineOf(host: DataHost): Promise<DataEngine> {
+export async function engineOf(host: Pick<DataHost, "docker">): Promise<DataEngine> {
   const address = host.docker();
   if (address === null) {
     const message = "The node has no Docker engine, so it cannot reach volumes";

@@ -1,4 +1,4 @@
-import { readFile, realpath } from "node:fs/promises";
+import { readFile, realpath, statfs } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import { codeOf } from "../../lib/errors.ts";
 import { dataHome } from "../../state/tasks/volume.ts";
@@ -15,6 +15,27 @@ const SYSTEM_PATHS = [
   /^\/etc\/(?:fstab|group|hostname|hosts|machine-id|passwd|resolv\.conf|shadow|sudoers)$/u,
   /^\/(?:etc\/(?:docker|pam\.d|ssh|systemd)|root\/\.ssh|usr\/share\/zoneinfo)(?:\/|$)/u,
 ];
+
+/** The types of NFS, SMB, CIFS, SMB2, Ceph, GFS2, OCFS2, Lustre, 9P and FUSE, as in GlusterFS. */
+const NETWORK_TYPES: ReadonlySet<number> = new Set([
+  0x6969, 0x517b, 0xff534d42, 0xfe534d42, 0x00c36400, 0x01161970, 0x7461636f, 0x0bd00bd0,
+  0x01021997, 0x65735546,
+]);
+
+/** A missing path would be created in the file system of its parent. */
+export async function isNetworkPath(path: string): Promise<boolean> {
+  try {
+    const { type } = await statfs(path, { bigint: true });
+    return NETWORK_TYPES.has(Number(BigInt.asUintN(32, type)));
+  } catch (error) {
+    return isMissing(error) && path !== "/" && isNetworkPath(dirname(path));
+  }
+}
+
+export function isMissing(error: unknown): boolean {
+  const code = codeOf(error);
+  return code === "ENOENT" || code === "ENOTDIR";
+}
 
 /** Whether the machine itself depends on what is at this path. */
 export function isSystemPath(path: string): boolean {

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { dirname, join, relative, resolve } from "node:path";
-import { fault, OrchError } from "../../lib/errors.ts";
+import { fault, faultOf, OrchError } from "../../lib/errors.ts";
 import type { Part } from "../../state/data/records.ts";
 import type { VolumeDriver } from "../docker/data-engine.ts";
 import { anonymousVolumeName } from "../docker/mounts.ts";
@@ -24,7 +24,7 @@ export interface Place {
 
 export type DataKind = "folder" | "file";
 
-const STORES = ".orch-store";
+export const STORES = ".orch-store";
 
 /**
  * Finds the place of a part, and creates nothing. Throws OrchError `invalid` if this node cannot
@@ -53,6 +53,19 @@ export async function placeOf(host: DataHost, part: Part): Promise<Place> {
 export async function placesOf(host: DataHost, parts: readonly Part[]): Promise<readonly Place[]> {
   const places: Place[] = [];
   for (const part of parts) places.push(await placeOf(host, part));
+  return places;
+}
+
+/** Leaves out the parts that this node cannot handle, and so has never stored. */
+export async function possiblePlaces(host: DataHost, parts: readonly Part[]): Promise<readonly Place[]> {
+  const places: Place[] = [];
+  for (const part of parts) {
+    try {
+      places.push(await placeOf(host, part));
+    } catch (error) {
+      if (faultOf(error).code !== "invalid") throw error;
+    }
+  }
   return places;
 }
 

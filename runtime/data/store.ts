@@ -3,7 +3,7 @@ import { dirname, join } from "node:path";
 import { readFileText, replaceFile, syncFolder } from "../../io/files.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import type { Place } from "./places.ts";
-import { flush, statOrNull } from "./tools.ts";
+import { flush, removeTree, statOrNull } from "./tools.ts";
 
 /* The folders in a part's store. Each has the data itself under the name `data`. */
 
@@ -86,4 +86,22 @@ export async function unseal(place: Place, folder: string): Promise<void> {
   await makeFolder(place, folder);
   await rm(join(folder, "seal"), { force: true });
   await syncFolder(folder);
+}
+
+/** Deletes a capture or incoming data. The seal goes first, so that no remainder counts. */
+export async function removeSealed(folder: string, signal?: AbortSignal): Promise<void> {
+  if ((await statOrNull(folder)) === null) return;
+  await rm(join(folder, "seal"), { force: true });
+  await syncFolder(folder);
+  await removeTree(folder, signal);
+}
+
+/** The file with the size of the data that an install will set aside. */
+export function sizeNote({ store }: Place): string {
+  return join(store, "live-bytes");
+}
+
+/** The file with the folder of the node that has installed the live data. */
+export function installerNote({ store }: Place): string {
+  return join(store, "installer");
 }

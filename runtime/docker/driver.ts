@@ -29,6 +29,7 @@ import { Hooks } from "./hooks.ts";
 import { listeningPorts } from "../listening-ports.ts";
 import { hasProcess } from "./inner-port.ts";
 import { Interruptions } from "./interruptions.ts";
+import { despitePause } from "./paused-health.ts";
 import { Recorder } from "./recorder.ts";
 import { withContainerIds } from "./references.ts";
 import { Networks } from "./networks.ts";
@@ -364,6 +365,9 @@ export class DockerDriver implements Driver {
 
   async #stop(target: Target, graceMs: number): Promise<void> {
     await this.#withContainer(target, async (container) => {
+      // A paused container can run no hook, and Podman refuses to stop it.
+      if (this.#survey.pauses.get(target.task) === "pause")
+        await withTimeout<unknown>(CALL_MS, () => container.unpause()).catch(() => undefined);
       // The engine accepts only whole seconds. It completes the stop even if orch dies.
       const t = Math.ceil((await this.#hooks.beforeStop(target.task, container, graceMs)) / 1000);
       const stop = (abortSignal: AbortSignal): Promise<unknown> =>
@@ -465,7 +469,8 @@ export class DockerDriver implements Driver {
       };
       if (status.health !== null)
         this.#checks.follow(containerId, () => this.#survey.refresh(containerId, task));
-      return this.#hooks.explained(await this.#interruptions.judge(containerId, status));
+      const checked = despitePause(status, { State, Config }, this.#survey.statuses.get(task));
+      return this.#hooks.explained(await this.#interruptions.judge(containerId, checked));
     } catch (error) {
       if (statusOf(error) === 404) return null;
       throw error;

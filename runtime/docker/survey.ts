@@ -43,6 +43,8 @@ export class Survey {
   readonly unlistedIds: Map<TaskId, string> = new Map();
   /** The ids of the containers that other nodes of the cluster created, as last listed. */
   readonly otherIds: Map<TaskId, string> = new Map();
+  /** The last event of each container that was paused, until the engine tells its health again. */
+  readonly pauses: Map<TaskId, "pause" | "unpause"> = new Map();
   /** Why the last list has failed. Null if it has not. */
   problem: string | null = null;
   readonly #parts: SurveyParts;
@@ -135,6 +137,7 @@ export class Survey {
   #tell(status: ContainerStatus): void {
     if (status.state === "gone") {
       this.ids.delete(status.task);
+      this.pauses.delete(status.task);
       this.#uninspected.delete(status.task);
     }
     if (status.state !== "created") this.#parts.tell(this.#withId(status));
@@ -179,6 +182,8 @@ export class Survey {
         failures += 1;
         this.#uninspected.add(task);
         if (id !== undefined && !own.has(task)) this.unlistedIds.set(task, id);
+        // After a pause, the list is wrong about the health.
+        if (this.pauses.has(task) && doubt.before?.state === doubt.listed?.state) return;
       } else this.#uninspected.delete(task);
       if (purpose === "look") this.#reportMissedStart(task, inspection);
       const status = this.statuses.resolve(doubt, inspection, Date.now());

@@ -94,6 +94,8 @@ async function handleEvent(line: string, { survey, interruptions }: Listeners): 
     if (last !== undefined) survey.report(asGone(last));
     return;
   }
+  if (action === "pause" || action === "unpause") survey.pauses.set(task, action);
+  if (action === "start" || action.startsWith("health_status")) survey.pauses.delete(task);
   if (action.startsWith("health_status")) return survey.refresh(containerId, task);
   if (action !== "start" && !isExit(event)) return;
   const inspection = await survey.inspect(containerId, task);

@@ -1,7 +1,6 @@
-import { opendir, stat, statfs } from "node:fs/promises";
-import { dirname } from "node:path";
+import { opendir, stat } from "node:fs/promises";
 import { z } from "zod";
-import { codeOf } from "../../../lib/errors.ts";
+import { isMissing, isNetworkPath } from "../../../runtime/data/paths.ts";
 import { MAX_FOUND_PATHS } from "../../../state/schemas/job.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import { pathSchema } from "../../../state/schemas/mount.ts";
@@ -47,11 +46,6 @@ export function pathLooks(peers: Peers): LookAtPaths {
     );
 }
 
-/** The types of NFS, SMB, CIFS, SMB2, Ceph, GFS2, OCFS2, Lustre, 9P and FUSE, as in GlusterFS. */
-const NETWORK_TYPES: ReadonlySet<number> = new Set([
-  0x6969, 0x517b, 0xff534d42, 0xfe534d42, 0x00c36400, 0x01161970, 0x7461636f, 0x0bd00bd0,
-  0x01021997, 0x65735546,
-]);
 const MAX_WAITING = 32;
 const UNKNOWN: PathLook = { kind: "unknown", identity: "", isOnNetwork: false };
 
@@ -93,16 +87,6 @@ async function lookAt(path: string): Promise<PathLook> {
   }
 }
 
-/** A missing path would be created in the file system of its parent. */
-async function isNetworkPath(path: string): Promise<boolean> {
-  try {
-    const { type } = await statfs(path, { bigint: true });
-    return NETWORK_TYPES.has(Number(BigInt.asUintN(32, type)));
-  } catch (error) {
-    return isMissing(error) && path !== "/" && isNetworkPath(dirname(path));
-  }
-}
-
 /** A folder that this user may not read, such as that of a database, counts as full. */
 async function isEmptyFolder(path: string): Promise<boolean> {
   try {
@@ -113,7 +97,3 @@ async function isEmptyFolder(path: string): Promise<boolean> {
   }
 }
 
-function isMissing(error: unknown): boolean {
-  const code = codeOf(error);
-  return code === "ENOENT" || code === "ENOTDIR";
-}

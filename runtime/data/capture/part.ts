@@ -1,0 +1,157 @@
+import { readdir, realpath, rename } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { listingOf } from "../changes.ts";
+import { requireSource } from "../checks.ts";
+import { areAlike, isReliable, list, listRunning, type Moment, thisMoment, writeChanges } from "../listing.ts";
+import type { Place } from "../places.ts";
+import { cloneCommand, hasReflinks } from "../reflinks.ts";
+import { requireRoom } from "../room.ts";
+import { confined, LIVE_EXITS, RSYNC_FLAGS, rsyncSource } from "../rsync.ts";
+import { captureFolder, dataIn, makeFolder, seal, sealOf, unseal } from "../store.ts";
+import { removeTree, runTool, statOrNull, treeBytes } from "../tools.ts";
+import { areEqual, patchFiles, type Trees } from "./blocks.ts";
+
+/** A peer with an older generation than these compares all files. */
+const KEPT_LISTINGS = 4;
+
+/** The steps that capture one part. steps.ts takes all parts through them together. */
+export class PartCapture {
+  readonly place: Place;
+  /** The generation of the last capture, if that is complete. */
+  readonly earlier: string | null;
+  readonly #folder: string;
+  readonly #copy: string;
+  readonly #scratch: string;
+  #isCloned = false;
+  #flushed: Moment = thisMoment();
+  #listings = 0;
+  /** The listing whose settled files are known to be in the copy. */
+  #copied: string | null;
+
+  constructor(place: Place) {
+    this.place = place;
+    this.#folder = captureFolder(place);
+    this.#copy = dataIn(this.#folder);
+    this.#scratch = join(this.#folder, "scratch");
+    this.earlier = sealOf(this.#folder);
+    this.#copied = this.earlier === null ? null : listingOf(place, this.earlier);
+  }
+
+  get #latest(): string {
+    return join(this.#scratch, String(this.#listings));
+  }
+
+  /** Flushes and lists the data while it is in use. */
+  async look(signal: AbortSignal): Promise<void> {
+    this.#listings += 1;
+    this.#flushed = await listRunning(this.place, this.#latest, signal);
+  }
+
+  async isUnchanged(signal: AbortSignal): Promise<boolean> {
+    if (this.#copied === null || (await statOrNull(this.#copy)) === null) return false;
+    if (!(await areAlike(this.#copied, this.#latest, signal))) return false;
+    return areEqual(await this.#trees(), await this.#changes(signal), signal);
+  }
+
+  /** From here on, the last capture no longer counts. */
+  async begin(signal: AbortSignal): Promise<void> {
+    const { place } = this;
+    await unseal(place, this.#folder);
+    this.#isCloned = await hasReflinks(place);
+    const isFile = (await requireSource(place)) === "file";
+    if (this.#isCloned || (await statOrNull(this.#copy))?.isFile() !== isFile)
+      await removeTree(this.#copy, signal);
+    const liveBytes = this.#isCloned ? 0 : await treeBytes(place.live, signal);
+    await requireRoom(place, liveBytes - (await this.bytes(signal)));
+  }
+
+  /** Does all that is possible before the pause. */
+  async prepare(signal: AbortSignal): Promise<void> {
+    if (this.#isCloned) return removeTree(this.#copy, signal);
+    if ((await statOrNull(this.#copy)) !== null)
+      await patchFiles(await this.#trees(), await this.#changes(signal), signal);
+    await this.#rsync([...RSYNC_FLAGS, "--delete", "--size-only"], signal, LIVE_EXITS);
+    this.#copied = this.#latest;
+  }
+
+  /** Lists the data once its writers are paused. */
+  async listPaused(signal: AbortSignal): Promise<void> {
+    await requireSource(this.place);
+    this.#listings += 1;
+    await list(this.place, this.#latest, this.#flushed, signal);
+  }
+
+  async copyPaused(signal: AbortSignal): Promise<void> {
+    if (this.#isCloned) {
+      await runTool(cloneCommand(this.place.live, this.#copy), signal);
+      return;
+    }
+    const changes = await this.#changes(signal);
+    await patchFiles(await this.#trees(), changes, signal);
+    if ((await requireSource(this.place)) === "file")
+      return this.#rsync([...RSYNC_FLAGS, "--size-only"], signal);
+    // The patched files get their times first, or the last pass would copy them again.
+    const names = join(this.#scratch, "names");
+    const script = 'exec sed -zn "s|^f [^ ]* [^ ]* |./|p" "$0" > "$1"';
+    await runTool(["sh", "-c", script, changes, names], signal);
+    const onlyTimes = ["-t", "--modify-window=-1", "--size-only", "--existing"];
+    await this.#rsync([...onlyTimes, "--from0", `--files-from=${names}`], signal, LIVE_EXITS);
+    await this.#rsync([...RSYNC_FLAGS, "--delete"], signal);
+  }
+
+  /** Whether nothing has changed since `listPaused`. This also notices writers outside containers. */
+  async isUndisturbed(signal: AbortSignal): Promise<boolean> {
+    const after = join(this.#scratch, "after");
+    await list(this.place, after, this.#flushed, signal, [0, 1]);
+    return areAlike(this.#latest, after, signal);
+  }
+
+  /** Makes the next `prepare` compare all files. */
+  distrust(): void {
+    this.#copied = null;
+  }
+
+  /** Keeps the latest listing as that of the generation, and seals the capture. */
+  async finish(generation: string, signal: AbortSignal): Promise<void> {
+    const listing = listingOf(this.place, generation);
+    await makeFolder(this.place, dirname(listing));
+    await removeTree(listing, signal);
+    await pruneListings(dirname(listing));
+    await rename(this.#latest, listing);
+    if (sealOf(this.#folder) !== generation) await seal(this.#folder, generation, signal);
+  }
+
+  bytes(signal: AbortSignal): Promise<number> {
+    return treeBytes(this.#copy, signal);
+  }
+
+  tidy(): Promise<void> {
+    return removeTree(this.#scratch);
+  }
+
+  /** Returns the file with the entries whose copies may differ. */
+  async #changes(signal: AbortSignal): Promise<string> {
+    if (this.#copied === null || !(await isReliable(this.place, this.#copied)))
+      return join(this.#latest, "all");
+    const changes = join(this.#scratch, "changes");
+    await writeChanges(this.#copied, this.#latest, changes, signal);
+    return changes;
+  }
+
+  async #trees(): Promise<Trees> {
+    return { live: this.place.live, copy: dataIn(await realpath(this.#folder)) };
+  }
+
+  async #rsync(flags: readonly string[], signal: AbortSignal, goodExits?: readonly number[]): Promise<void> {
+    const source = rsyncSource(this.place.live, await requireSource(this.place));
+    const command = await confined(this.place, ["rsync", ...flags, source, this.#copy]);
+    await runTool(command, signal, goodExits);
+  }
+}
+
+async function pruneListings(folder: string): Promise<void> {
+  const paths = (await readdir(folder)).map((name) => join(folder, name));
+  const aged = await Promise.all(paths.map(async (path) => ({ path, atMs: (await statOrNull(join(path, "all")))?.mtimeMs ?? 0 })));
+  for (const { path } of aged.toSorted((a, b) => b.atMs - a.atMs).slice(KEPT_LISTINGS - 1))
+    await removeTree(path);
+}

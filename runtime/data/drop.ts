@@ -1,0 +1,86 @@
+import { rename, rm, rmdir } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { readFileText, syncFolder } from "../../io/files.ts";
+import type { DataResult, OrderOf } from "../../state/data/records.ts";
+import { forgetMarks } from "./changes.ts";
+import { requireExpendable } from "./checks.ts";
+import { engineOf } from "./engine.ts";
+import { mountPoints, withoutLinks } from "./paths.ts";
+import { withPinned } from "./pinned.ts";
+import { type Place, placesOf, possiblePlaces } from "./places.ts";
+import { captureFolder, generationFolder, incomingFolder, installerNote, removeSealed, sizeNote, unfinishedFolder } from "./store.ts";
+import { removeTree, runTool, statOrNull } from "./tools.ts";
+import { requireUnused } from "./users.ts";
+import type { DataHost, Work } from "./work.ts";
+
+/** Deletes kept data. It creates no file, so that it also works on a full disk. */
+export async function drop(
+  host: DataHost,
+  { parts, what, generation }: OrderOf<"drop">,
+  { signal }: Work,
+): Promise<DataResult> {
+  const places = what === "left" ? await placesOf(host, parts) : await possiblePlaces(host, parts);
+  for (const place of places) {
+    if (what === "generation") await dropGeneration(place, generation, signal);
+    else if (what === "left") await dropLeft(host, place, signal);
+    else await dropWork(place, signal);
+    const folders = [generationFolder(place, generation), unfinishedFolder(place, generation)];
+    for (const mayBeEmpty of [...folders.map((folder) => dirname(folder)), place.store])
+      await rmdir(mayBeEmpty).catch(() => undefined);
+  }
+  return {};
+}
+
+/** Deletes a volume of the engine, unless a container has it. A missing one is no error. */
+export async function remove(host: DataHost, { name }: OrderOf<"remove">): Promise<DataResult> {
+  if (host.docker() !== null) await (await engineOf(host)).removeVolume(name);
+  return {};
+}
+
+async function dropGeneration(place: Place, generation: string, signal: AbortSignal): Promise<void> {
+  const [folder, dropped] = [generationFolder(place, generation), join(place.store, `dropped-${generation}`)];
+  await removeTree(unfinishedFolder(place, generation), signal);
+  await removeTree(dropped, signal);
+  if ((await statOrNull(folder)) === null) return;
+  // A half-deleted generation must not look complete.
+  await rename(folder, dropped);
+  await syncFolder(dirname(folder));
+  await removeTree(dropped, signal);
+}
+
+async function dropWork(place: Place, signal: AbortSignal): Promise<void> {
+  for (const folder of [captureFolder(place), incomingFolder(place)]) await removeSealed(folder, signal);
+  await forgetMarks(place);
+  await rm(sizeNote(place), { force: true });
+}
+
+async function dropLeft(host: DataHost, place: Place, signal: AbortSignal): Promise<void> {
+  const { part, name } = place;
+  // Two nodes on one machine share the place, so it may have the new owner's data.
+  const installer = readFileText(installerNote(place)) ?? host.folder;
+  if (installer !== host.folder && (await statOrNull(dirname(installer))) !== null) return;
+  await requireUnused(host, [place], "any");
+  if (part.kind === "path") await deleteLive(host, place, signal);
+  else {
+    const engine = await engineOf(host);
+    const declared = part.kind === "volume" ? part.driver : null;
+    const isBound = "device" in (((await engine.volume(name))?.driver ?? declared)?.options ?? {});
+    await engine.releaseVolume(name);
+    if (isBound) await deleteLive(host, place, signal);
+    // If the job does not name the bound folder, only the volume says where the store is.
+    if (!isBound || declared !== null) await engine.removeVolume(name);
+  }
+  await rm(installerNote(place), { force: true });
+}
+
+/** A mount point, or the folder that a volume binds, is only emptied. */
+async function deleteLive(host: DataHost, place: Place, signal: AbortSignal): Promise<void> {
+  const { live, part } = place;
+  // What lies behind a link is not the part's data.
+  if ((await withoutLinks(dirname(live))) !== dirname(live) || (await statOrNull(live)) === null) return;
+  await requireExpendable(host, place);
+  const stays = part.kind !== "path" || (await mountPoints()).includes(live);
+  await withPinned(live, (pinned) =>
+    runTool(["find", pinned, "-xdev", "-mindepth", stays ? "1" : "0", "-delete"], signal),
+  );
+}

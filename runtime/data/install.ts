@@ -1,0 +1,96 @@
+import { mkdir, opendir, rename, rm, rmdir } from "node:fs/promises";
+import { dirname } from "node:path";
+import { readFileText, replaceFile, syncFolder } from "../../io/files.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
+import type { DataResult, OrderOf } from "../../state/data/records.ts";
+import { requireReplaceable } from "./checks.ts";
+import { engineOf } from "./engine.ts";
+import { withPinned } from "./pinned.ts";
+import { type Place, placesOf, possiblePlaces } from "./places.ts";
+import { captureFolder, dataIn, generationFolder, incomingFolder, installerNote, makeFolder, sealOf, sizeNote, unseal } from "./store.ts";
+import { statOrNull, treeBytes } from "./tools.ts";
+import { requireUnused } from "./users.ts";
+import type { DataHost } from "./work.ts";
+
+/** The service is down while the data that was set aside is measured. */
+const MEASURE_MS = 500;
+
+/**
+ * Puts the incoming data in place, with two renames for each part. The disk shows how far an earlier
+ * try has come: a seal without data means that the part is installed.
+ */
+export async function install(host: DataHost, order: OrderOf<"install">): Promise<DataResult> {
+  const places = await placesOf(host, order.parts);
+  const cleared = await possiblePlaces(host, order.cleared);
+  const [toFill, toClear]: [Place[], Place[]] = [[], []];
+  for (const place of places) {
+    requireSealed(place, order.operation);
+    if (await exists(dataIn(incomingFolder(place)))) toFill.push(place);
+  }
+  const asideOf = (place: Place): string => dataIn(generationFolder(place, order.aside));
+  for (const place of cleared)
+    if (!(await exists(asideOf(place))) && !(await isEmpty(place.live))) toClear.push(place);
+  const changing = [...toFill, ...toClear];
+  for (const place of changing) await requireReplaceable(host, place);
+  await requireUnused(host, changing, "any");
+  for (const place of toFill) await createVolume(host, place);
+  for (const place of changing) {
+    if (await exists(captureFolder(place))) await unseal(place, captureFolder(place));
+    await withPinned(place.live, (live) => setAside(place, live, asideOf(place)));
+  }
+  for (const place of toFill) {
+    await replaceFile(installerNote(place), host.folder);
+    await withPinned(place.live, (live) => rename(dataIn(incomingFolder(place)), live));
+    await syncFolder(incomingFolder(place));
+  }
+  const bytes: Record<string, number> = {};
+  const limit = AbortSignal.timeout(MEASURE_MS);
+  for (const place of [...places, ...cleared]) {
+    if (!(await exists(asideOf(place)))) continue;
+    // A cleared volume needs its folder. A cleared path begins anew, as on a node without it.
+    if (cleared.includes(place) && place.part.kind !== "path")
+      await withPinned(place.live, (live) => mkdir(live, { recursive: true }));
+    const noted = (): number => Number(readFileText(sizeNote(place)));
+    bytes[place.part.id] = await treeBytes(asideOf(place), limit).catch(noted);
+  }
+  return { bytes };
+}
+
+function requireSealed(place: Place, operation: string): void {
+  if (sealOf(incomingFolder(place)) === operation) return;
+  const message = `The new data of ${place.name} is missing from ${incomingFolder(place)}`;
+  const hint = "Check that its disk is mounted. `orch volume ls` shows its copies.";
+  throw new OrchError(fault("not-found", message, hint));
+}
+
+async function createVolume(host: DataHost, { part, name }: Place): Promise<void> {
+  if (part.kind === "path") return;
+  const { labels, driver } = part.kind === "volume" ? part : { labels: {}, driver: null };
+  await (await engineOf(host)).createVolume(name, labels, driver?.options ?? {});
+}
+
+async function setAside(place: Place, live: string, aside: string): Promise<void> {
+  const stats = await statOrNull(live);
+  if (stats === null) return;
+  if (await isEmpty(live)) return stats.isDirectory() ? rmdir(live) : rm(live);
+  if (await exists(aside)) {
+    const message = `Something has written to ${place.live} while its data was being replaced`;
+    throw new OrchError(fault("conflict", message, "Move that content away on that node."));
+  }
+  const folder = dirname(aside);
+  await makeFolder(place, folder);
+  for (const above of [dirname(folder), place.store]) await syncFolder(above);
+  await rename(live, aside);
+  await syncFolder(folder);
+}
+
+async function exists(path: string): Promise<boolean> {
+  return (await statOrNull(path)) !== null;
+}
+
+async function isEmpty(path: string): Promise<boolean> {
+  const stats = await statOrNull(path);
+  if (stats?.isDirectory() !== true) return stats === null || stats.size === 0;
+  const folder = await opendir(path);
+  return (await folder.read().finally(() => folder.close())) === null;
+}

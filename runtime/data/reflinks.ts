@@ -1,0 +1,24 @@
+import { rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { runProgram } from "../../io/programs.ts";
+import type { Command } from "../daemon/launch.ts";
+import { mountOf, mountPoints } from "./paths.ts";
+import type { Place } from "./places.ts";
+
+/** Whether a copy in the store, which must exist, can share its blocks with the live data. */
+export async function hasReflinks({ live, store }: Place): Promise<boolean> {
+  const points = await mountPoints();
+  if (mountOf(live, points) !== mountOf(store, points)) return false;
+  const files = [join(store, "probe"), join(store, "probe-clone")] as const;
+  try {
+    await writeFile(files[0], "probe");
+    return (await runProgram("cp", ["--reflink=always", ...files])).end === 0;
+  } finally {
+    for (const file of files) await rm(file, { force: true });
+  }
+}
+
+/** Makes an exact copy at a new path, with reflinks for all files that allow them. */
+export function cloneCommand(from: string, to: string): Command {
+  return ["cp", "-aT", "--reflink=auto", "--", from, to];
+}

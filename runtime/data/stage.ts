@@ -1,0 +1,60 @@
+import { randomUUID } from "node:crypto";
+import { rename } from "node:fs/promises";
+import { fault, OrchError } from "../../lib/errors.ts";
+import type { DataResult, OrderOf } from "../../state/data/records.ts";
+import { requireInstallable, requireSource } from "./checks.ts";
+import { type Place, placesOf } from "./places.ts";
+import { cloneCommand, hasReflinks } from "./reflinks.ts";
+import { keepingReserve, requireRoom } from "./room.ts";
+import { confined } from "./rsync.ts";
+import { dataIn, generationFolder, incomingFolder, openIncoming, removeSealed, sealIncoming } from "./store.ts";
+import { runTool, statOrNull, treeBytes } from "./tools.ts";
+import { requireUnused } from "./users.ts";
+import type { DataHost, Work } from "./work.ts";
+
+/** Copies a generation, or what was left in place, to the incoming data. */
+export async function stage(host: DataHost, order: OrderOf<"stage">, work: Work): Promise<DataResult> {
+  const { generation, operation } = order;
+  const places = await placesOf(host, order.parts);
+  const sources: { place: Place; path: string; bytes: number }[] = [];
+  for (const place of places) {
+    await requireInstallable(host, place);
+    const path = await sourceOf(place, generation);
+    sources.push({ place, path, bytes: await treeBytes(path, work.signal) });
+  }
+  if (generation === null) await requireUnused(host, places, "write");
+  const totalBytes = sources.reduce((sum, { bytes }) => sum + bytes, 0);
+  const copyAll = async (signal: AbortSignal): Promise<void> => {
+    let doneBytes = 0;
+    for (const { place, path, bytes } of sources) {
+      work.progress({ doneBytes, totalBytes, leftMs: null });
+      const incoming = await openIncoming(place);
+      await requireRoom(place, (await hasReflinks(place)) ? 0 : bytes);
+      // The cp of a node that was killed may still write to its own draft.
+      const draft = `${incoming}-${randomUUID()}`;
+      const command = cloneCommand(path, draft);
+      await runTool(generation === null ? await confined(place, command) : command, signal);
+      await rename(draft, incoming);
+      doneBytes += bytes;
+    }
+  };
+  const free = async (): Promise<void> => {
+    for (const place of places) await removeSealed(incomingFolder(place));
+  };
+  await free();
+  await keepingReserve(places, work.signal, copyAll, free);
+  if (generation === null) await requireUnused(host, places, "write");
+  for (const place of places) await sealIncoming(place, operation, work.signal);
+  return { bytes: Object.fromEntries(sources.map(({ place, bytes }) => [place.part.id, bytes])) };
+}
+
+async function sourceOf(place: Place, generation: string | null): Promise<string> {
+  if (generation === null) {
+    await requireSource(place);
+    return place.live;
+  }
+  const path = dataIn(generationFolder(place, generation));
+  if ((await statOrNull(path)) !== null) return path;
+  const message = `The copy of ${place.name} is missing: ${path} does not exist`;
+  throw new OrchError(fault("not-found", message, "`orch volume ls` shows its other copies."));
+}
