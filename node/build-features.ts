@@ -43,7 +43,7 @@ export interface FeatureParts {
   readonly network: Pick<Network, "isConnected" | "counters">;
   readonly peers: Peers;
   readonly engines: Pick<Engines, "logs" | "open" | "measure"> &
-    Partial<Pick<Engines, "images" | "perform" | "volumes">>;
+    Partial<Pick<Engines, "images" | "perform" | "volumes" | "dockerAddress">>;
   readonly overlay: Overlay;
   readonly vault: Pick<Vault, "login" | "open" | "seal">;
   readonly log: (line: string) => void;

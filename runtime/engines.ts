@@ -33,7 +33,7 @@ const FIND_MS = 2_000;
  */
 export class Engines {
   readonly #clusterId: string;
-  readonly #drivers: Map<DriverName, Driver>;
+  readonly #drivers: Map<DriverName, Driver & { readonly address?: EngineAddress }>;
   /** For each task, the driver that has its container. */
   readonly #owners: Map<TaskId, Driver> = new Map();
   /** What the drivers have answered so far, for each list that still waits for another driver. */
@@ -127,6 +127,11 @@ export class Engines {
 
   get storage(): Driver["storage"] {
     return this.#drivers.get("docker")?.storage;
+  }
+
+  /** Null if the node has no driver for Docker. */
+  get dockerAddress(): EngineAddress | null {
+    return this.#drivers.get("docker")?.address ?? null;
   }
 
   get volumes(): Driver["volumes"] {

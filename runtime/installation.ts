@@ -54,7 +54,10 @@ const ROOT = join(import.meta.dirname, BUNDLE === null ? ".." : "../..");
  */
 const HELPERS = new Map<Program, KeptFile>(
   BUNDLE?.program === "node"
-    ? (["agent", "relay", "watchdog", "capture"] as const).map((name) => [name, new KeptFile(bundled(name))])
+    ? (["agent", "relay", "watchdog", "capture"] as const).map((name) => [
+        name,
+        new KeptFile(bundled(name)),
+      ])
     : [],
 );
 

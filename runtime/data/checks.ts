@@ -1,7 +1,14 @@
 import { writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fault, OrchError } from "../../lib/errors.ts";
-import { isNetworkPath, isSystemPath, isWithin, mountOf, mountPoints, withoutLinks } from "./paths.ts";
+import {
+  isNetworkPath,
+  isSystemPath,
+  isWithin,
+  mountOf,
+  mountPoints,
+  withoutLinks,
+} from "./paths.ts";
 import { type DataKind, type Place, refusal, STORES } from "./places.ts";
 import { incomingFolder, makeFolder, sealOf, sizeNote } from "./store.ts";
 import { statOrNull, treeBytes } from "./tools.ts";
@@ -26,7 +33,8 @@ export async function requireSource(place: Place): Promise<DataKind> {
  */
 export async function requireInstallable(host: DataHost, place: Place): Promise<void> {
   await requireReplaceable(host, place);
-  const isNoted = (await statOrNull(sizeNote(place))) !== null && sealOf(incomingFolder(place)) === null;
+  const isNoted =
+    (await statOrNull(sizeNote(place))) !== null && sealOf(incomingFolder(place)) === null;
   if (isNoted || (await statOrNull(place.live)) === null) return;
   const bytes = await treeBytes(place.live, AbortSignal.timeout(MEASURE_MS)).catch(() => 0);
   await makeFolder(place, place.store);
@@ -37,7 +45,8 @@ export async function requireInstallable(host: DataHost, place: Place): Promise<
 export async function requireExpendable(host: DataHost, place: Place): Promise<void> {
   const { name, live } = place;
   const own = await withoutLinks(host.folder);
-  const hasStores = (await mountPoints()).includes(live) && (await statOrNull(join(live, STORES))) !== null;
+  const hasStores =
+    (await mountPoints()).includes(live) && (await statOrNull(join(live, STORES))) !== null;
   if (isSystemPath(live) || isWithin(own, live) || isWithin(live, own) || hasStores)
     throw refusal(name, `the node itself needs ${live}`, "Keep the data in a folder of its own.");
   if (await isNetworkPath(live))

@@ -8,7 +8,15 @@ import { engineOf } from "./engine.ts";
 import { mountPoints, withoutLinks } from "./paths.ts";
 import { withPinned } from "./pinned.ts";
 import { type Place, placesOf, possiblePlaces } from "./places.ts";
-import { captureFolder, generationFolder, incomingFolder, installerNote, removeSealed, sizeNote, unfinishedFolder } from "./store.ts";
+import {
+  captureFolder,
+  generationFolder,
+  incomingFolder,
+  installerNote,
+  removeSealed,
+  sizeNote,
+  unfinishedFolder,
+} from "./store.ts";
 import { removeTree, runTool, statOrNull } from "./tools.ts";
 import { requireUnused } from "./users.ts";
 import type { DataHost, Work } from "./work.ts";
@@ -37,8 +45,15 @@ export async function remove(host: DataHost, { name }: OrderOf<"remove">): Promi
   return {};
 }
 
-async function dropGeneration(place: Place, generation: string, signal: AbortSignal): Promise<void> {
-  const [folder, dropped] = [generationFolder(place, generation), join(place.store, `dropped-${generation}`)];
+async function dropGeneration(
+  place: Place,
+  generation: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const [folder, dropped] = [
+    generationFolder(place, generation),
+    join(place.store, `dropped-${generation}`),
+  ];
   await removeTree(unfinishedFolder(place, generation), signal);
   await removeTree(dropped, signal);
   if ((await statOrNull(folder)) === null) return;
@@ -49,7 +64,8 @@ async function dropGeneration(place: Place, generation: string, signal: AbortSig
 }
 
 async function dropWork(place: Place, signal: AbortSignal): Promise<void> {
-  for (const folder of [captureFolder(place), incomingFolder(place)]) await removeSealed(folder, signal);
+  for (const folder of [captureFolder(place), incomingFolder(place)])
+    await removeSealed(folder, signal);
   await forgetMarks(place);
   await rm(sizeNote(place), { force: true });
 }
@@ -77,7 +93,8 @@ async function dropLeft(host: DataHost, place: Place, signal: AbortSignal): Prom
 async function deleteLive(host: DataHost, place: Place, signal: AbortSignal): Promise<void> {
   const { live, part } = place;
   // What lies behind a link is not the part's data.
-  if ((await withoutLinks(dirname(live))) !== dirname(live) || (await statOrNull(live)) === null) return;
+  if ((await withoutLinks(dirname(live))) !== dirname(live) || (await statOrNull(live)) === null)
+    return;
   await requireExpendable(host, place);
   const stays = part.kind !== "path" || (await mountPoints()).includes(live);
   await withPinned(live, (pinned) =>

@@ -7,7 +7,17 @@ import { requireReplaceable } from "./checks.ts";
 import { engineOf } from "./engine.ts";
 import { withPinned } from "./pinned.ts";
 import { type Place, placesOf, possiblePlaces } from "./places.ts";
-import { captureFolder, dataIn, generationFolder, incomingFolder, installerNote, makeFolder, sealOf, sizeNote, unseal } from "./store.ts";
+import {
+  captureFolder,
+  dataIn,
+  generationFolder,
+  incomingFolder,
+  installerNote,
+  makeFolder,
+  sealOf,
+  sizeNote,
+  unseal,
+} from "./store.ts";
 import { statOrNull, treeBytes } from "./tools.ts";
 import { requireUnused } from "./users.ts";
 import type { DataHost } from "./work.ts";
@@ -43,13 +53,29 @@ export async function install(host: DataHost, order: OrderOf<"install">): Promis
     await withPinned(place.live, (live) => rename(dataIn(incomingFolder(place)), live));
     await syncFolder(incomingFolder(place));
   }
+  // A cleared volume needs its folder. A cleared path begins anew, as on a node without it.
+  for (const place of cleared)
+    if (place.part.kind !== "path" && (await exists(asideOf(place))))
+      await withPinned(place.live, (live) => mkdir(live, { recursive: true }));
+  return describeAside([...places, ...cleared], asideOf);
+}
+
+async function describeAside(
+  places: readonly Place[],
+  asideOf: (place: Place) => string,
+): Promise<DataResult> {
+  const kept: Place[] = [];
+  for (const place of places) if (await exists(asideOf(place))) kept.push(place);
+  const slots = kept.flatMap(({ part }) => (part.kind === "anonymous" ? part.slot : []));
   const bytes: Record<string, number> = {};
   const limit = AbortSignal.timeout(MEASURE_MS);
-  for (const place of [...places, ...cleared]) {
-    if (!(await exists(asideOf(place)))) continue;
-    // A cleared volume needs its folder. A cleared path begins anew, as on a node without it.
-    if (cleared.includes(place) && place.part.kind !== "path")
-      await withPinned(place.live, (live) => mkdir(live, { recursive: true }));
+  for (const place of places) {
+    if (!kept.includes(place)) {
+      // The anonymous volumes of a slot are recovered together, so the empty ones are needed too.
+      if (place.part.kind !== "anonymous" || !slots.includes(place.part.slot)) continue;
+      await makeFolder(place, dirname(asideOf(place)));
+      await mkdir(asideOf(place));
+    }
     const noted = (): number => Number(readFileText(sizeNote(place)));
     bytes[place.part.id] = await treeBytes(asideOf(place), limit).catch(noted);
   }

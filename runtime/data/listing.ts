@@ -89,6 +89,8 @@ export async function writeChanges(
 /** Whether two listings exist, and have the same entries. */
 export async function areAlike(one: string, other: string, signal: AbortSignal): Promise<boolean> {
   const files = [join(one, "all"), join(other, "all")];
-  const [first, second] = (await runTool(["sha256sum", "-z", ...files], signal, [0, 1])).split("\0");
+  const [first, second] = (await runTool(["sha256sum", "-z", ...files], signal, [0, 1])).split(
+    "\0",
+  );
   return first?.slice(0, 64) === second?.slice(0, 64);
 }

@@ -10,7 +10,10 @@ const FOLDER = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW
  * above it for a link. Creates missing folders above it, and flushes the change. Throws ENOTDIR if
  * there is a link already.
  */
-export async function withPinned(path: string, change: (pinned: string) => Promise<unknown>): Promise<void> {
+export async function withPinned(
+  path: string,
+  change: (pinned: string) => Promise<unknown>,
+): Promise<void> {
   // Other programs can use this name too.
   const handles = await realpath("/proc/self/fd");
   let folder = await open("/", FOLDER);

@@ -57,7 +57,10 @@ export async function placesOf(host: DataHost, parts: readonly Part[]): Promise<
 }
 
 /** Leaves out the parts that this node cannot handle, and so has never stored. */
-export async function possiblePlaces(host: DataHost, parts: readonly Part[]): Promise<readonly Place[]> {
+export async function possiblePlaces(
+  host: DataHost,
+  parts: readonly Part[],
+): Promise<readonly Place[]> {
   const places: Place[] = [];
   for (const part of parts) {
     try {

@@ -7,13 +7,24 @@ import { type Place, placesOf } from "./places.ts";
 import { cloneCommand, hasReflinks } from "./reflinks.ts";
 import { keepingReserve, requireRoom } from "./room.ts";
 import { confined } from "./rsync.ts";
-import { dataIn, generationFolder, incomingFolder, openIncoming, removeSealed, sealIncoming } from "./store.ts";
+import {
+  dataIn,
+  generationFolder,
+  incomingFolder,
+  openIncoming,
+  removeSealed,
+  sealIncoming,
+} from "./store.ts";
 import { runTool, statOrNull, treeBytes } from "./tools.ts";
 import { requireUnused } from "./users.ts";
 import type { DataHost, Work } from "./work.ts";
 
 /** Copies a generation, or what was left in place, to the incoming data. */
-export async function stage(host: DataHost, order: OrderOf<"stage">, work: Work): Promise<DataResult> {
+export async function stage(
+  host: DataHost,
+  order: OrderOf<"stage">,
+  work: Work,
+): Promise<DataResult> {
   const { generation, operation } = order;
   const places = await placesOf(host, order.parts);
   const sources: { place: Place; path: string; bytes: number }[] = [];

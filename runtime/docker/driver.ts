@@ -132,6 +132,10 @@ export class DockerDriver implements Driver {
     });
   }
 
+  get address(): EngineAddress {
+    return this.#options.address;
+  }
+
   get problem(): string | null {
     return this.#survey.problem;
   }

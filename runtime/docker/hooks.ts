@@ -1,4 +1,5 @@
 import { addAbortSignal } from "node:stream";
+import { setTimeout as delay } from "node:timers/promises";
 import type Docker from "dockerode";
 import { orNull } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
@@ -11,6 +12,7 @@ import { CALL_MS, statusOf, textOf, withTimeout } from "./client.ts";
 import { HOOK_LABELS } from "./spec.ts";
 
 const KILLED = 137;
+const PAUSED_RETRY_MS = 250;
 /** How much of the end of a failed hook's output is shown. */
 const OUTPUT_CHARACTERS = 200;
 
@@ -101,7 +103,7 @@ async function runAll(
   for (const [i, hook] of hooks.entries()) {
     try {
       signal.throwIfAborted();
-      const { code, output } = await runOne(container, hook, signal);
+      const { code, output } = await runUnpaused(container, hook, signal);
       if (code !== 0)
         return `hook ${i + 1} exited with code ${code}${output === "" ? "" : `: ${output}`}`;
     } catch (error) {
@@ -109,6 +111,22 @@ async function runAll(
     }
   }
   return null;
+}
+
+/** The engine refuses to run a command in a paused container, so the hook waits. */
+async function runUnpaused(
+  container: Docker.Container,
+  hook: Hook,
+  signal: AbortSignal,
+): ReturnType<typeof runOne> {
+  for (;;) {
+    try {
+      return await runOne(container, hook, signal);
+    } catch (error) {
+      if (statusOf(error) !== 409 || !/\bis paused\b/u.test(textOf(error))) throw error;
+    }
+    await delay(PAUSED_RETRY_MS, undefined, { signal });
+  }
 }
 
 async function runOne(

@@ -33,8 +33,10 @@ export function despitePause(
   const sinceStartMs = (time: string): number => Date.parse(time) - (status.startedAtMs ?? 0);
   // The log also has the checks of earlier runs.
   const hasPassed =
-    before === "healthy" || Log.some(({ ExitCode, Start }) => ExitCode === 0 && sinceStartMs(Start) >= 0);
-  const isEarly = StartPeriod > 0 && Log.every(({ Start }) => sinceStartMs(Start) < StartPeriod / 1e6);
+    before === "healthy" ||
+    Log.some(({ ExitCode, Start }) => ExitCode === 0 && sinceStartMs(Start) >= 0);
+  const isEarly =
+    StartPeriod > 0 && Log.every(({ Start }) => sinceStartMs(Start) < StartPeriod / 1e6);
   if (FailingStreak >= (Retries || USUAL_RETRIES) && (hasPassed || !isEarly)) return status;
   return { ...status, health: hasPassed ? "healthy" : "starting", message: "" };
 }

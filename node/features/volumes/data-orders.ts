@@ -1,4 +1,6 @@
 import { join } from "node:path";
+import { resumeLeftPaused } from "../../../runtime/data/capture/pause-notes.ts";
+import { runtimeFolder } from "../../../runtime/engines.ts";
 import type { DataOrder } from "../../../state/data/records.ts";
 import { DoneOrders } from "./done-orders.ts";
 import type { HandlerParts } from "./handlers.ts";
@@ -9,6 +11,7 @@ const DONE_FILE = "done-orders.json";
 /** Returns the function that takes this node's orders. Their code is loaded with the first one. */
 export function dataOrders(parts: HandlerParts): (orders: readonly DataOrder[]) => void {
   const { settings, loop, log } = parts;
+  void resumeLeftPaused(runtimeFolder(settings.dataDir));
   let performer: Promise<RunnerParts["perform"]> | undefined;
   const runner = new OrderRunner({
     perform: async (order, work) => {

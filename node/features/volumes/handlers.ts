@@ -1,6 +1,11 @@
 import { assert } from "../../../lib/assert.ts";
 import type { Program } from "../../../lib/programs.ts";
-import type { Work } from "../../../runtime/data/work.ts";
+import { capture } from "../../../runtime/data/capture/client.ts";
+import { drop, remove } from "../../../runtime/data/drop.ts";
+import { install } from "../../../runtime/data/install.ts";
+import { stage } from "../../../runtime/data/stage.ts";
+import type { DataHost, Work } from "../../../runtime/data/work.ts";
+import { runtimeFolder } from "../../../runtime/engines.ts";
 import type { DataOrder, DataResult, OrderOf } from "../../../state/data/records.ts";
 import type { FeatureParts } from "../../build-features.ts";
 import type { Supplies } from "../../event-loop.ts";
@@ -21,13 +26,22 @@ type Handlers = {
 const NEEDS: Readonly<Partial<Record<Kind, Program>>> = {
   capture: "rsync",
   fetch: "rsync",
-  stage: "rsync",
   upload: "restic",
   download: "restic",
 };
 
-function handlersOf(_parts: HandlerParts): Handlers {
-  return {};
+function handlersOf(parts: HandlerParts): Handlers {
+  const host: DataHost = {
+    folder: runtimeFolder(parts.settings.dataDir),
+    docker: () => parts.engines.dockerAddress ?? null,
+  };
+  return {
+    capture: (order, work) => capture(host, order, work),
+    stage: (order, work) => stage(host, order, work),
+    install: (order) => install(host, order),
+    drop: (order, work) => drop(host, order, work),
+    remove: (order) => remove(host, order),
+  };
 }
 
 /** Returns the function that passes each order to its handler. */

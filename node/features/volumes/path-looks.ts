@@ -96,4 +96,3 @@ async function isEmptyFolder(path: string): Promise<boolean> {
     return false;
   }
 }
-

@@ -28,7 +28,11 @@ const O_PATH = 0o10000000;
  * Gives the copy of each listed file the live content, or deletes the copy. It creates no file, and
  * sets no times. `entries` is a file in the form of a listing.
  */
-export async function patchFiles(trees: Trees, entries: string, signal: AbortSignal): Promise<void> {
+export async function patchFiles(
+  trees: Trees,
+  entries: string,
+  signal: AbortSignal,
+): Promise<void> {
   const buffers = newBuffers();
   for await (const { inode, name } of filesIn(entries, signal)) {
     const path = pathOf(trees.copy, name);
@@ -40,7 +44,7 @@ export async function patchFiles(trees: Trees, entries: string, signal: AbortSig
         const size = Number(wanted.size);
         if (had.size !== size) await copy.truncate(size);
         for await (const [at, bytes] of differences(live, copy, size, buffers, signal))
-          for (let done = 0; done < bytes.length; )
+          for (let done = 0; done < bytes.length;)
             done += (await copy.write(bytes, done, bytes.length - done, at + done)).bytesWritten;
         return true;
       });
@@ -51,7 +55,11 @@ export async function patchFiles(trees: Trees, entries: string, signal: AbortSig
 }
 
 /** Whether each listed file has the same content as its copy. */
-export async function areEqual(trees: Trees, entries: string, signal: AbortSignal): Promise<boolean> {
+export async function areEqual(
+  trees: Trees,
+  entries: string,
+  signal: AbortSignal,
+): Promise<boolean> {
   const buffers = newBuffers();
   for await (const { name } of filesIn(entries, signal)) {
     const isEqual = await withFile(pathOf(trees.copy, name), "r", (copy) =>
@@ -78,9 +86,12 @@ async function* differences(
   [wanted, had]: Buffers,
   signal: AbortSignal,
 ): AsyncGenerator<readonly [number, Buffer]> {
-  for (let position = 0; position < size; ) {
+  for (let position = 0; position < size;) {
     signal.throwIfAborted();
-    const reads = await Promise.all([live.read(wanted, { position }), copy.read(had, { position })]);
+    const reads = await Promise.all([
+      live.read(wanted, { position }),
+      copy.read(had, { position }),
+    ]);
     const length = Math.min(...reads.map(({ bytesRead }) => bytesRead));
     if (length === 0) return;
     const differs = (from: number, bytes: number): boolean => {

@@ -2,7 +2,15 @@ import { readdir, realpath, rename } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { listingOf } from "../changes.ts";
 import { requireSource } from "../checks.ts";
-import { areAlike, isReliable, list, listRunning, type Moment, thisMoment, writeChanges } from "../listing.ts";
+import {
+  areAlike,
+  isReliable,
+  list,
+  listRunning,
+  type Moment,
+  thisMoment,
+  writeChanges,
+} from "../listing.ts";
 import type { Place } from "../places.ts";
 import { cloneCommand, hasReflinks } from "../reflinks.ts";
 import { requireRoom } from "../room.ts";
@@ -142,7 +150,11 @@ export class PartCapture {
     return { live: this.place.live, copy: dataIn(await realpath(this.#folder)) };
   }
 
-  async #rsync(flags: readonly string[], signal: AbortSignal, goodExits?: readonly number[]): Promise<void> {
+  async #rsync(
+    flags: readonly string[],
+    signal: AbortSignal,
+    goodExits?: readonly number[],
+  ): Promise<void> {
     const source = rsyncSource(this.place.live, await requireSource(this.place));
     const command = await confined(this.place, ["rsync", ...flags, source, this.#copy]);
     await runTool(command, signal, goodExits);
@@ -151,7 +163,12 @@ export class PartCapture {
 
 async function pruneListings(folder: string): Promise<void> {
   const paths = (await readdir(folder)).map((name) => join(folder, name));
-  const aged = await Promise.all(paths.map(async (path) => ({ path, atMs: (await statOrNull(join(path, "all")))?.mtimeMs ?? 0 })));
+  const aged = await Promise.all(
+    paths.map(async (path) => ({
+      path,
+      atMs: (await statOrNull(join(path, "all")))?.mtimeMs ?? 0,
+    })),
+  );
   for (const { path } of aged.toSorted((a, b) => b.atMs - a.atMs).slice(KEPT_LISTINGS - 1))
     await removeTree(path);
 }

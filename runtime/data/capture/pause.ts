@@ -40,7 +40,9 @@ export async function whilePaused(
   const areStillPaused = async (): Promise<boolean> => {
     const now = await containersUsing(host, places, "write");
     const isKnown = (id: string): boolean => writers.some((writer) => writer.id === id);
-    return now.length === writers.length && now.every(({ id, isPaused }) => isPaused && isKnown(id));
+    return (
+      now.length === writers.length && now.every(({ id, isPaused }) => isPaused && isKnown(id))
+    );
   };
   const ids = writers.filter(({ isPaused }) => !isPaused).map(({ id }) => id);
   if (ids.length === 0) return (await copyAndCheck(signal)) ? 0 : null;
@@ -83,7 +85,10 @@ async function pauseAll(
   await Promise.allSettled(calls);
   listener[Symbol.dispose]();
   if (refused.length > 0)
-    await writeNote(note, { docker: host.docker(), ids: ids.filter((id) => !refused.includes(id)) });
+    await writeNote(note, {
+      docker: host.docker(),
+      ids: ids.filter((id) => !refused.includes(id)),
+    });
   await Promise.all(calls);
   return refused.length === 0;
 }

@@ -20,17 +20,29 @@ export async function takeCapture(capturing: Capturing, signal: AbortSignal): Pr
   const places = await placesOf(host, order.parts);
   for (const place of places) await requireSource(place);
   const parts = places.map((place) => new PartCapture(place));
-  const free = (): Promise<unknown> => each(parts, ({ place }) => removeSealed(captureFolder(place)));
+  const free = (): Promise<unknown> =>
+    each(parts, ({ place }) => removeSealed(captureFolder(place)));
   // A generation never changes, even if its order comes again.
   const taken = parts.every(({ earlier }) => earlier === order.operation)
     ? { generation: order.operation }
-    : await keepingReserve(places, signal, (limit) => update(capturing, parts, limit), free)
-        .finally(() => each(parts, (part) => part.tidy()));
-  const sizes = await each(parts, async (part) => [part.place.part.id, await part.bytes(signal)] as const);
+    : await keepingReserve(
+        places,
+        signal,
+        (limit) => update(capturing, parts, limit),
+        free,
+      ).finally(() => each(parts, (part) => part.tidy()));
+  const sizes = await each(
+    parts,
+    async (part) => [part.place.part.id, await part.bytes(signal)] as const,
+  );
   return { ...taken, bytes: Object.fromEntries(sizes) };
 }
 
-async function update(capturing: Capturing, parts: Parts, signal: AbortSignal): Promise<DataResult> {
+async function update(
+  capturing: Capturing,
+  parts: Parts,
+  signal: AbortSignal,
+): Promise<DataResult> {
   const places = parts.map(({ place }) => place);
   const finish = async (generation: string, pauseMs: number): Promise<DataResult> => {
     await each(parts, (part) => part.finish(generation, signal));
@@ -52,7 +64,8 @@ async function update(capturing: Capturing, parts: Parts, signal: AbortSignal): 
     await each(parts, (part) => part.look(signal));
   }
   const message = `Cannot copy ${namesOf(places)} from one moment: something could write there during each of ${TRIES} tries`;
-  const hint = "Look for a container that keeps restarting, or a writer that is not in a container.";
+  const hint =
+    "Look for a container that keeps restarting, or a writer that is not in a container.";
   throw new OrchError(fault("conflict", message, hint));
 }
 
