@@ -1,5 +1,11 @@
 import { type Fault, fault } from "../lib/errors.ts";
-import { CONFIG_NAME, CONFIG_NAME_RULE, isIngressName, isLoginName } from "./names.ts";
+import {
+  CONFIG_NAME,
+  CONFIG_NAME_RULE,
+  isBackupName,
+  isIngressName,
+  isLoginName,
+} from "./names.ts";
 
 /* What a config or secret may contain. The CLI checks this too, without loading the schemas. */
 
@@ -46,7 +52,9 @@ export function checkConfig(
 ): Fault | null {
   const details = { [kind]: name.slice(0, 100) };
   const isReserved =
-    (kind === "secret" && isLoginName(name)) || (featureLevel >= 2 && isIngressName(name));
+    (kind === "secret" && isLoginName(name)) ||
+    (featureLevel >= 2 && isIngressName(name)) ||
+    (kind === "secret" && featureLevel >= 3 && isBackupName(name));
   if (!CONFIG_NAME.test(name) && !isReserved) {
     const message = `${titleOf(kind)} "${name.slice(0, 100)}": the name ${CONFIG_NAME_RULE}`;
     return fault("invalid", message, "Choose another name.", details);

@@ -83,9 +83,16 @@ export function isIngressName(name: string): boolean {
   return /^ingress:[a-z]{1,16}(?::[a-z0-9.*-]{1,253})?$/.test(name);
 }
 
+/** The password and the keys of a backup target are the secret `backup:<target>`. */
+export const BACKUP_PREFIX = "backup:";
+
+export function isBackupName(name: string): boolean {
+  return /^backup:[a-z0-9-]{1,40}$/.test(name);
+}
+
 /** Whether orch itself keeps this config or secret, so that no service can use it. */
 export function isReservedName(name: string): boolean {
-  return isLoginName(name) || isIngressName(name);
+  return isLoginName(name) || isIngressName(name) || isBackupName(name);
 }
 
 /** The name of the engine's driver for a volume. A plugin has a name like that of an image. */

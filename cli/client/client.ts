@@ -438,6 +438,7 @@ export function pathOf(
     | "nodes"
     | "networks"
     | "volumes"
+    | "backup-targets"
     | "configs"
     | "secrets"
     | "certificates"

@@ -3,6 +3,7 @@ import type { RestoreFlags } from "../commands/cluster/restore.ts";
 import { handToNode, withContext } from "../context.ts";
 import type { ImportFlags } from "../import/swarm.ts";
 import type { UpgradeFlags } from "../upgrade/upgrade.ts";
+import { addCredentials, addSnapshotChoice } from "./backup.ts";
 
 export function addCluster(program: Command): void {
   const cluster = program
@@ -76,16 +77,23 @@ function addRecovery(cluster: Command): void {
       const passphrase = flags.passphraseFile ?? null;
       await withContext(command, (context) => clusterBackup(context, file, passphrase));
     });
-  cluster
+  const restore = cluster
     .command("restore")
     .description("restore the jobs, configs and secrets that the cluster does not have")
-    .argument("<file>", "the backup, or - for stdin")
+    .argument("[file]", "the backup, or - for stdin")
     .option("--dry-run", "only show what would be restored")
     .option("--passphrase-file <file>", "the passphrase of the secrets in the backup")
-    .action(async (file: string, flags: RestoreFlags, command: Command) => {
+    .option(
+      "--from <repository>",
+      "use a repository of `orch backup`, which also has data and images",
+    )
+    .option("--install", "install HAProxy where the ingress needs it, without asking");
+  addCredentials(addSnapshotChoice(restore)).action(
+    async (file: string | undefined, flags: RestoreFlags, command: Command) => {
       const { clusterRestore } = await import("../commands/cluster/restore.ts");
       await withContext(command, (context) => clusterRestore(context, file, flags));
-    });
+    },
+  );
   cluster
     .command("recover")
     .description("turn one surviving node into a new cluster after the quorum is lost for good")

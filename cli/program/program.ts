@@ -26,6 +26,7 @@ import { addStatus, addUi } from "./ui.ts";
 import { addVolume } from "./volume.ts";
 import { addWhy } from "./why.ts";
 import { addDown, addTrigger, oneOffHint } from "./daily.ts";
+import { addBackup } from "./backup.ts";
 
 // The module of a command is imported only when the command runs, so that `orch ps` starts quickly.
 
@@ -123,6 +124,7 @@ export function buildProgram(): Command {
   addStatus(program);
   addNode(program);
   addCluster(program);
+  addBackup(program);
   addImport(program);
   addEvents(program);
   addUi(program);

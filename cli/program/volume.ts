@@ -5,6 +5,8 @@ import type { MoveFlags, OperationFlags } from "../commands/volumes/operations.t
 import type { PruneFlags } from "../commands/volumes/prune.ts";
 import type { RecoverFlags } from "../commands/volumes/recover.ts";
 import { collect, withContext } from "../context.ts";
+import { addSnapshotChoice } from "./backup.ts";
+import type { VolumeRestoreFlags } from "../commands/volumes/from-backup.ts";
 
 const VOLUME = "a name from `orch volume ls`, such as shop_db, shop:./uploads or shop.redis";
 const DETACH = "do not wait; the cluster goes on with it";
@@ -100,6 +102,15 @@ function addOperations(volume: Command): void {
     .action(async (name: string, flags: RecoverFlags, command: Command) => {
       const { volumeRecover } = await import("../commands/volumes/recover.ts");
       await withContext(command, (context) => volumeRecover(context, name, flags));
+    });
+  addSnapshotChoice(add("restore", "return a volume to the time of a backup; asks first"))
+    .option("--from <name>", "the backup target (default: the one with its latest backup)")
+    .option("--node <node>", "where the data goes (default: where it is)")
+    .option("-y, --yes", YES)
+    .option("-d, --detach", DETACH)
+    .action(async (name: string, flags: VolumeRestoreFlags, command: Command) => {
+      const { volumeRestore } = await import("../commands/volumes/from-backup.ts");
+      await withContext(command, (context) => volumeRestore(context, name, flags));
     });
   add("cancel", "end a move, copy, recovery, backup or restore; the data stays as it was").action(
     async (name: string, flags: OperationFlags, command: Command) => {

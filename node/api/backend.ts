@@ -20,6 +20,7 @@ import type { OpenChannel } from "../features/streams/task-channels.ts";
 import type { TaskLogs } from "../features/streams/task-logs.ts";
 import type { TaskPorts } from "../features/streams/task-ports.ts";
 import type { NodeVolumes } from "../features/volumes/node-volumes.ts";
+import type { Repositories } from "../features/backups/repositories.ts";
 
 /** What the HTTP API needs from its node. Every call works on every node of the cluster. */
 export interface Backend {
@@ -55,6 +56,7 @@ export interface Backend {
     timeoutMs: number,
     signal: AbortSignal,
   ): AsyncIterable<string>;
+  readonly askRepository: Repositories["ask"];
   readonly registries: Pick<ImageResolver, "resolve" | "resolveInSeries" | "advise" | "checkLogin">;
   readonly uploads: Pick<Uploads, "find" | "write" | "put">;
   readonly images: Pick<Catalog, "list" | "remove">;

@@ -103,6 +103,7 @@ export type Query =
   | { readonly kind: "present-builds"; readonly spec: JobSpec }
   /** Asks for which paths of a job the nodes must be asked. */
   | { readonly kind: "path-search"; readonly spec: JobSpec }
+  | { readonly kind: "backup-targets" }
   | { readonly kind: "configs" }
   | { readonly kind: "config"; readonly config: string }
   /** Asks for the secrets, or for one of them. No answer has their content. */

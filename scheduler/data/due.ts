@@ -42,7 +42,8 @@ export function* dueRequests(state: ClusterState, now: Millis): Iterable<Due> {
     );
     if (request !== null) yield scheduled(request);
   }
-  for (const target of state.backupTargets.values()) yield* dueBackups(state, target, now);
+  for (const target of state.backupTargets.values())
+    if (!target.restoring) yield* dueBackups(state, target, now);
 }
 
 function scheduled(request: DataRequest): Due {

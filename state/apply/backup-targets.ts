@@ -7,6 +7,8 @@ import { CHANGED, type Outcome, refused } from "../outcome.ts";
 import type { Change, Tables } from "../tables/tables.ts";
 import { applyDataCancel, noSuchTarget, queueOrFail, scopeAround } from "./data-requests.ts";
 import { endOperation } from "./data-steps.ts";
+import { BACKUP_PREFIX } from "../names.ts";
+import { applyConfigPut, applyConfigRemove } from "./configs.ts";
 
 const MAX_BACKUP_TARGETS = 10;
 
@@ -18,6 +20,11 @@ export function applyBackupRound(
 ): Outcome {
   const [state, row] = [tables.data, tables.backupTargets.rows.get(target)];
   if (row === undefined) return noSuchTarget(tables, target);
+  if (row.restoring) {
+    const message = `The restore from ${target} is not complete, so it gets no backups`;
+    const hint = `Run \`orch cluster restore --from ${row.repository}\` again. To give up instead, remove the target and add it again.`;
+    return refused(fault("conflict", message, hint));
+  }
   const waiting = operationsWith(state, target).filter(
     (each) => each.phase === "queued" && !isTakeover(each),
   );
@@ -53,7 +60,7 @@ export function applyBackupRound(
 
 export function applyBackupTargetPut(
   tables: Tables,
-  { target }: CommandOf<"backup-target-put">,
+  { target, sealed }: CommandOf<"backup-target-put">,
   change: Change,
 ): Outcome {
   const { rows } = tables.backupTargets;
@@ -74,6 +81,11 @@ export function applyBackupTargetPut(
         "Remove one first.",
       ),
     );
+  if (sealed !== undefined) {
+    const secret = { name: BACKUP_PREFIX + target.name, data: sealed, ifVersion: null };
+    const outcome = applyConfigPut(tables, "secret", secret, change);
+    if (outcome.kind === "refused") return outcome;
+  }
   tables.backupTargets.put({
     createdAtMs: change.timeMs,
     roundAtMs: null,
@@ -97,6 +109,7 @@ export function applyBackupTargetRemove(
     if (backups?.length !== record.backups?.length)
       tables.putVolume({ ...record, backups }, change, null);
   }
+  applyConfigRemove(tables, "secret", { name: BACKUP_PREFIX + target, ifVersion: null }, change);
   tables.backupTargets.remove(target);
   return CHANGED;
 }

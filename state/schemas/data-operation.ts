@@ -118,7 +118,15 @@ export const dataUserCommands = [
       kept: z.array(volume.extend({ node: nodeIdSchema, generation: generationSchema })),
     }),
   ),
-  since(3, z.object({ kind: z.literal("backup-target-put"), target: backupTargetSchema })),
+  /** `sealed`: the new content of the target's secret. */
+  since(
+    3,
+    z.object({
+      kind: z.literal("backup-target-put"),
+      target: backupTargetSchema,
+      sealed: text.optional(),
+    }),
+  ),
   since(3, z.object({ kind: z.literal("backup-target-remove"), target: text })),
   /** Backs up everything. The `version` of the outcome is the `index` of the operations. */
   since(3, z.object({ kind: z.literal("backup-round"), target: text, isScheduled: z.boolean() })),

@@ -28,6 +28,14 @@ export const protectionSchema = z.strictObject({
   backup: z.union([z.boolean(), backupTargetNameSchema]).optional(),
 });
 
+/** Says which snapshots in a repository are those of one cluster. */
+export const lineageSchema = z.object({
+  /** The cluster's id when the target was added. `orch cluster recover` does not change it. */
+  cluster: z.string(),
+  /** The clusters from which it was restored, and the date of each restore. */
+  ancestors: z.array(z.object({ cluster: z.string(), untilMs: countSchema })),
+});
+
 /** A restic repository. Its password and its credentials are a secret. */
 export const backupTargetSchema = z.object({
   name: backupTargetNameSchema,
@@ -40,6 +48,9 @@ export const backupTargetSchema = z.object({
     weekly: countSchema,
     monthly: countSchema,
   }),
+  lineage: lineageSchema.optional(),
+  /** The backup from which the cluster is being restored. Meanwhile the target gets no backups. */
+  restoring: z.object({ cluster: z.string(), atMs: countSchema }).nullable().optional(),
 });
 
 export const backupTargetRowSchema = backupTargetSchema.extend({

@@ -5,6 +5,7 @@ import { countSchema } from "./ids.ts";
 import {
   CONFIG_NAME,
   CONFIG_NAME_RULE,
+  isBackupName,
   isIngressName,
   isLoginName,
   isPlainServiceName,
@@ -86,6 +87,7 @@ export const storedNameSchema = z.union(
   [
     z.string().refine((name) => CONFIG_NAME.test(name) || isLoginName(name)),
     since(2, z.string().refine(isIngressName)),
+    since(3, z.string().refine(isBackupName)),
   ],
   CONFIG_NAME_RULE,
 );

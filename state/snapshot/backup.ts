@@ -6,6 +6,7 @@ import { freezeRows } from "../collections/table.ts";
 import type { FrozenState } from "../tables/tables.ts";
 import { accept, check, SnapshotError } from "../collections/snapshot-error.ts";
 import { SnapshotDecoder, snapshotChunks } from "./snapshot.ts";
+import { isBackupName } from "../names.ts";
 
 /*
  * A backup is a text with one JSON object in each line:
@@ -17,8 +18,8 @@ import { SnapshotDecoder, snapshotChunks } from "./snapshot.ts";
  */
 
 const FORMAT = 1;
-/** These tables mean nothing in another cluster, and an older CLI cannot read them. */
-const OF_MACHINES: ReadonlySet<string> = new Set(["dataOperations", "keptData"]);
+/** No restore from a file uses these tables, and an older CLI cannot read them. */
+const LEFT_OUT: ReadonlySet<string> = new Set(["dataOperations", "keptData", "backupTargets"]);
 
 /** What precedes each chunk in a backup for the first CLI (runtime/format-1/backup.ts). */
 export const WRAPPED_CHUNK = '{"section":"configs","rows":[],"chunk":';
@@ -56,10 +57,14 @@ export function* backupLines(
   // Leave out the join secret and the outcomes of commands. Otherwise anyone with the backup could
   // join the cluster, or read the answers that other users got.
   const sections = frozen.sections
-    .filter(({ name }) => name !== "cachedOutcomes" && !OF_MACHINES.has(name))
+    .filter(({ name }) => name !== "cachedOutcomes" && !LEFT_OUT.has(name))
     .map((section) =>
       section.name === "secrets"
-        ? freezeRows(section.name, secrets?.rows ?? [], (row) => row)
+        ? freezeRows(
+            section.name,
+            secrets?.rows.filter(({ name }) => !isBackupName(name)) ?? [],
+            (row) => row,
+          )
         : section,
     );
   const state = { ...frozen, cluster: { ...cluster, joinSecret: "" }, sections };

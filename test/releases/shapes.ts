@@ -49,6 +49,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/volumes/node-volumes.ts": ["VOLUME_LIST", "VOLUME_REMOVAL"],
   "node/features/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
   "node/features/metrics/cluster-metrics.ts": ["CENSUS"],
+  "node/features/backups/requests.ts": ["BACKUP_TASK", "BACKUP_CREDENTIALS", "BACKUP_PROBE"],
   "node/host/programs/node-programs.ts": ["PROGRAM"],
   "node/features/streams/task-ports.ts": ["PROBE"],
   "node/host/upgrade/upgrader.ts": ["UPGRADE"],

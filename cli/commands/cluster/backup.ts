@@ -9,6 +9,7 @@ import { type Backup, readBackup } from "../../backup/file.ts";
 import type { CommandContext } from "../../context.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { keyFrom, newSalt, readPassphrase } from "../../backup/passphrase.ts";
+import { lackNotes } from "../../backup/lacks.ts";
 
 /** `orch cluster backup FILE|-`. Without a passphrase, the backup has no secrets. */
 export async function clusterBackup(
@@ -36,13 +37,7 @@ export async function clusterBackup(
       "It has no secrets, because there is no passphrase. To include them, use --passphrase-file FILE.",
     );
   for (const line of ingressNotes(backup, key !== null)) note(line);
-  const copying = [...state.jobs.values()].filter(({ spec }) =>
-    spec.services.some(({ folders }) => folders),
-  );
-  if (copying.length > 0)
-    note(
-      `It does not have the large folders of ${someInWords(copying.map(({ name }) => name))}. After a restore into a new cluster, \`orch run\` must send them again.`,
-    );
+  for (const line of lackNotes(state)) note(line);
   note(
     "It may contain passwords from jobs, so keep it safe. It does not contain the join token or the keys of the nodes.",
   );

@@ -1,74 +1,62 @@
-import { hash } from "node:crypto";
 import { createReadStream } from "node:fs";
-import { codeOf, fault, faultOf, messageOf, OrchError } from "../../../lib/errors.ts";
-import type { WriteView } from "../../../contract/common.ts";
-import type { ConfigView } from "../../../contract/configs.ts";
-import type { JobSpecView, JobView } from "../../../contract/jobs.ts";
 import type { NodeView } from "../../../contract/nodes.ts";
-import type { NetworkView } from "../../../contract/overlay.ts";
+import { codeOf, messageOf } from "../../../lib/errors.ts";
 import { openBackup } from "../../../runtime/local/sealing.ts";
-import { withoutOverlay } from "../../../state/apply/job-overlay.ts";
-import { presentData } from "../../../state/apply/pins.ts";
-import { same } from "../../../state/equal.ts";
-import type { Stamp } from "../../../state/jobs/job-history.ts";
 import { isIngressName } from "../../../state/names.ts";
-import { type Config, configKey } from "../../../state/services/config.ts";
-import type { JobContent, JobSpec } from "../../../state/spec.ts";
-import { dataNames, type VolumeRecord } from "../../../state/tasks/volume.ts";
-import { type Backup, readBackup } from "../../backup/file.ts";
+import { configKey } from "../../../state/services/config.ts";
 import { restorableData } from "../../backup/data.ts";
-import { usageError } from "../../errors.ts";
-import { type Client, pathOf } from "../../client/client.ts";
-import type { CommandContext } from "../../context.ts";
-import { splitLines } from "../../streams.ts";
-import { note, print, printJson } from "../../output/output.ts";
+import { type Backup, readBackup } from "../../backup/file.ts";
+import { type RepositoryFlags, restoreFromRepository } from "../../backup/from-repository.ts";
+import { reportItems, requireRestored, restoreItems } from "../../backup/items.ts";
+import { lackNotes, requireStartable } from "../../backup/lacks.ts";
 import { keyFrom, readPassphrase } from "../../backup/passphrase.ts";
+import type { CommandContext } from "../../context.ts";
+import { usageError } from "../../errors.ts";
+import { note } from "../../output/output.ts";
+import { splitLines } from "../../streams.ts";
 
-export interface RestoreFlags {
-  readonly dryRun?: boolean;
+export interface RestoreFlags extends RepositoryFlags {
+  readonly from?: string;
   readonly passphraseFile?: string;
-}
-
-interface Item {
-  readonly kind: "config" | "secret" | "network" | "job";
-  readonly name: string;
-  /** The version that the item has in the backup. */
-  readonly version: number;
-  readonly body: unknown;
-  /** The commit and the sender of a job's version. */
-  readonly stamp?: Stamp;
-  /** Whether it is a job that was not stopped in the backup. */
-  readonly runs: boolean;
-  /** Whether it is a job that the cluster has, but has stopped. */
-  readonly isPresent?: boolean;
-}
-
-interface Outcome {
-  readonly kind: Item["kind"];
-  readonly name: string;
-  readonly outcome: "restored" | "would restore" | "skipped" | "failed";
-  readonly version: number;
-  /** Why the item was skipped or failed; empty otherwise. */
-  readonly reason: string;
 }
 
 const NO_CERTIFICATES =
   "Without a passphrase, no certificate is restored. In a new cluster, you must add your own again with `orch cert add`, and the others are ordered anew. An internal authority gets a new root there, which clients must trust.";
 
-/** `orch cluster restore FILE|- [--dry-run]` */
+/** `orch cluster restore FILE|-` and `orch cluster restore --from REPOSITORY` */
 export async function clusterRestore(
-  { client, json, quiet }: CommandContext,
+  context: CommandContext,
+  file: string | undefined,
+  flags: RestoreFlags,
+): Promise<void> {
+  const { from, passphraseFile, at, cluster, passwordFile, keysFile, install } = flags;
+  if (from !== undefined && (file ?? passphraseFile) === undefined)
+    return restoreFromRepository(context, from, flags);
+  if (
+    file !== undefined &&
+    (from ?? at ?? cluster ?? passwordFile ?? keysFile ?? install) === undefined
+  )
+    return restoreFromFile(context, file, flags);
+  throw usageError(
+    "Give either a backup file or --from REPOSITORY",
+    "A file takes only --dry-run and --passphrase-file. A repository takes --password-file.",
+  );
+}
+
+async function restoreFromFile(
+  context: CommandContext,
   file: string,
   { dryRun = false, passphraseFile }: RestoreFlags,
 ): Promise<void> {
+  const { client, json, quiet } = context;
   const backup = await readBackup(linesOf(file), file, () => Promise.resolve());
   const { head } = backup;
   if (!json && !quiet) {
     note(
       `${file} is a backup of cluster ${head.clusterId} from ${head.time}, log index ${head.index}.`,
     );
+    for (const line of lackNotes(backup.state)) note(line);
   }
-  const outcomes: Outcome[] = [];
   const { secretsSalt } = head;
   const key =
     passphraseFile === undefined || secretsSalt === null
@@ -81,237 +69,23 @@ export async function clusterRestore(
     note("The backup has no secrets, because it was made without a passphrase.");
   const nodes = backup.isOld ? await client.get<readonly NodeView[]>("/v1/nodes") : null;
   const data = restorableData(backup.state, nodes && new Set(nodes.map(({ id }) => id)));
-  const missing = await missingOf(client, itemsOf(backup, key, data.records), outcomes);
+  const records = data.records.filter(({ anonymous }) => anonymous === undefined);
+  const outcomes = await restoreItems(client, { backup, key, records }, dryRun);
+  const tried = outcomes.filter(({ outcome }) => outcome !== "skipped");
   for (const { job, warning } of data.unplaced)
-    if (missing.some(({ kind, name }) => kind === "job" && name === job)) note(warning);
+    if (tried.some(({ kind, name }) => kind === "job" && name === job)) note(warning);
   if (key === null && [...backup.state.configs.keys()].some(isIngressName)) note(NO_CERTIFICATES);
-  for (const item of missing) {
-    outcomes.push(
-      dryRun ? await would(client, item, backup) : await restore(client, item, backup.sha256),
-    );
-  }
-  report(outcomes, json, quiet);
-  const failed = outcomes.filter(({ outcome }) => outcome === "failed");
-  if (failed.length === 0) {
-    if (!json && !quiet && missing.length > 0)
-      note("The cluster creates new tasks for these jobs. Nodes and keys are not restored.");
-    return;
-  }
-  throw new OrchError(
-    fault(
-      "conflict",
-      `${failed.length} of ${missing.length} jobs, configs and secrets could not be restored`,
-      "Correct the problems in the list above, then run the command again. It skips what it has already restored.",
-      { failed },
-    ),
-  );
+  reportItems(outcomes, json, quiet);
+  requireRestored(outcomes);
+  if (!dryRun) await requireStartable(context, backup.state);
+  if (!json && !quiet && tried.length > 0)
+    note("The cluster creates new tasks for these jobs. Nodes and keys are not restored.");
 }
 
 /** Refuses a wrong passphrase before anything is restored, so that a dry run notices it too. */
 function checkKey({ state }: Backup, key: string): void {
   const [secret] = state.secrets.values();
   if (secret !== undefined) openBackup(key, configKey(secret.job, secret.name), secret.data);
-}
-
-/** Whether a config or secret does not belong to a job. */
-function isShared({ job, isRemoved }: Pick<Config, "job" | "isRemoved">): boolean {
-  return job === null && isRemoved !== true;
-}
-
-function versions(all: readonly ConfigView[]): ReadonlyMap<string, number> {
-  return new Map(all.filter(isShared).map(({ name, version }) => [name, version]));
-}
-
-/** `key`: opens the secrets. Null: no secret is restored. */
-function itemsOf({ state }: Backup, key: string | null, records: readonly VolumeRecord[]): Item[] {
-  const configs = [...state.configs.values()]
-    .filter(isShared)
-    .map(({ name, version, data, labels }): Item => ({
-      kind: "config",
-      name,
-      version,
-      body: { data, version, labels },
-      runs: false,
-    }));
-  const secrets = key === null ? [] : [...state.secrets.values()];
-  const sharedSecrets = secrets.filter(isShared).map(({ name, version, data, labels }): Item => ({
-    kind: "secret",
-    name,
-    version,
-    body: { data, version, key, labels },
-    runs: false,
-  }));
-  const networks = [...state.networks.values()].map(
-    ({ name, createdIndex, isInternal, isAttachable, driverOptions, labels }): Item => ({
-      kind: "network",
-      name,
-      version: createdIndex,
-      body: { isInternal, isAttachable, driverOptions, labels },
-      runs: false,
-    }),
-  );
-  const contentsOf = (job: JobSpec): readonly JobContent[] => [
-    ...[...state.configs.values()].flatMap(contentIn(job, "config")),
-    ...secrets.flatMap(contentIn(job, "secret")),
-  ];
-  const kept = [...state.jobs.values()].filter(
-    ({ removing, spec }) => !removing && spec.services[0]?.oneOff === undefined,
-  );
-  const jobs = kept.map(({ name, version, spec, stopped, origin }): Item => ({
-    kind: "job",
-    name,
-    version,
-    body: {
-      spec,
-      stopped,
-      version,
-      origin,
-      contents: contentsOf(spec),
-      key,
-      ...dataOf(records, spec),
-    },
-    stamp: state.versionsOf(name).at(-1)?.stamp ?? {},
-    runs: stopped.length < spec.services.length,
-  }));
-  // Jobs use the others. The settings of the ingress come last, because the manager would make new
-  // keys and order certificates as soon as it has them.
-  const settings = configs.filter(({ name }) => isIngressName(name));
-  const others = configs.filter(({ name }) => !isIngressName(name));
-  return [...others, ...sharedSecrets, ...networks, ...jobs, ...settings];
-}
-
-/** Returns the job's volume records, so that its services do not start without their data. */
-function dataOf(
-  records: readonly VolumeRecord[],
-  spec: JobSpec,
-): { volumes?: readonly VolumeRecord[] } {
-  const names = dataNames(spec);
-  const volumes = records.filter(({ name }) => names.has(name));
-  return volumes.length === 0 ? {} : { volumes };
-}
-
-/** Returns a function that selects the configs or secrets that came with the job. */
-function contentIn(
-  job: JobSpec,
-  kind: JobContent["kind"],
-): (config: Config) => readonly JobContent[] {
-  return (config) => {
-    const data = presentData(job, kind, config);
-    return data === null ? [] : [{ kind, name: config.name, data }];
-  };
-}
-
-/**
- * Returns the items that the cluster does not have, and the jobs that were stopped in the cluster
- * but not in the backup. Adds the other items to `outcomes` as skipped.
- */
-async function missingOf(
-  client: Client,
-  items: readonly Item[],
-  outcomes: Outcome[],
-): Promise<Item[]> {
-  const [jobs, configs, secrets, networks] = await Promise.all([
-    client.get<readonly JobView[]>("/v1/jobs"),
-    client.get<readonly ConfigView[]>("/v1/configs"),
-    client.get<readonly ConfigView[]>("/v1/secrets"),
-    items.some(({ kind }) => kind === "network")
-      ? client.get<readonly NetworkView[]>("/v1/networks")
-      : [],
-  ]);
-  const there = {
-    job: new Map(jobs.map((job) => [job.name, job.version])),
-    config: versions(configs),
-    secret: versions(secrets),
-    network: new Map(networks.map(({ name }) => [name, null])),
-  };
-  const stopped = new Set(jobs.filter(isStopped).map(({ name }) => name));
-  return items.flatMap((item) => {
-    const { kind, name, version, runs } = item;
-    const now = there[kind].get(name);
-    if (now === undefined) return item;
-    if (runs && stopped.has(name)) return { ...item, isPresent: true };
-    const reason = `the cluster already has it${now === null ? "" : `, at version ${now}`}`;
-    outcomes.push({ kind, name, outcome: "skipped", version, reason });
-    return [];
-  });
-}
-
-function isStopped({ status }: JobView): boolean {
-  return status === "stopped";
-}
-
-async function would(client: Client, item: Item, { state }: Backup): Promise<Outcome> {
-  const { kind, name, version, isPresent } = item;
-  const saved = state.jobs.get(name)?.spec;
-  if (isPresent === true && saved !== undefined) {
-    const { spec } = await client.get<JobSpecView>(pathOf("jobs", name, "/spec"));
-    const reason = "it is stopped, and differs from the one in the backup";
-    if (!same(comparable(spec), comparable(saved)))
-      return { kind, name, outcome: "failed", version, reason };
-  }
-  return { kind, name, outcome: "would restore", version, reason: "" };
-}
-
-/** Leaves out what each cluster numbers by itself: addresses, and the versions of files. */
-function comparable(spec: JobSpec): unknown {
-  const services = withoutOverlay(spec).services.map(({ files, ...rest }) => [
-    rest,
-    files.map(({ version: _version, ...file }) => file),
-  ]);
-  return { ...spec, services };
-}
-
-/**
- * Restores an item. The idempotency key is made from the item and its backup, so a repetition
- * changes nothing.
- */
-async function restore(client: Client, item: Item, sha256: string): Promise<Outcome> {
-  const { kind, name, version, body, runs, stamp = {} } = item;
-  const path = pathOf(`${kind}s`, name, "/restore");
-  // A key has at most 128 characters, and long names may differ only at their ends.
-  const short = name.length > 80 ? hash("sha256", name) : name;
-  const key = `restore-${sha256.slice(0, 32)}-${kind}-${short}`;
-  try {
-    let written = await client
-      .write<WriteView>("POST", path, body, { key, stamp })
-      // The refusal may be cached from an attempt before the user fixed the problem. So retry with
-      // a new key.
-      .catch((error: unknown) => {
-        if (isLasting(error)) throw error;
-        return client.write<WriteView>("POST", path, body, { stamp });
-      });
-    // If the item was restored from this backup before, and then removed or stopped, the write
-    // above changed nothing and only returned the old answer. A write with a new key restores it
-    // again.
-    const now = await client.find<JobView>(pathOf(`${kind}s`, name));
-    if (now === null || (runs && isStopped(now))) {
-      written = await client.write<WriteView>("POST", path, body, { stamp });
-    }
-    return { kind, name, outcome: "restored", version: written.version ?? version, reason: "" };
-  } catch (error) {
-    // The next items would fail for the same reason.
-    if (isLasting(error)) throw error;
-    const { code, message, hint } = faultOf(error);
-    const reason = code === "not-found" ? `${message}. ${hint}` : message;
-    return { kind, name, outcome: "failed", version, reason };
-  }
-}
-
-/** Whether the cluster cannot answer now, so that every other write would fail too. */
-function isLasting(error: unknown): boolean {
-  return ["unreachable", "no-manager", "unknown"].includes(faultOf(error).code);
-}
-
-function report(outcomes: readonly Outcome[], json: boolean, quiet: boolean): void {
-  if (json) return printJson(outcomes);
-  for (const { kind, name, outcome, version, reason } of outcomes) {
-    if (quiet) {
-      if (outcome === "restored" || outcome === "would restore") print(name);
-    } else {
-      print(`${outcome} ${kind} ${name}, version ${version}${reason === "" ? "" : `: ${reason}`}`);
-    }
-  }
-  if (outcomes.length === 0 && !quiet) note("The backup has no jobs and no configs.");
 }
 
 async function* linesOf(file: string): AsyncGenerator<string> {

@@ -19,6 +19,7 @@ import { UPGRADE_HANDLERS } from "./upgrade.ts";
 import { VOLUME_DATA_HANDLERS } from "./volume-data.ts";
 import { VOLUME_HANDLERS } from "./volumes.ts";
 import { ONE_OFF_HANDLERS } from "./one-off.ts";
+import { BACKUP_HANDLERS } from "./backups.ts";
 
 /** All routes of the API. The server, the input checks and the OpenAPI document use this table. */
 export const ROUTES: readonly Route[] = [
@@ -32,6 +33,7 @@ export const ROUTES: readonly Route[] = [
   ...ONE_OFF_HANDLERS,
   ...VOLUME_HANDLERS,
   ...VOLUME_DATA_HANDLERS,
+  ...BACKUP_HANDLERS,
   ...CONFIG_HANDLERS,
   ...SECRET_HANDLERS,
   ...REGISTRY_HANDLERS,

@@ -1,10 +1,14 @@
 import { fault, OrchError } from "../../../lib/errors.ts";
-import { isIngressName } from "../../../state/names.ts";
+import { isBackupName, isIngressName } from "../../../state/names.ts";
 import { AUTHORITY, ROOT_ID } from "../../features/ingress/certificates/kinds.ts";
 import { recordName } from "../../features/ingress/records.ts";
 
 /** Returns the name of a config or secret that a user may remove. Throws OrchError `conflict`. */
 export function removable(name: string): string {
+  if (isBackupName(name)) {
+    const message = `"${name}" belongs to a backup target`;
+    throw new OrchError(fault("conflict", message, "Use `orch backup rm`.", { name }));
+  }
   // This is how a user replaces an internal root that has leaked or expires.
   if (!isIngressName(name) || name === recordName(AUTHORITY, ROOT_ID)) return name;
   const hint = "Use `orch cert rm` for a certificate of your own, or `orch ingress disable`.";

@@ -96,9 +96,12 @@ export function backupStream(
 }
 
 /** Sends one JSON object per line. The first one must come within `waitMs`. */
-export function jsonStream(values: () => AsyncIterable<unknown>, waitMs: number): HttpStream {
-  return backupStream(async function* lines() {
-    for await (const value of values()) yield JSON.stringify(value);
+export function jsonStream(
+  values: (signal: AbortSignal) => AsyncIterable<unknown>,
+  waitMs: number,
+): HttpStream {
+  return backupStream(async function* lines(signal) {
+    for await (const value of values(signal)) yield JSON.stringify(value);
   }, waitMs);
 }
 

@@ -34,6 +34,7 @@ import { listVolumes } from "./volumes.ts";
 import { whyNotView } from "./why-not.ts";
 import { slotOf, whyView } from "./why.ts";
 import { volumeUsers } from "./volume-users.ts";
+import { listBackupTargets } from "./backup-targets.ts";
 
 /** Answers a query from this node's state. Lists are sorted by name, and tasks by slot and age. */
 export function answerQuery(
@@ -87,6 +88,8 @@ export function answerQuery(
       return findPath(state, query);
     case "proxied":
       return listProxied(state, query.task);
+    case "backup-targets":
+      return ok(listBackupTargets(state));
     case "configs":
     case "secrets":
       return listConfigs(query.kind === "configs" ? "config" : "secret", state);

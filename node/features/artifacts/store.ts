@@ -56,7 +56,7 @@ export class ArtifactStore {
   }
 
   blob(hash: string): BlobView | undefined {
-    return existsSync(this.#blobPath(hash)) ? this.#blobs.get(hash) : undefined;
+    return existsSync(this.blobPath(hash)) ? this.#blobs.get(hash) : undefined;
   }
 
   /** The blobs that manifests name. */
@@ -106,7 +106,7 @@ export class ArtifactStore {
     const blob = { hash, bytes, storedBytes: (await file.stat()).size };
     await this.#change(async () => {
       await mkdir(join(this.folder, "blobs"), { recursive: true, mode: 0o700 });
-      await rename(path, this.#blobPath(hash));
+      await rename(path, this.blobPath(hash));
       this.#blobs.set(hash, blob);
     });
     return blob;
@@ -114,7 +114,7 @@ export class ArtifactStore {
 
   /** A piece of a blob as it is stored. It is shorter than `bytes` only at the end. */
   async *piece(hash: string, start: number, bytes: number): AsyncIterable<Uint8Array> {
-    const file = await open(this.#blobPath(hash)).catch((error: unknown) => {
+    const file = await open(this.blobPath(hash)).catch((error: unknown) => {
       throw new OrchError(fault("not-found", `The node no longer has ${hash}`, ""), error);
     });
     yield* withGarbage(
@@ -124,12 +124,12 @@ export class ArtifactStore {
 
   /** The uncompressed bytes. A damaged blob is deleted, and the error is `data-damaged`. */
   async *content(hash: string): AsyncIterable<Uint8Array> {
-    const chunks = withGarbage(contentOfBlob(this.#blobPath(hash), hash))[Symbol.asyncIterator]();
+    const chunks = withGarbage(contentOfBlob(this.blobPath(hash), hash))[Symbol.asyncIterator]();
     // A reader that fails says nothing about the blob, so only the errors of `next` count.
     const next = (): Promise<IteratorResult<Uint8Array>> =>
       chunks.next().catch(async (error: unknown) => {
         if (SHORTAGE.test(messageOf(error))) throw error;
-        await this.#change(() => rm(this.#blobPath(hash), { force: true }));
+        await this.#change(() => rm(this.blobPath(hash), { force: true }));
         throw damaged(hash, error);
       });
     try {
@@ -186,7 +186,7 @@ export class ArtifactStore {
         for (const path of paths) await rm(path, { recursive: true, force: true });
     const kept = new Set(this.keptBlobs.map(({ hash }) => hash));
     for (const hash of this.#namesIn("blobs").map((name) => `sha256:${name}`))
-      if (!kept.has(hash) && (await isOld(this.#blobPath(hash))))
+      if (!kept.has(hash) && (await isOld(this.blobPath(hash))))
         await this.#change(() => this.#discard([hash]));
   }
 
@@ -195,7 +195,7 @@ export class ArtifactStore {
     for (const hash of hashes) {
       if (kept.has(hash) || this.#uses.values().some((use) => use.includes(hash))) continue;
       this.#blobs.delete(hash);
-      await rm(this.#blobPath(hash), { force: true });
+      await rm(this.blobPath(hash), { force: true });
     }
   }
 
@@ -211,7 +211,7 @@ export class ArtifactStore {
     return done;
   }
 
-  #blobPath(hash: string): string {
+  blobPath(hash: string): string {
     return join(this.folder, "blobs", hash.replace("sha256:", ""));
   }
 

@@ -59,7 +59,9 @@ export function wantsOf(state: ClusterState): Wants {
 }
 
 /** The artifacts that a service names. */
-function namedBy(service: ServiceSpec): readonly Omit<Want, "isNeeded" | "jobs" | "nodes">[] {
+export function namedBy(
+  service: ServiceSpec,
+): readonly Omit<Want, "isNeeded" | "jobs" | "nodes">[] {
   const key = imageKeyOf(service);
   const folders = [...(service.folders ?? []), ...(service.seeds ?? [])].map(
     ({ content, source }) => ({

@@ -1,0 +1,191 @@
+import type { AddedTargetView, BackupTargetView, SnapshotView } from "../../../contract/backups.ts";
+import type { WriteView } from "../../../contract/common.ts";
+import { present } from "../../../lib/assert.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { counted, someInWords } from "../../../lib/words.ts";
+import { type CredentialFlags, readCredentials } from "../../backup/credentials.ts";
+import { namesOf, parseSpanMs, readTargets, resultOf, timeOf } from "../../backup/repository.ts";
+import { pathOf } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { formatAge } from "../../duration.ts";
+import { usageError } from "../../errors.ts";
+import { note, print, printJson, printTable } from "../../output/output.ts";
+import { bytes } from "../../output/stats-table.ts";
+import { followOperations, requireDone } from "../../wait/operations.ts";
+
+export interface AddFlags extends CredentialFlags {
+  readonly every?: string;
+  readonly keepLast?: string;
+  readonly keepDaily?: string;
+  readonly keepWeekly?: string;
+  readonly keepMonthly?: string;
+}
+
+const NO_TARGET = fault(
+  "not-found",
+  "The cluster has no backup target",
+  "Add one with `orch backup add`.",
+);
+
+/** `orch backup add NAME REPOSITORY` */
+export async function backupAdd(
+  context: CommandContext,
+  name: string,
+  repository: string,
+  flags: AddFlags,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  const everyMs = flags.every === undefined ? undefined : readEveryMs(flags.every);
+  const keep = {
+    last: readCount("last", flags.keepLast, 1),
+    daily: readCount("daily", flags.keepDaily, 0),
+    weekly: readCount("weekly", flags.keepWeekly, 0),
+    monthly: readCount("monthly", flags.keepMonthly, 0),
+  };
+  await readTargets(client);
+  const body = {
+    repository,
+    everyMs,
+    keep,
+    credentials: await readCredentials(repository, flags, true),
+  };
+  const added = await resultOf<AddedTargetView>(
+    context,
+    client.askLines(pathOf("backup-targets", name), body),
+  );
+  const target = (await readTargets(client)).find((each) => each.name === name);
+  if (json) return printJson({ ...target, ...added });
+  if (quiet || target === undefined) return print(name);
+  const when = target.everyMs === null ? "only with `orch backup run`" : `every ${everyOf(target)}`;
+  note(
+    `${added.isNew ? "Created" : "Opened"} the repository ${target.repository}. It gets a backup ${when}.`,
+  );
+  if (added.otherClusters.length > 0)
+    note(
+      `It also has backups of cluster ${someInWords(added.otherClusters)}, which stay. \`orch cluster restore --from\` restores them.`,
+    );
+  if (body.credentials.s3?.sessionToken !== undefined)
+    note("Warning: the keys have a session token. Backups will fail when it expires.");
+  noteGaps(target);
+  note(
+    "Keep the address, the password and any keys outside the cluster. Without them, nobody can restore it.",
+  );
+}
+
+function readEveryMs(text: string): number | null {
+  if (text === "never") return null;
+  const everyMs = parseSpanMs(text === "daily" ? "1d" : text);
+  if (everyMs !== null && everyMs >= 10_000) return Math.round(everyMs);
+  throw usageError(`Invalid --every "${text}"`, "Give at least 10s, such as 6h or 7d, or never.");
+}
+
+function readCount(rule: string, text: string | undefined, least: number): number | undefined {
+  if (text === undefined) return undefined;
+  if (/^\d{1,6}$/u.test(text) && Number(text) >= least) return Number(text);
+  throw usageError(`Invalid --keep-${rule} "${text}"`, `Give a whole number from ${least} on.`);
+}
+
+function everyOf({ everyMs }: BackupTargetView): string {
+  if (everyMs === null) return "never";
+  const units = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000 });
+  const [unit, unitMs] = units.find(([, ms]) => everyMs % ms === 0) ?? ["s", 1_000];
+  return `${everyMs / unitMs}${unit}`;
+}
+
+function noteGaps({ name, repository, uncovered, isRestoring }: BackupTargetView): void {
+  for (const each of uncovered)
+    note(`${each.name} is not backed up to ${name}, because ${each.reason}.`);
+  if (isRestoring)
+    note(
+      `Warning: ${name} gets no backups until \`orch cluster restore --from ${repository}\` is complete.`,
+    );
+}
+
+/** `orch backup ls` */
+export async function backupLs({ client, json, quiet }: CommandContext): Promise<void> {
+  const targets = await readTargets(client);
+  if (json) return printJson(targets);
+  if (quiet) return targets.forEach(({ name }) => print(name));
+  if (targets.length === 0) return note(`${NO_TARGET.message}. ${NO_TARGET.hint}`);
+  const age = (at: string | null): string =>
+    at ? `${formatAge(client.dateMs - Date.parse(at))} ago` : "never";
+  const rows = targets.map((target) => {
+    const { name, savedAt, volumes, repository } = target;
+    const times = volumes.flatMap((each) => each.savedAt ?? []).toSorted();
+    const oldest = times[0] === undefined ? "-" : age(times[0]);
+    return [
+      name,
+      everyOf(target),
+      age(savedAt),
+      `${times.length}/${volumes.length}`,
+      oldest,
+      repository,
+    ];
+  });
+  printTable(["NAME", "EVERY", "STATE SAVED", "VOLUMES SAVED", "OLDEST", "REPOSITORY"], rows);
+  targets.forEach(noteGaps);
+}
+
+/** `orch backup ls NAME` */
+export async function snapshotLs(context: CommandContext, name: string): Promise<void> {
+  const { client, json, quiet } = context;
+  await readTargets(client);
+  const lines = await client.lines(
+    pathOf("backup-targets", name, "/snapshots"),
+    {},
+    new AbortController().signal,
+    client.timeoutMs,
+  );
+  const snapshots = await resultOf<readonly SnapshotView[]>(context, lines);
+  if (json) return printJson(snapshots);
+  if (quiet) return snapshots.forEach(({ id }) => print(id));
+  const rows = snapshots.map((each) => [
+    each.id.slice(0, 8),
+    timeOf(each),
+    each.cluster.slice(0, 12),
+    bytes(each.bytes),
+    each.jobs === null ? namesOf(each.volumes) : `the state, with ${counted(each.jobs, "job")}`,
+  ]);
+  printTable(["ID", "TIME", "CLUSTER", "SIZE", "CONTENT"], rows);
+}
+
+/** `orch backup run [NAME]` */
+export async function backupRun(
+  context: CommandContext,
+  chosen: string | undefined,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  const targets = (await readTargets(client)).filter(({ name }) => name === (chosen ?? name));
+  const names = chosen === undefined ? targets.map(({ name }) => name) : [chosen];
+  if (names.length === 0) throw new OrchError(NO_TARGET);
+  const indexes: number[] = [];
+  for (const name of names) {
+    const { version } = await client.write<WriteView>(
+      "POST",
+      pathOf("backup-targets", name, "/run"),
+      {},
+    );
+    indexes.push(present(version, "a round has operations"));
+  }
+  const operations = await followOperations(context, ...indexes);
+  const saved = new Set(operations.map(({ subject }) => subject));
+  for (const { subject, phase } of operations) if (phase !== "done") saved.delete(subject);
+  if (json) printJson(operations);
+  else if (!quiet) for (const subject of saved) note(`Saved ${subject}.`);
+  if (!json) targets.forEach(noteGaps);
+  requireDone(operations);
+}
+
+/** `orch backup rm NAME` */
+export async function backupRm(
+  { client, json, quiet }: CommandContext,
+  name: string,
+): Promise<void> {
+  await readTargets(client);
+  const written = await client.remove<WriteView>(pathOf("backup-targets", name));
+  if (json) return printJson(written);
+  if (quiet) return print(name);
+  note(
+    `The target ${name} was removed, with its password and keys. Its repository stays as it is.`,
+  );
+}

@@ -1,0 +1,69 @@
+import type { VolumePlanView } from "../../../contract/backups.ts";
+import type { WriteView } from "../../../contract/common.ts";
+import { present } from "../../../lib/assert.ts";
+import { listInWords } from "../../../lib/words.ts";
+import {
+  type ChoiceFlags,
+  choiceOf,
+  namesOf,
+  resultOf,
+  timeAndAge,
+} from "../../backup/repository.ts";
+import { pathOf } from "../../client/client.ts";
+import { confirms, requireTerminal } from "../../confirm.ts";
+import type { CommandContext } from "../../context.ts";
+import { note } from "../../output/output.ts";
+import { readReplica } from "../../volume-data.ts";
+import { finishTakeover, type OperationFlags } from "./operations.ts";
+
+export interface VolumeRestoreFlags extends OperationFlags, ChoiceFlags {
+  readonly from?: string;
+  readonly node?: string;
+  readonly yes?: boolean;
+}
+
+/** `orch volume restore VOLUME`. It uses the snapshot that it has described, or none. */
+export async function volumeRestore(
+  context: CommandContext,
+  text: string,
+  flags: VolumeRestoreFlags,
+): Promise<void> {
+  const { client, json, quiet } = context;
+  const { name, slot, nodeName, nodeStatus } = await readReplica(client, text, flags.slot);
+  const choice = { ...choiceOf(flags, client.dateMs), slot, target: flags.from };
+  const plan = await resultOf<VolumePlanView>(
+    context,
+    client.askLines(pathOf("volumes", name, "/restore-plan"), choice),
+  );
+  const { target, snapshot, volumes, lacking, services } = plan;
+  const asks = flags.yes !== true;
+  if (asks && json) requireTerminal({ plan });
+  if (asks || !(json || quiet)) {
+    note(
+      `This returns ${namesOf(volumes)} to ${timeAndAge(snapshot, client.dateMs)}, from the backup in ${target}.`,
+    );
+    if (services.length > 0)
+      note(`${listInWords(services)} will stop, and start without the later writes.`);
+    if (lacking.length > 0)
+      note(`Warning: the backup has nothing of ${namesOf(lacking)}, which will start empty.`);
+    if (nodeStatus === "down")
+      note(`Warning: if ${nodeName} is only cut off, the services may still take writes there.`);
+    note(`The present data on ${nodeName} is set aside, and not deleted.`);
+  }
+  if (asks) requireTerminal();
+  if (asks && !(await confirms("Restore?"))) return note("Nothing was changed.");
+  const body = {
+    slot,
+    target,
+    snapshot: snapshot.id,
+    at: snapshot.at,
+    others: volumes,
+    node: flags.node,
+  };
+  const { version } = await client.write<WriteView>(
+    "POST",
+    pathOf("volumes", name, "/restore"),
+    body,
+  );
+  await finishTakeover(context, present(version, "a restore is an operation"), flags);
+}

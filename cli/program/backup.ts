@@ -1,0 +1,67 @@
+import type { Command } from "commander";
+import type { AddFlags } from "../commands/cluster/backup-targets.ts";
+import { withContext } from "../context.ts";
+
+export function addBackup(program: Command): void {
+  const backup = program
+    .command("backup")
+    .summary("back up the cluster with all its data, to S3 or a shared folder")
+    .description(
+      "Backs up jobs, secrets, certificates, images, folders and data with restic. `orch cluster restore --from` and `orch volume restore` bring them back.",
+    )
+    .commandsGroup("Cluster:");
+  addCredentials(backup.command("add"))
+    .description("add a repository as a target, or change its settings")
+    .argument("<name>")
+    .argument("<repository>", "s3:HOST/BUCKET, or an absolute path that all nodes share")
+    .option("--every <duration>", "such as 6h or 7d, or never (default: daily)")
+    .option("--keep-last <n>", "keep so many of the newest backups (default: 3)")
+    .option("--keep-daily <n>", "also keep the last one of so many days (default: 7)")
+    .option("--keep-weekly <n>", "also keep the last one of so many weeks (default: 4)")
+    .option("--keep-monthly <n>", "also keep the last one of so many months (default: 6)")
+    .action(async (name: string, repository: string, flags: AddFlags, command: Command) => {
+      const { backupAdd } = await import("../commands/cluster/backup-targets.ts");
+      await withContext(command, (context) => backupAdd(context, name, repository, flags));
+    });
+  backup
+    .command("ls")
+    .description("list the targets and the ages of their backups, or the snapshots of one")
+    .argument("[name]")
+    .action(async (name: string | undefined, _flags: unknown, command: Command) => {
+      const { backupLs, snapshotLs } = await import("../commands/cluster/backup-targets.ts");
+      await withContext(command, (context) =>
+        name === undefined ? backupLs(context) : snapshotLs(context, name),
+      );
+    });
+  backup
+    .command("run")
+    .description("back up everything now, and wait for it")
+    .argument("[name]", "the target (default: all)")
+    .action(async (name: string | undefined, _flags: unknown, command: Command) => {
+      const { backupRun } = await import("../commands/cluster/backup-targets.ts");
+      await withContext(command, (context) => backupRun(context, name));
+    });
+  backup
+    .command("rm")
+    .description("remove a target and its password; the repository stays")
+    .argument("<name>")
+    .action(async (name: string, _flags: unknown, command: Command) => {
+      const { backupRm } = await import("../commands/cluster/backup-targets.ts");
+      await withContext(command, (context) => backupRm(context, name));
+    });
+}
+
+export function addCredentials(command: Command): Command {
+  return command
+    .option("--password-file <file>", "the password of the repository (default: ask)")
+    .option(
+      "--keys-file <file>",
+      "sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (default: these variables)",
+    );
+}
+
+export function addSnapshotChoice(command: Command): Command {
+  return command
+    .option("--at <time>", "use the last backup up to this time, such as 2026-05-01T12:00Z or 2d")
+    .option("--cluster <id>", "whose backups to use, if several clusters share the repository");
+}

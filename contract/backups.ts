@@ -1,0 +1,212 @@
+import { z } from "zod";
+import type { DataOf } from "../state/schemas/data.ts";
+import { backupTargetNameSchema, backupTargetSchema } from "../state/schemas/protection.ts";
+import { volumeRecordSchema } from "../state/schemas/volume.ts";
+import { count, named, shape, time } from "./common.ts";
+import { type Answer, listOf, read, route, write } from "./route.ts";
+
+/* Backups in restic repositories. Only the nodes run restic. */
+
+const text = z.string();
+const secret = text
+  .min(1)
+  .max(8192)
+  .regex(/^[^\0\n]*$/, "must be one line");
+const slot = z.int().min(1);
+
+export const credentialsSchema = z.strictObject({
+  password: secret,
+  s3: z
+    .strictObject({
+      keyId: secret,
+      secretKey: secret,
+      sessionToken: secret.optional(),
+      region: secret.optional(),
+    })
+    .optional(),
+});
+export interface Credentials extends DataOf<typeof credentialsSchema> {}
+
+const { repository, everyMs, keep } = backupTargetSchema.shape;
+const access = { repository, credentials: credentialsSchema };
+
+export const targetInputSchema = z.strictObject({
+  ...access,
+  everyMs: everyMs.optional().describe("Null: only on request. Absent: as before, or daily"),
+  keep: z.strictObject(keep.shape).partial().optional(),
+});
+export interface TargetInput extends DataOf<typeof targetInputSchema> {}
+
+export const choiceSchema = z.strictObject({
+  atMs: count.optional().describe("Only backups up to this date count"),
+  cluster: text.max(100).optional().describe("Whose backups count, if several clusters have some"),
+});
+export interface SnapshotChoice extends DataOf<typeof choiceSchema> {}
+
+export const volumeChoiceSchema = choiceSchema.extend({
+  target: backupTargetNameSchema.optional(),
+  slot,
+});
+export interface VolumeChoice extends DataOf<typeof volumeChoiceSchema> {}
+
+export const restorationInputSchema = choiceSchema.extend({
+  ...access,
+  step: z
+    .enum(["plan", "prepare", "data", "finish"])
+    .describe("In this order. The client restores jobs, configs and secrets after prepare"),
+});
+export interface RestorationInput extends DataOf<typeof restorationInputSchema> {}
+
+const volume = z.object({ volume: text, slot });
+const uncovered = z.array(z.object({ name: text, reason: text }));
+
+const targetSchema = shape("BackupTarget", {
+  name: text,
+  repository: text,
+  everyMs,
+  keep,
+  isRestoring: z.boolean().describe("No backups are made until `orch cluster restore` has ended"),
+  savedAt: time.nullable().describe("The latest backup of the cluster's state"),
+  volumes: z.array(volume.extend({ savedAt: time.nullable() })),
+  uncovered: uncovered.describe("Data that this target does not get"),
+});
+export interface BackupTargetView extends DataOf<typeof targetSchema> {}
+
+const snapshotSchema = shape("BackupSnapshot", {
+  id: text,
+  cluster: text,
+  at: time,
+  jobs: count.nullable().describe("Null unless it has the cluster's state"),
+  volumes: z.array(volume),
+  bytes: count,
+});
+export interface SnapshotView extends DataOf<typeof snapshotSchema> {}
+
+const addedSchema = z.object({
+  isNew: z.boolean().describe("Whether the repository was created"),
+  otherClusters: z.array(text).describe("The other clusters that have backups in it"),
+});
+export interface AddedTargetView extends DataOf<typeof addedSchema> {}
+
+const dataPlanSchema = shape("DataRestorePlan", {
+  snapshot: snapshotSchema.nullable(),
+  volumes: z.array(volume).describe("What is taken from the snapshot"),
+  lacking: z.array(volume).describe("What the same services need, and the snapshot does not have"),
+});
+export interface DataPlanView extends DataOf<typeof dataPlanSchema> {}
+
+const volumePlanSchema = dataPlanSchema.extend({
+  snapshot: snapshotSchema,
+  target: text,
+  services: z.array(text),
+});
+export interface VolumePlanView extends DataOf<typeof volumePlanSchema> {}
+
+const restorationSchema = z.object({
+  snapshot: snapshotSchema,
+  atMs: count.describe("With the snapshot's cluster, it gives the later steps the same backup"),
+  key: text.describe("Opens the secrets in the lines of the backup"),
+  records: z.array(volumeRecordSchema).describe("They make restored jobs wait for their data"),
+  data: z.array(dataPlanSchema).describe("The data that no member has"),
+  uncovered: uncovered.describe("What the backup lacks, although no task waits for it"),
+  proxies: z.array(z.object({ id: text, name: text })).describe("The nodes that need HAProxy"),
+  operations: z.array(count).describe("The indexes of the restores that are under way"),
+});
+export interface RestorationView extends DataOf<typeof restorationSchema> {}
+
+/** One line of an answer that may take long. */
+export interface BackupStep<Result = unknown> {
+  readonly doing?: string | undefined;
+  readonly line?: string | undefined;
+  readonly result?: Result | undefined;
+}
+
+export function stepSchema(result: z.ZodType): z.ZodType<BackupStep> {
+  return z.object({
+    doing: text.optional().describe("What the manager is doing"),
+    line: text.optional().describe("A line of a backup file"),
+    result: result.optional().describe("Only in the last line"),
+  });
+}
+
+function steps(id: string, result: z.ZodType): Answer {
+  return { kind: "lines", schema: named(id, stepSchema(result)) };
+}
+
+const targetParams = z.strictObject({ name: backupTargetNameSchema });
+const volumeParams = z.strictObject({ name: text.min(1).max(5_000) });
+const SLOW = {
+  method: "POST",
+  headers: ["orch-timeout"],
+  faults: ["too-old", "no-manager", "unreachable"],
+} as const;
+
+export const BACKUP_ROUTES = {
+  listBackupTargets: read({
+    path: "/v1/backup-targets",
+    summary: "Lists the repositories that get backups, and what they have got",
+    answer: listOf(targetSchema),
+    faults: ["too-old", "no-manager"],
+  }),
+  addBackupTarget: route({
+    ...SLOW,
+    path: "/v1/backup-targets/{name}",
+    summary: "Creates or opens a repository, and adds or changes its target",
+    params: targetParams,
+    body: targetInputSchema,
+    answer: steps("BackupTargetStep", addedSchema),
+  }),
+  removeBackupTarget: write({
+    method: "DELETE",
+    path: "/v1/backup-targets/{name}",
+    summary: "Removes a target with its credentials, and leaves its repository as it is",
+    params: targetParams,
+    faults: ["too-old", "not-found"],
+  }),
+  runBackup: write({
+    method: "POST",
+    path: "/v1/backup-targets/{name}/run",
+    summary: "Begins a backup of everything; the version is the index of its operations",
+    params: targetParams,
+    body: z.strictObject({}).nullish(),
+    faults: ["too-old", "not-found", "conflict"],
+  }),
+  listSnapshots: route({
+    ...SLOW,
+    method: "GET",
+    path: "/v1/backup-targets/{name}/snapshots",
+    summary: "Lists the complete snapshots in a target's repository, the newest first",
+    params: targetParams,
+    answer: steps("BackupSnapshotsStep", z.array(snapshotSchema)),
+  }),
+  planVolumeRestore: route({
+    ...SLOW,
+    path: "/v1/volumes/{name}/restore-plan",
+    summary: "Chooses the snapshot from which a volume would be restored",
+    params: volumeParams,
+    body: volumeChoiceSchema,
+    answer: steps("VolumeRestoreStep", volumePlanSchema),
+  }),
+  restoreVolume: write({
+    method: "POST",
+    path: "/v1/volumes/{name}/restore",
+    summary: "Begins to restore data as planned; the version is the index of the operation",
+    params: volumeParams,
+    body: z.strictObject({
+      slot,
+      target: backupTargetNameSchema,
+      snapshot: text.regex(/^[0-9a-f]{64}$/, "must be the id of a snapshot"),
+      at: time,
+      others: z.array(volume).describe("Further volumes of the same services"),
+      node: text.optional(),
+    }),
+    faults: ["too-old", "not-found", "conflict"],
+  }),
+  restoreCluster: route({
+    ...SLOW,
+    path: "/v1/cluster/restore",
+    summary: "Does one step of a restore from a repository; each step can be repeated",
+    body: restorationInputSchema,
+    answer: steps("ClusterRestoreStep", restorationSchema),
+  }),
+};

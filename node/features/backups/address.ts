@@ -1,0 +1,50 @@
+import { once } from "node:events";
+import { connect } from "node:net";
+import { resolve } from "node:path";
+import { codeOf, fault, OrchError } from "../../../lib/errors.ts";
+
+const CONNECT_MS = 10_000;
+
+/** Returns the one way to write a repository. Throws OrchError `invalid`. */
+export function normalRepository(given: string): string {
+  if (given.startsWith("/") && !given.includes("\0")) return resolve(given);
+  serverOf(given);
+  return given.replace(/\/+$/u, "");
+}
+
+export function isPath(repository: string): boolean {
+  return repository.startsWith("/");
+}
+
+/** No error repeats the text, because it may have a password. */
+function serverOf(repository: string): URL {
+  const [, scheme = "https://", rest = ""] =
+    /^s3:(https?:\/\/)?([^/\s]\S*)$/u.exec(repository) ?? [];
+  const url = URL.parse(scheme + rest);
+  const hint = "Write s3:HOST/BUCKET, s3:http://HOST:PORT/BUCKET/FOLDER or an absolute path.";
+  if (url === null || /[@?#\0]/u.test(rest))
+    throw new OrchError(fault("invalid", "The repository is not a plain S3 address or path", hint));
+  if (/^\/[A-Za-z0-9][\w.-]{1,61}[A-Za-z0-9](?:\/|$)/u.test(url.pathname)) return url;
+  throw new OrchError(fault("invalid", "The repository has no valid name of a bucket", hint));
+}
+
+/** Throws OrchError `unreachable` if S3 takes no connection. restic would try for 15 minutes. */
+export async function requireServer(repository: string): Promise<void> {
+  if (isPath(repository) || Object.keys(process.env).some((name) => /^https?_proxy$/iu.test(name)))
+    return;
+  const { hostname, host, port, protocol } = serverOf(repository);
+  const socket = connect(
+    Number(port) || (protocol === "http:" ? 80 : 443),
+    hostname.replaceAll(/[[\]]/gu, ""),
+  );
+  const signal = AbortSignal.timeout(CONNECT_MS);
+  try {
+    await once(socket, "connect", { signal });
+  } catch (error) {
+    const message = `Cannot reach the S3 server ${host}: ${signal.aborted ? "no answer" : codeOf(error)}`;
+    const hint = "Check the address, and that the server is up and open to all nodes.";
+    throw new OrchError(fault("unreachable", message, hint), error);
+  } finally {
+    socket.destroy();
+  }
+}

@@ -1,0 +1,155 @@
+import { realpath, rename } from "node:fs/promises";
+import { dirname, join, resolve } from "node:path";
+import { sum } from "../../../lib/collections.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { requireInstallable } from "../../../runtime/data/checks.ts";
+import type { Place } from "../../../runtime/data/places.ts";
+import { keepingReserve, requireRoom } from "../../../runtime/data/room.ts";
+import {
+  captureFolder,
+  dataIn,
+  openIncoming,
+  requireCapture,
+  sealIncoming,
+} from "../../../runtime/data/store.ts";
+import { removeTree, runTool, treeBytes } from "../../../runtime/data/tools.ts";
+import type { DataHost, Work } from "../../../runtime/data/work.ts";
+import type { DataResult, OrderOf } from "../../../state/data/records.ts";
+import { listSnapshots, saveSnapshot } from "./repository.ts";
+import { type Access, restic } from "./restic.ts";
+import { lineageOf, type SavedPart, type Snapshot } from "./snapshots.ts";
+
+/* Carries the parts of a dataset between a node's store and a snapshot. */
+
+/** `%S` is the share of a file that is on the disk. */
+const FIND_HOLES = String.raw`find "$1" -type f -size +8 -printf '%S\n' | grep -m1 -e '^0' -e e-`;
+const FIND_ODD_LINKS = String.raw`find "$1" -type l -printf '%l\n' | LC_ALL=C.UTF-8 grep -m1 -axv '.*'`;
+
+async function finds(script: string, path: string, signal: AbortSignal): Promise<boolean> {
+  return (await runTool(["sh", "-c", script, "sh", path], signal, [0, 1])) !== "";
+}
+
+async function isResticBefore(access: Access, minor: number): Promise<boolean> {
+  const [line = ""] = await restic(access, ["version"]);
+  return Number(/^restic 0\.(\d+)/u.exec(line)?.[1]) < minor;
+}
+
+export async function uploadData(
+  access: Access,
+  places: readonly Place[],
+  { target, volumes, dateMs }: OrderOf<"upload">,
+  progress: Work["progress"],
+): Promise<DataResult> {
+  const { signal } = access;
+  const parts: SavedPart[] = [];
+  for (const place of places) {
+    // restic would leave out a missing path, and still succeed.
+    requireCapture(place);
+    const [{ part }, path] = [place, await realpath(dataIn(captureFolder(place)))];
+    if ((await finds(FIND_ODD_LINKS, path, signal)) && (await isResticBefore(access, 17))) {
+      const message = `${place.name} has a link whose target is not UTF-8, which this restic would damage`;
+      throw new OrchError(fault("conflict", message, "Install restic 0.17 or newer on all nodes."));
+    }
+    const [bytes, hasHoles] = [
+      await treeBytes(path, signal),
+      await finds(FIND_HOLES, path, signal),
+    ];
+    parts.push({
+      id: part.id,
+      source: part.kind === "path" ? part.path : null,
+      path,
+      bytes,
+      hasHoles,
+    });
+  }
+  const ids = volumes.map(({ name, slot }) => ({ name, slot }));
+  await saveSnapshot(
+    access,
+    { ...lineageOf(target), dateMs, jobs: null, volumes: ids, parts },
+    progress,
+    null,
+  );
+  return { bytes: Object.fromEntries(parts.map(({ id, bytes }) => [id, bytes])) };
+}
+
+export async function downloadData(
+  access: Access,
+  { host, places }: { readonly host: DataHost; readonly places: readonly Place[] },
+  { snapshot: id, operation }: OrderOf<"download">,
+  progress: Work["progress"],
+): Promise<DataResult> {
+  const snapshot = (await listSnapshots(access)).snapshots.find((each) => each.id === id);
+  const wanted = places.map((place) => ({ place, saved: savedPart(snapshot, place) }));
+  const totalBytes = sum(wanted.map(({ saved }) => saved.bytes));
+  const [bytes, beganMs]: [Record<string, number>, number] = [{}, performance.now()];
+  const onWritten = (written: number): void => {
+    const doneBytes = Math.min(totalBytes, sum(Object.values(bytes)) + written);
+    const leftMs = ((performance.now() - beganMs) * (totalBytes - doneBytes)) / (doneBytes + 1);
+    progress({
+      doneBytes,
+      totalBytes,
+      leftMs: doneBytes > totalBytes / 100 ? Math.round(leftMs) : null,
+    });
+  };
+  for (const place of places) await requireInstallable(host, place);
+  for (const { place, saved } of wanted) {
+    const incoming = await openIncoming(place);
+    await removeTree(incoming, access.signal);
+    await removeTree(scratchOf(incoming), access.signal);
+    await requireRoom(place, saved.bytes);
+    const write = (signal: AbortSignal): Promise<void> =>
+      restorePart({ ...access, signal }, { ...saved, id }, incoming, onWritten);
+    await keepingReserve([place], access.signal, write, () => removeTree(incoming));
+    await sealIncoming(place, operation, access.signal);
+    bytes[place.part.id] = await treeBytes(incoming, access.signal);
+  }
+  return { bytes };
+}
+
+/** A mounted folder may be in the snapshot as a piece of another one. */
+function savedPart(snapshot: Snapshot | undefined, { part, name }: Place): SavedPart {
+  const own = snapshot?.parts.find(({ id }) => id === part.id);
+  if (own !== undefined) return own;
+  for (const { source, ...above } of snapshot?.parts ?? [])
+    if (part.kind === "path" && source !== null && `${part.path}/`.startsWith(`${source}/`))
+      return { ...above, source, path: above.path + part.path.slice(source.length), bytes: 0 };
+  throw lacks(name);
+}
+
+function lacks(name: string): OrchError {
+  const message = `The snapshot is gone, or does not have ${name}`;
+  return new OrchError(fault("not-found", message, "`orch backup ls NAME` shows the snapshots."));
+}
+
+function scratchOf(incoming: string): string {
+  return join(dirname(incoming), "restic");
+}
+
+/** `id` is that of the snapshot. */
+async function restorePart(
+  access: Access,
+  { id, path, hasHoles }: SavedPart,
+  incoming: string,
+  onWritten: (bytes: number) => void,
+): Promise<void> {
+  const scratch = scratchOf(incoming);
+  const fillsHoles = hasHoles && (await isResticBefore(access, 15));
+  const words = ["restore", id, "--no-lock", `--target=${scratch}`];
+  words.push(`--include=${path.replaceAll(/[\\*?[\]]/gu, String.raw`\$&`)}`);
+  if (hasHoles && !fillsHoles) words.push("--sparse");
+  try {
+    await restic(access, words, { onWritten, onLine: () => false });
+    // No link in the snapshot may lead to other files of this machine.
+    const restored = await realpath(join(scratch, path)).catch(() => null);
+    if (restored === null || restored !== join(await realpath(scratch), resolve("/", path)))
+      throw lacks(path);
+    if (fillsHoles)
+      await runTool(
+        ["cp", "-aT", "--sparse=always", "--reflink=never", "--", restored, incoming],
+        access.signal,
+      );
+    else await rename(restored, incoming);
+  } finally {
+    await removeTree(scratch);
+  }
+}

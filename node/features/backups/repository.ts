@@ -1,0 +1,132 @@
+import { z } from "zod";
+import { pause } from "../../../io/waits.ts";
+import { fault, faultOf, OrchError, orNull } from "../../../lib/errors.ts";
+import type { Work } from "../../../runtime/data/work.ts";
+import { requireServer } from "./address.ts";
+import { type Access, restic, type ResticOptions } from "./restic.ts";
+import { type About, aboutSchema, type Snapshot } from "./snapshots.ts";
+
+/*
+ * restic also stores a snapshot of which it could not read all files, and a later tag would need
+ * the repository alone. So a snapshot counts only once it has a receipt: a second, tiny snapshot
+ * whose tags name and describe it. Readers take no lock, so that a dead cluster's cannot stop them.
+ */
+
+const OPEN_MS = 30_000;
+const LOCK = { tries: 4, waitMs: 5_000 } as const;
+
+const listSchema = z.array(
+  z.object({
+    id: z.string(),
+    hostname: z.string().optional(),
+    tags: z.array(z.string()).optional(),
+  }),
+);
+const reportSchema = z.object({
+  bytes_done: z.number().default(0),
+  files_done: z.number().default(0),
+  total_bytes: z.number().optional(),
+  seconds_remaining: z.number().optional(),
+  total_bytes_processed: z.number().default(0),
+  snapshot_id: z.string().optional(),
+});
+
+/** Fails quickly if the repository cannot be used, with `not-found` if there is none. */
+export async function openRepository(access: Access): Promise<void> {
+  await requireServer(access.repository);
+  await restic(access, ["cat", "config", "--no-lock"], { stallMs: OPEN_MS });
+}
+
+/** Returns whether the repository is new. It creates no bucket, whose name may be mistyped. */
+export async function openOrCreate(access: Access): Promise<boolean> {
+  try {
+    await openRepository(access);
+    return false;
+  } catch (error) {
+    if (faultOf(error).code !== "not-found") throw error;
+  }
+  await restic(access, ["init"], { stallMs: 2 * OPEN_MS });
+  return true;
+}
+
+export interface Listing {
+  readonly snapshots: readonly Snapshot[];
+  /** Snapshots without a receipt, and receipts without a snapshot. */
+  readonly remains: readonly { readonly id: string; readonly cluster: string | undefined }[];
+}
+
+export async function listSnapshots(access: Access): Promise<Listing> {
+  const lines = await restic(access, ["snapshots", "--json", "--no-lock", "--tag", "orch"]);
+  const rows = listSchema.parse(JSON.parse(lines.at(-1) ?? "[]") ?? []);
+  // Older versions report only the start of a new snapshot's id.
+  const byStart = Map.groupBy(rows, ({ id }) => id.slice(0, 8));
+  const paired = new Set<string>();
+  const snapshots = rows.flatMap(({ id: receipt, hostname, tags = [] }) => {
+    const tag = (name: string): string =>
+      tags.find((each) => each.startsWith(name))?.slice(name.length) ?? "";
+    const of = tag("receipt=");
+    const id = byStart
+      .get(of.slice(0, 8))
+      ?.findLast((row) => row.id.startsWith(of) && row.hostname === hostname)?.id;
+    if (id === undefined) return [];
+    paired.add(id).add(receipt);
+    const about = orNull(() =>
+      aboutSchema.parse(JSON.parse(Buffer.from(tag("about="), "base64url").toString())),
+    );
+    return about === null ? [] : { ...about, id, receipt };
+  });
+  return {
+    snapshots: snapshots.toReversed().toSorted((a, b) => b.dateMs - a.dateMs),
+    remains: rows.flatMap(({ id, hostname }) => (paired.has(id) ? [] : { id, cluster: hostname })),
+  };
+}
+
+/**
+ * Stores the parts, or else the content of the folder `cwd`. restic skips a file only if its inode
+ * and ctime are as before, and every write to a capture changes one of them.
+ */
+export async function saveSnapshot(
+  access: Access,
+  about: Omit<About, "bytes">,
+  progress: Work["progress"],
+  cwd: string | null,
+): Promise<void> {
+  const backup = ["backup", "--json", `--host=${about.cluster}`, "--tag=orch"];
+  let last = reportSchema.parse({});
+  const onLine = (line: string): boolean => {
+    const [before, report] = [last, orNull(() => reportSchema.parse(JSON.parse(line)))];
+    if (report === null || last.snapshot_id !== undefined) return false;
+    last = report;
+    const { bytes_done: doneBytes, total_bytes: totalBytes, seconds_remaining: leftS } = report;
+    if (totalBytes !== undefined)
+      progress({ doneBytes, totalBytes, leftMs: leftS ? leftS * 1000 : null });
+    return doneBytes > before.bytes_done || report.files_done > before.files_done;
+  };
+  const paths = cwd === null ? about.parts.map(({ path }) => path) : ["."];
+  await withLock(access, [...backup, "--", ...paths], { cwd: cwd ?? "/", onLine });
+  if (last.snapshot_id === undefined)
+    throw new OrchError(
+      fault("conflict", "The program restic has named no snapshot", "Use restic 0.14 or newer."),
+    );
+  const input = JSON.stringify({ ...about, bytes: last.total_bytes_processed });
+  const tags = `--tag=receipt=${last.snapshot_id},about=${Buffer.from(input).toString("base64url")}`;
+  await withLock(access, [...backup, tags, "--stdin", "--stdin-filename=receipt.json"], { input });
+}
+
+/** Runs a command that needs a lock. Stale locks in its way are removed. */
+export async function withLock(
+  access: Access,
+  words: readonly string[],
+  options: ResticOptions = {},
+): Promise<void> {
+  for (let tries = 1; ; tries++) {
+    try {
+      await restic(access, words, { ...options, isBackground: true });
+      return;
+    } catch (error) {
+      if (faultOf(error).code !== "data-in-use" || tries === LOCK.tries) throw error;
+    }
+    await restic(access, ["unlock"]);
+    await pause((tries - 1) * LOCK.waitMs, access.signal);
+  }
+}

@@ -1,0 +1,49 @@
+import { z } from "zod";
+import {
+  credentialsSchema,
+  restorationInputSchema,
+  stepSchema,
+  targetInputSchema,
+  volumeChoiceSchema,
+} from "../../../contract/backups.ts";
+import type { DataOf } from "../../../state/schemas/data.ts";
+import { since } from "../../../state/schemas/levels.ts";
+import { backupTargetNameSchema } from "../../../state/schemas/protection.ts";
+
+const taskSchema = z.discriminatedUnion("kind", [
+  z.object({ kind: z.literal("add"), name: backupTargetNameSchema, input: targetInputSchema }),
+  z.object({ kind: z.literal("snapshots"), name: backupTargetNameSchema }),
+  z.object({ kind: z.literal("volume"), name: z.string(), input: volumeChoiceSchema }),
+  z.object({ kind: z.literal("cluster"), input: restorationInputSchema }),
+]);
+export type BackupTask = DataOf<typeof taskSchema>;
+
+/** What a user asks of a repository. The manager answers, because it has state and secrets. */
+export const BACKUP_TASK = {
+  schema: since(3, z.object({ kind: z.literal("backup-task"), task: taskSchema })),
+  answer: stepSchema(z.unknown()),
+  callers: "members",
+  relayed: null,
+} as const;
+
+/** The manager answers only a node that has an order for the target. */
+export const BACKUP_CREDENTIALS = {
+  schema: since(3, z.object({ kind: z.literal("backup-credentials"), target: z.string() })),
+  answer: credentialsSchema,
+  callers: "members",
+  relayed: null,
+} as const;
+
+/** Fails unless the node could use the repository. A path must have the file `marker`. */
+export const BACKUP_PROBE = {
+  schema: since(
+    3,
+    z.object({
+      kind: z.literal("backup-probe"),
+      repository: z.string(),
+      marker: z.string().regex(/^[\w-]+$/),
+    }),
+  ),
+  answer: z.object({}),
+  callers: "log-holders",
+} as const;

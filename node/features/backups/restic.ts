@@ -1,0 +1,154 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdir } from "node:fs/promises";
+import type { Credentials } from "../../../contract/backups.ts";
+import { readFileText } from "../../../io/files.ts";
+import { type ErrorCode, fault, messageOf, OrchError } from "../../../lib/errors.ts";
+import { LineDecoder } from "../../../lib/line-buffer.ts";
+import { isPath } from "./address.ts";
+
+/* Runs restic, from 0.14 on. Versions before 0.17 tell their failures apart only by words. */
+
+export interface Access {
+  readonly repository: string;
+  readonly credentials: Credentials;
+  /** The folder for restic's cache and temporary files. */
+  readonly cache: string;
+  readonly signal: AbortSignal;
+}
+
+export interface ResticOptions {
+  readonly cwd?: string;
+  readonly input?: string;
+  /** Whether services come first for processor and disk. */
+  readonly isBackground?: boolean;
+  readonly stallMs?: number;
+  /** Takes the lines of stdout, which are then not returned. It says whether they show progress. */
+  readonly onLine?: (line: string) => boolean;
+  readonly onWritten?: (bytes: number) => void;
+}
+
+const STALL_MS = 300_000;
+/** Status lines and retries move less than this in `STALL_MS`. */
+const PROGRESS_BYTES = 1 << 20;
+const LOOK_MS = 500;
+/** restic gets this long to remove its lock. */
+const STOP_MS = 5_000;
+const MAX_COMPLAINT_CHARACTERS = 8_000;
+const INHERITED = /^(?:PATH|SSL_CERT_(?:FILE|DIR)|(?:HTTPS?|NO)_PROXY)$/iu;
+/** Newer versions would repeat even a refusal for 15 minutes. */
+const CANNOT_OPEN = /(?:Stat\(<config\/\w*>\) returned error[^]*?){2}\n/u;
+
+/** Returns the lines of stdout. Throws the signal's reason, or OrchError unless all went well. */
+export async function restic(
+  access: Access,
+  words: readonly string[],
+  { cwd = "/", input, isBackground, stallMs = STALL_MS, onLine, onWritten }: ResticOptions = {},
+): Promise<readonly string[]> {
+  const env = { ...environmentOf(access), ...(isBackground && { GOMAXPROCS: "2" }) };
+  await mkdir(access.cache, { recursive: true, mode: 0o700 });
+  access.signal.throwIfAborted();
+  const nice = isBackground ? ["nice", "-n10", "ionice", "-t", "-c2", "-n7"] : [];
+  // If the node dies, no restic may go on writing where the next one does.
+  const child = spawn("setpriv", ["--pdeathsig", "INT", ...nice, "restic", ...words], { cwd, env });
+  const [lines, decoder]: [string[], LineDecoder] = [[], new LineDecoder()];
+  const seen = { complaint: "", bytes: 0, atMs: performance.now(), isStalled: false };
+  const stop = (): void => {
+    if (child.killed) return;
+    child.kill("SIGINT");
+    setTimeout(() => child.kill("SIGKILL"), STOP_MS).unref();
+  };
+  child.stdout.on("data", (chunk: Buffer) => {
+    for (const line of decoder.add(chunk))
+      if (onLine === undefined) lines.push(line);
+      else if (onLine(line)) seen.atMs = performance.now();
+  });
+  child.stderr.setEncoding("utf8").on("data", (text: string) => {
+    if (!child.killed) seen.complaint = (seen.complaint + text).slice(-MAX_COMPLAINT_CHARACTERS);
+    if (CANNOT_OPEN.test(seen.complaint)) stop();
+  });
+  child.stdin.on("error", () => {}).end(input);
+  const timer = setInterval(() => {
+    const counters = readFileText(`/proc/${child.pid}/io`)?.match(/\d+/gu) ?? [];
+    const [read = 0, written = 0] = counters.map(Number);
+    if (written > 0) onWritten?.(written);
+    if (read + written >= seen.bytes + PROGRESS_BYTES)
+      Object.assign(seen, { bytes: read + written, atMs: performance.now() });
+    seen.isStalled ||= performance.now() > seen.atMs + stallMs;
+    if (seen.isStalled) stop();
+  }, LOOK_MS);
+  access.signal.addEventListener("abort", stop);
+  await once(child, "close").catch((error: unknown) => (seen.complaint = messageOf(error)));
+  access.signal.removeEventListener("abort", stop);
+  clearInterval(timer);
+  access.signal.throwIfAborted();
+  if (child.exitCode === 0 && !child.killed && !/^ignoring error/mu.test(seen.complaint))
+    return [...lines, ...decoder.end()];
+  if (seen.isStalled) seen.complaint += `\nrestic made no progress for ${stallMs / 1000} s`;
+  throw failureOf(
+    access,
+    seen.complaint || `restic ended with ${child.exitCode ?? child.signalCode}`,
+  );
+}
+
+/** Only the node's own user can read a process's environment, unlike its arguments. */
+function environmentOf({
+  repository,
+  credentials: { password, s3 },
+  cache,
+}: Access): NodeJS.ProcessEnv {
+  // Without keys, restic would ask the metadata service of a cloud for some.
+  if (!isPath(repository) && s3 === undefined) {
+    const hint = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use --keys-file.";
+    throw new OrchError(fault("invalid", "A repository in S3 needs keys", hint));
+  }
+  return {
+    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => INHERITED.test(name))),
+    RESTIC_REPOSITORY: repository,
+    RESTIC_PASSWORD: password,
+    RESTIC_CACHE_DIR: cache,
+    RESTIC_PROGRESS_FPS: "1",
+    TMPDIR: cache,
+    AWS_ACCESS_KEY_ID: s3?.keyId,
+    AWS_SECRET_ACCESS_KEY: s3?.secretKey,
+    AWS_SESSION_TOKEN: s3?.sessionToken,
+    AWS_DEFAULT_REGION: s3?.region,
+  };
+}
+
+const CAUSES: readonly (readonly [RegExp, ErrorCode, hint: string])[] = [
+  [/wrong password/u, "unauthorized", "Use the password with which the repository was created."],
+  [
+    /already locked/u,
+    "data-in-use",
+    "Try again. The lock of a dead machine ends after 30 minutes.",
+  ],
+  [/access key|access denied|signature/iu, "forbidden", "Check the S3 keys and their rights."],
+  [/bucket does not exist/u, "invalid", "Check the name of the bucket, or create it first."],
+  [
+    /config file: .*(?:not exist|no such file)/u,
+    "not-found",
+    "Check the address of the repository.",
+  ],
+  [/no space left/u, "too-large", "Free some space on that disk."],
+  [
+    /dial tcp|no progress|connection reset/u,
+    "unreachable",
+    "Check that the repository's server is up.",
+  ],
+];
+
+function failureOf({ repository, credentials: { s3 } }: Access, complaint: string): OrchError {
+  const [, code = "conflict", hint = "Remove the cause, and try again."] =
+    CAUSES.find(([pattern]) => pattern.test(complaint)) ?? [];
+  const lines = complaint
+    .replaceAll(/^(?:Fatal: |.*retrying after \S+ |Is there a repository.*\n.*)/gmu, "")
+    .split("\n")
+    .flatMap((line) => line.trim().replace(/\.$/u, "") || []);
+  // A server may quote the request.
+  const reason = [s3?.secretKey, s3?.sessionToken, s3?.keyId].reduce<string>(
+    (text, secret) => (secret === undefined ? text : text.replaceAll(secret, "***")),
+    [...new Set(lines)].slice(-4).join("; "),
+  );
+  return new OrchError(fault(code, `Repository ${repository}: ${reason.slice(0, 800)}`, hint));
+}

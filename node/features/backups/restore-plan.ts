@@ -1,0 +1,132 @@
+import type { DataPlanView, VolumeChoice, VolumePlanView } from "../../../contract/backups.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import { datasetOf, datasetsOf } from "../../../state/data/dataset.ts";
+import { usesOf } from "../../../state/data/protection.ts";
+import { type BackupTarget, keyOf } from "../../../state/data/records.ts";
+import { isReady } from "../../../state/data/verdict.ts";
+import { nodeOfVolume } from "../../../state/tables/indexes.ts";
+import { lacksVolume, type VolumeRecord } from "../../../state/tasks/volume.ts";
+import {
+  clustersHint,
+  hasVolume,
+  historyOf,
+  lineageOf,
+  namedLineage,
+  noSnapshot,
+  type Snapshot,
+  snapshotView,
+  volumeViews,
+} from "./snapshots.ts";
+
+/* Decides which data a restore takes from which snapshot. */
+
+function planOf(records: readonly VolumeRecord[], snapshot: Snapshot | undefined): DataPlanView {
+  const saved = records.filter((each) => snapshot !== undefined && hasVolume(snapshot, each));
+  return {
+    snapshot: snapshot === undefined ? null : snapshotView(snapshot),
+    volumes: volumeViews(saved),
+    lacking: volumeViews(records.filter((each) => !saved.includes(each))),
+  };
+}
+
+export function recordNamed(state: ClusterState, name: string, slot: number): VolumeRecord {
+  const record = state.volumes.get(keyOf({ name, slot }));
+  if (record !== undefined) return record;
+  const message = `The cluster has no record of a volume "${name}" for replica ${slot}`;
+  throw new OrchError(fault("not-found", message, "`orch volume ls` shows the volumes."));
+}
+
+/** Returns the name of the target with the record's latest backup, or of the only one. */
+export function usualTarget(state: ClusterState, { name, backups = [] }: VolumeRecord): string {
+  const names = [...state.backupTargets.keys()];
+  const found =
+    names.length === 1 ? names[0] : backups.toSorted((a, b) => b.atMs - a.atMs)[0]?.target;
+  if (found !== undefined) return found;
+  const hint =
+    names.length === 0
+      ? "Add its repository with `orch backup add`."
+      : "Choose a target with --from NAME.";
+  throw new OrchError(fault("not-found", `The cluster knows of no backup of ${name}`, hint));
+}
+
+/** Without their owner, the services can start only if all their data goes to another node. */
+export function planVolume(
+  state: ClusterState,
+  record: VolumeRecord,
+  { target, all }: { readonly target: BackupTarget; readonly all: readonly Snapshot[] },
+  { cluster, atMs = Infinity }: VolumeChoice,
+): VolumePlanView {
+  const having = all.filter((each) => hasVolume(each, record));
+  const history = historyOf(
+    having,
+    cluster === undefined ? lineageOf(target) : namedLineage(all, cluster),
+  );
+  const snapshot = history.find(({ dateMs }) => dateMs <= atMs);
+  if (snapshot === undefined)
+    throw noSnapshot(`this cluster's ${record.name}`, history, clustersHint(having));
+  const { records, services } = datasetOf(state, record);
+  const needed = records.filter(
+    (each) =>
+      each === record ||
+      each.name.startsWith(`${record.name}/`) ||
+      each.isPartial ||
+      (each.isUsed && !isReady(state, record.node)),
+  );
+  return {
+    ...planOf(needed, snapshot),
+    snapshot: snapshotView(snapshot),
+    target: target.name,
+    services: services.map(({ job, service }) => `${job.name}.${service.name}`),
+  };
+}
+
+/** Returns the records that keep the tasks of restored jobs from starting without their data. */
+export function savedRecords(
+  state: ClusterState,
+  saved: ClusterState,
+  history: readonly Snapshot[],
+): readonly VolumeRecord[] {
+  const known = new Set(history.flatMap(({ volumes }) => volumes.map(keyOf)));
+  return [...saved.volumes.values()].flatMap((old) => {
+    const { isPartial, anonymous, ...record } = old;
+    const mayHaveData = old.isUsed || old.cause !== undefined || known.has(keyOf(old));
+    if (!mayHaveData || usesOf(saved, old).every(({ job }) => job.removing)) return [];
+    const engineId = saved.nodes.get(old.node)?.engineId ?? old.engineId;
+    // Machines from one image have the same engine id, but not the volumes.
+    const isClone = [...state.nodes.values()].some(
+      (node) =>
+        node.engineId === engineId &&
+        saved.volumes
+          .where(nodeOfVolume, old.node)
+          .some((each) => each.isUsed && lacksVolume(node, each.name)) &&
+        !saved.volumes
+          .where(nodeOfVolume, old.node)
+          .some((each) => node.volumes?.includes(each.name)),
+    );
+    const tied = anonymous && { anonymous: { ...anonymous, isTied: true } };
+    return { ...record, ...tied, engineId: isClone || isPartial ? null : engineId };
+  });
+}
+
+/** A member that is only down may still have newer data. */
+export function isLost(state: ClusterState, record: VolumeRecord): boolean {
+  const owner = state.nodes.get(record.node);
+  return owner === undefined || (record.isUsed && lacksVolume(owner, record.name));
+}
+
+/** The volumes of a dataset come from one snapshot, so that they fit together. */
+export function planDatasets(
+  state: ClusterState,
+  lost: readonly VolumeRecord[],
+  history: readonly Snapshot[],
+): readonly DataPlanView[] {
+  const wanted = new Set(lost);
+  return [...datasetsOf(state, lost)].map(([, dataset]) => {
+    const records = dataset.records.filter((each) => wanted.has(each));
+    return planOf(
+      records,
+      history.find((snapshot) => records.some((each) => hasVolume(snapshot, each))),
+    );
+  });
+}

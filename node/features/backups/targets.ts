@@ -1,0 +1,140 @@
+import { randomUUID } from "node:crypto";
+import { mkdir, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { AddedTargetView, Credentials, TargetInput } from "../../../contract/backups.ts";
+import { mapParallel } from "../../../io/parallel.ts";
+import { fault, faultOf, messageOf, OrchError } from "../../../lib/errors.ts";
+import { didYouMean } from "../../../lib/suggest.ts";
+import type { ClusterState } from "../../../state/cluster.ts";
+import type { BackupTarget, OrderOf } from "../../../state/data/records.ts";
+import { BACKUP_PREFIX } from "../../../state/names.ts";
+import { backupTargetSchema } from "../../../state/schemas/protection.ts";
+import { isPath, normalRepository } from "./address.ts";
+import { folderOf, presentState, storedCredentials, type TaskContext, write } from "./context.ts";
+import { listSnapshots, openOrCreate, openRepository } from "./repository.ts";
+import type { Access } from "./restic.ts";
+import { belongsTo, type Snapshot } from "./snapshots.ts";
+
+const USUAL = { everyMs: 86_400_000, keep: { last: 3, daily: 7, weekly: 4, monthly: 6 } } as const;
+const PROBES_AT_ONCE = 16;
+
+export async function accessTo(
+  context: TaskContext,
+  repository: string,
+  credentials: Credentials,
+): Promise<Access> {
+  const { signal } = context;
+  await context.ensureProgram("restic", signal);
+  return { repository, credentials, cache: folderOf(context, "cache"), signal };
+}
+
+export function targetNamed({ backupTargets }: ClusterState, name: string): BackupTarget {
+  const target = backupTargets.get(name);
+  if (target !== undefined) return target;
+  const hint = didYouMean(name, backupTargets.keys(), "orch backup ls");
+  throw new OrchError(fault("not-found", `There is no backup target "${name}"`, hint));
+}
+
+export async function snapshotsOf(
+  context: TaskContext,
+  { name, repository }: BackupTarget,
+): Promise<readonly Snapshot[]> {
+  const access = await accessTo(context, repository, storedCredentials(context, name));
+  await openRepository(access);
+  return (await listSnapshots(access)).snapshots;
+}
+
+/** Adds a target, or changes its settings and credentials. */
+export async function addTarget(
+  context: TaskContext,
+  name: string,
+  input: TargetInput,
+): Promise<AddedTargetView> {
+  const [repository, state] = [normalRepository(input.repository), await presentState(context)];
+  requireNoRival(state, { name, repository });
+  const access = await accessTo(context, repository, input.credentials);
+  if (isPath(repository)) await requireShared(context, repository);
+  else await probeNodes(context, repository);
+  const isNew = await openOrCreate(access);
+  const snapshots = isNew ? [] : (await listSnapshots(access)).snapshots;
+  const old = state.backupTargets.get(name);
+  // A target that is added again still has the backups from before the cluster's restore.
+  const { ancestors = [] } = snapshots.find(({ cluster }) => cluster === state.clusterId) ?? {};
+  const lineage = old?.lineage ?? { cluster: state.clusterId, ancestors };
+  const { everyMs = (old ?? USUAL).everyMs } = input;
+  const keep = Object.assign({}, (old ?? USUAL).keep, input.keep);
+  await storeTarget(context, { name, repository, everyMs, keep, lineage }, input.credentials);
+  const others = snapshots.filter((each) => !belongsTo(lineage, each));
+  return { isNew, otherClusters: [...new Set(others.map(({ cluster }) => cluster))] };
+}
+
+type Target = OrderOf<"upload">["target"];
+
+/** Two targets with one repository would prune each other's snapshots. */
+export function rivalOf(
+  state: ClusterState,
+  { name, repository }: Pick<Target, "name" | "repository">,
+): BackupTarget | undefined {
+  return [...state.backupTargets.values()].find(
+    (each) => (each.name === name) !== (each.repository === repository),
+  );
+}
+
+export function requireNoRival(
+  state: ClusterState,
+  target: Pick<Target, "name" | "repository">,
+): void {
+  const rival = rivalOf(state, target);
+  if (rival === undefined) return;
+  const message = `The backup target ${rival.name} already exists, with the repository ${rival.repository}`;
+  throw new OrchError(
+    fault("conflict", message, `To replace it, first run \`orch backup rm ${rival.name}\`.`),
+  );
+}
+
+export async function storeTarget(
+  context: TaskContext,
+  target: Target,
+  credentials: Credentials,
+): Promise<void> {
+  const sealed = await context.vault.seal(
+    BACKUP_PREFIX + target.name,
+    Buffer.from(JSON.stringify(credentials)),
+  );
+  await write(context, {
+    kind: "backup-target-put",
+    target: backupTargetSchema.parse(target),
+    sealed,
+  });
+}
+
+/** Each node may have a folder of this name, so they must see a file that was just written. */
+async function requireShared(context: TaskContext, repository: string): Promise<void> {
+  const marker = `probe-${randomUUID()}`;
+  try {
+    await mkdir(repository, { recursive: true, mode: 0o700 });
+    await writeFile(join(repository, marker), "", { flush: true });
+  } catch (error) {
+    const message = `Node ${context.loop.node.local().name} cannot write to ${repository}: ${messageOf(error)}`;
+    throw new OrchError(fault("invalid", message, "Give a folder that all nodes share."), error);
+  }
+  await probeNodes(context, repository, marker).finally(() => rm(join(repository, marker)));
+}
+
+/** Throws unless all nodes that are up have restic and reach the repository. They get no secret. */
+export async function probeNodes(
+  context: TaskContext,
+  repository: string,
+  marker: string = "config",
+): Promise<void> {
+  context.say("checking the nodes");
+  const nodes = [...(await presentState(context)).nodes.values()].filter(
+    ({ liveness }) => liveness === "ready",
+  );
+  await mapParallel(nodes, PROBES_AT_ONCE, (node) =>
+    context.probe(node, repository, marker).catch((error: unknown) => {
+      const cause = faultOf(error);
+      throw new OrchError({ ...cause, message: `Node ${node.name}: ${cause.message}` }, error);
+    }),
+  );
+}

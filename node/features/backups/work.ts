@@ -1,0 +1,114 @@
+import { join } from "node:path";
+import type { Credentials } from "../../../contract/backups.ts";
+import { fault, OrchError } from "../../../lib/errors.ts";
+import { someInWords } from "../../../lib/words.ts";
+import { placesOf } from "../../../runtime/data/places.ts";
+import { removeTree, statOrNull, treeBytes } from "../../../runtime/data/tools.ts";
+import type { DataHost, Work } from "../../../runtime/data/work.ts";
+import type { DataResult, OrderOf } from "../../../state/data/records.ts";
+import { isPath, requireServer } from "./address.ts";
+import { type BackupParts, folderOf, presentState, type TaskContext } from "./context.ts";
+import { downloadData, uploadData } from "./data-snapshot.ts";
+import { openRepository } from "./repository.ts";
+import type { BackupTask } from "./requests.ts";
+import { restoreCluster } from "./restoration.ts";
+import { recordNamed, planVolume, usualTarget } from "./restore-plan.ts";
+import { snapshotView } from "./snapshots.ts";
+import { uploadState } from "./state-snapshot.ts";
+import { addTarget, snapshotsOf, targetNamed } from "./targets.ts";
+import { keepUp } from "./upkeep.ts";
+
+const MAX_CACHE_BYTES = 1 << 30;
+
+/** All that a node does with repositories. Its methods throw OrchError. */
+export class RepositoryWork {
+  readonly #parts: BackupParts;
+  #users = 0;
+  #trimmed: Promise<unknown> = Promise.resolve();
+  /** The steps of a restore share a folder, so they take turns. */
+  #restored: Promise<unknown> = Promise.resolve();
+
+  constructor(parts: BackupParts) {
+    this.#parts = parts;
+  }
+
+  perform(
+    host: DataHost,
+    order: OrderOf<"upload" | "download">,
+    credentials: Credentials,
+    { signal, progress }: Work,
+  ): Promise<DataResult> {
+    const parts = this.#parts;
+    return this.#withCache(async (cache) => {
+      const access = { repository: order.target.repository, credentials, cache, signal };
+      await parts.ensureProgram("restic", signal);
+      await openRepository(access);
+      const places = await placesOf(host, order.parts);
+      if (order.kind === "download") return downloadData(access, { host, places }, order, progress);
+      if (order.volumes.length > 0) return uploadData(access, places, order, progress);
+      const lacking = await uploadState(parts, access, order, progress);
+      if (lacking.length > 0) {
+        // Nothing is pruned, because an older snapshot may have the only copy.
+        const message = `The state was saved without ${someInWords(lacking)}, which no node holds`;
+        throw new OrchError(fault("image-missing", message, "Send it again with `orch run`."));
+      }
+      await keepUp(access, order, parts.log);
+      return {};
+    });
+  }
+
+  answer(context: TaskContext, task: BackupTask): Promise<unknown> {
+    return this.#withCache(async () => {
+      const state = await presentState(context);
+      if (task.kind === "add") return addTarget(context, task.name, task.input);
+      if (task.kind === "snapshots")
+        return (await snapshotsOf(context, targetNamed(state, task.name))).map(snapshotView);
+      if (task.kind === "cluster") {
+        const step = this.#restored.then(() => restoreCluster(context, task.input));
+        this.#restored = step.then(
+          () => null,
+          () => null,
+        );
+        return step;
+      }
+      const record = recordNamed(state, task.name, task.input.slot);
+      const target = targetNamed(state, task.input.target ?? usualTarget(state, record));
+      const all = await snapshotsOf(context, target);
+      return planVolume(
+        state,
+        recordNamed(state, task.name, record.slot),
+        { target, all },
+        task.input,
+      );
+    });
+  }
+
+  async probe(repository: string, marker: string, signal: AbortSignal): Promise<void> {
+    await requireServer(repository);
+    if (
+      isPath(repository) &&
+      (await statOrNull(join(repository, marker)).catch(() => null)) === null
+    ) {
+      const message = `It does not share the folder ${repository} with the manager`;
+      throw new OrchError(
+        fault("invalid", message, "Mount the same storage there on all nodes, or use S3."),
+      );
+    }
+    await this.#parts.ensureProgram("restic", signal);
+  }
+
+  /** restic has no limit for its cache, so the last user deletes one that is too large. */
+  async #withCache<Result>(use: (cache: string) => Promise<Result>): Promise<Result> {
+    const cache = folderOf(this.#parts, "cache");
+    this.#users += 1;
+    try {
+      await this.#trimmed;
+      return await use(cache);
+    } finally {
+      if (--this.#users === 0)
+        this.#trimmed = treeBytes(cache, new AbortController().signal)
+          .then((bytes) => (bytes > MAX_CACHE_BYTES ? removeTree(cache) : undefined))
+          .catch(() => this.#parts.log(`Cannot tidy ${cache}`));
+    }
+  }
+}
