@@ -36,6 +36,8 @@ import { taskPorts } from "./features/streams/task-ports.ts";
 import { dataOrders } from "./features/volumes/data-orders.ts";
 import { nodeVolumes } from "./features/volumes/node-volumes.ts";
 import { Upgrader } from "./host/upgrade/upgrader.ts";
+import { Repositories } from "./features/backups/repositories.ts";
+import { ensureProgram } from "./host/programs/ensure.ts";
 
 export interface FeatureParts {
   readonly settings: NodeSettings;
@@ -71,9 +73,17 @@ export function buildFeatures(parts: FeatureParts): Features {
   });
   const doctor = new NodeDoctor(peers, loop, overlay, settings, ingress);
   const images = imageFeatures(parts, artifacts);
+  const repositories = new Repositories(peers, {
+    ...parts,
+    ...images,
+    artifacts,
+    backups,
+    ensureProgram,
+  });
   return {
     ...images,
-    takeOrders: dataOrders({ ...parts, ...images, artifacts }),
+    takeOrders: dataOrders({ ...parts, ...images, artifacts, repositories }),
+    askRepository: (task, signal) => repositories.ask(task, signal),
     get featureLevel() {
       return loop.node.featureLevel;
     },
@@ -116,7 +126,9 @@ export function buildFeatures(parts: FeatureParts): Features {
 function imageFeatures(
   parts: FeatureParts,
   artifacts: Artifacts,
-): Pick<Features, "registries" | "uploads" | "images" | "supply" | "folders" | "start"> {
+): Pick<Features, "registries" | "uploads" | "images" | "supply" | "folders" | "start"> & {
+  readonly keeper: Keeper;
+} {
   const { loop: local, peers, engines } = parts;
   const survey = imageSurvey(peers, local, engines);
   const inventory = new Inventory(peers.self, local, artifacts);
@@ -134,6 +146,7 @@ function imageFeatures(
     log: parts.log,
   });
   return {
+    keeper,
     folders,
     registries: imageResolver(peers, { ...parts, local, survey: survey.copies, artifacts }),
     uploads: new Uploads(artifacts, peers.self),

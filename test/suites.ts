@@ -45,7 +45,7 @@ const SYSTEM: Phase = [
 
 /** The drills that guard orch's promises. Long ones come first, so that the lanes end together. */
 export const DRILLS_OF_EVERY_COMMIT: readonly string[] = `
-  shop upgrade old-clients cluster-upgrade certificates node-add restarts install any-laptop
+  shop offsite upgrade old-clients cluster-upgrade certificates node-add restarts install any-laptop
   ingress daemons images at-most-one firewall tutorial going-back format-1 recover one-start paths
   programs haproxy-3`
   .trim()

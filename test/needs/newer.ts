@@ -49,13 +49,6 @@ const UNPACK_HAPROXY = `${unpack("trixie", "haproxy libc6 libssl3t64 libzstd1 li
   rm -r apt *.deb
   bin/haproxy -v | grep 'version 3[.]0'`;
 
-const UNPACK_CLIENT = `
-  micromamba create -qy -p "$PWD/conda" --override-channels -c conda-forge docker-cli=29
-  mkdir bin
-  cp conda/bin/docker bin/
-  rm -r conda
-  bin/docker --version`;
-
 /**
  * Returns a folder for the front of PATH, with `dockerd` and `containerd` of Debian's suite
  * `testing`. They work with the machine's own `runc`.
@@ -83,10 +76,30 @@ export function haproxy3Folder(): string {
   return cached("haproxy-3", UNPACK_HAPROXY, "Needs HAProxy of Debian 13.");
 }
 
+/** Returns the path of one program of a package from conda-forge. */
+function fromCondaForge(name: string, wanted: string, program: string): string {
+  const lack = `Needs ${wanted} from conda-forge.`;
+  if (!existsSync(join(CACHE, name)) && pathOf("micromamba") === null)
+    throw new MissingNeed(`${lack} Install micromamba.`);
+  const script = `
+    micromamba create -qy -p "$PWD/conda" --override-channels -c conda-forge ${wanted}
+    mkdir bin
+    cp conda/bin/${program} bin/
+    rm -r conda
+    bin/${program} --help`;
+  return join(cached(name, script, lack), program);
+}
+
 /** Returns the path of the client of Docker 29, which Debian does not have. */
 export function docker29Client(): string {
-  const lack = "Needs the client of Docker 29 from conda-forge.";
-  if (!existsSync(join(CACHE, "docker-29")) && pathOf("micromamba") === null)
-    throw new MissingNeed(`${lack} Install micromamba.`);
-  return join(cached("docker-29", UNPACK_CLIENT, lack), "docker");
+  return fromCondaForge("docker-29", "docker-cli=29", "docker");
+}
+
+/** Returns the path of an rclone that has `serve s3`, unlike that of Debian 12. */
+export function rcloneProgram(): string {
+  return fromCondaForge("rclone", "rclone", "rclone");
+}
+
+export function restic18Program(): string {
+  return fromCondaForge("restic-18", "restic=0.18", "restic");
 }

@@ -41,7 +41,6 @@ export class RepositoryWork {
     const parts = this.#parts;
     return this.#withCache(async (cache) => {
       const access = { repository: order.target.repository, credentials, cache, signal };
-      await parts.ensureProgram("restic", signal);
       await openRepository(access);
       const places = await placesOf(host, order.parts);
       if (order.kind === "download") return downloadData(access, { host, places }, order, progress);

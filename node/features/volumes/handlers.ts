@@ -12,9 +12,11 @@ import type { Supplies } from "../../event-loop.ts";
 import { ensureProgram } from "../../host/programs/ensure.ts";
 import type { Artifacts } from "../artifacts/artifacts.ts";
 import type { RunnerParts } from "./runner.ts";
+import type { Repositories } from "../backups/repositories.ts";
 
 export interface HandlerParts extends FeatureParts, Pick<Supplies, "supply" | "folders"> {
   readonly artifacts: Artifacts;
+  readonly repositories: Pick<Repositories, "perform">;
 }
 
 type Kind = DataOrder["kind"];
@@ -41,6 +43,8 @@ function handlersOf(parts: HandlerParts): Handlers {
     install: (order) => install(host, order),
     drop: (order, work) => drop(host, order, work),
     remove: (order) => remove(host, order),
+    upload: (order, work) => parts.repositories.perform(host, order, work),
+    download: (order, work) => parts.repositories.perform(host, order, work),
   };
 }
 
