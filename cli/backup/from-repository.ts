@@ -106,7 +106,7 @@ async function requireRunning(context: CommandContext, names: readonly string[])
   const failures: Fault[] = [];
   for (const name of names) {
     const { services } = await client.get<JobView>(pathOf("jobs", name));
-    const service = services.find(({ stopped }) => !stopped)?.name;
+    const service = services.find(({ desired }) => desired > 0)?.name;
     if (service === undefined) continue;
     // This changes nothing, but has the job judged again, now that it has its data.
     await client.write("POST", pathOf("jobs", name, "/start"), { service });

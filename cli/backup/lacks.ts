@@ -84,7 +84,7 @@ export async function requireStartable(
     if (gone.length + imagesOf(old).size + foldersOf(old).size === 0) continue;
     const job = await client.find<JobSpecView>(pathOf("jobs", name, "/spec"));
     if (job === null) continue;
-    const running = new Set(job.services.flatMap((each) => (each.stopped ? [] : each.name)));
+    const running = new Set(job.services.flatMap((each) => (each.desired === 0 ? [] : each.name)));
     const spec = {
       ...job.spec,
       services: job.spec.services.filter((each) => running.has(each.name)),
