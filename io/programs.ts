@@ -2,6 +2,7 @@ import { spawn, type SpawnOptions } from "node:child_process";
 import { addAbortListener, once } from "node:events";
 import { codeOf, messageOf } from "../lib/errors.ts";
 import { sendSignal } from "./signals.ts";
+import { spawnTied } from "./tied.ts";
 
 const MAX_OUTPUT_CHARACTERS = 2 ** 28;
 
@@ -10,6 +11,8 @@ export interface RunOptions extends Pick<SpawnOptions, "cwd" | "env" | "shell" |
   readonly limitMs?: number;
   /** The program is killed in the same way when this aborts. */
   readonly signal?: AbortSignal;
+  /** Starts the program with `spawnTied`. */
+  readonly isTied?: boolean;
   readonly input?: string | undefined;
 }
 
@@ -26,19 +29,19 @@ export interface Outcome {
 export async function runProgram(
   program: string,
   words: readonly string[],
-  { limitMs, input, signal, ...options }: RunOptions = {},
+  { limitMs, input, signal, isTied = false, ...options }: RunOptions = {},
 ): Promise<Outcome> {
   const seen = { stdout: "", stderr: "", isLate: false };
   let timer: NodeJS.Timeout | undefined;
   let listener: Disposable | undefined;
   try {
-    const child = spawn(program, words, options);
+    const child = isTied ? spawnTied(program, words, options) : spawn(program, words, options);
     await once(child, "spawn");
     const kill = (isLate: boolean): void => {
       seen.isLate = child.kill("SIGKILL") && isLate;
       if (options.detached === true && child.pid !== undefined) sendSignal(-child.pid, "SIGKILL");
       // A child of the program may keep the pipes open.
-      for (const pipe of [child.stdout, child.stderr]) pipe.destroy();
+      if (!isTied) for (const pipe of [child.stdout, child.stderr]) pipe.destroy();
     };
     if (limitMs !== undefined) timer = setTimeout(kill, limitMs, true);
     if (signal !== undefined) listener = addAbortListener(signal, () => kill(false));

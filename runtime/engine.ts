@@ -92,6 +92,12 @@ export type ImageSupply = (call: {
   readonly signal: AbortSignal;
 }) => Promise<string | null>;
 
+/** What decides which images a container needs, and how it gets them. */
+export type ImageUser = Pick<
+  ContainerSpec,
+  "slot" | "image" | "imagePin" | "pull" | "options" | "volumes"
+>;
+
 /** The files of an image. Hashes, sizes and content are those of the uncompressed bytes. */
 export interface ImageBlobs {
   readonly config: { readonly hash: string; readonly bytes: number };
@@ -128,6 +134,8 @@ export interface ImageSource {
   pinned(image: string, pin: ImagePin, platform: string | null): Promise<LocalImage | null>;
   /** Null if the engine lacks the service's image. */
   details(service: Imaged): Promise<ImageDetails | null>;
+  /** Gets the images that a container would need. Throws as the step `create` would. */
+  provide(user: ImageUser & Imaged, context: PullContext): Promise<void>;
   readonly loader: ImageLoader;
   /** The digest of a name in its registry, for all platforms. Throws OrchError `image-missing`. */
   remote(image: string, login: Login | null): Promise<string>;

@@ -7,6 +7,7 @@ import type { Command } from "../daemon/launch.ts";
 /* Programs walk the trees, so that the node's memory does not grow with the number of files. */
 
 const MAX_REASON_CHARACTERS = 500;
+const NOT_FOUND_EXIT = 127;
 
 /** Returns a program's output. Throws the signal's reason, or OrchError for another exit code. */
 export async function runTool(
@@ -16,12 +17,18 @@ export async function runTool(
 ): Promise<string> {
   signal.throwIfAborted();
   const env = { PATH: process.env["PATH"], LC_ALL: "C" };
-  const { stdout, stderr, end } = await runProgram(program, words, { cwd: "/", env, signal });
+  const { stdout, stderr, end } = await runProgram(program, words, {
+    cwd: "/",
+    env,
+    signal,
+    isTied: true,
+  });
   signal.throwIfAborted();
   if (goodExits.includes(end)) return stdout;
   const reason = stderr.slice(0, MAX_REASON_CHARACTERS).trim().replaceAll("\n", "; ");
   const message = `Cannot work on the data: ${reason || `${program} ended with ${end}`}`;
-  const hint = end === "ENOENT" ? `Install ${program} on that node.` : "Check that node's disk.";
+  const hint =
+    end === NOT_FOUND_EXIT ? `Install ${program} on that node.` : "Check that node's disk.";
   const isFull = /No space left on device|Disk quota exceeded/u.test(stderr);
   throw new OrchError(fault(isFull ? "too-large" : "data-unwritable", message, hint));
 }

@@ -142,7 +142,9 @@ function checkOptions({
 }
 
 /** The platform of the image, which is part of the URL when an image is pulled or used. */
-export function platformOf({ options }: ContainerSpec): { readonly platform?: string } {
+export function platformOf({ options }: Pick<ContainerSpec, "options">): {
+  readonly platform?: string;
+} {
   return options.platform === undefined ? {} : { platform: options.platform };
 }
 

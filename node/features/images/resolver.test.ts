@@ -13,6 +13,7 @@ const unused = () => expect.unreachable();
 const UNUSED = {
   checkLogin: unused,
   details: unused,
+  provide: unused,
   loader: { sharedLayers: unused, load: unused, save: unused },
 };
 

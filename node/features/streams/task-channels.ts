@@ -49,7 +49,7 @@ export function taskChannels(peers: Peers, engines: Pick<Engines, "open">): Open
       yield encodeOutput(output);
     wrong.signal.throwIfAborted();
   }
-  const remote = peers.channel(peerRequestSchema, ({ task, request }, input, signal) =>
+  const remote = peers.channel(peerRequestSchema, ({ task, request }, input, { signal }) =>
     own(task, request, input, signal),
   );
   return async function* ({ id, state, message: why, node, nodeName }, request, input, signal) {

@@ -3,8 +3,9 @@ import { resumeLeftPaused } from "../../../runtime/data/capture/pause-notes.ts";
 import { runtimeFolder } from "../../../runtime/engines.ts";
 import type { DataOrder } from "../../../state/data/records.ts";
 import { DoneOrders } from "./done-orders.ts";
-import type { HandlerParts } from "./handlers.ts";
-import { OrderRunner, type RunnerParts } from "./runner.ts";
+import type { HandlerParts, Performer } from "./handlers.ts";
+import { OrderRunner } from "./runner.ts";
+import { DATA } from "./transfer/request.ts";
 
 const DONE_FILE = "done-orders.json";
 
@@ -12,12 +13,14 @@ const DONE_FILE = "done-orders.json";
 export function dataOrders(parts: HandlerParts): (orders: readonly DataOrder[]) => void {
   const { settings, loop, log } = parts;
   void resumeLeftPaused(runtimeFolder(settings.dataDir));
-  let performer: Promise<RunnerParts["perform"]> | undefined;
+  let performer: Promise<Performer> | undefined;
+  const load = (): Promise<Performer> =>
+    (performer ??= import("./handlers.ts").then((code) => code.performer(parts, open)));
+  const open = parts.peers.channel(DATA.schema, async function* (...call) {
+    yield* (await load()).source.answer(...call);
+  });
   const runner = new OrderRunner({
-    perform: async (order, work) => {
-      performer ??= import("./handlers.ts").then((code) => code.performer(parts));
-      return (await performer)(order, work);
-    },
+    perform: async (order, work) => (await load()).perform(order, work),
     done: new DoneOrders(join(settings.dataDir, DONE_FILE)),
     report: (report) => loop.deliver({ kind: "data-report", report }),
     nodeName: () => loop.node.local().name,

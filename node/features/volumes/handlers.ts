@@ -1,4 +1,3 @@
-import { assert } from "../../../lib/assert.ts";
 import type { Program } from "../../../lib/programs.ts";
 import { capture } from "../../../runtime/data/capture/client.ts";
 import { drop, remove } from "../../../runtime/data/drop.ts";
@@ -13,6 +12,9 @@ import { ensureProgram } from "../../host/programs/ensure.ts";
 import type { Artifacts } from "../artifacts/artifacts.ts";
 import type { RunnerParts } from "./runner.ts";
 import type { Repositories } from "../backups/repositories.ts";
+import { Fetcher, type FetcherParts, STALL_MS } from "./transfer/fetcher.ts";
+import { provideServices } from "./transfer/services.ts";
+import { DataSource } from "./transfer/source.ts";
 
 export interface HandlerParts extends FeatureParts, Pick<Supplies, "supply" | "folders"> {
   readonly artifacts: Artifacts;
@@ -21,7 +23,7 @@ export interface HandlerParts extends FeatureParts, Pick<Supplies, "supply" | "f
 
 type Kind = DataOrder["kind"];
 type Handlers = {
-  readonly [Each in Kind]?: (order: OrderOf<Each>, work: Work) => Promise<DataResult>;
+  readonly [Each in Kind]: (order: OrderOf<Each>, work: Work) => Promise<DataResult>;
 };
 
 /** The node installs these before the handler runs. */
@@ -32,13 +34,22 @@ const NEEDS: Readonly<Partial<Record<Kind, Program>>> = {
   download: "restic",
 };
 
-function handlersOf(parts: HandlerParts): Handlers {
-  const host: DataHost = {
-    folder: runtimeFolder(parts.settings.dataDir),
-    docker: () => parts.engines.dockerAddress ?? null,
-  };
+function handlersOf(
+  parts: HandlerParts,
+  host: DataHost,
+  source: DataSource,
+  open: FetcherParts["open"],
+): Handlers {
+  const fetcher = new Fetcher({
+    host,
+    open,
+    stallMs: STALL_MS,
+    provide: (...call) => provideServices(parts, ...call),
+  });
   return {
     capture: (order, work) => capture(host, order, work),
+    serve: (order, work) => source.serve(order, work),
+    fetch: (order, work) => fetcher.fetch(order, work),
     stage: (order, work) => stage(host, order, work),
     install: (order) => install(host, order),
     drop: (order, work) => drop(host, order, work),
@@ -48,21 +59,27 @@ function handlersOf(parts: HandlerParts): Handlers {
   };
 }
 
-/** Returns the function that passes each order to its handler. */
-export function performer(parts: HandlerParts): RunnerParts["perform"] {
-  const handlers = handlersOf(parts);
+export interface Performer extends Pick<RunnerParts, "perform"> {
+  readonly source: DataSource;
+}
+
+/** Passes each order to its handler. `open` opens a channel to the source of another node. */
+export function performer(parts: HandlerParts, open: FetcherParts["open"]): Performer {
+  const host: DataHost = {
+    folder: runtimeFolder(parts.settings.dataDir),
+    docker: () => parts.engines.dockerAddress ?? null,
+  };
+  const source = new DataSource(host, () => parts.loop.node.local().name);
+  const handlers = handlersOf(parts, host, source, open);
   const handle = <Each extends Kind>(
     kind: Each,
     order: OrderOf<Each>,
     work: Work,
-  ): Promise<DataResult> => {
-    const handler = handlers[kind];
-    assert(handler !== undefined, "each kind of order has a handler");
-    return handler(order, work);
-  };
-  return async (order, work) => {
+  ): Promise<DataResult> => handlers[kind](order, work);
+  const perform: Performer["perform"] = async (order, work) => {
     const program = NEEDS[order.kind];
     if (program !== undefined) await ensureProgram(program, work.signal);
     return handle(order.kind, order, work);
   };
+  return { perform, source };
 }

@@ -1,4 +1,4 @@
-import { text } from "node:stream/consumers";
+import { json, text } from "node:stream/consumers";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { present } from "../../../lib/assert.ts";
@@ -6,7 +6,7 @@ import { faultOf } from "../../../lib/errors.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
 import { MemoryNode } from "../../../test/fixtures/api-server.ts";
 import { NodeWorld } from "../../../test/fixtures/node-world.ts";
-import { peersOf } from "../../../test/fixtures/peers.ts";
+import { answerOf, peersOf, silence } from "../../../test/fixtures/peers.ts";
 import type { Peers } from "./peers.ts";
 
 const NAME = {
@@ -32,6 +32,8 @@ function star(): Record<"a" | "b" | "c", Peers> & { sent: string[] } {
         return at(machines.findIndex(({ id }) => id === to)).serve(machine.id, request, signal);
       },
       (peer) => machine === a || peer === a.id,
+      (to, ...call) =>
+        at(machines.findIndex(({ id }) => id === to)).serveChannel(machine.id, ...call),
     ),
   );
   const at = (index: number): Peers => present(all[index], "the node exists");
@@ -113,4 +115,21 @@ test("a kind cannot be registered twice", () => {
   const { a } = star();
   a.bytes(NAME, () => []);
   expect(() => a.stream({ ...NAME, relayed: null }, () => [])).toThrow("has one handler");
+});
+
+test("a channel reaches the handler of its kind, which learns who is behind the relay", async () => {
+  const { a, b, c } = star();
+  const plain = z.object({ node: z.string().nullable() });
+  const [, open] = [a, b, c].map((peers) => ({
+    plain: peers.channel(plain, () => answerOf("plain")),
+    who: peers.channel(plain.extend({ kind: z.literal("who") }), (_asked, _input, { from }) =>
+      answerOf([from, peers.self]),
+    ),
+  }));
+  const { who, plain: withoutKind } = present(open, "b has channels");
+  expect(await json(who({ kind: "who", node: c.self }, "It", silence(), signal))).toEqual([
+    b.self,
+    c.self,
+  ]);
+  expect(await json(withoutKind({ node: c.self }, "It", silence(), signal))).toBe("plain");
 });

@@ -16,6 +16,7 @@ import {
   type Call,
   type Callers,
   kindsOf,
+  type OpenPeerChannel,
   type Question,
   type Read,
   type StreamRequest,
@@ -34,6 +35,8 @@ const questionHeadSchema = z.object({
   question: z.object({ kind: z.string() }),
 });
 const headSchema = z.object({ kind: z.string() });
+/** Channels to tasks have no `kind`. A relay names the node that asks as `origin`. */
+const channelHeadSchema = headSchema.extend({ origin: z.string() }).partial();
 
 /** Serves the requests of other nodes, and sends those of this node. */
 export class Peers {
@@ -42,7 +45,10 @@ export class Peers {
   readonly #network: Pick<Network, "bulk" | "channel">;
   readonly #paths: PeerPaths;
   readonly #handlers = new Map<string, (request: unknown, call: Call) => Bytes>();
-  #channels: ((request: unknown, input: Bytes, call: Call) => Bytes) | null = null;
+  readonly #channels = new Map<
+    string | undefined,
+    (request: unknown, input: Bytes, call: Call) => Bytes
+  >();
   #isComplete = false;
 
   constructor(
@@ -130,20 +136,22 @@ export class Peers {
   }
 
   /**
-   * Registers the handler of all channels, and returns the function that opens one. Only members
-   * may open channels, and a log holder may pass them on. `what` is as in `PeerPaths.read`.
+   * Registers the handler of a kind of channel, and returns the function that opens one. Only
+   * members may open channels, and a log holder may pass them on.
    */
   channel<Asked extends z.infer<typeof onwardSchema>>(
     schema: z.ZodType<Asked>,
-    handle: (asked: Asked, input: Bytes, signal: AbortSignal) => Bytes,
-  ): (asked: Asked & { node: NodeId }, what: string, input: Bytes, signal: AbortSignal) => Bytes {
-    assert(this.#channels === null, "channels have one handler");
-    this.#channels = (request, input, { signal }) => {
+    handle: (asked: Asked, input: Bytes, call: Call) => Bytes,
+  ): OpenPeerChannel<Asked> {
+    const [kind] = kindsOf(schema);
+    assert(!this.#channels.has(kind), "a kind of channel has one handler");
+    this.#channels.set(kind, (request, input, call) => {
       const asked = parse(schema, request, "channel");
-      if (asked.node === null) return handle(asked, input, signal);
+      if (asked.node === null) return handle(asked, input, call);
       const to = this.#paths.relayTo(asked.node);
-      return this.#network.channel(to, encode({ ...asked, node: null }), input, signal);
-    };
+      const onward = { ...asked, node: null, ...(kind !== undefined && { origin: call.from }) };
+      return this.#network.channel(to, encode(onward), input, call.signal);
+    });
     return (asked, what, input, signal) => {
       const open = (peer: NodeId, node: NodeId | null): Bytes =>
         this.#network.channel(peer, encode({ ...asked, node }), input, signal);
@@ -169,8 +177,13 @@ export class Peers {
   /** Answers another node that opens a channel. See `NetworkHandlers.onChannel`. */
   serveChannel(from: NodeId, payload: Uint8Array, input: Bytes, signal: AbortSignal): Bytes {
     return this.#guarded("members", from, () => {
-      if (this.#channels === null) throw this.#isComplete ? notKnown("channel") : stillStarting();
-      return this.#channels(decode(payload, "channel"), input, { from, signal });
+      const request = decode(payload, "channel");
+      const { kind, origin } = parse(channelHeadSchema, request, "channel");
+      const handler = this.#channels.get(kind);
+      if (handler === undefined) throw this.#isComplete ? notKnown("channel") : stillStarting();
+      const isRelayed =
+        origin !== undefined && this.#local.node.memberList.others("holders").includes(from);
+      return handler(request, input, { from: isRelayed ? nodeId(origin) : from, signal });
     });
   }
 

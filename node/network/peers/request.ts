@@ -41,6 +41,14 @@ export type Read<Asked, Piece> = (
   signal: AbortSignal,
 ) => AsyncIterable<Piece>;
 
+/** Opens a channel to `asked.node`, and yields its messages. `what` is as in `PeerPaths.read`. */
+export type OpenPeerChannel<Asked> = (
+  asked: Asked & { node: NodeId },
+  what: string,
+  input: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+) => AsyncIterable<Uint8Array>;
+
 export type NamedNode = Readonly<Record<"id" | "name", string>>;
 export const namedNodesSchema = z.array(z.object({ id: z.string(), name: z.string() }));
 

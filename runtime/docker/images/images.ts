@@ -14,7 +14,7 @@ import {
   travelName,
 } from "../../../state/services/image.ts";
 import { imageDigestSchema } from "../../../state/schemas/image.ts";
-import type { ContainerSpec, ImageDetails, ImageSource, PullContext } from "../../engine.ts";
+import type { ImageUser, ImageDetails, ImageSource, PullContext } from "../../engine.ts";
 import { CALL_MS, statusOf, textOf, withTimeout } from "../client.ts";
 import { credentialsFor } from "./credentials.ts";
 import { Loader } from "./load.ts";
@@ -25,7 +25,7 @@ import type { DockerStorage } from "./cleanup.ts";
 
 const remoteSchema = z.object({ Descriptor: z.object({ digest: imageDigestSchema }) });
 
-type Task = ContainerSpec & { readonly image: string };
+type Task = ImageUser & { readonly image: string };
 
 const PUSH_OR_LOAD = "If you have built the image, send it with `orch image push`.";
 const HAS_ANOTHER =
@@ -113,6 +113,14 @@ export class Images implements ImageSource {
     }
   }
 
+  provide(spec: Task, context: PullContext): Promise<void> {
+    const look = async (name: string): Promise<void> => {
+      if ((await this.local(name, spec.options.platform ?? null)) === null)
+        await this.#get(spec, null, context);
+    };
+    return this.use(spec, look, context);
+  }
+
   /**
    * Calls `create` with the name under which the engine has the task's image. If it fails with
    * status 404, pulls the image and calls it again. Throws OrchError `image-missing`, or
@@ -166,7 +174,7 @@ export class Images implements ImageSource {
   }
 
   /** Pulls the missing images that the task mounts as volumes, because the engine does not. */
-  async #getMounted(spec: ContainerSpec, context: PullContext): Promise<void> {
+  async #getMounted(spec: ImageUser, context: PullContext): Promise<void> {
     for (const volume of spec.volumes) {
       if (volume.kind !== "image" || (await this.local(volume.source, null)) !== null) continue;
       const outcome = await this.#pulls.pull(volume.source, spec, context);
@@ -240,11 +248,11 @@ export class Images implements ImageSource {
   }
 }
 
-function notPulled(spec: ContainerSpec, { reason, hint, isPassing }: PullFailure): OrchError {
+function notPulled(spec: ImageUser, { reason, hint, isPassing }: PullFailure): OrchError {
   return missing(spec, `is not on this node and cannot be pulled: ${reason}`, hint, isPassing);
 }
 
-function notFetched(spec: ContainerSpec, { reason, hint, isPassing }: PullFailure): OrchError {
+function notFetched(spec: ImageUser, { reason, hint, isPassing }: PullFailure): OrchError {
   const why = reason === "" ? "no node holds it" : `cannot be fetched from others: ${reason}`;
   const again = "Build this version again, and send it with `orch run --build`.";
   return missing(spec, `is not on this node, and ${why}`, hint || again, isPassing);
@@ -260,7 +268,7 @@ function withDigest({ image, imagePin }: Task): string {
 }
 
 /** `isPassing`: the registry will probably answer later, so the worker should try again. */
-function missing(spec: ContainerSpec, what: string, hint: string, isPassing = false): OrchError {
+function missing(spec: ImageUser, what: string, hint: string, isPassing = false): OrchError {
   const { image, slot } = spec;
   const code = isPassing ? "engine-unavailable" : "image-missing";
   return new OrchError(

@@ -2,7 +2,7 @@ import type Docker from "dockerode";
 import { ERRORS, fault, messageOf, OrchError } from "../../../lib/errors.ts";
 import { LineDecoder } from "../../../lib/line-buffer.ts";
 import { isPublished, parseImage, travelName } from "../../../state/services/image.ts";
-import type { ContainerSpec, ImageSupply, PullContext } from "../../engine.ts";
+import type { ImageUser, ImageSupply, PullContext } from "../../engine.ts";
 import { CALL_MS, statusOf, textOf, withTimeout } from "../client.ts";
 import { type Credentials, credentialsFor } from "./credentials.ts";
 import { isDenied, outageOf, pullHint } from "./pull-hint.ts";
@@ -66,7 +66,7 @@ export class Pulls {
    * the cluster does not answer, or the task was stopped. The pull ends when no task waits for it
    * any longer.
    */
-  pull(image: string, spec: ContainerSpec, context: PullContext): Promise<PullOutcome> {
+  pull(image: string, spec: ImageUser, context: PullContext): Promise<PullOutcome> {
     const { repository, tag, digest } = parseImage(image);
     const key = `${repository} ${digest ?? tag} ${spec.options.platform ?? ""}`;
     return this.#share(key, context, (cancel) => {
@@ -135,7 +135,7 @@ export class Pulls {
 
   async #run(
     image: string,
-    spec: ContainerSpec,
+    spec: ImageUser,
     context: PullContext,
     transfer: Transfer,
   ): Promise<PullOutcome> {
@@ -165,7 +165,7 @@ export class Pulls {
   }
 
   /** A task does not wait for a registry that may never have had its image. */
-  #isPassing(outage: "busy" | "away" | null, host: string, { imagePin }: ContainerSpec): boolean {
+  #isPassing(outage: "busy" | "away" | null, host: string, { imagePin }: ImageUser): boolean {
     if (outage === "busy") return imagePin?.digest !== null;
     if (outage === null || imagePin === undefined || !isPublished(imagePin)) return false;
     const lastMs = performance.now();
@@ -178,7 +178,7 @@ export class Pulls {
 
   async #load(
     image: string,
-    spec: ContainerSpec,
+    spec: ImageUser,
     credentials: Credentials,
     { progress, cancel }: Transfer,
   ): Promise<void> {

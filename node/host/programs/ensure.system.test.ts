@@ -1,0 +1,14 @@
+import { expect, test, vi } from "vitest";
+
+test("a node that may not install a missing program says how a person does it", async () => {
+  vi.stubEnv("PATH", "/nowhere");
+  vi.doMock("../systemd/systemd.ts", () => ({
+    hasSystemd: () => false,
+    textOf: () => "ID=debian",
+  }));
+  const { ensureProgram } = await import("./ensure.ts");
+  await expect(ensureProgram("restic", new AbortController().signal)).rejects.toMatchObject({
+    fault: { code: "conflict", hint: expect.stringContaining("apt-get install -y restic") },
+  });
+  vi.unstubAllEnvs();
+});
