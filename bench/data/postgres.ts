@@ -1,0 +1,144 @@
+import { assert } from "../../lib/assert.ts";
+import { until } from "../../test/fixtures/node-process.ts";
+import type { Lab } from "../../test/fixtures/servers/lab.ts";
+import type { Server } from "../../test/fixtures/servers/server.ts";
+import { importShopImages } from "../../test/fixtures/shop/images.ts";
+import { say } from "../runtime/machine.ts";
+import { deploy, detailsOf, folderOf, move, orch, prune, secondsOf, STEP_S } from "./site.ts";
+
+const JOB = "db";
+const CONTAINER = "$(docker ps -q --filter volume=db_data)";
+/** The size of an empty database with its log, and what each step of pgbench's scale adds. */
+const SIZE_MB = { empty: 100, step: 15.7 } as const;
+const COPIES = 3;
+
+/** A Postgres on the cluster, under pgbench. */
+export class Postgres {
+  readonly #lab: Lab;
+  #home: Server;
+  #sizeMb: number | null = null;
+
+  constructor(lab: Lab) {
+    this.#lab = lab;
+    this.#home = lab.server(1);
+  }
+
+  /** Starts it if it does not run yet, and gives it tables of about this size. */
+  async fill(sizeMb: number): Promise<void> {
+    if (this.#sizeMb === sizeMb) return;
+    if (this.#sizeMb === null) {
+      await importShopImages(this.#lab.laptop);
+      const service = {
+        image: "postgres:17",
+        environment: { POSTGRES_PASSWORD_FILE: "/etc/hostname" },
+        stop_grace_period: "60s",
+      };
+      await deploy(this.#lab, JOB, service, "/var/lib/postgresql/data");
+      await this.#ready();
+      // Without these, the filling would write everything twice, and leave a large log.
+      for (const setting of ["max_wal_size = 80", "wal_level = minimal", "max_wal_senders = 0"])
+        await this.#sql(`alter system set ${setting}`);
+      await this.#restart();
+    }
+    this.#sizeMb = sizeMb;
+    await this.#exec(
+      `pgbench -iq -s ${Math.max(1, Math.round((sizeMb - SIZE_MB.empty) / SIZE_MB.step))}`,
+    );
+    await this.#sql("checkpoint");
+  }
+
+  async measureMove(): Promise<void> {
+    await prune(this.#lab);
+    const sizeMb = Number.parseInt(
+      await this.#home.sh(`sync -f /var; du -sBMB ${folderOf(JOB)}`),
+      10,
+    );
+    const restartS = await this.#downtimeS(() => this.#restart());
+    const to = this.#lab.server(this.#home === this.#lab.server(1) ? 2 : 1);
+    let wholeS = 0;
+    const moveS = await this.#downtimeS(async () => {
+      wholeS = await secondsOf(() => this.#moveTo(to));
+    });
+    say(
+      `Postgres, ${sizeMb} MB: down for ${moveS.toFixed(1)} s in a move of ${wholeS.toFixed(0)} s, and for ${restartS.toFixed(1)} s in a restart (goal: 3 s more)`,
+    );
+  }
+
+  async measurePauses(): Promise<void> {
+    for (const [number, fileSystem] of [
+      [3, "XFS"],
+      [1, "ext4"],
+    ] as const) {
+      await this.#moveTo(this.#lab.server(number));
+      const stop = await this.#load("-c 4");
+      const pausesMs: (number | null)[] = [];
+      for (let copy = 0; copy < COPIES; copy++) {
+        await orch(this.#lab, `volume copy ${JOB}_data`);
+        pausesMs.push((await detailsOf(this.#lab, JOB)).pauseMs);
+      }
+      await stop();
+      say(
+        `Pauses under pgbench, ${this.#sizeMb} MB on ${fileSystem}: ${pausesMs.join(", ")} ms (goal: under 1,000)`,
+      );
+    }
+  }
+
+  /** The time from the last of 20 transactions a second until the next Postgres takes clients. */
+  async #downtimeS(interrupt: () => Promise<void>): Promise<number> {
+    const stop = await this.#load("--rate 20");
+    await interrupt();
+    await stop();
+    const lastS = Number(
+      await this.#sql("select extract(epoch from max(mtime)) from pgbench_history"),
+    );
+    const line = await this.#home.sh(
+      `docker logs -t ${CONTAINER} 2>&1 | grep 'ready to accept' | tail -1`,
+    );
+    const downtimeS = Date.parse(line.split(" ")[0] ?? "") / 1000 - lastS;
+    assert(downtimeS > 0, "Postgres has started after the last transaction");
+    return downtimeS;
+  }
+
+  /** Starts pgbench, and waits for its first 40 transactions. Returns a function that ends it. */
+  async #load(flags: string): Promise<() => Promise<void>> {
+    await this.#sql("truncate pgbench_history");
+    // It ends with an error when it loses its connection.
+    const ended = this.#exec(`pgbench -n -T ${STEP_S} ${flags}`).catch(() => "");
+    await this.#until("select count(*) >= 40 from pgbench_history");
+    return async () => {
+      await this.#sql(
+        "select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'pgbench'",
+      );
+      await ended;
+    };
+  }
+
+  async #moveTo(server: Server): Promise<void> {
+    await move(this.#lab, JOB, server);
+    this.#home = server;
+    await this.#ready();
+  }
+
+  async #restart(): Promise<void> {
+    await orch(this.#lab, `restart ${JOB}`);
+    await this.#ready();
+  }
+
+  #ready(): Promise<void> {
+    return this.#until("select true");
+  }
+
+  async #until(query: string): Promise<void> {
+    const look = async (): Promise<true | null> =>
+      (await this.#sql(query).catch(() => "")) === "t" || null;
+    await until(() => `Postgres does not confirm: ${query}`, look, 120_000, 500);
+  }
+
+  #sql(query: string): Promise<string> {
+    return this.#exec(`psql -Atc "${query}"`);
+  }
+
+  #exec(command: string): Promise<string> {
+    return this.#home.sh(`docker exec -u postgres ${CONTAINER} ${command}`, "", STEP_S);
+  }
+}
