@@ -82,7 +82,7 @@ export class DataDrill {
     for (const { node } of ledger.state.volumes.inOrder(new Set([`${FIRST.volume}.1`])))
       this.#fail(node, LONGEST_FAULT_MS);
     this.#pass(this.#prng.between(0, LONGEST_FAULT_MS));
-    ledger.failsPerMille = this.#prng.pick([0, 30, 150]);
+    ledger.failsPerMille = this.#prng.pick([30, 100, 250]);
     for (let atMs = 0; atMs < STORM_MS; atMs += STEP_MS) {
       if (this.#prng.chance(15)) this.#write(this.#wish());
       this.#harm();
