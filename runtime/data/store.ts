@@ -20,7 +20,7 @@ export function generationFolder({ store }: Place, generation: string): string {
   return join(store, "generations", generation);
 }
 
-/** Where a generation is while it is written or deleted. */
+/** Where a generation is while it is written. */
 export function unfinishedFolder({ store }: Place, generation: string): string {
   return join(store, "unfinished", generation);
 }

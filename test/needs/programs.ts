@@ -56,6 +56,7 @@ const RARE = {
   socat: "socat",
   tcpdump: "tcpdump",
   jq: "jq",
+  python3: "python3",
   mypy: "mypy",
   pyflakes3: "pyflakes3",
   "docker-registry": "docker-registry",

@@ -1,3 +1,5 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -12,6 +14,7 @@ import {
   WORK,
 } from "../../../test/fixtures/data-disk.ts";
 import { ownerOf } from "../../../test/fixtures/owner.ts";
+import { need } from "../../../test/needs/need.ts";
 import { startShim } from "../../process/shim.ts";
 import { changedSinceGeneration, changedSinceMark, listingOf, markLive } from "../changes.ts";
 import { thisMoment } from "../listing.ts";
@@ -68,6 +71,23 @@ test.each(["ext4", "xfs"] as const)(
     expect(await take("c")).toMatchObject({ generation: "b", pauseMs: 0 });
   },
 );
+
+test("a second write to a mapped page counts as a change", async () => {
+  const { root, place } = dataDisk();
+  need("python3");
+  shell(root, "mkdir live; echo 0 > live/f");
+  const code = `import mmap, os
+m = mmap.mmap(os.open("live/f", os.O_RDWR), 0); m[0] = 1; print(flush=True); input(); m[0] = 2`;
+  const writer = spawn("python3", ["-c", code], { cwd: root });
+  onTestFinished(() => void writer.kill());
+  await once(writer.stdout, "data");
+  await untilSettled(join(root, "live/f"));
+  const live = await place("live");
+  await markLive(live, "m", WORK.signal);
+  writer.stdin.end("\n");
+  await once(writer, "exit");
+  expect(namesIn(await changedSinceMark(live, "m", WORK.signal))).toEqual(["f"]);
+});
 
 test("all files are compared after a reboot, a jump of the clock or a failure", async () => {
   const { root, host, place } = dataDisk();
