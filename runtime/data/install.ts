@@ -26,8 +26,8 @@ import type { DataHost } from "./work.ts";
 const MEASURE_MS = 500;
 
 /**
- * Puts the incoming data in place, with two renames for each part. The disk shows how far an earlier
- * try has come: a seal without data means that the part is installed.
+ * Puts the incoming data in place, with two renames for each part. The disk shows how far an
+ * earlier try has come: a seal without data means that the part is installed.
  */
 export async function install(host: DataHost, order: OrderOf<"install">): Promise<DataResult> {
   const places = await placesOf(host, order.parts);
@@ -118,5 +118,9 @@ async function isEmpty(path: string): Promise<boolean> {
   const stats = await statOrNull(path);
   if (stats?.isDirectory() !== true) return stats === null || stats.size === 0;
   const folder = await opendir(path);
-  return (await folder.read().finally(() => folder.close())) === null;
+  try {
+    return (await folder.read()) === null;
+  } finally {
+    await folder.close();
+  }
 }

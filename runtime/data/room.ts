@@ -23,8 +23,8 @@ export async function requireRoom(place: Place, bytes: number): Promise<void> {
 }
 
 /**
- * Runs `write`, and aborts its signal when a disk reaches its reserve. If room has run out, it calls
- * `free` to delete the partial data, and throws.
+ * Runs `write`, and aborts its signal when a disk reaches its reserve. If room has run out, it
+ * calls `free` to delete the partial data, and throws.
  */
 export async function keepingReserve<Result>(
   places: readonly Place[],

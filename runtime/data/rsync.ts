@@ -31,7 +31,7 @@ export function canConfine(): Promise<boolean> {
 }
 
 /**
- * Wraps a command that reads live data by its absolute path. The command can neither change the data
+ * Wraps a command that reads live data by its absolute path. It can then neither change the data
  * nor follow a link in it. Where that is impossible, changes.ts trusts no mark, so the last pass
  * compares all files while no container runs.
  */

@@ -66,7 +66,7 @@ export class DataEngine {
     return dockerVolumes(this.#client).remove(name);
   }
 
-  /** Removes the ended containers of orch that have the volume, because they prevent its removal. */
+  /** Removes the ended containers of orch that have the volume, as they prevent its removal. */
   async releaseVolume(name: string): Promise<void> {
     const filters = { volume: [name], label: [CLUSTER_LABEL] };
     for (const { Id } of await this.#list({ all: true, filters })) {

@@ -16,8 +16,8 @@ const inspectionSchema = z.object({
 });
 
 /**
- * Docker calls a container unhealthy from a pause until a check passes, and forgets its start period.
- * This returns the status that the checks alone justify. `last` is the status that was last reported.
+ * Docker calls a container unhealthy from a pause until a check passes, and forgets its start
+ * period. This returns the status that the checks alone justify. `last` was reported before.
  */
 export function despitePause(
   status: ContainerStatus,

@@ -123,7 +123,11 @@ async function withFile(
     const [stats, real] = await Promise.all([named.stat(), readlink(link, "buffer")]);
     if (!stats.isFile() || !real.equals(path)) return false;
     const file = await open(link, flags);
-    return await use(file).finally(() => file.close());
+    try {
+      return await use(file);
+    } finally {
+      await file.close();
+    }
   } finally {
     await named.close();
   }

@@ -15,7 +15,7 @@ const OVERDUE_MS = 2_000;
 const RESUME_MS = 15_000;
 
 /**
- * Captures the parts in a process of its own. If either that process or the node dies, the other one
+ * Captures the parts in a process of its own. If that process or the node dies, the other one
  * resumes the containers.
  */
 export async function capture(

@@ -17,6 +17,10 @@ function tell(news: unknown): void {
   process.stdout.write(`${JSON.stringify(news)}\n`);
 }
 
+function onPause(isPaused: boolean): void {
+  tell({ isPaused });
+}
+
 function failureOf(error: unknown): Fault {
   if (codeOf(error) === null) return faultOf(error);
   return fault("data-unwritable", messageOf(error), "Check that node's disk.");
@@ -24,7 +28,6 @@ function failureOf(error: unknown): Fault {
 
 async function run({ order, folder, docker, note }: CaptureRequest): Promise<void> {
   const host = { folder, docker: () => docker };
-  const onPause = (isPaused: boolean): void => tell({ isPaused });
   try {
     tell({ result: await takeCapture({ host, order, note, onPause }, ending.signal) });
   } catch (error) {

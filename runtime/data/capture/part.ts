@@ -107,7 +107,7 @@ export class PartCapture {
     await this.#rsync([...RSYNC_FLAGS, "--delete"], signal);
   }
 
-  /** Whether nothing has changed since `listPaused`. This also notices writers outside containers. */
+  /** Whether nothing has changed since `listPaused`. This notices writers outside containers. */
   async isUndisturbed(signal: AbortSignal): Promise<boolean> {
     const after = join(this.#scratch, "after");
     await list(this.place, after, this.#flushed, signal, [0, 1]);

@@ -22,15 +22,19 @@ export async function takeCapture(capturing: Capturing, signal: AbortSignal): Pr
   const parts = places.map((place) => new PartCapture(place));
   const free = (): Promise<unknown> =>
     each(parts, ({ place }) => removeSealed(captureFolder(place)));
-  // A generation never changes, even if its order comes again.
-  const taken = parts.every(({ earlier }) => earlier === order.operation)
-    ? { generation: order.operation }
-    : await keepingReserve(
+  let taken: DataResult = { generation: order.operation };
+  try {
+    // A generation never changes, even if its order comes again.
+    if (parts.some(({ earlier }) => earlier !== order.operation))
+      taken = await keepingReserve(
         places,
         signal,
         (limit) => update(capturing, parts, limit),
         free,
-      ).finally(() => each(parts, (part) => part.tidy()));
+      );
+  } finally {
+    await each(parts, (part) => part.tidy());
+  }
   const sizes = await each(
     parts,
     async (part) => [part.place.part.id, await part.bytes(signal)] as const,
