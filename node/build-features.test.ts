@@ -112,6 +112,11 @@ it.each(["rejected", "stopped"] as const)(
   },
 );
 
+it("a member without an order gets no password of a backup target", async () => {
+  const asked = ask(cast(), { kind: "backup-credentials", target: "far" });
+  await expect(asked.next()).rejects.toMatchObject(FORBIDDEN);
+});
+
 it("a member gets a backup", async () => {
   const lines = [];
   for await (const line of ask(cast(), { kind: "backup", secrets: null, timeoutMs: 1_000 }))

@@ -7,6 +7,7 @@ import type { FrozenState } from "../tables/tables.ts";
 import { accept, check, SnapshotError } from "../collections/snapshot-error.ts";
 import { SnapshotDecoder, snapshotChunks } from "./snapshot.ts";
 import { isBackupName } from "../names.ts";
+import { withLevel1Tasks } from "../tables/task-sections.ts";
 
 /*
  * A backup is a text with one JSON object in each line:
@@ -58,6 +59,8 @@ export function* backupLines(
   // join the cluster, or read the answers that other users got.
   const sections = frozen.sections
     .filter(({ name }) => name !== "cachedOutcomes" && !LEFT_OUT.has(name))
+    // No task is restored, so its newer fields need not keep an older CLI from making backups.
+    .map((section) => (section.name === "tasks" ? withLevel1Tasks(section) : section))
     .map((section) =>
       section.name === "secrets"
         ? freezeRows(

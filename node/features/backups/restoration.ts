@@ -74,10 +74,12 @@ export async function restoreCluster(
   if (step === "plan") context.attach(saved.lines);
   if (step === "prepare") {
     await probeNodes(context, repository);
-    const restoring = { cluster: snapshot.cluster, atMs };
+    // A cluster that only fetches one of its own jobs back keeps making backups.
+    const isOwn = belongsTo(lineage, snapshot) && !own?.restoring;
+    const restoring = isOwn ? null : { cluster: snapshot.cluster, atMs };
     await storeTarget(
       context,
-      { ...target, lineage: heirOf(lineage, snapshot, untilMs), restoring },
+      { ...target, lineage: isOwn ? lineage : heirOf(lineage, snapshot, untilMs), restoring },
       credentials,
     );
     await restoreArtifacts(context, access, saved);
@@ -87,7 +89,7 @@ export async function restoreCluster(
       const message = "The cluster still lacks jobs or data of the backup";
       throw new OrchError(fault("conflict", message, "Run the restore again."));
     }
-    if (lineage.cluster !== snapshot.cluster) await restoreOtherTargets(context, saved, untilMs);
+    if (own?.restoring) await restoreOtherTargets(context, saved, untilMs);
     await storeTarget(context, { ...target, lineage, restoring: null }, credentials);
   }
   const unheld = saved.lacking.map((name) => ({ name, reason: "no node had it" }));

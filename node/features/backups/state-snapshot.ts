@@ -70,6 +70,8 @@ export async function uploadState(
   const key = keyBytes.toString("base64url");
   const lines = await Array.fromAsync(backups.take({ key, salt: "none" }, MANAGER_MS, signal));
   const state = await stateIn(lines);
+  if (loop.node.replica.state.backupTargets.get(target.name)?.restoring)
+    throw new OrchError(fault("conflict", "A restore of the cluster has begun meanwhile", ""));
   const targets = [...loop.node.replica.state.backupTargets.values()].map((each) => {
     const credentials = Buffer.from(JSON.stringify(storedCredentials(parts, each.name)));
     return { target: each, sealed: seal(keyBytes, each.name, credentials) };

@@ -1,0 +1,150 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { outputOf } from "../../../io/programs.ts";
+import { present } from "../../../lib/assert.ts";
+import type { Place } from "../../../runtime/data/places.ts";
+import { captureFolder, dataIn, incomingFolder, sealOf } from "../../../runtime/data/store.ts";
+import { need } from "../../../test/needs/need.ts";
+import { restic18Program } from "../../../test/needs/newer.ts";
+import { pathOf } from "../../../test/needs/programs.ts";
+import { downloadData, uploadData } from "./data-snapshot.ts";
+import { listSnapshots, openOrCreate } from "./repository.ts";
+import { type Access, restic } from "./restic.ts";
+import { keepUp } from "./upkeep.ts";
+
+const KEEP = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+const TARGET = {
+  name: "far",
+  repository: "",
+  everyMs: null,
+  keep: KEEP,
+  lineage: { cluster: "-c", ancestors: [] },
+};
+const ORDER = { id: "1", operation: "op", parts: [], target: TARGET } as const;
+const FILL = String.raw`mkdir inner; echo 1 >inner/file; touch -d @5 inner/file; ln inner/file twin
+  truncate -s 20M sparse; ln -s .. outside; echo odd >"$(printf 'a\n\377')"
+  chown 7:8 . twin; chmod 750 .; setfattr -n user.note -v kept twin`;
+const DESCRIBE = String.raw`find . -printf '%p %y %m %U:%G %n %T@ %l\n' | sort
+  getfattr -d twin; cksum twin sparse; find . -name sparse -printf '%b\n'`;
+
+let [folder, program] = ["", ""];
+let access: Access;
+
+function sh(cwd: string, script: string): Promise<string> {
+  return outputOf("sh", ["-ec", script], { cwd });
+}
+
+function placeOn(node: string, path: string = "/data"): Place {
+  const [live, store] = [join(folder, node, "live"), join(folder, node, "[st*re]/part")];
+  return { part: { kind: "path", id: path, path }, name: path, live, anchor: live, store };
+}
+
+function captured(): string {
+  return dataIn(captureFolder(placeOn("a")));
+}
+
+function upload(dateMs: number): Promise<unknown> {
+  const volumes = [{ name: "job:/data", slot: 1, job: "job", parts: [] }];
+  return uploadData(
+    access,
+    [placeOn("a")],
+    { ...ORDER, kind: "upload", volumes, dateMs },
+    () => {},
+  );
+}
+
+async function download(place: Place): Promise<string> {
+  const { id } = present((await listSnapshots(access)).snapshots[0], "there is a snapshot");
+  const host = { folder: join(folder, "node"), docker: () => null };
+  await downloadData(
+    access,
+    { host, places: [place] },
+    { ...ORDER, kind: "download", snapshot: id },
+    () => {},
+  );
+  return dataIn(incomingFolder(place));
+}
+
+/** restic never has a network here. */
+function wrapRestic(prefix: string): void {
+  const script = `#!/bin/sh\nexec unshare --net ${prefix} ${program} "$@"\n`;
+  writeFileSync(join(folder, "restic"), script, { mode: 0o755 });
+}
+
+async function prepare(find: () => string | null): Promise<void> {
+  need("namespaces", "restic", "setpriv", "setfattr");
+  [program, folder] = [present(find(), "restic is there"), mkdtempSync(join(tmpdir(), "orch-r-"))];
+  wrapRestic("");
+  vi.stubEnv("PATH", `${folder}:${process.env["PATH"]}`);
+  const [repository, cache] = [join(folder, "repository"), join(folder, "cache")];
+  access = {
+    repository,
+    cache,
+    credentials: { password: "p" },
+    signal: new AbortController().signal,
+  };
+  await openOrCreate(access);
+  mkdirSync(captured(), { recursive: true });
+  writeFileSync(join(dirname(captured()), "seal"), "op");
+  await sh(captured(), FILL);
+}
+
+describe.each([
+  ["the machine's restic", () => pathOf("restic")],
+  ["restic 0.18", restic18Program],
+])("with %s", (_name, find) => {
+  beforeAll(() => prepare(find));
+  afterAll(() => {
+    vi.unstubAllEnvs();
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  test("data arrives unchanged elsewhere, also after a write that kept size and time", async () => {
+    await upload(1);
+    await sh(captured(), "echo 2 >twin; touch -d @5 twin");
+    await upload(2);
+    expect(await sh(await download(placeOn("b")), DESCRIBE)).toBe(await sh(captured(), DESCRIBE));
+    expect(sealOf(incomingFolder(placeOn("b")))).toBe("op");
+  });
+
+  test("a file can be taken from a saved folder, but not through a link", async () => {
+    expect(await outputOf("cat", [await download(placeOn("b", "/data/inner/file"))])).toBe("2\n");
+    await expect(download(placeOn("b", "/data/outside"))).rejects.toThrow("does not have");
+    expect(sealOf(incomingFolder(placeOn("b")))).toBeNull();
+  });
+
+  test("an incomplete snapshot does not count, and is pruned with the expired one", async () => {
+    await sh(captured(), "chmod 755 .; echo 3 >locked; chmod 0 locked");
+    wrapRestic("setpriv --bounding-set=-dac_override,-dac_read_search");
+    await expect(upload(3)).rejects.toThrow("locked");
+    expect(await listSnapshots(access)).toMatchObject({
+      snapshots: [{ dateMs: 2 }, {}],
+      remains: [{}],
+    });
+    await keepUp(access, { target: TARGET, dateMs: Date.now() }, () => {});
+    expect(await listSnapshots(access)).toMatchObject({ snapshots: [{ dateMs: 2 }], remains: [] });
+  });
+
+  test("a wrong password, missing keys and an S3 server that is down have their codes", async () => {
+    const wrong = openOrCreate({ ...access, credentials: { password: "other" } });
+    await expect(wrong).rejects.toMatchObject({ fault: { code: "unauthorized" } });
+    const inS3 = { ...access, repository: "s3:http://127.0.0.1:9000/bucket" };
+    await expect(restic(inS3, ["version"])).rejects.toThrow("needs keys");
+    const credentials = { password: "p", s3: { keyId: "some-id", secretKey: "some-key" } };
+    await expect(restic({ ...inS3, credentials }, ["cat", "config"])).rejects.toMatchObject({
+      fault: { code: "unreachable" },
+    });
+  });
+
+  test("damage is reported, and a restic that hangs is given up", async () => {
+    await sh(folder, "rm checked-* repository/data/*/*");
+    await expect(keepUp(access, { target: TARGET, dateMs: Date.now() }, () => {})).rejects.toThrow(
+      "checking and pruning have failed",
+    );
+    await sh(folder, "mkfifo never");
+    const words = ["cat", "config", `--password-file=${folder}/never`];
+    await expect(restic(access, words, { stallMs: 1 })).rejects.toThrow("no progress");
+  });
+});

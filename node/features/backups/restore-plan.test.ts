@@ -1,0 +1,106 @@
+import { expect, test } from "vitest";
+import { present } from "../../../lib/assert.ts";
+import { dueRequests } from "../../../scheduler/data/due.ts";
+import { idOf, serviceSpec, TestCluster } from "../../../test/fixtures/cluster.ts";
+import { normalRepository } from "./address.ts";
+import { requireNoOwnData } from "./restore-checks.ts";
+import { isLost, planVolume, recordNamed, savedRecords } from "./restore-plan.ts";
+import type { Snapshot } from "./snapshots.ts";
+
+const LINEAGE = { cluster: "c", ancestors: [] };
+const KEEP = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+const TARGET = { name: "far", repository: "/r", everyMs: 60_000, keep: KEEP, lineage: LINEAGE };
+const volumes = ["shop_db", "shop_log"].map((name) => ({ name, slot: 1 }));
+const SNAPSHOT: Snapshot = {
+  ...LINEAGE,
+  id: "",
+  receipt: "",
+  dateMs: 1,
+  jobs: null,
+  volumes,
+  parts: [],
+  bytes: 0,
+};
+
+function founded(): TestCluster {
+  const cluster = new TestCluster();
+  cluster.apply({ kind: "cluster-init", clusterId: "c", joinSecret: "s", featureLevel: 3 });
+  cluster.apply({ kind: "backup-target-put", target: TARGET, sealed: "A".repeat(80) });
+  return cluster;
+}
+
+function shopOn(node: string): TestCluster {
+  const cluster = founded();
+  cluster.admitWith(node, { engineId: node, featureLevel: 3 });
+  const mounts = ["db", "log", "tmp"].map(
+    (name) =>
+      ({ kind: "named", name, target: `/${name}`, readOnly: false, shared: false }) as const,
+  );
+  cluster.put("shop", serviceSpec("db", { volumes: mounts }));
+  cluster.settle();
+  return cluster;
+}
+
+test("a volume is restored alone, unless its owner is gone", () => {
+  const cluster = shopOn("a");
+  const { state } = cluster;
+  const source = {
+    target: present(state.backupTargets.get("far"), "it was added"),
+    all: [SNAPSHOT],
+  };
+  const plan = () => planVolume(state, recordNamed(state, "shop_db", 1), source, { slot: 1 });
+  expect(plan()).toMatchObject({ volumes: [{ volume: "shop_db" }], lacking: [] });
+  cluster.liveness("a", "down");
+  expect(plan()).toMatchObject({
+    volumes: [{}, { volume: "shop_log" }],
+    lacking: [{ volume: "shop_tmp" }],
+  });
+});
+
+test("the data of a member that is only down is not lost", () => {
+  const cluster = shopOn("a");
+  const record = recordNamed(cluster.state, "shop_db", 1);
+  cluster.liveness("a", "down");
+  expect(
+    [record, { ...record, node: idOf("gone") }].map((each) => isLost(cluster.state, each)),
+  ).toEqual([false, true]);
+});
+
+test("a job that was started empty does not pass for the restored one", () => {
+  const { state } = shopOn("b");
+  const records = savedRecords(state, shopOn("a").state, [SNAPSHOT]);
+  expect(() => requireNoOwnData(state, records)).toThrow("its own data in shop_db");
+});
+
+test.each([
+  [["shop_db"], "a"],
+  [[], null],
+])("a machine with the old engine id and the volumes %j inherits from %s", (names, engineId) => {
+  const cluster = founded();
+  cluster.admitWith("b", { engineId: "a", volumes: names, featureLevel: 3 });
+  expect(savedRecords(cluster.state, shopOn("a").state, [])[0]).toMatchObject({ engineId });
+});
+
+test("a target gets no backup during a restore, and its secret goes with it", () => {
+  const cluster = founded();
+  const { state, now } = cluster;
+  expect([...dueRequests(state, now)]).toHaveLength(1);
+  cluster.apply({
+    kind: "backup-target-put",
+    target: { ...TARGET, restoring: { cluster: "old", atMs: 1 } },
+  });
+  expect([...dueRequests(state, now)]).toEqual([]);
+  expect([...state.secrets.keys()]).toEqual(["backup:far"]);
+  cluster.apply({ kind: "backup-target-remove", target: "far" });
+  expect(state.secrets.size).toBe(0);
+});
+
+test.each([
+  "backups",
+  "sftp:host:/x",
+  "s3:host",
+  "s3://bucket/folder",
+  "s3:https://id:key@host/bucket",
+])("%s is no repository", (text) => {
+  expect(() => normalRepository(text)).toThrow("The repository");
+});
