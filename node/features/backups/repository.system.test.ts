@@ -139,7 +139,7 @@ describe.each([
   });
 
   test("damage is reported, and a restic that hangs is given up", async () => {
-    await sh(folder, "rm checked-* repository/data/*/*");
+    await sh(folder, "rm checked-* repository/index/*");
     await expect(keepUp(access, { target: TARGET, dateMs: Date.now() }, () => {})).rejects.toThrow(
       "checking and pruning have failed",
     );
