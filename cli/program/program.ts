@@ -102,6 +102,12 @@ export function buildProgram(): Command {
     .exitOverride()
     .on("beforeAllHelp", refuseWrongWords)
     .hook("preAction", (_program, command) => refuseEmpty(command));
+  addCommands(program);
+  removeHelpCommands(program);
+  return program;
+}
+
+function addCommands(program: Command): void {
   program.commandsGroup("Jobs:");
   addRun(program);
   addStop(program);
@@ -138,8 +144,6 @@ export function buildProgram(): Command {
   addDev(program);
   addVersion(program);
   addCompletion(program);
-  removeHelpCommands(program);
-  return program;
 }
 
 /** Refuses empty arguments, because they usually come from an unset variable in a script. */

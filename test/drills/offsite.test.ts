@@ -37,8 +37,12 @@ function sh(script: string): Promise<string> {
 
 async function refusal(script: string): Promise<string> {
   const { code, stdout, stderr } = await laptop.attempt(script);
-  expect(code, stdout + stderr).toBeGreaterThan(0);
+  if (code === 0) throw new Error(`It has succeeded: ${script}\n${stdout}${stderr}`);
   return stdout + stderr;
+}
+
+function add(repository: string): string {
+  return `orch backup add far ${repository} ${SECRETS} --every never`;
 }
 
 async function startS3(): Promise<void> {
@@ -69,8 +73,6 @@ test("the shop opens", SLOW, async () => {
 });
 
 test("a target is added only if the nodes can use it", SLOW, async () => {
-  const add = (repository: string): string =>
-    `orch backup add far ${repository} ${SECRETS} --every never`;
   expect(await refusal(add(REPOSITORY))).toContain("Cannot reach the S3 server");
   await startS3();
   expect(await refusal(add("/srv/backups"))).toContain("does not share the folder");

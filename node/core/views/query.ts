@@ -47,11 +47,8 @@ export function answerQuery(
     case "nodes":
       return ok(inOrder(state.nodes.values()).map((node) => nodeView(state, node, context)));
     case "node":
-    case "drain": {
-      const node = state.findNode(query.node);
-      if (node === undefined) return noSuchNode(state, query.node);
-      return ok(query.kind === "node" ? nodeView(state, node, context) : drainView(state, node));
-    }
+    case "drain":
+      return showNode(state, query, context);
     case "rebalance":
       if (query.job !== null && !state.jobs.has(query.job)) return noSuchJob(state, query.job);
       return ok(rebalanceView(state, query.job, context.timeMs));
@@ -79,6 +76,7 @@ export function answerQuery(
     case "volume-data":
     case "data-operations":
     case "recovery-plan":
+    case "backup-targets":
       return answerForData(state, query, context);
     case "services":
       return ok(listServices(state));
@@ -88,8 +86,6 @@ export function answerQuery(
       return findPath(state, query);
     case "proxied":
       return listProxied(state, query.task);
-    case "backup-targets":
-      return ok(listBackupTargets(state));
     case "configs":
     case "secrets":
       return listConfigs(query.kind === "configs" ? "config" : "secret", state);
@@ -110,9 +106,22 @@ export function answerQuery(
   }
 }
 
+function showNode(
+  state: ClusterState,
+  query: Extract<Query, { kind: "node" | "drain" }>,
+  context: QueryContext,
+): QueryResult {
+  const node = state.findNode(query.node);
+  if (node === undefined) return noSuchNode(state, query.node);
+  return ok(query.kind === "node" ? nodeView(state, node, context) : drainView(state, node));
+}
+
 function answerForData(
   state: ClusterState,
-  query: Extract<Query, { kind: `volume${string}` | "data-operations" | "recovery-plan" }>,
+  query: Extract<
+    Query,
+    { kind: `volume${string}` | "data-operations" | "recovery-plan" | "backup-targets" }
+  >,
   context: QueryContext,
 ): QueryResult {
   switch (query.kind) {
@@ -120,6 +129,8 @@ function answerForData(
       return listVolumes(state, query.volume);
     case "volume-users":
       return ok(volumeUsers(state));
+    case "backup-targets":
+      return ok(listBackupTargets(state));
     case "volume-data":
       return volumeData(state, query.volume, context);
     case "data-operations":

@@ -34,7 +34,14 @@ function shopOn(node: string): TestCluster {
   cluster.admitWith(node, { engineId: node, featureLevel: 3 });
   const mounts = ["db", "log", "tmp"].map(
     (name) =>
-      ({ kind: "named", name, target: `/${name}`, readOnly: false, shared: false }) as const,
+      ({
+        kind: "named",
+        name,
+        target: `/${name}`,
+        readOnly: false,
+        shared: false,
+        driver: null,
+      }) as const,
   );
   cluster.put("shop", serviceSpec("db", { volumes: mounts }));
   cluster.settle();

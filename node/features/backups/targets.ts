@@ -118,7 +118,11 @@ async function requireShared(context: TaskContext, repository: string): Promise<
     const message = `Node ${context.loop.node.local().name} cannot write to ${repository}: ${messageOf(error)}`;
     throw new OrchError(fault("invalid", message, "Give a folder that all nodes share."), error);
   }
-  await probeNodes(context, repository, marker).finally(() => rm(join(repository, marker)));
+  try {
+    await probeNodes(context, repository, marker);
+  } finally {
+    await rm(join(repository, marker));
+  }
 }
 
 /** Throws unless all nodes that are up have restic and reach the repository. They get no secret. */
