@@ -1,4 +1,9 @@
-import type { VolumeDataView, VolumeDetails } from "../contract/volume-data.ts";
+import type {
+  KeptView,
+  OperationView,
+  VolumeDataView,
+  VolumeDetails,
+} from "../contract/volume-data.ts";
 import { fault, faultOf, OrchError } from "../lib/errors.ts";
 import { listInWords } from "../lib/words.ts";
 import type { Client } from "./client/client.ts";
@@ -7,10 +12,17 @@ import { usageError } from "./errors.ts";
 type Reader = Pick<Client, "get">;
 
 /** Reads all that is known about one volume, or about all. Null if the cluster is too old. */
-export async function findData(client: Reader, volume?: string): Promise<VolumeDataView | null> {
-  const query = volume === undefined ? "" : `?${new URLSearchParams({ volume })}`;
+export async function findData(
+  client: Reader,
+  volume?: string,
+  measure: boolean = false,
+): Promise<VolumeDataView | null> {
+  const query = new URLSearchParams({
+    ...(volume !== undefined && { volume }),
+    measure: String(measure),
+  });
   try {
-    return await client.get<VolumeDataView>(`/v1/volume-data${query}`);
+    return await client.get<VolumeDataView>(`/v1/volume-data?${query}`);
   } catch (error) {
     const { code, details } = faultOf(error);
     if (code === "too-old" || (code === "not-found" && !("volume" in details))) return null;
@@ -66,4 +78,27 @@ export function readSlot(text: string | undefined): number | null {
   if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
   const hint = "Give the number of the replica, as `orch volume ls` shows it.";
   throw usageError(`Invalid --slot "${text}"`, hint);
+}
+
+/** What a list shows below the volumes: open and failed operations, and data that nobody wants. */
+export function noteworthy({ volumes, kept }: VolumeDataView): {
+  readonly operations: readonly OperationView[];
+  readonly kept: readonly KeptView[];
+} {
+  const operations = new Map(
+    volumes.flatMap((each) => each.operations).map((each) => [each.id, each]),
+  );
+  return {
+    operations: [...operations.values()].filter(
+      ({ finishedAt, failure }) => !finishedAt || failure,
+    ),
+    kept: kept.filter(
+      ({ isWanted, isBeingDeleted, kind, trouble }) =>
+        !isWanted && (!isBeingDeleted || kind !== "work" || trouble),
+    ),
+  };
+}
+
+export function dataOn(data: VolumeDataView | null, node: string): readonly VolumeDetails[] {
+  return data?.volumes.filter((each) => each.node === node && each.isUsed) ?? [];
 }

@@ -1,10 +1,13 @@
+import type { KeptView } from "../contract/volume-data.ts";
 import type { EngineVolumeView } from "../contract/volumes.ts";
 import { type Fault, fault, faultOf, OrchError } from "../lib/errors.ts";
 import { listInWords } from "../lib/words.ts";
-import { pathOf } from "./client/client.ts";
-import { canAsk, confirms } from "./confirm.ts";
+import { type Client, pathOf } from "./client/client.ts";
+import { confirms, requireTerminal } from "./confirm.ts";
 import type { CommandContext } from "./context.ts";
-import { usageError } from "./errors.ts";
+import { withTemplate } from "../state/tasks/volume.ts";
+import { deleteKept, keptLine } from "./kept-data.ts";
+import { findData } from "./volume-data.ts";
 import { note, print, printJson } from "./output/output.ts";
 
 /**
@@ -12,6 +15,7 @@ import { note, print, printJson } from "./output/output.ts";
  * `job` is removed first, unless it is null.
  */
 export async function confirmsDeletion(
+  { client }: CommandContext,
   volumes: readonly EngineVolumeView[],
   silent: readonly string[],
   job: string | null,
@@ -20,12 +24,50 @@ export async function confirmsDeletion(
   if (yes === true) return true;
   if (volumes.length > 0) note("These volumes would be deleted with their data:");
   for (const volume of volumes) note(`  ${placeOf(volume)}`);
+  for (const row of await keptWith(client, volumes)) note(`  ${keptLine(row, client.dateMs)}`);
   if (silent.length > 0) note(`No answer from ${listInWords(silent)}. Volumes there would stay.`);
-  if (!canAsk())
-    throw usageError("Nothing was changed, because there is no terminal to ask at", "Add --yes.");
+  requireTerminal();
   if (volumes.length === 0) return job === null || confirms(`Remove job ${job}?`);
   const count = volumes.length === 1 ? "this volume" : `these ${volumes.length} volumes`;
   return confirms(job === null ? `Delete ${count}?` : `Remove job ${job} and delete ${count}?`);
+}
+
+/** Returns the copies and the old data of the volumes. What is in an engine is among `volumes`. */
+async function keptWith(
+  client: Client,
+  volumes: readonly EngineVolumeView[],
+): Promise<readonly KeptView[]> {
+  const kept = volumes.length === 0 ? [] : ((await findData(client))?.kept ?? []);
+  return kept.filter(
+    (row) =>
+      (row.kind === "copy" || row.kind === "aside") &&
+      !row.isBeingDeleted &&
+      volumes.some((each) => isDataOf(each, row)),
+  );
+}
+
+function isDataOf({ name, isAnonymous }: EngineVolumeView, row: KeptView): boolean {
+  return isAnonymous
+    ? name.startsWith(`${row.shortName}.${row.slot}_`)
+    : name === withTemplate(row.name, "Task.Slot", String(row.slot));
+}
+
+/** Deletes the kept data, except that of a volume which has failed to go or still has an owner. */
+async function deleteOrphans(
+  context: CommandContext,
+  kept: readonly KeptView[],
+  failed: readonly EngineVolumeView[],
+): Promise<void> {
+  const records = kept.length === 0 ? [] : ((await findData(context.client))?.volumes ?? []);
+  const isNeeded = (row: KeptView): boolean =>
+    failed.some((each) => isDataOf(each, row)) ||
+    records.some(({ name, slot }) => name === row.name && slot === row.slot);
+  for (const row of context.json ? [] : kept.filter(isNeeded))
+    note(`Kept ${keptLine(row, context.client.dateMs)}.`);
+  await deleteKept(
+    context,
+    kept.filter((row) => !isNeeded(row)),
+  );
 }
 
 function placeOf({ name, nodeName, device }: EngineVolumeView): string {
@@ -34,10 +76,12 @@ function placeOf({ name, nodeName, device }: EngineVolumeView): string {
 
 /** Deletes as many of the volumes as it can. Then throws OrchError if any may be left. */
 export async function deleteVolumes(
-  { client, json, quiet }: CommandContext,
+  context: CommandContext,
   volumes: readonly EngineVolumeView[],
   silent: readonly string[],
 ): Promise<void> {
+  const { client, json, quiet } = context;
+  const kept = await keptWith(client, volumes);
   const deleted: EngineVolumeView[] = [];
   const failures: Fault[] = [];
   for (const volume of volumes) {
@@ -51,6 +95,10 @@ export async function deleteVolumes(
       failures.push(fault("conflict", `Cannot delete ${name} on ${nodeName}: ${message}`, hint));
     }
   }
+  const failed = volumes.filter((each) => !deleted.includes(each));
+  await deleteOrphans(context, kept, failed).catch((error: unknown) =>
+    failures.push(faultOf(error)),
+  );
   if (json) printJson(deleted);
   else if (quiet) for (const name of new Set(deleted.map((each) => each.name))) print(name);
   else if (volumes.length === 0 && silent.length === 0) note("There is no volume to delete.");

@@ -1,4 +1,5 @@
 import type { Advice, Condition } from "../contract/conditions.ts";
+import { spanInWords, unitOf } from "../lib/data-words.ts";
 import type { Millis } from "../lib/millis.ts";
 import { sentences } from "../lib/words.ts";
 
@@ -57,5 +58,14 @@ export class Clock {
   isPast(atMs: Millis): boolean {
     if (atMs > this.#nowMs) this.wakeAtMs = Math.min(this.wakeAtMs, atMs);
     return atMs <= this.#nowMs;
+  }
+
+  /** Returns an age in words. It counts no seconds, because each change needs a new judgement. */
+  ageOf(atMs: Millis): string {
+    if (!this.isPast(atMs + 120_000)) return "less than 2 minutes";
+    const ageMs = this.#nowMs - atMs;
+    const [unitMs] = unitOf(ageMs);
+    this.isPast(this.#nowMs + unitMs - (ageMs % unitMs));
+    return spanInWords(ageMs);
   }
 }

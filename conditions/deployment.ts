@@ -155,7 +155,8 @@ export function hopelessAt(
     const tries = finishedAt && parseIsoTime(finishedAt) >= startedMs ? rejections + 1 : attempts;
     return nowIf(tries >= LOOPING_ATTEMPTS);
   }
-  if (verdict === "data-unavailable") return sinceMs + PATIENCE_MS.machine;
+  if (verdict === "data-unavailable" || verdict === "data-outdated")
+    return sinceMs + PATIENCE_MS.machine;
   // The other reasons to wait for a node have a time limit.
   if (reason?.code !== "no-node-fits" || (isWork && isQueued(task))) return Infinity;
   const mayReturn = reason.excluded.some(({ filter }) => filter === "down" || filter === "driver");

@@ -5,6 +5,7 @@ import { parseIsoTime } from "../lib/time.ts";
 import { listInWords, sentences } from "../lib/words.ts";
 import { isBatch } from "../state/services/slots.ts";
 import { about, advice, type Clock, DOCTOR, type Draft, worstFirst } from "./condition.ts";
+import { volumeDrafts, type VolumeFacts } from "./data.ts";
 import { routeConditions } from "./ingress.ts";
 import {
   isTrouble,
@@ -21,6 +22,7 @@ export interface JobFacts {
   readonly job: JobView;
   /** Tasks that plainly work may be left out. */
   readonly tasks: readonly TaskFacts[];
+  readonly volumes?: readonly VolumeFacts[];
   readonly routes: readonly DomainView[];
   /** What an automatic rollback has done with the services of the failed version. */
   readonly rollback?: Readonly<Record<"wentBack" | "staysNew", readonly string[]>> | null;
@@ -56,7 +58,11 @@ export function jobConditions(facts: JobFacts, clock: Clock): readonly Condition
     const drafts = service.schedule ? ofRuns(name, service, own) : ofTasks(facts, service, own);
     return about("service", name, [...drafts, ...ofRollout(facts, service)]);
   });
-  const ofJob = [...ofRollback(facts, clock), ...routeConditions(job.name, wantedRoutes(facts))];
+  const ofJob = [
+    ...ofRollback(facts, clock),
+    ...routeConditions(job.name, wantedRoutes(facts)),
+    ...volumeDrafts(facts.volumes ?? [], clock),
+  ];
   return worstFirst([...ofServices, ...about("job", job.name, ofJob)]);
 }
 
@@ -137,7 +143,7 @@ export function isQueued({ mustComplete, reason }: TaskFacts): boolean {
 }
 
 function explain(task: Judged): Omit<Draft, "code" | "severity" | "summary"> {
-  const { id, job, service, slot, state, verdict, forget, startedAt } = task;
+  const { id, job, service, slot, state, verdict, forget, rescue, startedAt } = task;
   const attempts = advice("See its attempts", "ps", "--all", `${job}.${service}`);
   const placed = state === "unknown" ? DOCTOR : startedAt === null ? attempts : logsOf(id);
   const again = verdict === "task-failed" ? advice("Start it again", "restart", slot) : null;
@@ -152,6 +158,10 @@ function explain(task: Judged): Omit<Draft, "code" | "severity" | "summary"> {
         )
       : again,
     diagnosis: state === "pending" ? advice("See why no node takes it", "why", slot) : placed,
+    ...(rescue && {
+      cause: sentences(taskText(task, verdict), rescue.text),
+      remedy: rescue.remedy,
+    }),
   };
 }
 

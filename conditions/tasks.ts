@@ -4,6 +4,7 @@ import { PORT_WAIT_MS, portsToWatch } from "../lib/watched-ports.ts";
 import { reportCode } from "../state/tasks/report-code.ts";
 import { isTerminal } from "../state/tasks/task.ts";
 import type { Clock } from "./condition.ts";
+import type { Rescue } from "./data.ts";
 
 /** A task that has not ended, or the newest one of a slot that should run. */
 export interface TaskFacts extends TaskView {
@@ -17,6 +18,7 @@ export interface TaskFacts extends TaskView {
   readonly closedPort?: number | undefined;
   /** The arguments of the command that gives up the data for which it waits. */
   readonly forget?: readonly string[] | null;
+  readonly rescue?: Rescue | undefined;
 }
 
 /** What can be wrong with a task. Causes come before their effects. */
@@ -25,6 +27,7 @@ export const TROUBLES = [
   "keeps-failing",
   "cannot-start",
   "data-unavailable",
+  "data-outdated",
   "no-node",
   "task-unknown",
   "unhealthy",
@@ -57,6 +60,8 @@ export function verdictOf(task: TaskFacts, clock: Clock): Verdict {
   if (reason?.code === "waits-for") return reason.trouble === "" ? "waiting" : "dependency-failed";
   if (state === "pending") {
     if (reason === null || reason.code === "claims") return "starting";
+    if (task.rescue?.isPassing ?? reason.code === "data-held") return "starting";
+    if (reason.code === "data-outdated") return reason.code;
     return reason.code.startsWith("data-") ? "data-unavailable" : "no-node";
   }
   if (pause === "restart") return attempts >= LOOPING_ATTEMPTS ? "keeps-failing" : "unproven";

@@ -109,7 +109,7 @@ const timeout = parsed(
   parseTimeoutMs,
   "milliseconds or a duration such as 30s, at most 10 minutes",
 );
-const flag = z
+export const flag = z
   .enum(["true", "false", "1", "0"])
   .transform((text) => text === "true" || text === "1");
 

@@ -60,9 +60,15 @@ export const MAINTENANCE_ROUTES = {
     summary: "Begins to move the tasks of a node to other nodes, and keeps new tasks away",
     params: nodeParams,
     body: z
-      .strictObject({ force: z.boolean().optional().describe("Stop the tasks that cannot move") })
+      .strictObject({
+        force: z.boolean().optional().describe("Stop the tasks that cannot move"),
+        withData: z
+          .boolean()
+          .optional()
+          .describe("Move its data too. `version` in the answer is the `index` of the moves"),
+      })
       .nullish(),
-    faults: ["not-found", "conflict"],
+    faults: ["not-found", "conflict", "too-old"],
   }),
   getDrain: read({
     path: "/v1/nodes/{id}/drain",

@@ -9,6 +9,7 @@ import type { DomainView, ProxyView } from "./ingress.ts";
 import type { JobView } from "./jobs.ts";
 import type { NodeView } from "./nodes.ts";
 import type { LogLineView, TaskView, WhyView } from "./tasks.ts";
+import type { KeptView, OperationView, VolumeDetails } from "./volume-data.ts";
 import type { VolumeView } from "./volumes.ts";
 
 /*
@@ -140,7 +141,9 @@ export type View =
   | { readonly kind: "events"; readonly events: readonly EventRow[]; readonly isCut: boolean }
   | {
       readonly kind: "storage";
-      readonly volumes: readonly VolumeView[] | null;
+      readonly volumes: readonly (VolumeView & Partial<VolumeDetails>)[] | null;
+      readonly operations?: readonly OperationView[];
+      readonly kept?: readonly KeptView[];
       readonly images: readonly ImageView[] | null;
     }
   | {

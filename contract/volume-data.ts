@@ -5,7 +5,7 @@ import type { DataOf } from "../state/schemas/data.ts";
 import { nodeIdSchema } from "../state/schemas/ids.ts";
 import { pathSchema } from "../state/schemas/mount.ts";
 import { count, faultSchema, shape, time } from "./common.ts";
-import { NAME_SCHEMA, READ_QUERY } from "./input.ts";
+import { flag, NAME_SCHEMA, READ_QUERY } from "./input.ts";
 import { listOf, one, read, write } from "./route.ts";
 import { volumeParams, volumeSchema } from "./volumes.ts";
 
@@ -93,7 +93,7 @@ export const volumeDataSchema = shape("VolumeData", {
 });
 export interface VolumeDataView extends DataOf<typeof volumeDataSchema> {}
 
-export const recoverySchema = shape("RecoveryPlan", {
+const recoverySchema = shape("RecoveryPlan", {
   owner: place,
   despiteOwner: z.boolean().describe("The owner is up, so data that is in use would be replaced"),
   mayStillRun: z.boolean().describe("An owner that is only cut off would still run the services"),
@@ -125,7 +125,10 @@ export const VOLUME_DATA_ROUTES = {
   getVolumeData: read({
     path: "/v1/volume-data",
     summary: "Lists all volumes with their sizes, copies and backups, and all kept data",
-    query: READ_QUERY.extend({ volume: volume.optional().describe("A name or a short name") }),
+    query: READ_QUERY.extend({
+      volume: volume.optional().describe("A name or a short name"),
+      measure: flag.optional().describe("Ask the nodes for sizes that no copy has measured"),
+    }),
     answer: one(volumeDataSchema),
     faults: READ_FAULTS,
   }),

@@ -27,6 +27,11 @@ export function memory(mib: number): string {
   return mib >= 1_024 ? `${NUMBER.format(mib / 1_024)} GiB` : `${NUMBER.format(mib)} MiB`;
 }
 
+export function size(bytes: number | null = null): string | null {
+  if (bytes === null) return null;
+  return bytes < 2 ** 20 ? `${NUMBER.format(bytes / 1_024)} KiB` : memory(bytes / 2 ** 20);
+}
+
 export function cores(cpuMilli: number): string {
   return `${NUMBER.format(cpuMilli / 1_000)} ${cpuMilli === 1_000 ? "core" : "cores"}`;
 }

@@ -4,7 +4,6 @@ import type { ConfigView } from "../../contract/configs.ts";
 import type { JobView } from "../../contract/jobs.ts";
 import type { NodeView, ResourcesView } from "../../contract/nodes.ts";
 import type { TaskView } from "../../contract/tasks.ts";
-import type { VolumeView } from "../../contract/volumes.ts";
 import { stateWord } from "../boundary.ts";
 import { formatAge } from "../duration.ts";
 import { runningText } from "./ended.ts";
@@ -141,25 +140,6 @@ export function printConfigs(configs: readonly ConfigView[], nowMs: number): voi
       formatAge(nowMs - Date.parse(config.updatedAt)),
     ]),
   );
-}
-
-export function printVolumes(volumes: readonly VolumeView[], nowMs: number): void {
-  printTable(
-    ["NAME", "REPLICA", "NODE", "STATUS", "TASKS", "SINCE"],
-    volumes.map((volume) => [
-      volume.name,
-      String(volume.slot),
-      volume.nodeName,
-      statusOfVolume(volume),
-      volume.tasks.join(",") || "-",
-      formatAge(nowMs - Date.parse(volume.createdAt)),
-    ]),
-    (row) => (statusOfVolume(volumes[row]) === "ready" ? null : "yellow"),
-  );
-}
-
-function statusOfVolume(volume: VolumeView | undefined): string {
-  return volume?.isMissing === true ? "missing" : (volume?.nodeStatus ?? "");
 }
 
 export function printTasks(tasks: readonly TaskView[], nowMs: number): void {

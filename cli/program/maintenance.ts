@@ -15,6 +15,7 @@ export function addMaintenance(program: Command, node: Command): void {
     .command("drain")
     .description("move the tasks of a node to other nodes, and keep new tasks away")
     .argument("<node>", "name or id")
+    .option("--with-data", "also move its data; each service with data stops briefly")
     .option("--force", "stop the tasks that cannot move, such as those with data on the node")
     .option("--no-wait", "do not wait until the tasks have moved")
     .action(async (name: string, flags: DrainFlags, command: Command) => {

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import type { VolumeForgetFlags } from "../commands/jobs/volume.ts";
-import type { VolumeRmFlags } from "../commands/jobs/volume-rm.ts";
+import type { VolumeForgetFlags } from "../commands/volumes/volume.ts";
+import type { VolumeRmFlags } from "../commands/volumes/volume-rm.ts";
 import type { MoveFlags, OperationFlags } from "../commands/volumes/operations.ts";
 import type { PruneFlags } from "../commands/volumes/prune.ts";
 import type { RecoverFlags } from "../commands/volumes/recover.ts";
@@ -22,17 +22,18 @@ export function addVolume(program: Command): void {
     .commandsGroup("Jobs:");
   volume
     .command("ls")
-    .description("list the volumes and paths that tie tasks to a node")
-    .action(async (_flags: unknown, command: Command) => {
-      const { volumeLs } = await import("../commands/jobs/volume.ts");
-      await withContext(command, volumeLs);
+    .description("list the volumes and folders with their nodes, sizes, copies and backups")
+    .option("--kept", "list the copies, captures and old data that the nodes keep")
+    .action(async ({ kept }: { readonly kept?: boolean }, command: Command) => {
+      const { keptLs, volumeLs } = await import("../commands/volumes/volume.ts");
+      await withContext(command, kept ? keptLs : volumeLs);
     });
   volume
     .command("inspect")
     .description("show where one volume is as JSON")
     .argument("<name>")
     .action(async (name: string, _flags: unknown, command: Command) => {
-      const { volumeInspect } = await import("../commands/jobs/volume.ts");
+      const { volumeInspect } = await import("../commands/volumes/volume.ts");
       await withContext(command, (context) => volumeInspect(context, name));
     });
   addOperations(volume);
@@ -55,7 +56,7 @@ export function addVolume(program: Command): void {
     .option("--anonymous", "delete the anonymous volumes of all removed jobs")
     .option("-y, --yes", YES)
     .action(async (names: string[], flags: VolumeRmFlags, command: Command) => {
-      const { volumeRm } = await import("../commands/jobs/volume-rm.ts");
+      const { volumeRm } = await import("../commands/volumes/volume-rm.ts");
       await withContext(command, (context) => volumeRm(context, names, flags));
     });
   volume
@@ -64,7 +65,7 @@ export function addVolume(program: Command): void {
     .argument("<name>")
     .option("--slot <n>", "forget only the data of this replica")
     .action(async (name: string, flags: VolumeForgetFlags, command: Command) => {
-      const { volumeForget } = await import("../commands/jobs/volume.ts");
+      const { volumeForget } = await import("../commands/volumes/volume.ts");
       await withContext(command, (context) => volumeForget(context, name, flags));
     });
 }

@@ -8,10 +8,12 @@ import type { JobSpecView, JobView } from "../../contract/jobs.ts";
 import type { Badged, EventRow, Finding, Sample, Subject, View } from "../../contract/page.ts";
 import type { NodeView } from "../../contract/nodes.ts";
 import type { TaskStatsView, TaskView, WhyView } from "../../contract/tasks.ts";
+import type { VolumeDataView } from "../../contract/volume-data.ts";
 import type { VolumeView } from "../../contract/volumes.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { fault, OrchError } from "../../lib/errors.ts";
 import { type Client, pathOf } from "../client/client.ts";
+import { noteworthy } from "../volume-data.ts";
 import { findingOf, jobBadge, nodeBadge, taskBadge } from "./badges.ts";
 import { domainsView, routeRows } from "./domains.ts";
 import { withoutEnvironments } from "./hidden.ts";
@@ -106,9 +108,10 @@ export class Views {
         .catch(() => null);
       this.#images = { atMs: performance.now(), list };
     }
-    const volumes = await this.#read<readonly VolumeView[]>("/v1/volumes");
+    const data = await this.#read<VolumeDataView>("/v1/volume-data?measure=true");
+    const volumes = data?.volumes ?? (await this.#read<readonly VolumeView[]>("/v1/volumes"));
     const images = this.#watcher.link.kind === "live" ? await this.#images.list : null;
-    return { kind: "storage", volumes, images };
+    return { kind: "storage", volumes, images, ...(data && noteworthy(data)) };
   }
 
   async #job({ name, reveals }: Extract<Subject, { kind: "job" }>): Promise<View> {

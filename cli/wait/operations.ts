@@ -117,7 +117,7 @@ export function titleOf({ kind, subject }: OperationView): string {
 }
 
 /** Throws OrchError with a line for each operation that has failed or was cancelled. */
-export function requireDone(all: readonly OperationView[]): void {
+export function requireDone(all: readonly OperationView[], ...further: readonly string[]): void {
   const operations = all.filter(({ phase }) => phase !== "done");
   if (operations.length === 0) return;
   const lines = operations.map(
@@ -126,5 +126,7 @@ export function requireDone(all: readonly OperationView[]): void {
   );
   const hints = new Set(operations.flatMap(({ failure }) => failure?.hint || []));
   const code = operations[0]?.failure?.code ?? "conflict";
-  throw new OrchError(fault(code, lines.join("\n"), [...hints].join(" "), { operations }));
+  throw new OrchError(
+    fault(code, lines.join("\n"), [...hints, ...further].join(" "), { operations }),
+  );
 }

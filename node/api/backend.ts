@@ -19,6 +19,7 @@ import type { FedEvent } from "../features/streams/events.ts";
 import type { OpenChannel } from "../features/streams/task-channels.ts";
 import type { TaskLogs } from "../features/streams/task-logs.ts";
 import type { TaskPorts } from "../features/streams/task-ports.ts";
+import type { WithSizes } from "../features/volumes/sizes.ts";
 import type { NodeVolumes } from "../features/volumes/node-volumes.ts";
 import type { Repositories } from "../features/backups/repositories.ts";
 
@@ -76,6 +77,7 @@ export interface Inspector extends OverlayInspector {
   readonly lookAtPaths: LookAtPaths;
   readonly listenersOf: TaskPorts;
   readonly volumes: NodeVolumes;
+  readonly withSizes: WithSizes;
   /** Asks a node about a program, which it first begins to install if `install` is set. */
   askProgram(
     node: NamedNode,

@@ -1,9 +1,51 @@
+import { setTimeout as delay } from "node:timers/promises";
+import { writeSchema } from "../../contract/common.ts";
+import { operationSchema } from "../../contract/volume-data.ts";
 import { useObstacle, type VolumeUse } from "../../contract/volume-obstacle.ts";
-import { OrchError } from "../../lib/errors.ts";
+import { backoffMs } from "../../lib/backoff.ts";
+import { fault, OrchError } from "../../lib/errors.ts";
 import type { CommandOf } from "../../state/command.ts";
 import type { Cluster } from "./call.ts";
 
 type Gone = Omit<CommandOf<"volume-gone">, "kind">;
+
+const WAIT_MS = { first: 20, last: 500, all: 600_000 } as const;
+
+/**
+ * Deletes a volume with its records and copies, from feature level 3 on. No task gets the volume
+ * meanwhile, and the deletion goes on if this node dies. Throws OrchError.
+ */
+export async function deleteThroughLog(
+  cluster: Pick<Cluster, "write" | "read" | "left">,
+  node: Gone["node"],
+  name: string,
+  key: string = crypto.randomUUID(),
+): Promise<void> {
+  const request = { kind: "delete", node, name } as const;
+  const written = await cluster.write({ kind: "data-request", request, isScheduled: false }, key);
+  const index = writeSchema.parse(written.body).version;
+  const untilMs = performance.now() + WAIT_MS.all;
+  for (let round = 0; ; round++) {
+    const { body } = await cluster.read({ kind: "data-operations", index });
+    const [operation] = operationSchema.array().parse(body);
+    if (operation?.phase === "done") return;
+    if (operation?.finishedAt !== null)
+      throw new OrchError(
+        operation?.failure ??
+          fault("conflict", `The deletion of ${name} was cancelled`, "Try again."),
+      );
+    const waitMs = backoffMs(WAIT_MS.first, round, WAIT_MS.last);
+    if (cluster.left() < 2 * waitMs || performance.now() > untilMs)
+      throw new OrchError(
+        fault(
+          "unreachable",
+          `The deletion of ${name} has not ended yet`,
+          "It goes on. `orch volume ls` shows it.",
+        ),
+      );
+    await delay(waitMs);
+  }
+}
 
 /**
  * Deletes volumes for either API, and then their records, because tasks would wait for the data.

@@ -47,31 +47,43 @@ export function recoveryPoints(state: ClusterState, dataset: Dataset): readonly 
   );
 }
 
-/** Returns the copies from which the user has chosen to recover now without being asked. */
-export function automaticPoints(
+/** Returns when the dataset may be recovered without a user, or why it may not. */
+export function automaticStart(
   state: ClusterState,
   dataset: Dataset,
-  now: Millis,
-): readonly RecoveryPoint[] {
+): Millis | "unset" | "owner-up" | "partial" | "unfenced" | "stopped" {
   const { records, services } = dataset;
   const used = records.filter(({ isUsed }) => isUsed);
   const [[first], { recover }] = [used, protectionOf(state, records)];
-  if (first === undefined || recover === undefined || isReady(state, first.node)) return [];
-  if (used.some((each) => protectionOf(state, [each]).recover === undefined || each.isPartial))
-    return [];
+  if (first === undefined || recover === undefined) return "unset";
+  if (used.some((each) => protectionOf(state, [each]).recover === undefined)) return "unset";
+  if (isReady(state, first.node)) return "owner-up";
+  if (used.some(({ isPartial }) => isPartial)) return "partial";
   // Only a lease ends a writer on a node that is merely cut off.
   const writers = services.filter(
     ({ job, service: { name, volumes } }) =>
       writtenData({ job: job.name, volumes }).length > 0 ||
       used.some(({ anonymous }) => anonymous?.service === name),
   );
-  if (writers.some(({ service }) => service.partition !== "at-most-one")) return [];
-  if (services.every(({ job, service }) => job.stopped.includes(service.name))) return [];
+  if (writers.some(({ service }) => service.partition !== "at-most-one")) return "unfenced";
+  if (services.every(({ job, service }) => job.stopped.includes(service.name))) return "stopped";
   const waitMs = Math.max(
     recover.afterMs,
     ...writers.map(({ service }) => replacementDelayMs(service.stopGraceMs)),
   );
-  if (now < (state.nodes.get(first.node)?.livenessAtMs ?? 0) + waitMs) return [];
+  return (state.nodes.get(first.node)?.livenessAtMs ?? 0) + waitMs;
+}
+
+/** Returns the copies from which the user has chosen to recover now without being asked. */
+export function automaticPoints(
+  state: ClusterState,
+  dataset: Dataset,
+  now: Millis,
+): readonly RecoveryPoint[] {
+  const start = automaticStart(state, dataset);
+  const first = dataset.records.find(({ isUsed }) => isUsed);
+  const { recover } = protectionOf(state, dataset.records);
+  if (typeof start === "string" || now < start || !first || !recover) return [];
   const copies = copiesOf(state, first);
   return recoveryPoints(state, dataset).filter(
     ({ node, generation, atMs, lacks, isUsable }) =>

@@ -110,6 +110,7 @@ function queue(tables: Tables, operation: DataOperation, change: Change): void {
   if (isTakeover(operation))
     for (const record of recordsOf(tables.data, operation)) setTied(tables, record, true, change);
   tables.dataOperations.put(operation);
+  for (const { job } of operation.volumes) tables.jobChanges.add(job);
 }
 
 function scopeOf(state: DataState, request: DataRequest): Scope | Fault {

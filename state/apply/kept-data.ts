@@ -94,6 +94,7 @@ export function applyDataPrune(
       tables.keptData.rows.get(keptKey(each)),
       tables.volumes.rows.get(keyOf(each)),
     ];
+    if (record !== undefined) tables.jobChanges.add(record.job);
     if (row !== undefined) drop(tables, row, change);
     else if (record !== undefined && each.generation === WORK)
       for (const volume of partsOf(tables.data, [record]))

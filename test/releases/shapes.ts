@@ -47,6 +47,7 @@ const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "node/features/ingress/probes/prober.ts": ["ROUTE_PROBE"],
   "node/features/volumes/transfer/request.ts": ["DATA"],
   "node/features/volumes/path-looks.ts": ["PATHS"],
+  "node/features/volumes/sizes.ts": ["VOLUME_SIZES"],
   "node/features/volumes/node-volumes.ts": ["VOLUME_LIST", "VOLUME_REMOVAL"],
   "node/features/overlay/inspection/inspector.ts": ["STATUS", "TRIAL", "LISTENERS"],
   "node/features/metrics/cluster-metrics.ts": ["CENSUS"],

@@ -1,11 +1,12 @@
 import type { VNode } from "preact";
 import { href } from "../address.ts";
-import { memory } from "../format.ts";
+import { memory, size } from "../format.ts";
 import { Table } from "../parts/table.tsx";
 import { Ago, Badge, NodeLink, Section } from "../parts/text.tsx";
+import { Backups, Copies, Kept, Operations } from "../parts/volumes.tsx";
 import type { ViewOf } from "./view.ts";
 
-export function Storage({ volumes, images }: ViewOf<"storage">): VNode {
+export function Storage({ volumes, images, operations = [], kept = [] }: ViewOf<"storage">): VNode {
   return (
     <>
       <h1>Storage</h1>
@@ -17,7 +18,7 @@ export function Storage({ volumes, images }: ViewOf<"storage">): VNode {
           keyOf={({ name, slot }) => `${name} ${slot}`}
           textOf={({ name, nodeName }) => `${name} ${nodeName}`}
           columns={{
-            Volume: ({ name }) => <strong>{name}</strong>,
+            Volume: ({ name, shortName }) => <strong title={name}>{shortName ?? name}</strong>,
             Job: ({ job }) => <a href={href("jobs", job)}>{job}</a>,
             Replica: ({ slot }) => String(slot),
             Node: ({ nodeName }) => <NodeLink name={nodeName} />,
@@ -30,10 +31,16 @@ export function Storage({ volumes, images }: ViewOf<"storage">): VNode {
                   text={tasks.length > 0 ? "in use" : "unused"}
                 />
               ),
+            Size: ({ bytes }) => size(bytes),
+            Copies,
+            Pause: ({ pauseMs = null }) => pauseMs !== null && `${pauseMs} ms`,
+            Backups,
             Created: ({ createdAt }) => <Ago time={createdAt} />,
           }}
         />
       </Section>
+      {operations.length > 0 && <Operations rows={operations} />}
+      {kept.length > 0 && <Kept rows={kept} />}
       <Section title="Images">
         <Table
           of="images"

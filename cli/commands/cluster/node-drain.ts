@@ -8,9 +8,16 @@ import { drainVerdict } from "../../wait/drain-verdict.ts";
 import { noteLeftBehind } from "../../output/left-behind.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { taskCount, waitForMoves } from "../../wait/moves.ts";
+import { volumesInWords } from "../../../lib/data-words.ts";
+import { dataOn, findData, readData } from "../../volume-data.ts";
+import { followOperations, requireDone } from "../../wait/operations.ts";
+import { waitForServices } from "../../wait/services-back.ts";
+import { tellPlaces } from "../volumes/operations.ts";
+import type { OperationView } from "../../../contract/volume-data.ts";
 
 export interface DrainFlags {
   readonly force?: true;
+  readonly withData?: true;
   readonly wait: boolean;
 }
 
@@ -21,12 +28,14 @@ export async function nodeDrain(
   flags: DrainFlags,
 ): Promise<void> {
   const { client, json, quiet } = context;
-  const force = flags.force ?? false;
+  const { force = false, withData } = flags;
+  // An older node would only say that it does not know the field.
+  if (withData) await readData(client);
   const before = await client.get<DrainView>(pathOf("nodes", wanted, "/drain"));
   const { node, name } = before;
   const path = pathOf("nodes", node, "/drain");
-  const written = await client.write<WriteView>("POST", path, { force });
-  noteLeftBehind(before);
+  const written = await client.write<WriteView>("POST", path, { force, withData });
+  noteLeftBehind(withData ? await client.get<DrainView>(path) : before);
   if (force && !json && !quiet) {
     for (const { slot, step, message } of before.tasks)
       if (step === "stays") note(`${slot} stops: ${message}`);
@@ -35,6 +44,7 @@ export async function nodeDrain(
   if (!flags.wait) {
     return report(context, written, node, `Node ${name} is draining. ${undo} cancels this.`);
   }
+  if (withData) await followData(context, before, written.version);
   const view = await waitForMoves(
     context,
     path,
@@ -42,6 +52,13 @@ export async function nodeDrain(
     `The drain goes on. ${undo} cancels it.`,
   );
   const verdict = drainVerdict(view);
+  const staying = dataOn(await findData(client), node).filter(({ isTied }) => isTied);
+  if (staying.length > 0 && verdict.kind !== "cancelled") {
+    const message = `The data of ${volumesInWords(staying)} stays on ${name}`;
+    const hint = `\`orch node drain ${name} --with-data\` moves it.`;
+    if (withData) throw new OrchError(fault("conflict", message, hint, { node }));
+    if (!json && !quiet) note(`${message}. ${hint}`);
+  }
   if (verdict.kind === "done") {
     const { status } = await client.get<NodeView>(pathOf("nodes", node));
     if (status === "down")
@@ -51,6 +68,27 @@ export async function nodeDrain(
   if (verdict.kind === "failed") throw notDrained(context, view, verdict.tasks);
   const hint = "`orch events` shows when. Tasks that have moved stay on their new nodes.";
   throw new OrchError(fault("conflict", `The drain of ${name} was cancelled`, hint, { node }));
+}
+
+/** Follows the moves of the request `index`, and those that were under way before it. */
+async function followData(
+  context: CommandContext,
+  { node, name }: DrainView,
+  index: number | null,
+): Promise<void> {
+  const all = await context.client.get<readonly OperationView[]>("/v1/volume-operations");
+  const own = all.filter(
+    (each) =>
+      each.index === index ||
+      (["move", "recover", "restore"].includes(each.kind) &&
+        each.source?.node === node &&
+        !each.finishedAt),
+  );
+  const ended = await followOperations(context, ...new Set(own.map((each) => each.index)));
+  const moves = ended.filter(({ id }) => own.some((each) => each.id === id));
+  await tellPlaces(context, moves);
+  requireDone(moves, `Then drain again. \`orch node undrain ${name}\` cancels the drain.`);
+  await waitForServices(context, moves);
 }
 
 function notDrained(

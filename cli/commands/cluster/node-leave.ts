@@ -13,6 +13,8 @@ import { noteLeftBehind } from "../../output/left-behind.ts";
 import { note, print, printJson } from "../../output/output.ts";
 import { Progress } from "../../output/progress.ts";
 import { taskCount } from "../../wait/moves.ts";
+import { volumesInWords } from "../../../lib/data-words.ts";
+import { dataOn, findData } from "../../volume-data.ts";
 import { dropMachine } from "../../client/drop-machine.ts";
 
 /**
@@ -48,7 +50,7 @@ export async function nodeLeave(
   }
   const wanted = name ?? (await client.get<HealthView>("/healthz")).id;
   const node = await client.get<NodeView>(pathOf("nodes", wanted));
-  const data = await dataOf(client, node);
+  const data = await dataNotes(client, node);
   const members = (await client.find<readonly NodeView[]>("/v1/nodes")) ?? [];
   const staying = members.filter(({ id, status }) => id !== node.id && status !== "left");
   const before = await find<DrainView>(client, node, "/drain");
@@ -57,7 +59,7 @@ export async function nodeLeave(
   if (!json && !quiet) {
     for (const { slot, step, message, hasFailed } of before?.tasks ?? [])
       if (step === "stays" && hasFailed !== true) note(`${slot} stops: ${message}`);
-    noteData(data, node);
+    for (const line of data) note(line);
     if (staying.length === 2)
       note(
         "Two nodes remain, and only one of them votes. While that one is down, nothing can change. `orch node add` adds a third.",
@@ -86,32 +88,50 @@ export async function nodeLeave(
 export async function nodeRm(context: CommandContext, name: string, force: boolean): Promise<void> {
   const { client, json, quiet } = context;
   const node = await client.get<NodeView>(pathOf("nodes", name));
-  const data = await dataOf(client, node);
+  const data = await dataNotes(client, node);
   const query = force ? "?force=true" : "";
   const written = await client.remove<WriteView>(pathOf("nodes", node.id, query));
   const remaining = await find<NodeView>(client, node);
   if (remaining !== null) await untilGone(context, remaining, REMOVAL);
-  if (!json && !quiet) noteData(data, node);
+  if (!json && !quiet) for (const line of data) note(line);
   if (json) return printJson(written);
   if (quiet) return print(node.id);
   note(`Node ${node.name} was removed.`);
 }
 
 /**
- * The names of the volumes whose data is on a node. Call this before the node leaves, because the
- * client may be connected to that node.
+ * Says which data stays on the machine of a node that goes. Call this before the node leaves,
+ * because the client may be connected to that node.
  */
-async function dataOf(client: Client, { id }: NodeView): Promise<readonly string[]> {
+async function dataNotes(
+  client: Client,
+  { id, name, status }: NodeView,
+): Promise<readonly string[]> {
+  const data = await findData(client);
   const volumes = await client.get<readonly VolumeView[]>("/v1/volumes");
-  return [...new Set(volumes.filter(({ node }) => node === id).map((volume) => volume.name))];
-}
-
-/** Says which data stays on the machine of a node that leaves or was removed. */
-function noteData(names: readonly string[], { name }: NodeView): void {
-  if (names.length === 0) return;
-  note(
-    `The data of ${listInWords(names)} stays on the machine of ${name}, and the services that use it wait for that machine. To start them elsewhere without the data, run \`orch volume forget NAME --slot N\`, as \`orch ps\` shows it.`,
-  );
+  const names = new Set(volumes.filter(({ node }) => node === id).map((volume) => volume.name));
+  const own = dataOn(data, id).filter(({ isTied }) => isTied);
+  const copied = own.filter(({ copies }) => copies.length > 0);
+  const saved = own.filter((each) => !copied.includes(each) && each.backups.some(({ at }) => at));
+  const exposed =
+    data?.volumes.filter(
+      ({ copies }) => copies.length > 0 && copies.every(({ node }) => node === id),
+    ) ?? [];
+  return [
+    names.size > 0 &&
+      `The data of ${listInWords([...names])} stays on the machine of ${name}, and the services that use it wait for that machine.`,
+    own.length > 0 &&
+      status !== "down" &&
+      `To move it without a loss, run \`orch node rejoin\` there, and then \`orch node drain ${name} --with-data\`.`,
+    copied.length > 0 &&
+      `\`orch volume recover NAME\` starts from a copy of ${volumesInWords(copied)}.`,
+    saved.length > 0 &&
+      `\`orch volume restore NAME\` starts from a backup of ${volumesInWords(saved)}.`,
+    names.size > copied.length + saved.length &&
+      "To start them elsewhere without the data, run `orch volume forget NAME --slot N`, as `orch ps` shows it.",
+    exposed.length > 0 &&
+      `Warning: the last copy of ${volumesInWords(exposed)} goes with ${name}. \`orch volume copy NAME\` makes a new one while the volume's node is up.`,
+  ].filter((line) => line !== false);
 }
 
 /**

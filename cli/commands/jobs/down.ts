@@ -6,6 +6,7 @@ import { usageError } from "../../errors.ts";
 import { note } from "../../output/output.ts";
 import { readProject, requireOwnJob } from "../../project.ts";
 import { parseTarget } from "../../target.ts";
+import { findData } from "../../volume-data.ts";
 import { confirmsDeletion, deleteVolumes } from "../../volume-deletion.ts";
 import { jobRm, removeJobs } from "./job-rm.ts";
 import { confirmsStop } from "./stop.ts";
@@ -41,7 +42,7 @@ export async function down(
     await client.get(pathOf("jobs", name));
   const isSure =
     doomed.length + silent.length > 0
-      ? await confirmsDeletion(doomed, silent, job?.name ?? null, flags)
+      ? await confirmsDeletion(context, doomed, silent, job?.name ?? null, flags)
       : job === undefined || flags.yes === true || (await confirmsStop(client, name, "Remove"));
   if (!isSure) return note("Nothing was removed.");
   const isTold = !context.json && !context.quiet;
@@ -52,6 +53,9 @@ export async function down(
     for (const line of [...jobs.map((each) => `Job ${each} was removed.`), ...kept]) note(line);
   if (isTold) noteFolders(name, await client.get<readonly VolumeView[]>("/v1/volumes"));
   await deleteVolumes(context, doomed, silent);
+  const rest = isTold ? (await findData(client))?.kept : [];
+  if (rest?.some((row) => row.job === name && !row.isWanted && !row.isBeingDeleted))
+    note("The cluster keeps copies of other data of this job. `orch volume prune` deletes them.");
 }
 
 /** Once a job is gone, only its file says which of the volumes that it has created are external. */

@@ -1,6 +1,6 @@
 import { writeSchema } from "../../../contract/common.ts";
 import { nodeSchema } from "../../../contract/nodes.ts";
-import { VOLUME_DATA_ROUTES } from "../../../contract/volume-data.ts";
+import { VOLUME_DATA_ROUTES, volumeDataSchema } from "../../../contract/volume-data.ts";
 import { OrchError } from "../../../lib/errors.ts";
 import type { DataRequest } from "../../../state/data/records.ts";
 import { type NodeId, nodeId } from "../../../state/ids.ts";
@@ -8,7 +8,13 @@ import { hostPath } from "../../../state/tasks/volume.ts";
 import { type Call, handlersOf, type HttpResult, json, reads, writes } from "../call.ts";
 
 export const VOLUME_DATA_HANDLERS = handlersOf(VOLUME_DATA_ROUTES, {
-  getVolumeData: reads(({ query: { volume = null } }) => ({ kind: "volume-data", volume })),
+  getVolumeData: async ({ cluster, query: { volume = null, measure } }) => {
+    const { body, headers } = await cluster.read({ kind: "volume-data", volume });
+    return json(
+      measure ? await cluster.inspector.withSizes(body) : volumeDataSchema.parse(body),
+      headers,
+    );
+  },
   pruneVolumeData: writes(({ body: { kept } }) => ({ kind: "data-prune", kept })),
   listVolumeOperations: reads(({ query: { index = null } }) => ({
     kind: "data-operations",

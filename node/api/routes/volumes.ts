@@ -7,7 +7,7 @@ import { engineNameOf, type Findings, surveyOf } from "../../features/volumes/su
 import { type Cluster, handlersOf, json, reads, writes } from "../call.ts";
 import { idOf } from "./nodes.ts";
 import { obstacleOf } from "../../../contract/volume-obstacle.ts";
-import { deleteVolumes } from "../volume-deletion.ts";
+import { deleteThroughLog, deleteVolumes } from "../volume-deletion.ts";
 
 export const VOLUME_HANDLERS = handlersOf(VOLUME_ROUTES, {
   listVolumes: reads(() => ({ kind: "volumes", volume: null })),
@@ -21,7 +21,7 @@ export const VOLUME_HANDLERS = handlersOf(VOLUME_ROUTES, {
     const { body, headers } = await cluster.read({ kind: "nodes" });
     return json(surveyOf(await findingsOn(cluster, namedNodesSchema.parse(body))), headers);
   },
-  removeVolume: async ({ cluster, params: { id, name }, key }) => {
+  removeVolume: async ({ cluster, params: { id, name }, key }, { backend }) => {
     const { body, headers } = await cluster.read({ kind: "node", node: id });
     const node = namedNodesSchema.element.parse(body);
     const findings = await findingsOn(cluster, [node]);
@@ -35,6 +35,10 @@ export const VOLUME_HANDLERS = handlersOf(VOLUME_ROUTES, {
     const external = volume.job === null ? obstacleOf(volume) : null;
     if (external !== null) throw new OrchError(external);
     await deleteVolumes(cluster, [volume], async () => {
+      if (backend.featureLevel >= 3) {
+        await deleteThroughLog(cluster, nodeId(node.id), name, key);
+        return { gone: [] };
+      }
       await cluster.inspector.volumes.remove(node, name, cluster.left());
       const gone = findings.records
         .filter((record) => record.node === node.id && engineNameOf(record) === name)

@@ -14,14 +14,17 @@ import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import type { IngressReport } from "../effect.ts";
 import { inOrder, type QueryContext } from "./answer.ts";
 import { clusterView } from "./cluster.ts";
+import { nodeOfKept } from "../../../state/data/kept.ts";
+import { nodeOfVolume } from "../../../state/tables/indexes.ts";
+import { clusterDataConditions, recordsOfJob } from "./data-facts.ts";
 import { dateOf } from "./date.ts";
 import { jobFacts } from "./job-facts.ts";
 import { nodeView } from "./node.ts";
 
 /**
- * Keeps the conditions of a state. It judges a job again only if the job, its tasks, their nodes or
- * its routes have changed, or if a rule has named a time. Except for `since`, the cache never
- * changes a result.
+ * Keeps the conditions of a state. It judges a job again only if the job, its tasks, its data, their
+ * nodes or its routes have changed, or if a rule has named a time. Except for `since`, the cache
+ * never changes a result.
  */
 export class ConditionCache {
   /** How each deployment in progress stood when its job was last judged. */
@@ -35,6 +38,9 @@ export class ConditionCache {
   #ofMachines: readonly Condition[] = [];
   readonly #changed: Set<string> = new Set();
   readonly #wakeAtMs: Map<string, Millis> = new Map();
+  /** The jobs whose conditions may change with any node or any data. */
+  readonly #followsData: Set<string> = new Set();
+  #seenData = { changes: "", targets: "" };
   #seen = { jobChanges: -Infinity, nodeChanges: -1 };
   #nodes: ReadonlyMap<NodeId, NodeRecord> = new Map();
   #proxies: IngressReport["proxies"] = [];
@@ -60,28 +66,55 @@ export class ConditionCache {
     for (const job of jobChanges.since(this.#seen.jobChanges) ?? [...jobs.keys(), ...known()])
       this.#changed.add(job);
     if (nodeChanges !== this.#seen.nodeChanges) {
-      for (const [id, node] of this.#nodes)
-        if (!isAlike(node, nodes.get(id)))
-          for (const { job } of this.#state.tasksOfNode(id)) this.#changed.add(job);
+      for (const id of new Set([...this.#nodes.keys(), ...nodes.keys()])) this.#noteNode(id);
       for (const { name } of jobs.where(globalOfJob, "global")) this.#changed.add(name);
       this.#nodes = new Map(nodes);
     }
     this.#seen = { jobChanges: jobChanges.count, nodeChanges };
+    this.#noteData();
     for (const [job, atMs] of this.#wakeAtMs) if (atMs <= timeMs) this.#changed.add(job);
     return this.#changed;
+  }
+
+  #noteNode(id: NodeId): void {
+    const [state, before] = [this.#state, this.#nodes.get(id)];
+    const node = state.nodes.get(id);
+    if (before === node) return;
+    for (const { job } of state.keptData.where(nodeOfKept, id)) this.#changed.add(job);
+    if (isAlike(before, node)) return;
+    for (const { job } of [...state.tasksOfNode(id), ...state.volumes.where(nodeOfVolume, id)])
+      this.#changed.add(job);
+  }
+
+  #noteData(): void {
+    const { dataChanges, nodeChanges, volumes, backupTargets } = this.#state;
+    const targets = Array.from(
+      backupTargets.values(),
+      ({ name, everyMs, createdAtMs }) => `${name} ${everyMs} ${createdAtMs}`,
+    ).join();
+    const changes = `${dataChanges} ${nodeChanges} ${volumes.size} ${targets}`;
+    if (changes !== this.#seenData.changes)
+      for (const job of this.#followsData) this.#changed.add(job);
+    if (targets !== this.#seenData.targets)
+      for (const { job } of volumes.values()) this.#changed.add(job);
+    this.#seenData = { changes, targets };
   }
 
   /** It is up to date as of the last call of `outdated`. */
   ofJob(name: string, timeMs: Millis): readonly Condition[] {
     const [state, before] = [this.#state, this.#ofJobs.get(name) ?? []];
     if (!this.#changed.delete(name)) return before;
-    for (const map of [this.#ofJobs, this.#wakeAtMs, this.judgements]) map.delete(name);
+    for (const map of [this.#ofJobs, this.#wakeAtMs, this.judgements, this.#followsData])
+      map.delete(name);
     const job = state.jobs.get(name);
     if (job === undefined) return [];
     const clock = new Clock(timeMs + state.dateOffsetMs);
-    const facts = { ...jobFacts(state, job, timeMs), routes: this.#routes.get(name) ?? [] };
+    const facts = { ...jobFacts(state, job, timeMs, clock), routes: this.#routes.get(name) ?? [] };
     const conditions = this.#dated(jobConditions(facts, clock), before, timeMs);
     if (conditions.length > 0) this.#ofJobs.set(name, conditions);
+    // A change of data counts only as a change of the job that has first used it.
+    if (recordsOfJob(state, job).some((each) => conditions.length > 0 || each.job !== name))
+      this.#followsData.add(name);
     if (facts.job.deployment?.outcome === "in-progress")
       this.judgements.set(name, judge(facts, facts.job.deployment, clock));
     if (clock.wakeAtMs !== Infinity) this.#wakeAtMs.set(name, clock.wakeAtMs - state.dateOffsetMs);
@@ -95,7 +128,11 @@ export class ConditionCache {
       Object.assign(nodeView(state, node, context), { downAt: dateOf(node.livenessAtMs, state) }),
     );
     const found = machineConditions(clusterView(state, context), nodes);
-    const all = [...found, ...proxyConditions(this.#proxies)];
+    const all = [
+      ...found,
+      ...proxyConditions(this.#proxies),
+      ...clusterDataConditions(state, context),
+    ];
     return (this.#ofMachines = this.#dated(all, this.#ofMachines, context.timeMs));
   }
 

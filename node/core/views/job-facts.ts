@@ -1,3 +1,4 @@
+import { Clock } from "../../../conditions/condition.ts";
 import type { JobFacts } from "../../../conditions/jobs.ts";
 import { closedPort, type TaskFacts } from "../../../conditions/tasks.ts";
 import type { Millis } from "../../../lib/millis.ts";
@@ -12,6 +13,8 @@ import { writesData } from "../../../state/jobs/update-order.ts";
 import { isBatch } from "../../../state/services/slots.ts";
 import type { ServiceSpec } from "../../../state/spec.ts";
 import { isTerminal, isUp, type Task } from "../../../state/tasks/task.ts";
+import { volumeFacts } from "./data-facts.ts";
+import { rescueOf } from "./rescue.ts";
 import { forgetArguments } from "./forget.ts";
 import { jobView } from "./job.ts";
 import { shownState } from "./one-start.ts";
@@ -19,7 +22,12 @@ import { workOf } from "./schedule.ts";
 import { taskView } from "./task.ts";
 
 /** Collects what the state knows for the conditions of a job. `timeMs`: by the cluster clock. */
-export function jobFacts(state: ClusterState, job: Job, timeMs: Millis): Omit<JobFacts, "routes"> {
+export function jobFacts(
+  state: ClusterState,
+  job: Job,
+  timeMs: Millis,
+  clock: Clock = new Clock(timeMs + state.dateOffsetMs),
+): Omit<JobFacts, "routes"> {
   const services = new Map(job.spec.services.map((service) => [service.name, service]));
   const awaited = job.spec.services.flatMap(({ dependsOn }) => dependsOn);
   const steps = new Set(
@@ -47,7 +55,11 @@ export function jobFacts(state: ClusterState, job: Job, timeMs: Millis): Omit<Jo
       const port = closedPort(task, [], task.listens === undefined ? [] : task.listens, opened);
       const isPlain = isUp(task) && task.attempts <= 1 && task.pause === null && port === undefined;
       if (!isPlain || shownState(state, task) !== "running")
-        add(task, { closedPort: port, forget: forgetArguments(state, task) });
+        add(task, {
+          closedPort: port,
+          forget: forgetArguments(state, task),
+          rescue: rescueOf(state, task, timeMs, clock),
+        });
       else if ((task.startedAtMs ?? 0) >= (plain?.startedAtMs ?? 0)) plain = task;
     }
     if (plain !== undefined) add(plain, {});
@@ -65,6 +77,7 @@ export function jobFacts(state: ClusterState, job: Job, timeMs: Millis): Omit<Jo
       ? delicate(state, job, steps)
       : [],
     failedSteps,
+    volumes: volumeFacts(state, job, timeMs),
   };
 }
 

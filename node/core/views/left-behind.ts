@@ -6,7 +6,8 @@ import { slotName } from "../../../state/ids.ts";
 import type { NodeRecord } from "../../../state/nodes/node-record.ts";
 import { isBatch, isGlobal } from "../../../state/services/slots.ts";
 import { isLive, isTerminal, type Task } from "../../../state/tasks/task.ts";
-import { anonymousData } from "../../../state/tasks/volume.ts";
+import { isTied } from "../../../state/data/protection.ts";
+import { anonymousData, anonymousName, volumeKey } from "../../../state/tasks/volume.ts";
 import type { LeftBehindView } from "../../../contract/maintenance.ts";
 
 /** Lists what the node's tasks cannot take along, and what those that have moved did not. */
@@ -21,7 +22,8 @@ export function leftBehind(
     .flatMap((task) => {
       const job = state.jobs.get(task.job);
       if (job === undefined) return [];
-      const anonymous = anonymousData(task);
+      const record = state.volumes.get(volumeKey(anonymousName(task.job, task.service), task.slot));
+      const anonymous = record && isTied(state, record) ? null : anonymousData(task);
       const paths = foundPathsOf(job, [task.spec]).filter(
         ({ kind, nodes }) => kind === "content" && nodes.every((id) => id === node.id),
       );

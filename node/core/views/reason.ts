@@ -5,8 +5,11 @@ import type { Exclusion, Reason } from "../../../state/tasks/reason.ts";
 import { type ClusterDate, dateOf, dateOrNull } from "./date.ts";
 import type { ReasonView } from "../../../contract/reason.ts";
 
-/** `forget` has the arguments of the command that gives up the data of the task's own slot. */
-type Advised = Reason & { readonly forget?: readonly string[] };
+/**
+ * `forget` has the arguments of the command that gives up the data of the task's own slot. `rescue`
+ * names a better way, if there is one.
+ */
+type Advised = Reason & { readonly forget?: readonly string[]; readonly rescue?: string };
 export type AdvisedMessage = string | Advised;
 
 /**
@@ -28,7 +31,7 @@ export function reasonView(message: AdvisedMessage, source: ClusterDate): Reason
     const { untilMs, ...reason } = message;
     return { ...reason, until: dateOrNull(untilMs, source) };
   }
-  const { forget: _advice, ...reason } = message;
+  const { forget: _forget, rescue: _rescue, ...reason } = message;
   return reason;
 }
 
@@ -51,9 +54,9 @@ function sentence(reason: Advised, source: ClusterDate): string {
     case "data-outdated":
       return `${reason.nodeName} has outdated data in ${reason.volume}. To start empty there, run \`orch volume prune ${reason.volume}\``;
     case "data-missing":
-      return `its volume ${reason.volume} is no longer on ${reason.nodeName}; restore it there, or run ${forgetCommand(reason)} to start with an empty one`;
+      return `its volume ${reason.volume} is no longer on ${reason.nodeName}; ${reason.rescue ?? `restore it there, or run ${forgetCommand(reason)} to start with an empty one`}`;
     case "data-apart":
-      return `its volume ${reason.volume} is on ${reason.nodeName}, but its volume ${reason.otherVolume} is on ${reason.otherNodeName}; \`orch volume forget\` gives up one of them`;
+      return `its volume ${reason.volume} is on ${reason.nodeName}, but its volume ${reason.otherVolume} is on ${reason.otherNodeName}; \`orch volume move\` brings them together, and \`orch volume forget\` gives up one of them`;
     case "waits-for":
       return waitsFor(reason);
     case "released":
@@ -147,6 +150,8 @@ function forgetCommand({ volume, forget }: Extract<Advised, { readonly volume: s
 function dataElsewhere(reason: Extract<Advised, { readonly code: "data-elsewhere" }>): string {
   const { volume, nodeName, exclusion } = reason;
   const place = `its volume ${volume} is on ${nodeName}`;
+  if (reason.rescue !== undefined)
+    return `${place}, which ${exclusion === null ? "was removed" : causeOf(exclusion)}; ${reason.rescue}`;
   const giveUp = `if the data is lost, run ${forgetCommand(reason)}`;
   // A reinstalled machine has the name of the node that it replaced.
   if (exclusion === null)
@@ -218,6 +223,6 @@ export function causeOf(exclusion: Exclusion): string {
 }
 
 /** The time of day in UTC, to the second. */
-function clockTime(timeMs: Millis, source: ClusterDate): string {
+export function clockTime(timeMs: Millis, source: ClusterDate): string {
   return `${dateOf(timeMs, source).slice(11, 19)}Z`;
 }

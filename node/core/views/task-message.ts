@@ -6,6 +6,7 @@ import { isUp, type Task } from "../../../state/tasks/task.ts";
 import { endedText, hasEndedService } from "./ended.ts";
 import { outcomeText } from "./one-start.ts";
 import { forgetArguments } from "./forget.ts";
+import { rescueHint } from "./rescue.ts";
 import type { AdvisedMessage } from "./reason.ts";
 
 /**
@@ -27,6 +28,8 @@ export function taskMessage(state: ClusterState, task: Task): AdvisedMessage {
   const isTold = typeof task.message === "string" && task.message !== "";
   const wait = isTold ? null : waitOf(state, task);
   if (wait !== null) return wait;
+  const rescue = rescueHint(state, task);
+  if (rescue !== null && typeof task.message !== "string") return { ...task.message, rescue };
   const forget = forgetArguments(state, task);
   if (forget !== null && typeof task.message !== "string") return { ...task.message, forget };
   if (task.message === "" && task.trial !== undefined && isUp(task)) return "on trial";

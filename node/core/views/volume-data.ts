@@ -3,7 +3,14 @@ import { isUsersFolder } from "../../../state/apply/kept-data.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { copiesOf, isKept, keptOf, nameOfKept } from "../../../state/data/kept.ts";
 import { dropOrder } from "../../../state/data/orders.ts";
-import { isTied, protectionOf, wantsBackup, wantsCopies } from "../../../state/data/protection.ts";
+import { partsOf } from "../../../state/data/dataset.ts";
+import {
+  isHostFolder,
+  isTied,
+  protectionOf,
+  wantsBackup,
+  wantsCopies,
+} from "../../../state/data/protection.ts";
 import {
   IN_PLACE,
   isOpen,
@@ -34,7 +41,13 @@ export function volumeData(
   const rows = (name === null ? [...keptData.values()] : keptData.where(nameOfKept, name)).filter(
     (row) => (nodes.has(row.node) ? isKept(state, row) || row.dropped : !row.dropped),
   );
+  // Each copy measures its volume, and a path of the machine may be a whole disk.
+  const unmeasured = records
+    .filter((each) => isAvailable(state, each) && !isHostFolder(state, each))
+    .filter((each) => each.bytes === undefined || !wantsCopies(state, each))
+    .flatMap((each) => partsOf(state, [each]));
   return ok({
+    unmeasured: Object.fromEntries(unmeasured.map((each) => [keyOf(each), each.parts])),
     volumes: records.toSorted(byNameAndSlot).map((each) => detailsOf(state, each, context)),
     kept: [...rows, ...records.flatMap(captureOf)]
       .toSorted((a, b) => byNameAndSlot(a, b) || b.atMs - a.atMs)
@@ -42,11 +55,7 @@ export function volumeData(
   });
 }
 
-export function detailsOf(
-  state: ClusterState,
-  record: VolumeRecord,
-  context: DataContext,
-): VolumeDetails {
+function detailsOf(state: ClusterState, record: VolumeRecord, context: DataContext): VolumeDetails {
   const { copies, everyMs } = protectionOf(state, [record]);
   const past = operationsOn(state, [record]);
   const shown = past.some(isOpen) ? past.filter(isOpen) : past.slice(-1);

@@ -3,6 +3,7 @@ import { fault } from "../../../lib/errors.ts";
 import { didYouMean } from "../../../lib/suggest.ts";
 import type { ClusterState } from "../../../state/cluster.ts";
 import { dataOfTask, nameOfVolume } from "../../../state/tables/indexes.ts";
+import { isTerminal } from "../../../state/tasks/task.ts";
 import { lacksVolume, usesData, type VolumeRecord } from "../../../state/tasks/volume.ts";
 import { dateOf } from "./date.ts";
 import { compare, ok, type QueryResult } from "./answer.ts";
@@ -40,9 +41,12 @@ export function noSuchVolume(state: ClusterState, volume: string): QueryResult {
 export function volumeView(state: ClusterState, record: VolumeRecord): VolumeView {
   const { name, slot, job, createdAtMs } = record;
   const node = state.nodes.get(record.node);
-  const tasks = state.tasks
-    .where(dataOfTask, name)
-    .filter((task) => task.node === record.node && usesData(task, record));
+  const near = record.anonymous
+    ? state.tasksOfSlot(job, record.anonymous.service, slot)
+    : state.tasks.where(dataOfTask, name);
+  const tasks = near.filter(
+    (task) => task.node === record.node && !isTerminal(task.state) && usesData(task, record),
+  );
   return {
     name,
     slot,

@@ -5,6 +5,7 @@ import type { Task } from "../../../state/tasks/task.ts";
 import { explainsEmptySlot } from "./empty-slot.ts";
 import { outcomeText, shownState } from "./one-start.ts";
 import { causeOf, messageText } from "./reason.ts";
+import { awaitedRecord } from "./forget.ts";
 import { taskMessage } from "./task-message.ts";
 import type { ScoreView, WhyView } from "../../../contract/tasks.ts";
 
@@ -44,6 +45,8 @@ function placementView(state: ClusterState, task: Task): WhyView {
   const slot = slotName(task.job, task.service, task.slot);
   const view = { task: task.id, slot, nodeName, considered: null, excluded: [], scores: [] };
   const placed = `${slot} was placed on ${nodeName}`;
+  if (decision === "data" && state.featureLevel >= 3)
+    return { ...view, message: `${placed}, because ${TIES.data}; \`orch volume move\` moves both` };
   if (typeof decision === "string")
     return { ...view, message: `${placed}, because ${TIES[decision]}` };
   if (decision !== undefined) {
@@ -55,7 +58,10 @@ function placementView(state: ClusterState, task: Task): WhyView {
       scores: scoresOf(decision),
     };
   }
-  const text = node === null ? `${slot} is ${task.state}: ${messageText(message, state)}` : placed;
+  const text =
+    node === null
+      ? `${slot} is ${task.state}: ${messageText(awaitedRecord(state, task) ? taskMessage(state, task) : message, state)}`
+      : placed;
   if (typeof message === "string" || message.code !== "no-node-fits")
     return { ...view, message: text };
   return {

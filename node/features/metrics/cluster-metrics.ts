@@ -1,11 +1,13 @@
 import { z } from "zod";
 import { conditionSchema } from "../../../contract/conditions.ts";
 import { nodeSchema } from "../../../contract/nodes.ts";
+import type { VolumeDataView } from "../../../contract/volume-data.ts";
 import { fault, OrchError } from "../../../lib/errors.ts";
 import { since } from "../../../state/schemas/levels.ts";
 import { type Surveyed, surveyIngress } from "../ingress/survey.ts";
 import type { LocalNode } from "../../local-node.ts";
 import type { Peers } from "../../network/peers/peers.ts";
+import type { WithSizes } from "../volumes/sizes.ts";
 import { ServiceCensus, serviceFiguresSchema } from "./services.ts";
 import { clusterMetricsText } from "./text.ts";
 
@@ -33,6 +35,7 @@ export function clusterMetrics(
   peers: Peers,
   local: Pick<LocalNode, "node" | "request">,
   ingress: Surveyed,
+  withSizes: WithSizes,
 ): ClusterMetrics {
   let counted = { term: 0, census: new ServiceCensus() };
   const ask = peers.question(CENSUS, async () => {
@@ -55,7 +58,14 @@ export function clusterMetrics(
     }
     const nodes = z.array(nodeSchema).parse(response.body);
     const manager = nodes.find((node) => node.manager);
-    const [found, services, survey] = await Promise.all([
+    const readData = async (): Promise<VolumeDataView | undefined> => {
+      const query = { kind: "volume-data", volume: null } as const;
+      const answer = await local.request({ ...read, query }, timeoutMs);
+      // A list that is too large must not cost the scrape its other metrics.
+      return answer.kind === "ok" ? withSizes(answer.body) : undefined;
+    };
+    const [data, found, services, survey] = await Promise.all([
+      local.node.featureLevel < 3 ? undefined : readData(),
       local.node.featureLevel < 3
         ? null
         : local.request({ ...read, query: { kind: "conditions" } }, timeoutMs),
@@ -66,6 +76,12 @@ export function clusterMetrics(
     if (services === null)
       throw new OrchError(fault("no-manager", "The manager has just changed", "Try again."));
     if (found?.kind === "refused") throw new OrchError(found.fault);
-    return clusterMetricsText(services, nodes, survey, conditionsSchema.parse(found?.body ?? []));
+    return clusterMetricsText(
+      services,
+      nodes,
+      survey,
+      conditionsSchema.parse(found?.body ?? []),
+      data,
+    );
   };
 }

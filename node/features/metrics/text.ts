@@ -1,6 +1,8 @@
 import type { Condition } from "../../../contract/conditions.ts";
 import type { CertificateView, DomainView, ProxyView } from "../../../contract/ingress.ts";
 import { nodeSchema, type NodeView } from "../../../contract/nodes.ts";
+import type { KeptView, VolumeDataView, VolumeDetails } from "../../../contract/volume-data.ts";
+import { sum } from "../../../lib/collections.ts";
 import type { IngressSurvey } from "../ingress/survey.ts";
 import { ROLLOUT_STATES, type ServiceFigures } from "./services.ts";
 
@@ -195,12 +197,79 @@ function ingressLines(survey: IngressSurvey, nodes: readonly NodeView[]): readon
   ];
 }
 
+const VOLUME_METRICS: Metrics<VolumeDetails> = [
+  { name: "orch_volume_size_bytes", help: "The last known size.", of: ({ bytes }) => bytes },
+  {
+    name: "orch_volume_wanted_copies",
+    help: "Copies that its settings ask for.",
+    of: ({ wantedCopies }) => wantedCopies,
+  },
+  {
+    name: "orch_volume_copies",
+    help: "Copies on other nodes that are up.",
+    of: ({ copies }) => copies.filter(({ nodeStatus }) => nodeStatus !== "down").length,
+  },
+  {
+    name: "orch_volume_pause_seconds",
+    help: "How long the last capture has paused its services.",
+    of: ({ pauseMs }) => (pauseMs === null ? null : pauseMs / 1_000),
+  },
+  {
+    name: "orch_volume_operations",
+    help: "Moves, copies, recoveries, backups, restores and deletions that have not ended.",
+    of: ({ operations }) => operations.filter(({ finishedAt }) => finishedAt === null).length,
+  },
+];
+
+const KEPT_METRIC: Metric<readonly KeptView[]> = {
+  name: "orch_node_kept_bytes",
+  help: "The size of the copies, captures and old data that the node keeps.",
+  of: (rows) => sum(rows.map(({ bytes }) => bytes ?? 0)),
+};
+
+function momentMetric(kind: "copy" | "backup"): Metric<{ readonly at: string | null }> {
+  return {
+    name: `orch_volume_${kind}_timestamp_seconds`,
+    help: `The ${kind} has all writes before this time.`,
+    of: ({ at }) => (at === null ? null : Date.parse(at) / 1_000),
+  };
+}
+
+function volumeLabels({ job, name, slot }: VolumeDetails): Readonly<Record<string, string>> {
+  return { job_name: job, volume: name, replica: String(slot) };
+}
+
+function dataLines({ volumes, kept }: VolumeDataView): readonly string[] {
+  const copies = volumes.flatMap((volume) =>
+    volume.copies.map(({ at, nodeName }) => ({
+      at,
+      labels: { ...volumeLabels(volume), node_name: nodeName },
+    })),
+  );
+  const backups = volumes.flatMap((volume) =>
+    volume.backups.map(({ at, target }) => ({ at, labels: { ...volumeLabels(volume), target } })),
+  );
+  const groups = Map.groupBy(
+    kept.filter(({ nodeStatus }) => nodeStatus !== "removed"),
+    ({ node, kind }) => `${node} ${kind}`,
+  );
+  return [
+    ...lines(VOLUME_METRICS, volumes, volumeLabels),
+    ...lines([momentMetric("copy")], copies, ({ labels }) => labels),
+    ...lines([momentMetric("backup")], backups, ({ labels }) => labels),
+    ...lines([KEPT_METRIC], [...groups.values()], ([row]) =>
+      row ? { node: row.node, node_name: row.nodeName, kind: row.kind } : {},
+    ),
+  ];
+}
+
 /** The metrics of a cluster in the text format of Prometheus, version 0.0.4. */
 export function clusterMetricsText(
   services: readonly ServiceFigures[],
   nodes: readonly NodeView[],
   survey: IngressSurvey,
   conditions: readonly Labelled[] = [],
+  data: VolumeDataView = { volumes: [], kept: [] },
 ): string {
   const down = new Set(nodes.filter(isGone).map(({ name }) => name));
   return [
@@ -212,6 +281,7 @@ export function clusterMetricsText(
     })),
     ...lines(nodeMetrics(down), nodes, ({ id, name }) => ({ node: id, node_name: name })),
     ...ingressLines(survey, nodes),
+    ...dataLines(data),
     ...lines([CONDITION_METRIC], conditions, ({ subject, code, severity }) => ({
       kind: subject.kind,
       subject: subject.name,

@@ -25,7 +25,7 @@ export function surveyOf({ nodes, lists, records, users }: Findings): VolumeSurv
   const owners = new Set(users.map(({ owner }) => owner));
   const silent: string[] = [];
   const volumes = nodes.flatMap(({ id: node, name: nodeName }) => {
-    const own = records.filter((each) => each.node === node && !each.name.includes(":/"));
+    const own = records.filter((each) => each.node === node && !each.name.includes(":"));
     const recorded = new Map(own.map((record) => [engineNameOf(record), record.job]));
     const listed = lists.get(node);
     if (listed === undefined || (listed === null && own.length > 0)) silent.push(nodeName);

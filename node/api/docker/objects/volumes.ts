@@ -1,6 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
-import type { OrchError } from "../../../../lib/errors.ts";
+import { faultOf, type OrchError } from "../../../../lib/errors.ts";
 import type { Job } from "../../../../state/jobs/job.ts";
 import { nodeIdSchema } from "../../../../state/schemas/ids.ts";
 import {
@@ -20,7 +20,7 @@ import {
 import { unsupported } from "../../../../compose/swarm/errors.ts";
 import { struct } from "../../../../compose/swarm/shape.ts";
 import { PASS, REMOVED } from "./writes.ts";
-import { deleteVolumes } from "../../volume-deletion.ts";
+import { deleteThroughLog, deleteVolumes } from "../../volume-deletion.ts";
 import { filtersOf } from "../select.ts";
 
 /* As in Swarm, volumes belong to the engine of one node. */
@@ -87,6 +87,11 @@ async function remove(
     const meant = records.filter(({ engineName }) => names.includes(engineName));
     const uses = meant.map(({ engineName: name, usedBy = [] }) => ({ name, nodeName, usedBy }));
     const { answer } = await deleteVolumes(call.cluster, uses, async () => {
+      const ours =
+        call.backend.featureLevel >= 3 && call.request.id !== ""
+          ? await removeRecorded(call, meant)
+          : null;
+      if (ours !== null) return { answer: ours, gone: [] };
       const said = await call.engine();
       const gone = said === null ? [] : goneAfter(said);
       return { answer: said, gone: records.filter(({ engineName }) => gone.includes(engineName)) };
@@ -98,6 +103,36 @@ async function remove(
       return answer.status === 204 ? REMOVED : ok(answer.body, answer.status);
     await delay(RETRY_MS);
   }
+}
+
+/**
+ * Deletes the volume of these records through the log, and answers as the engine would. Returns null
+ * if there is no such volume. A prune is left to the engine, which alone knows what it would choose.
+ */
+async function removeRecorded(
+  call: DockerCall,
+  records: readonly z.infer<typeof recordSchema>[],
+): Promise<EngineAnswer | null> {
+  const name = call.request.id;
+  if (records.length === 0) return null;
+  if ((await call.engine(`/volumes/${encodeURIComponent(name)}`))?.status !== 200) return null;
+  const filters = encodeURIComponent(JSON.stringify({ volume: [name] }));
+  const listed = await call.engine(`/containers/json?all=1&filters=${filters}`);
+  const users = containersSchema.safeParse(listed?.body).data?.map(({ Id }) => Id) ?? [];
+  if (users.length > 0)
+    return {
+      status: 409,
+      body: { message: `remove ${name}: volume is in use - [${users.join(", ")}]` },
+    };
+  try {
+    for (const node of new Set(records.map((each) => each.node)))
+      await deleteThroughLog(call.cluster, node, name);
+  } catch (error) {
+    const { code, message } = faultOf(error);
+    if (code !== "engine-refused") throw error;
+    return { status: 500, body: { message } };
+  }
+  return { status: 204, body: null };
 }
 
 /** Returns the named volumes that a prune would delete. Since API 1.42 that needs `all`. */
@@ -129,6 +164,7 @@ function noClusterVolumes(): OrchError {
 }
 
 const clusterVolumeSchema = struct({ ClusterVolumeSpec: z.object({}) });
+const containersSchema = z.array(z.object({ Id: z.string() }));
 const listSchema = z.object({ Volumes: z.array(z.object({ Name: z.string() })) });
 const prunedSchema = z.object({ VolumesDeleted: z.array(z.string()) });
 

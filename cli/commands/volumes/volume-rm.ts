@@ -5,6 +5,7 @@ import { obstacleOf } from "../../../contract/volume-obstacle.ts";
 import type { CommandContext } from "../../context.ts";
 import { usageError } from "../../errors.ts";
 import { note } from "../../output/output.ts";
+import { findData } from "../../volume-data.ts";
 import { confirmsDeletion, deleteVolumes, silentFault } from "../../volume-deletion.ts";
 
 export interface VolumeRmFlags {
@@ -23,11 +24,25 @@ export async function volumeRm(
     throw usageError("No volume is named", hint);
   }
   const survey = await context.client.get<VolumeSurveyView>("/v1/engine-volumes");
+  const kept = (await findData(context.client))?.kept ?? [];
+  const gone = kept.find(
+    ({ name, isBeingDeleted }) =>
+      names.includes(name) &&
+      !isBeingDeleted &&
+      !name.includes("/") &&
+      !survey.volumes.some((each) => each.name === name),
+  );
+  if (gone !== undefined && survey.silent.length === 0) {
+    const message = `No node has a volume "${gone.name}", but the cluster keeps older data of it`;
+    throw new OrchError(
+      fault("not-found", message, `\`orch volume prune ${gone.name}\` deletes that.`),
+    );
+  }
   const chosen = [...new Set(names)].flatMap((name) => copiesOf(name, survey));
   const isLeft = ({ isAnonymous, usedBy, name }: EngineVolumeView): boolean =>
     isAnonymous && usedBy.length === 0 && !names.includes(name);
   if (flags.anonymous === true) chosen.push(...survey.volumes.filter(isLeft));
-  if (chosen.length > 0 && !(await confirmsDeletion(chosen, survey.silent, null, flags)))
+  if (chosen.length > 0 && !(await confirmsDeletion(context, chosen, survey.silent, null, flags)))
     return note("Nothing was deleted.");
   await deleteVolumes(context, chosen, survey.silent);
 }

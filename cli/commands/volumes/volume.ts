@@ -1,0 +1,71 @@
+import type { WriteView } from "../../../contract/common.ts";
+import type { VolumeDataView } from "../../../contract/volume-data.ts";
+import type { VolumeView } from "../../../contract/volumes.ts";
+import { pathOf } from "../../client/client.ts";
+import type { CommandContext } from "../../context.ts";
+import { note, print, printJson } from "../../output/output.ts";
+import { printKept, printOperations, printVolumes } from "../../output/volumes.ts";
+import { findData, noteworthy, readData, readSlot } from "../../volume-data.ts";
+
+export interface VolumeForgetFlags {
+  readonly slot?: string;
+}
+
+/** `orch volume ls` */
+export async function volumeLs({ client, json, quiet }: CommandContext): Promise<void> {
+  const data = await findData(client, undefined, json || !quiet);
+  const volumes = data ? withKept(data) : await client.get<readonly VolumeView[]>("/v1/volumes");
+  if (json) return printJson(volumes);
+  if (quiet) return printNames(volumes);
+  printVolumes(volumes, client.dateMs);
+  const { operations = [], kept = [] } = data ? noteworthy(data) : {};
+  if (operations.length > 0) {
+    print("");
+    printOperations(operations, client.dateMs);
+  }
+  if (kept.length === 0) return;
+  print("");
+  printKept(kept, client.dateMs);
+  note("No service uses kept data. `orch volume prune` deletes it.");
+}
+
+/** `orch volume ls --kept` */
+export async function keptLs({ client, json, quiet }: CommandContext): Promise<void> {
+  const { kept } = await readData(client);
+  if (json) printJson(kept);
+  else if (quiet) printNames(kept);
+  else printKept(kept, client.dateMs);
+}
+
+function printNames(rows: readonly { readonly name: string }[]): void {
+  for (const name of new Set(rows.map((row) => row.name))) print(name);
+}
+
+function withKept({ volumes, kept }: VolumeDataView): readonly VolumeView[] {
+  const rows = Map.groupBy(kept, ({ name, slot }) => `${name} ${slot}`);
+  return volumes.map((each) => ({ ...each, kept: rows.get(`${each.name} ${each.slot}`) ?? [] }));
+}
+
+/** `orch volume inspect NAME` */
+export async function volumeInspect({ client }: CommandContext, name: string): Promise<void> {
+  const data = await findData(client, name, true);
+  printJson(data?.volumes.length ? withKept(data) : await client.get(pathOf("volumes", name)));
+}
+
+/** `orch volume forget NAME` */
+export async function volumeForget(
+  { client, json, quiet }: CommandContext,
+  text: string,
+  flags: VolumeForgetFlags,
+): Promise<void> {
+  const slot = readSlot(flags.slot);
+  // A volume that a node has, but no task has used, can be forgotten without a record.
+  const name = (await findData(client, text).catch(() => null))?.volumes[0]?.name ?? text;
+  const written = await client.write<WriteView>("POST", pathOf("volumes", name, "/forget"), {
+    slot,
+  });
+  if (json) return printJson(written);
+  if (quiet) return print(name);
+  const user = slot === null ? "Its service" : `Replica ${slot}`;
+  note(`The volume ${name} was forgotten. ${user} can start on any node now, without this data.`);
+}

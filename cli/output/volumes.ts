@@ -1,0 +1,86 @@
+import type { KeptView, OperationView, VolumeDetails } from "../../contract/volume-data.ts";
+import type { VolumeView } from "../../contract/volumes.ts";
+import { formatAge } from "../duration.ts";
+import { printTable } from "./output.ts";
+import { bytes } from "./stats-table.ts";
+
+/** An older cluster tells no details. */
+type Volume = VolumeView & Partial<VolumeDetails>;
+
+function age(at: string | null, nowMs: number, otherwise: string = "-"): string {
+  return at === null ? otherwise : formatAge(nowMs - Date.parse(at));
+}
+
+function size(count: number | null = null): string {
+  return count === null ? "-" : bytes(count);
+}
+
+/** A column of details is left out if no volume has any. */
+export function printVolumes(volumes: readonly Volume[], nowMs: number): void {
+  const details = Object.entries<(volume: Volume) => string>({
+    SIZE: (volume) => size(volume.bytes),
+    COPIES: (volume) => copiesText(volume, nowMs),
+    PAUSE: ({ pauseMs = null }) => (pauseMs === null ? "-" : `${pauseMs}ms`),
+    BACKUPS: ({ backups = [] }) =>
+      backups.map(({ target, at }) => `${target} ${age(at, nowMs, "never")}`).join(", ") || "-",
+  }).filter(([, cell]) => volumes.some((each) => cell(each) !== "-"));
+  printTable(
+    ["NAME", "REPLICA", "NODE", "STATUS", "TASKS", "SINCE", ...details.map(([title]) => title)],
+    volumes.map((volume) =>
+      [
+        volume.name,
+        String(volume.slot),
+        volume.nodeName,
+        statusOf(volume),
+        volume.tasks.join(",") || "-",
+        age(volume.createdAt, nowMs),
+      ].concat(details.map(([, cell]) => cell(volume))),
+    ),
+    (row) => (statusOf(volumes[row]) === "ready" ? null : "yellow"),
+  );
+}
+
+function statusOf(volume: Volume | undefined): string {
+  if (volume?.isPartial === true) return "incomplete";
+  return volume?.isMissing === true ? "missing" : (volume?.nodeStatus ?? "");
+}
+
+function copiesText({ copies = [], wantedCopies = 0 }: Volume, nowMs: number): string {
+  const texts = copies.map(
+    ({ nodeName, nodeStatus, at }) =>
+      `${nodeName} ${age(at, nowMs)}${nodeStatus === "down" ? " (down)" : ""}`,
+  );
+  if (copies.length < wantedCopies) texts.push(`${wantedCopies - copies.length} missing`);
+  return texts.join(", ") || "-";
+}
+
+export function printKept(kept: readonly KeptView[], nowMs: number): void {
+  printTable(
+    ["KEPT DATA", "REPLICA", "NODE", "STATUS", "KIND", "AGE", "SIZE", "GENERATION"],
+    kept.map((row) => [
+      row.name,
+      String(row.slot),
+      row.nodeName,
+      row.isBeingDeleted ? "deleting" : row.nodeStatus,
+      row.kind === "work" ? "capture" : row.kind,
+      age(row.at, nowMs),
+      size(row.bytes),
+      row.generation,
+    ]),
+  );
+}
+
+export function printOperations(operations: readonly OperationView[], nowMs: number): void {
+  printTable(
+    ["OPERATION", "OF", "AGE", "DONE", "LEFT", "STATE"],
+    operations.map(({ kind, subject, createdAt, progress, message, failure, trouble }) => [
+      kind,
+      subject,
+      age(createdAt, nowMs),
+      size(progress?.doneBytes) + (progress?.totalBytes ? ` / ${size(progress.totalBytes)}` : ""),
+      progress?.leftMs ? formatAge(progress.leftMs) : "-",
+      [message].concat((failure ?? trouble)?.message ?? []).join(": "),
+    ]),
+    (row) => ((operations[row]?.failure ?? operations[row]?.trouble) ? "yellow" : null),
+  );
+}

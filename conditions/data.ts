@@ -1,0 +1,182 @@
+import type { Advice } from "../contract/conditions.ts";
+import type { MomentView, OperationView } from "../contract/volume-data.ts";
+import { OPERATION_NOUNS, spanInWords } from "../lib/data-words.ts";
+import type { Fault } from "../lib/errors.ts";
+import type { Millis } from "../lib/millis.ts";
+import { counted, sentences, someInWords } from "../lib/words.ts";
+import { advice, type Clock, type Draft } from "./condition.ts";
+
+/* The conditions of copies, backups and operations on data. All times are dates. */
+
+/** Copies or backups that a schedule asks for. */
+export interface Schedule {
+  readonly everyMs: number;
+  /** Since when the first one could have been made. */
+  readonly sinceMs: Millis;
+  readonly isBusy: boolean;
+  /** Why the last try has failed. */
+  readonly failure: Fault | null;
+}
+
+export interface BackupFacts extends Schedule {
+  readonly target: string;
+  readonly atMs: Millis | null;
+}
+
+export interface CopyFacts extends Schedule {
+  readonly wanted: number;
+  /** The moments of the copies on other nodes that are up, the newest first. */
+  readonly timesMs: readonly Millis[];
+  /** Counts the machines that could take a copy. */
+  readonly machines: () => number;
+}
+
+export interface VolumeFacts {
+  readonly title: string;
+  /** They name the volume in a command. */
+  readonly words: readonly string[];
+  readonly copies: CopyFacts | null;
+  readonly backups: readonly BackupFacts[];
+  readonly takeover: OperationView | undefined;
+  /** Data of a former owner that is up again, which no move has left. */
+  readonly returned: MomentView | undefined;
+}
+
+/** What a task that waits for its data can expect. */
+export interface Rescue {
+  readonly text: string;
+  readonly remedy: Advice | null;
+  /** Whether an operation ends the wait by itself. */
+  readonly isPassing: boolean;
+}
+
+/** Time for an election, and for the work itself if the schedule is short. */
+const SLACK_MS = 60_000;
+const SEE_VOLUMES: Advice = advice("See the volumes", "volume", "ls");
+
+/** A job has each code once, so its first volume stands for the others. */
+export function volumeDrafts(volumes: readonly VolumeFacts[], clock: Clock): readonly Draft[] {
+  const found = volumes.flatMap((each) =>
+    Array.from(ofVolume(each, clock), (draft) => ({ draft, title: each.title })),
+  );
+  return [...Map.groupBy(found, ({ draft }) => draft.code).values()].flatMap(([first, ...rest]) => {
+    if (first === undefined) return [];
+    const others = new Set(
+      rest.flatMap(({ draft, title }) =>
+        draft.summary === first.draft.summary || title === first.title ? [] : title,
+      ),
+    );
+    const more = others.size === 0 ? null : `This also concerns ${someInWords([...others])}`;
+    return Object.assign(first.draft, { cause: sentences(first.draft.cause, more) });
+  });
+}
+
+function* ofVolume(volume: VolumeFacts, clock: Clock): Iterable<Draft> {
+  const { title, words, copies, backups, takeover, returned } = volume;
+  if (takeover !== undefined)
+    return yield {
+      code: "data-moving",
+      severity: "progress",
+      summary: `The ${OPERATION_NOUNS[takeover.kind]} of ${takeover.subject} is under way`,
+      cause: `It is ${takeover.message}`,
+      since: takeover.createdAt,
+      diagnosis: SEE_VOLUMES,
+    };
+  if (copies !== null) yield* lateCopy(volume, copies, clock);
+  for (const backup of backups) yield* lateBackup(title, backup, clock);
+  if (returned === undefined) return;
+  const { nodeName, generation } = returned;
+  yield {
+    code: "data-returned",
+    severity: "info",
+    summary: `${nodeName} has data of ${title} that may be newer`,
+    cause: `The services went on without it, so it may have writes that they lack. To use it in place of the present data, run \`orch volume recover ${words.join(" ")} --from ${nodeName} --generation ${generation}\``,
+    remedy: advice(
+      "If nobody needs it, delete it",
+      "volume",
+      "prune",
+      ...words.slice(0, 1),
+      "--node",
+      nodeName,
+    ),
+  };
+}
+
+/** Without a failure, the work may take as long as its interval. */
+function isLate(
+  atMs: Millis | null,
+  { everyMs, sinceMs, isBusy, failure }: Schedule,
+  clock: Clock,
+): boolean {
+  if (failure !== null) return atMs === null || clock.isPast(atMs + everyMs);
+  const dueMs = atMs === null ? sinceMs : atMs + everyMs;
+  return clock.isPast(dueMs + SLACK_MS + (isBusy ? everyMs : 0));
+}
+
+function whyLate({ failure, isBusy }: Schedule): string | null {
+  if (failure !== null)
+    return sentences(`The last try has failed: ${failure.message}`, failure.hint);
+  return isBusy ? "The next one is under way" : null;
+}
+
+function* lateCopy(
+  { title, words }: VolumeFacts,
+  copies: CopyFacts,
+  clock: Clock,
+): Iterable<Draft> {
+  const { wanted, timesMs, everyMs } = copies;
+  const oldestMs = timesMs[wanted - 1] ?? null;
+  if (!isLate(oldestMs, copies, clock)) return;
+  const [[newestMs], machines] = [timesMs, copies.machines()];
+  const few = machines === 0 ? "No other machine" : `Only ${counted(machines, "other machine")}`;
+  yield {
+    code: "copy-late",
+    severity: "warning",
+    summary:
+      oldestMs === null
+        ? `${title} has ${timesMs.length} of ${wanted} copies`
+        : `A copy of ${title} is late`,
+    cause: sentences(
+      machines < wanted
+        ? `${few} can take a copy. Add a node or bring one back, or lower \`copies\``
+        : null,
+      whyLate(copies),
+      newestMs === undefined
+        ? "No node that is up has a copy"
+        : `The newest copy is ${clock.ageOf(newestMs)} old, and one is due every ${spanInWords(everyMs)}`,
+    ),
+    remedy: machines < wanted ? null : advice("Copy it now", "volume", "copy", ...words),
+    diagnosis: SEE_VOLUMES,
+  };
+}
+
+export function* lateBackup(title: string, backup: BackupFacts, clock: Clock): Iterable<Draft> {
+  const { target, atMs } = backup;
+  if (!isLate(atMs, backup, clock)) return;
+  yield {
+    code: "backup-late",
+    severity: "warning",
+    summary: `The backup of ${title} to ${target} is late`,
+    cause: sentences(
+      whyLate(backup),
+      atMs === null ? "There is none yet" : `The newest one is ${clock.ageOf(atMs)} old`,
+    ),
+    diagnosis: advice("See the backups", "backup", "ls"),
+  };
+}
+
+/** An order that a node repeats until it succeeds. During an install, the services are down. */
+export function stuckOrder(
+  nodeName: string,
+  kind: "install" | "drop",
+  title: string,
+  { message, hint }: Fault,
+): Draft {
+  return {
+    code: "data-stuck",
+    severity: kind === "install" ? "critical" : "warning",
+    summary: `Node ${nodeName} cannot ${kind === "install" ? `put ${title} in place` : `delete old data of ${title}`}`,
+    cause: sentences(message, hint, "The node keeps trying"),
+    diagnosis: SEE_VOLUMES,
+  };
+}
